@@ -2,22 +2,23 @@ package replica
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// SetObjects tells which objects there are, all of them.
+// SetObjects replaces the list of objects in the bucket.
 func (s *Set) SetObjects(all []BucketObject) {
 	if s.bucket != nil {
 		s.bucket.Set(all)
 	}
 }
 
-// ChangeObjects tells of objects that are new or condemned or spared, and of such as are deleted.
+// ChangeObjects reports objects that were added, condemned or spared, and the numbers of those that were deleted.
 func (s *Set) ChangeObjects(changed []BucketObject, gone []uint32) {
 	if s.bucket != nil {
 		s.bucket.Change(changed, gone)
 	}
 }
 
-// ObjectUse looks at the objects of the groups for which follows is true, at most limit of each kind. While the disk of the
-// index is full it confirms only what it has confirmed before.
+// ObjectUse reports which objects this node no longer references. It examines the groups for which follows returns true, and
+// lists at most limit objects of each kind. While the disk of the index is full, it confirms only objects that it has confirmed
+// before.
 func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
 	if s.bucket == nil {
 		return Objects{}, nil
@@ -25,7 +26,7 @@ func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (Objects, e
 	return s.bucket.Unused(follows, limit)
 }
 
-// BucketErr returns what keeps this node from using the bucket; nil if nothing does.
+// BucketErr returns the errors that keep this node from using the bucket, or nil.
 func (s *Set) BucketErr() error {
 	if s.bucket == nil {
 		return nil
@@ -33,13 +34,13 @@ func (s *Set) BucketErr() error {
 	return s.bucket.Err()
 }
 
-// LocalBytes is the size of the store packs on this node that wait for the bucket, bytes.
+// LocalBytes returns the size of the local store packs that wait to be uploaded.
 func (s *Set) LocalBytes() int64 {
 	_, n := s.store.Packs.Usage()
 	return n - s.deleter.LingeringBytes()
 }
 
-// Told returns the number of the newest point of a group of which this node has told the bucket since it was opened; 0: none.
+// Told returns the number of the group's newest point in a manifest that this node has written since Open, or 0.
 func (s *Set) Told(id ident.GroupID) uint64 {
 	if s.bucket == nil {
 		return 0
@@ -47,7 +48,7 @@ func (s *Set) Told(id ident.GroupID) uint64 {
 	return s.bucket.ManifestPoint(id)
 }
 
-// Untold is how many groups of which this node tells the bucket have a newer point than the newest that the bucket knows of.
+// Untold returns how many of the groups whose manifest this node writes have a point that is newer than their manifest.
 func (s *Set) Untold() (groups int) {
 	if s.bucket == nil {
 		return 0

@@ -13,11 +13,11 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// StoredBytes returns how many bytes of store packs, compressed as they are stored, the points of a group take here; of objects in the
-// bucket too, which other replicas count as well. ok is false while that is being found out, once after Open and for each group
-// that is asked for. It never blocks.
+// StoredBytes returns the compressed size of a group's points on this node. The size includes objects in the bucket, which the
+// other replicas count as well. The first call for a group after Open starts a count in the background, and ok is false until it
+// ends. StoredBytes never blocks.
 //
-// What is live counts, not what waits to be compacted; see index.Size for how exact that is.
+// Only live blocks count, not those that wait for compaction. See index.Size for the accuracy.
 func (s *Set) StoredBytes(id ident.GroupID) (bytes int64, ok bool) {
 	if h, ok := s.store.Index.Sizes.Of(id); ok {
 		return h.Bytes, true
@@ -26,13 +26,12 @@ func (s *Set) StoredBytes(id ident.GroupID) (bytes int64, ok bool) {
 	return 0, false
 }
 
-// counter counts what groups store, one after the other. The Set owns it and its goroutine. It only reads, and guards which
-// groups were asked for.
+// counter measures the stored size of groups in the background, one group at a time. It only reads the store.
 type counter struct {
 	s      *store.Store
 	groups *group.Table
-	bucket *cloud.Objects // nil: there is no bucket
-	wake   chan struct{}  // buffers one
+	bucket *cloud.Objects // nil if there is no bucket
+	wake   chan struct{}  // has a buffer of one
 
 	mu    sync.Mutex
 	asked map[ident.GroupID]bool
@@ -52,7 +51,7 @@ func (c *counter) ask(id ident.GroupID) {
 	}
 }
 
-// take returns the groups that were asked for, and forgets them.
+// take returns and clears the set of groups that wait to be counted.
 func (c *counter) take() map[ident.GroupID]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,7 +60,7 @@ func (c *counter) take() map[ident.GroupID]bool {
 	return asked
 }
 
-// run works until the set is closed.
+// run counts groups until the Set is closed.
 func (c *counter) run() {
 	c.s.LowerPriority()
 	for {
@@ -94,9 +93,8 @@ func (c *counter) count(id ident.GroupID) error {
 	return count.Run(c.s.Ctx, c.blockBytes())
 }
 
-// blockBytes returns what a block takes, on the mean, of a pack: of its size, what all blocks that were written to it have in equal
-// parts. Of a pack that is written to meanwhile the blocks are counted before the size is looked up, so that what comes in between
-// makes a share too large, and at most a whole block, rather than too small.
+// blockBytes returns a function that gives the mean size of a block in a pack. The function reads the block count before the
+// size, so a concurrent append can only make the result too large. The result is at most a whole block.
 func (c *counter) blockBytes() func(pack uint32) float64 {
 	known := map[uint32]float64{}
 	return func(pack uint32) float64 {
@@ -111,7 +109,7 @@ func (c *counter) blockBytes() func(pack uint32) float64 {
 				size = int64(o.Size)
 			}
 		}
-		each = leaf.BlockSize // of a pack that is gone since
+		each = leaf.BlockSize // used if the pack has been deleted
 		if size > 0 && total > 0 {
 			each = min(each, float64(size)/float64(total))
 		}

@@ -7,17 +7,19 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// SetDisks tells which disks this node keeps. New ones begin to follow, those that are not listed any more are let go
-// with what they show, and one whose description has changed is let go and begun again. It must be called once, even
-// without disks, before anything is forgotten, since a disk may need it. It never blocks: the change is made by a
-// goroutine of the set, in the order of the calls; a description that is not valid is logged and left out.
+// SetDisks sets the standby disks of this node. A new disk starts to follow its group, a disk that is no longer listed is
+// detached with its current content, and a disk whose spec has changed is detached and started again. An invalid spec is logged
+// and ignored.
+//
+// No point is forgotten before the first call, because a disk might need it. SetDisks must therefore be called even if there are
+// no disks. It never blocks: a background goroutine applies the changes in the order of the calls.
 func (s *Set) SetDisks(specs []DiskSpec) { s.disks.Set(specs) }
 
-// Disks returns the condition of every disk of this node, by ID, after a look at each. Those that are being let go are among them, and
-// those that were left between two points.
+// Disks probes every standby disk and returns their status, sorted by ID. The list includes disks that are being detached, and
+// detached disks that were left between two points.
 func (s *Set) Disks() []DiskStatus { return s.disks.List() }
 
-// VerifyDisk compares every block of a disk with the point that it shows, and its state hash with the commit's.
+// VerifyDisk compares every block of a disk with the point that the disk is at, and its state hash with that of the commit.
 func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r Report, err error) {
 	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, err = d.Verify(ctx, v)
@@ -26,7 +28,8 @@ func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r Report, err erro
 	return r, err
 }
 
-// VerifyUnlessKnown is VerifyDisk, unless nobody else can have written to the disk since that was last done; known says so.
+// VerifyUnlessKnown is like VerifyDisk, but skips the check and sets known if nobody else can have written to the disk since the
+// last verification.
 func (s *Set) VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r Report, known bool, err error) {
 	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, known, err = d.VerifyUnlessKnown(ctx, v)
@@ -35,8 +38,8 @@ func (s *Set) VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r Report, k
 	return r, known, err
 }
 
-// RepairDisk writes the blocks of a disk that differ from the point that it shows, and has it follow on. It ends early when
-// the disk is let go.
+// RepairDisk rewrites the blocks of a disk that differ from the point that the disk is at, and lets the disk resume following. It
+// ends early if the disk is detached.
 func (s *Set) RepairDisk(ctx context.Context, id ident.UUID) (r disk.Repair, err error) {
 	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, err = d.Repair(ctx, v)

@@ -18,39 +18,39 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// Options configure a Set. Dir and Packs are needed.
+// Options configure a Set. Dir and Packs are required.
 type Options struct {
-	Dir   string       // folder of the node's store packs, index and sidecars
+	Dir   string       // directory for the node's store packs, index and sidecar files
 	Packs *packs.Store // wire packs
-	Fetch FetchFunc    // nil: there is nobody to fetch from
-	Peer  Peer         // nil: there is nobody to copy from
-	Node  string       // name for logs
-	Keys  *keys.Ring   // encrypts frames, and opens those that are; nil: all are in the clear
+	Fetch FetchFunc    // fetches missing wire packs; nil if there is no other node
+	Peer  Peer         // copies points from other replicas; nil if there are none
+	Node  string       // the node's name in logs
+	Keys  *keys.Ring   // encrypts and decrypts frames; nil for no encryption
 
-	HasQuota func(ident.GroupID) bool // nil: no group has one
+	HasQuota func(ident.GroupID) bool // nil if no group has a quota
 
-	Bucket    Bucket        // where store packs end up; nil: they stay in Dir
-	LiftAfter time.Duration // how long a store pack that is not full waits for the bucket; default 1 min
+	Bucket    Bucket        // receives the content of store packs; if nil, they stay in Dir
+	LiftAfter time.Duration // how long a partly filled store pack waits before its upload; default 1 min
 
-	LingerBytes int64 // of store packs that are not needed may stay until the bucket is told of their points; 0: none
+	LingerBytes int64 // size of dead store packs that may be kept until a manifest covers their points; 0 keeps none
 
 	Decode      DecodeFunc           // default codec.Decode
 	OpenBacking disk.OpenBackingFunc // default disk.OpenBacking
 	FS          vfs.FS               // default: the operating system's
 	Logger      *slog.Logger         // default: discard
-	Workers     int                  // cores that take points in; default: all
-	Nice        int                  // above 0: workers and followers of disks run on threads of their own with this niceness
-	MemoryBytes int64                // for caches, index and points that are being taken in; default 256 MiB, at least 96 MiB
+	Workers     int                  // cores used for ingesting points; default: all
+	Nice        int                  // if positive, background work runs on its own threads with this niceness
+	MemoryBytes int64                // for caches, the index and points being ingested; default 256 MiB, at least 96 MiB
 
-	ReserveBytes       int64         // space of the file system that new points leave free
-	CompactBytesPerSec int64         // pace at which store packs that are mostly dead are emptied; default 32 MiB/s
-	RepackAfter        time.Duration // without hurry, before what was stored in a hurry is compressed again; default 30 s
+	ReserveBytes       int64         // disk space that new points must leave free
+	CompactBytesPerSec int64         // rate limit of compaction; default 32 MiB/s
+	RepackAfter        time.Duration // idle time before data that was stored fast is recompressed; default 30 s
 
 	shares
 	fastWireBytes int64 // for tests
 }
 
-// cores is taken before a daemon raises GOMAXPROCS: what it adds is for the frontends.
+// cores is read before the daemon raises GOMAXPROCS, because the additional threads are meant for the frontends.
 var cores = runtime.GOMAXPROCS(0)
 
 func (o *Options) fill() {

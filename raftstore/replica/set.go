@@ -20,8 +20,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Set is everything that one node stores of its groups. It owns the parts and their goroutines and passes calls on to them; no part
-// knows the Set. Safe for concurrent use.
+// Set is everything that one node stores for its groups. It owns the parts and their goroutines, and forwards calls to them. It
+// is safe for concurrent use.
 type Set struct {
 	store     *store.Store
 	groups    *group.Table
@@ -33,14 +33,14 @@ type Set struct {
 	policy    *compression.Policy
 	workers   *ingest.Workers
 	scrubber  *scrub.Scrubber
-	bucket    *cloud.Objects // nil: store packs stay on this node
+	bucket    *cloud.Objects // nil if there is no bucket
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// Open opens the node's store below opt.Dir, which it creates if absent. Every point that was ingested is offered at
-// once; what was being taken in when the process ended waits for Advance or Reconcile.
+// Open opens the node's store in opt.Dir, creating it if necessary. All ingested points are readable at once. A point whose
+// ingestion was interrupted is ingested again after the next Advance or Reconcile.
 func Open(opt Options) (*Set, error) {
 	opt.fill()
 	if opt.Dir == "" || opt.Packs == nil {
@@ -63,7 +63,7 @@ func Open(opt Options) (*Set, error) {
 	return s, nil
 }
 
-// newSet makes the parts, each after those that it calls.
+// newSet creates the parts in dependency order.
 func newSet(opt Options) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Set{store: store.New(ctx, opt.forStore()), sched: group.NewScheduler(), policy: new(compression.Policy), cancel: cancel}
@@ -82,7 +82,7 @@ func newSet(opt Options) *Set {
 	return s
 }
 
-// load finds the newest point of every group and deletes store packs that nothing refers to.
+// load finds the newest point of every group, and deletes unreferenced store packs.
 func (s *Set) load() error {
 	if err := s.store.CheckIndex(); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (s *Set) load() error {
 	return s.deleter.DeleteDead()
 }
 
-// start begins the goroutines of the parts.
+// start starts the goroutines of the parts.
 func (s *Set) start() {
 	s.workers.Start(&s.wg)
 	s.wg.Go(s.compactor.Run)
@@ -124,11 +124,11 @@ func (s *Set) start() {
 	}
 }
 
-// Leave has calls that wait for room on a full disk return, now and from now on, with ErrFull or as if the Set were closed. Only Close
-// may follow; with room on the disk nothing changes until then.
+// Leave prepares for Close. From now on, calls that would wait for space on a full disk fail with ErrFull or as if the Set were
+// closed. It has no effect while there is free space. Only Close may follow.
 func (s *Set) Leave() { s.store.Index.Leave() }
 
-// Close ends all work, waits for it, and closes the stores. Points must not be read any more.
+// Close stops all work, waits for it to end, and closes the store. Points must not be read afterwards.
 func (s *Set) Close() error {
 	s.Leave()
 	if !s.groups.Close() {
@@ -145,7 +145,7 @@ func (s *Set) Close() error {
 	return errors.Join(s.disks.Close(), s.store.Close())
 }
 
-// Empty reports whether no point was ever taken in here, or none is left.
+// Empty reports whether the node stores no point.
 func (s *Set) Empty() bool {
 	for _, g := range s.groups.All() {
 		if g.Newest() != nil {
@@ -155,8 +155,8 @@ func (s *Set) Empty() bool {
 	return true
 }
 
-// Advance tells of a commit. Entries of a group are given in order; one given again is ignored. It never blocks: the
-// entry is taken in by a worker, and Err tells if it can not be.
+// Advance queues a committed point for ingestion. The entries of a group must be given in order, and duplicates are ignored.
+// Advance never blocks; Err reports a failure to ingest the point.
 func (s *Set) Advance(e Entry) {
 	g, err := s.groups.Get(e.Commit.Group)
 	if err != nil {
@@ -166,7 +166,7 @@ func (s *Set) Advance(e Entry) {
 	g.Enqueue(e)
 }
 
-// Verified returns the newest point of the group that is taken in and verified; the zero Point if there is none.
+// Verified returns the group's newest ingested and verified point, or the zero Point if there is none.
 func (s *Set) Verified(id ident.GroupID) ident.Point {
 	g, err := s.groups.Get(id)
 	if err != nil {
@@ -179,7 +179,7 @@ func (s *Set) Verified(id ident.GroupID) ident.Point {
 	return newest.Point.Point
 }
 
-// Err returns what keeps the group from taking in its next point; nil if nothing does.
+// Err returns the error that keeps the group from ingesting its next point, or nil.
 func (s *Set) Err(id ident.GroupID) error {
 	g, err := s.groups.Get(id)
 	if err != nil {
@@ -189,26 +189,26 @@ func (s *Set) Err(id ident.GroupID) error {
 	return err
 }
 
-// Retry has a group that Err speaks of try again at once rather than at its next turn.
+// Retry makes a failing group try again now instead of after its backoff delay.
 func (s *Set) Retry(id ident.GroupID) {
 	if g, err := s.groups.Get(id); err == nil {
 		g.Retry()
 	}
 }
 
-// Usage is what the node's store takes.
+// Usage describes the space that the node's store takes.
 type Usage struct {
-	Packs       int   // store packs
-	PackBytes   int64 // their size
-	BlocksLive  int64 // blocks of 4 KiB that a kept point sees
-	BlocksTotal int64 // blocks in all store packs that are there
+	Packs       int   // number of store packs
+	PackBytes   int64 // their total size
+	BlocksLive  int64 // 4 KiB blocks that a retained point refers to
+	BlocksTotal int64 // live and dead blocks in all store packs
 
-	// Since the set was opened: bytes written for new points, and bytes written again to free packs that are mostly dead.
-	// Their sum over the first is the write amplification of the store.
+	// The bytes written since Open for new points and by compaction. Their sum divided by WrittenBytes is the write
+	// amplification.
 	WrittenBytes, RewrittenBytes int64
 }
 
-// Usage returns what the node's store takes.
+// Usage returns the space that the node's store takes.
 func (s *Set) Usage() Usage {
 	u := Usage{WrittenBytes: s.store.Written.Load(), RewrittenBytes: s.store.Rewritten.Load()}
 	u.Packs, u.PackBytes = s.store.Packs.Usage()
@@ -217,11 +217,13 @@ func (s *Set) Usage() Usage {
 	return u
 }
 
-// Reconcile tells which points of the group are kept, by number ascending: at start, after SetDisks, and whenever points
-// were deleted. Newer entries that are not taken in yet are taken in; points that are not kept are forgotten by a worker,
-// except the newest one, those that a disk of this node needs, and those above the last kept one: the newest point of a group is
-// never deleted, so the caller did not know of them. Without any kept point the group is none of this node's any more: what
-// is queued is dropped, and the newest point goes too.
+// Reconcile sets the retained points of a group, in ascending order. Call it at startup, after SetDisks, and whenever points have
+// been deleted. Entries that are newer than the newest stored point are ingested.
+//
+// Points that are not listed are forgotten in the background, except the newest point, pinned points, and points after the last
+// listed one. The cluster never deletes a group's newest point, so the caller cannot have known of those.
+//
+// An empty list means that the node no longer stores the group. The queue is dropped, and the newest point is forgotten too.
 func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
 	g, err := s.groups.Get(id)
 	if err != nil {
@@ -231,7 +233,7 @@ func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
 	g.Reconcile(kept)
 }
 
-// Groups returns the groups of which the set has something.
+// Groups returns the groups that the Set knows.
 func (s *Set) Groups() []ident.GroupID {
 	var out []ident.GroupID
 	for _, g := range s.groups.All() {
@@ -240,7 +242,8 @@ func (s *Set) Groups() []ident.GroupID {
 	return out
 }
 
-// Forget tells that single points, by number, are not kept any more. It is Reconcile for those who know what changed.
+// Forget marks single points, given by number, as no longer retained. It replaces Reconcile when the caller knows what has
+// changed.
 func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
 	g, err := s.groups.Get(id)
 	if err != nil {
@@ -250,7 +253,7 @@ func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
 	g.Forget(numbers)
 }
 
-// Lack returns what the node lacks of a group.
+// Lack returns what the node is missing of a group.
 func (s *Set) Lack(id ident.GroupID) Lack {
 	g, err := s.groups.Get(id)
 	if err != nil {
@@ -262,5 +265,5 @@ func (s *Set) Lack(id ident.GroupID) Lack {
 // Point returns a reader of p, or ErrNotIngested.
 func (s *Set) Point(p ident.Point) (*Point, error) { return point.Open(s.store, s.groups, p) }
 
-// NewLender returns a Lender that knows nothing yet.
+// NewLender returns a new finder of duplicate blocks for one domain of groups.
 func (s *Set) NewLender() *Lender { return dedup.NewFinder(s.store, s.groups) }

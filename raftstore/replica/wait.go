@@ -9,21 +9,21 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 )
 
-// WaitApplied returns when this node has taken in the point, or a later one of its timeline, and each of the given disks
-// shows it or a later one. They are disks of the group; one that SetDisks has not named yet is waited for too. A disk in
-// conflict ends the wait with its error: it does not get there by waiting. So does the end of ctx.
+// WaitApplied waits until this node has ingested p or a later point of its timeline, and each of the given disks has reached such
+// a point. The disks must belong to the group. A disk that SetDisks has not listed yet is waited for too. The wait fails when ctx
+// ends, or when a disk is in conflict, because waiting does not resolve a conflict.
 func (s *Set) WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error {
 	g, err := s.groups.Get(p.Group)
 	if err != nil {
 		return err
 	}
 	for {
-		news, latched := g.Watch()
+		changed, latched := g.Watch()
 		done, err := s.applied(g, p, disks)
 		if done || err != nil {
 			return err
 		}
-		if err := s.disks.Prioritize(ctx, disks, news); err != nil {
+		if err := s.disks.Prioritize(ctx, disks, changed); err != nil {
 			return errors.Join(fmt.Errorf("wait for point %v: %w", p, err), latched)
 		}
 	}

@@ -16,14 +16,14 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// indexRetry is the wait until an object that could not be indexed is tried again.
+// indexRetry is the delay before an object that could not be indexed is tried again.
 const indexRetry = 2 * time.Second
 
-// indexBatch is how many slots are changed in the index at a time.
+// indexBatch is the number of slots that are updated while the group's work lock is held once.
 const indexBatch = 1024
 
-// Indexer has entries refer to the objects that the cluster has agreed on, in place of store packs of this node, which it then has
-// compacted and deleted. The Set owns it and its goroutine; it writes entries with the work of their group locked.
+// Indexer redirects index entries from local store packs to the objects that the cluster has agreed on. It then triggers
+// compaction and deletion of those packs. It writes entries with the work lock of their group held.
 type Indexer struct {
 	s       *store.Store
 	h       *Objects
@@ -37,7 +37,7 @@ func NewIndexer(h *Objects, groups *group.Table, deleter PackDeleter, compact fu
 	return &Indexer{s: h.s, h: h, groups: groups, deleter: deleter, compact: compact}
 }
 
-// Run indexes objects until the set is closed.
+// Run indexes objects until the store is closed.
 func (x *Indexer) Run() {
 	x.s.LowerPriority()
 	timer := time.NewTimer(indexRetry)
@@ -58,7 +58,7 @@ func (x *Indexer) Run() {
 	}
 }
 
-// round indexes what can be indexed. An object whose catalogue is damaged does not keep others from it.
+// round indexes every object whose points this node has ingested. A damaged catalogue does not hold up the other objects.
 func (x *Indexer) round(ctx context.Context) error {
 	todo := x.h.Unindexed()
 	did := false
@@ -87,14 +87,14 @@ func (x *Indexer) round(ctx context.Context) error {
 	return errors.Join(failed, x.deleter.DeleteDead())
 }
 
-// candidate is a block that an object has.
+// candidate is a block in an object that an index entry could refer to.
 type candidate struct {
 	point uint64
 	block storepack.BlockHead
 	loc   index.Loc
 }
 
-// candidates are the blocks that an object has for a slot, by their position in it, newest first.
+// candidates are an object's blocks for one slot, by position in the slot and then newest first.
 type candidates [index.SlotBlocks][]candidate
 
 type slotOf struct {
@@ -128,7 +128,7 @@ func candidatesOf(o BucketObject, c *storepack.Catalogue) map[slotOf]*candidates
 	return out
 }
 
-// index has the entries of a group refer to the blocks of an object where they have the same.
+// index redirects the group's entries to the object wherever the object contains the same block.
 func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) error {
 	c, err := x.h.catalogue(ctx, o)
 	if err != nil {
@@ -148,7 +148,7 @@ func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) err
 	return nil
 }
 
-// move changes the entries, a batch of slots at a time, while nobody else writes entries of the group.
+// move updates the entries in batches, holding the group's work lock for each batch.
 func (x *Indexer) move(ctx context.Context, g *group.Group, all map[slotOf]*candidates) error {
 	slots := slices.Collect(maps.Keys(all))
 	for len(slots) > 0 {
@@ -209,10 +209,11 @@ func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates) erro
 	return m.Move(volume, slot, to)
 }
 
-// betterLocation returns where an object has the block of an entry: as the newest point up to the entry's has it, or, if the block
-// is only on this node so far, as any point has it. Of two objects the one that was agreed on later counts.
+// betterLocation returns the location in an object that an entry should use for block b. It prefers the copy from the newest
+// point up to the entry's number. If the block is only stored locally, a copy from any point will do. Of two objects, the one
+// that was agreed on later wins.
 func betterLocation(b *index.Block, number uint64, have []candidate) (index.Loc, bool) {
-	var any index.Loc
+	var fallback index.Loc
 	for _, o := range have {
 		if o.block.Leaf != b.Leaf || storepack.IsShared(b.Loc.Pack) && b.Loc.Pack >= o.loc.Pack {
 			continue
@@ -220,7 +221,7 @@ func betterLocation(b *index.Block, number uint64, have []candidate) (index.Loc,
 		if o.point <= number {
 			return o.loc, true
 		}
-		any = o.loc
+		fallback = o.loc
 	}
-	return any, any != (index.Loc{}) && !storepack.IsShared(b.Loc.Pack)
+	return fallback, fallback != (index.Loc{}) && !storepack.IsShared(b.Loc.Pack)
 }

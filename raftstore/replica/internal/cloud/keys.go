@@ -10,9 +10,9 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// syncKeys takes all data keys of the bucket into this node's ring, once after Open, and puts those back, wrapped anew, that the
-// wrapping key of today can not unwrap. Nothing is put into the bucket before that has been done: what a node encrypts must be
-// readable to the others, and what others have encrypted to it.
+// syncKeys imports all data keys from the bucket into the node's key ring, once after Open. Keys that the current wrapping key
+// cannot unwrap are wrapped again and written back. Nothing is uploaded before this succeeds, because every node must be able to
+// read what the others have encrypted.
 func (h *Objects) syncKeys(ctx context.Context) error {
 	h.keyMu.Lock()
 	defer h.keyMu.Unlock()
@@ -23,7 +23,7 @@ func (h *Objects) syncKeys(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("data keys of the bucket: %w", err)
 	}
-	if len(all) > 0 && h.s.Opt.Keys == nil { // it must not put anything beside what others have encrypted
+	if len(all) > 0 && h.s.Opt.Keys == nil { // a node without keys must not add objects to an encrypted bucket
 		return fmt.Errorf("%w: what is in the bucket is encrypted, and no encryption is configured here: give this node the "+
 			"encryption settings of the others (with new_packs: off if new packs are to be in the clear)", keys.ErrKey)
 	}
@@ -36,7 +36,7 @@ func (h *Objects) syncKeys(ctx context.Context) error {
 	return nil
 }
 
-// importKey takes one data key of the bucket into the ring.
+// importKey imports one data key from the bucket into the ring.
 func (h *Objects) importKey(ctx context.Context, id keys.ID) error {
 	ring := h.s.Opt.Keys
 	b, err := h.bucket.Key(ctx, id)
@@ -64,7 +64,7 @@ func (h *Objects) importKey(ctx context.Context, id keys.ID) error {
 	return nil
 }
 
-// publishKey puts a data key of this node into the bucket, before anything that is encrypted with it.
+// publishKey uploads one of this node's data keys. It must precede the upload of anything that is encrypted with the key.
 func (h *Objects) publishKey(ctx context.Context, id keys.ID) error {
 	h.keyMu.Lock()
 	defer h.keyMu.Unlock()
@@ -82,7 +82,7 @@ func (h *Objects) publishKey(ctx context.Context, id keys.ID) error {
 	return nil
 }
 
-// Open implements storepack.Remote: a key that the ring does not have yet is looked for in the bucket.
+// Open implements storepack.Remote. It looks for a key in the bucket if the ring does not have it.
 func (h *Objects) Open(encrypted, with []byte) ([]byte, error) {
 	ring := h.s.Opt.Keys
 	if ring.Has(encrypted) != nil {
@@ -97,7 +97,8 @@ func (h *Objects) Open(encrypted, with []byte) ([]byte, error) {
 	return ring.Open(encrypted, with)
 }
 
-// Nonce implements storepack.Remote. Of an object that was indexed by a build that did not note it, the catalogue tells.
+// Nonce implements storepack.Remote. If the index has no nonce for the object, as with an index written by an older release, the
+// nonce is read from the object's catalogue.
 func (h *Objects) Nonce(no uint32) (storepack.Nonce, error) {
 	h.mu.Lock()
 	var nonce storepack.Nonce

@@ -12,13 +12,14 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Locator finds blocks of a group in the bucket for points that are copied from a peer. It is used by the group's worker, from the
-// first such point until nothing waits to be taken in.
+// Locator finds a group's blocks in the bucket, so that a point that is copied from a peer can refer to them instead of
+// transferring them. The group's worker keeps it from the first such point until the queue is empty. It is not safe for
+// concurrent use.
 type Locator struct {
 	h      *Objects
 	group  ident.GroupID
 	book   *index.Book
-	pinned map[uint32]bool // whether entries may refer to an object: asked once for each point
+	pinned map[uint32]bool // whether Pin succeeded, by object; each object is tried once for each point
 }
 
 // OpenLocator reads the catalogues of the group's objects into a temporary database. It returns nil if the bucket has no such object.
@@ -49,7 +50,7 @@ func (h *Objects) OpenLocator(ctx context.Context, id ident.GroupID) (*Locator, 
 	return &Locator{h: h, group: id, book: book, pinned: map[uint32]bool{}}, nil
 }
 
-// objectsOf lists the objects of a group that entries may begin to refer to.
+// objectsOf lists the group's objects that are not condemned.
 func (h *Objects) objectsOf(id ident.GroupID) []BucketObject {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,7 +71,8 @@ func (h *Objects) noteNonce(no uint32, nonce storepack.Nonce) {
 	}
 }
 
-// Find returns the blocks of a slot with the leaves in want that are in the bucket. Their objects are pinned until release.
+// Find returns the locations in the bucket of a slot's blocks that have the leaves in want. Their objects stay pinned until
+// Release.
 func (b *Locator) Find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]leaf.Leaf) (index.Slot, error) {
 	return b.book.Find(v, slot, want, func(no uint32) bool {
 		may, asked := b.pinned[no]
@@ -82,7 +84,7 @@ func (b *Locator) Find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]le
 	})
 }
 
-// Release lets objects go: the entries of a point that refer to them are written, or never will be.
+// Release unpins the objects. Call it after the point's entries are written or abandoned. A nil Locator is allowed.
 func (b *Locator) Release() {
 	if b == nil {
 		return

@@ -15,43 +15,45 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 )
 
-// How many times as long as it took to write the past of a group passes before it is written again, or tried again.
+// The pause after a manifest was written, and after a failed attempt, as multiples of the time that the attempt took.
 const (
 	manifestPause      = 100
 	manifestRetryPause = 10
 )
 
-// manifestPin keeps the point that is to be told, as the pins of disks keep theirs.
+// manifestPin owns the pin on the point whose manifest is pending. The other pins are owned by standby disks.
 var manifestPin = ident.UUID{'p', 'a', 's', 't'}
 
-// ManifestWriter has the bucket tell the past of the groups whose blocks this node puts there, so that they can be had again when the nodes
-// are lost. It picks the newest point of a group, keeps it until its blocks are in the bucket, and writes down that point and
-// all that are kept before it. Objects that the past names stay until the next one is there.
+// ManifestWriter uploads each group's list of recovery points to the bucket, so that a lost cluster can be rebuilt from it.
+// Package past defines the format. The writer pins the group's newest point until all its blocks are in the bucket, and then
+// lists that point and the retained points before it. The objects that a manifest refers to are kept until the next manifest is
+// stored. It is not safe for concurrent use.
 type ManifestWriter struct {
 	h          *Objects
 	groups     *group.Table
 	deleter    PackDeleter
 	state      map[ident.GroupID]*manifestState
-	byOthers   map[ident.GroupID]bool   // groups of which another node tells
-	oldestSeen map[ident.GroupID]string // the past that was there when another node began to tell
+	byOthers   map[ident.GroupID]bool   // groups whose manifest another node writes
+	oldestSeen map[ident.GroupID]string // the oldest manifest in the bucket when another node took over
 }
 
-// manifestState is what a historian knows of a group.
+// manifestState is the writer's progress for one group.
 type manifestState struct {
-	number    uint64            // of the newest point that was told since the set was opened
-	about     [sha256.Size]byte // what was told of the group itself
-	upTo      time.Time         // that point was the newest then
-	next      uint64            // number of the point whose blocks are awaited; 0: none
-	picked    time.Time         // next was the newest then
-	notBefore time.Time         // until then nothing is done
+	number    uint64            // the newest point in a manifest written since Open
+	about     [sha256.Size]byte // hash of the group's description in that manifest
+	upTo      time.Time         // when that point was picked as the newest
+	next      uint64            // the point whose blocks are being uploaded, or 0
+	picked    time.Time         // when next was picked as the newest
+	notBefore time.Time         // the earliest time for the next attempt
 }
 
+// NewManifestWriter returns a ManifestWriter that has not written anything yet.
 func NewManifestWriter(h *Objects, groups *group.Table, deleter PackDeleter) *ManifestWriter {
 	return &ManifestWriter{h: h, groups: groups, deleter: deleter,
 		state: map[ident.GroupID]*manifestState{}, byOthers: map[ident.GroupID]bool{}, oldestSeen: map[ident.GroupID]string{}}
 }
 
-// round tells what can be told now.
+// round writes the manifests that are due.
 func (t *ManifestWriter) round(ctx context.Context, now time.Time) error {
 	var errs []error
 	groups := t.groups.All()
@@ -60,7 +62,7 @@ func (t *ManifestWriter) round(ctx context.Context, now time.Time) error {
 		if t.byOthers[g.ID()] = rank > 0; rank > 0 {
 			errs = append(errs, t.handOver(ctx, g))
 		}
-		if rank != 0 { // below 0: what the cluster has agreed on may not be known yet
+		if rank != 0 { // a negative rank may only mean that the cluster's state is not known yet
 			continue
 		}
 		delete(t.oldestSeen, g.ID())
@@ -91,8 +93,8 @@ func (t *ManifestWriter) WriteNow(ctx context.Context) error {
 	return t.round(ctx, time.Now())
 }
 
-// handOver ends what this node does for the past of a group that another one tells now. Objects stay for the past that this node has
-// written until the other's has taken its place.
+// handOver stops writing the manifest of a group that another node is now responsible for. The objects of this node's last
+// manifest are kept until the other node's manifest has replaced it.
 func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 	if k := t.state[g.ID()]; k != nil && k.next != 0 {
 		g.Unpin(manifestPin)
@@ -110,8 +112,8 @@ func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 	return t.h.dropManifestObjects(g.ID())
 }
 
-// mayBeOurs reports whether one of the pasts of a group may be this node's, all that the bucket has. Who has written one of an earlier build
-// is not known: it is taken for this node's until it goes.
+// mayBeOurs reports whether any of the group's manifests in the bucket may be this node's. A manifest from an older release does
+// not name its writer, and counts as this node's until it disappears.
 func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []past.Made) bool {
 	nameless := false
 	for _, p := range all {
@@ -129,7 +131,7 @@ func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []past.Made) bool {
 	return !known || was == oldest
 }
 
-// writtenUpTo is a time up to which the bucket was told of all points that this node has to tell of.
+// writtenUpTo returns a time up to which all points that this node is responsible for are in manifests.
 func (t *ManifestWriter) writtenUpTo(groups []*group.Group, now time.Time) time.Time {
 	for _, g := range groups {
 		if t.byOthers[g.ID()] {
@@ -146,7 +148,7 @@ func (t *ManifestWriter) writtenUpTo(groups []*group.Group, now time.Time) time.
 	return now
 }
 
-// pick keeps the newest point of the group if there is something new to tell.
+// pick pins the group's newest point if the manifest is out of date, and reports whether it did.
 func (t *ManifestWriter) pick(g *group.Group, k *manifestState, now time.Time) bool {
 	k.notBefore = now.Add(t.h.uploadAfter)
 	same := !t.h.manifestHasDead(g.ID()) && t.sameAbout(g.ID(), k)
@@ -162,7 +164,7 @@ func (t *ManifestWriter) sameAbout(id ident.GroupID, k *manifestState) bool {
 	return err == nil && sha256.Sum256(about) == k.about
 }
 
-// writePicked writes the past of a group up to the point that was picked. index.ErrLocal: not all of its blocks are in the bucket yet.
+// writePicked writes the manifest up to the picked point. It returns index.ErrLocal if some blocks are not in the bucket yet.
 func (t *ManifestWriter) writePicked(ctx context.Context, g *group.Group, k *manifestState, now time.Time) error {
 	began := time.Now()
 	about, err := t.write(ctx, g, k.next)
@@ -186,7 +188,7 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// write returns how the group was described.
+// write uploads a manifest and returns the description of the group that it contains.
 func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64) (about []byte, err error) {
 	h := t.h
 	encrypter, err := h.s.Opt.Keys.Encrypter(ctx, g.ID())
@@ -207,18 +209,18 @@ func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64)
 		err = h.addManifestObjects(g.ID(), objects)
 	}
 	if err == nil {
-		about, err = h.bucket.About(g.ID()) // now, so that it knows the objects
+		about, err = h.bucket.About(g.ID()) // called last, so that the description includes the objects
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.Abandon())
 	}
 	if err := w.Finish(about); err != nil {
-		return nil, err // which of the two is there is not known: the objects of both stay
+		return nil, err // either manifest may be in the bucket now, so the objects of both are kept
 	}
 	return about, h.setManifestObjects(g.ID(), objects)
 }
 
-// addManifestObjects has objects stay beside those that the past of the group named before.
+// addManifestObjects protects the objects of a new manifest from deletion, in addition to those of the previous one.
 func (h *Objects) addManifestObjects(id ident.GroupID, objects *roaring64.Bitmap) error {
 	h.mu.Lock()
 	both := objects.Clone()
@@ -240,7 +242,7 @@ func (h *Objects) addManifestObjects(id ident.GroupID, objects *roaring64.Bitmap
 	return h.s.Index.Objects.PutPast(id, both)
 }
 
-// setManifestObjects has the objects stay that the past of the group names now, and no others.
+// setManifestObjects protects exactly the given objects for the group's manifest.
 func (h *Objects) setManifestObjects(id ident.GroupID, objects *roaring64.Bitmap) error {
 	if err := h.s.Index.Objects.PutPast(id, objects); err != nil {
 		return err
@@ -251,20 +253,21 @@ func (h *Objects) setManifestObjects(id ident.GroupID, objects *roaring64.Bitmap
 	return nil
 }
 
+// HasManifest reports whether this node protects objects for a manifest of the group.
 func (h *Objects) HasManifest(id ident.GroupID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.manifests[id] != nil
 }
 
-// dropManifestObjects has no object stay for the past of the group.
+// dropManifestObjects stops protecting objects for the group's manifest.
 func (h *Objects) dropManifestObjects(id ident.GroupID) error {
 	h.mu.Lock()
-	_, told := h.manifests[id]
+	_, had := h.manifests[id]
 	delete(h.manifests, id)
 	delete(h.manifestPoint, id)
 	h.mu.Unlock()
-	if !told {
+	if !had {
 		return nil
 	}
 	return h.s.Index.Objects.ForgetPast(id)
@@ -276,7 +279,7 @@ func (h *Objects) setManifestPoint(id ident.GroupID, number uint64) {
 	h.manifestPoint[id] = number
 }
 
-// manifestHasDead reports whether the past of a group keeps objects that no entry refers to.
+// manifestHasDead reports whether the group's manifest protects an object that no index entry refers to.
 func (h *Objects) manifestHasDead(id ident.GroupID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

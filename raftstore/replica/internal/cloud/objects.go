@@ -20,32 +20,33 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Bucket is the bucket in which the nodes of a cluster keep store packs together, and the agreement on what is in it.
-// Errors are those of package bucket.
+// Bucket is the object store that the nodes of a cluster share, together with the cluster's agreement on its contents. Its errors
+// are those of package bucket.
 type Bucket interface {
-	// Put stores an object, durable on return.
+	// Put stores an object. The object is durable on return.
 	Put(ctx context.Context, content []byte) (pack.ID, error)
 	// Fetch reads n bytes of an object at off.
 	Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error)
-	// Cached and Keep are the cache of ranges on this node's disk.
+	// Cached and Keep read and fill the cache of object ranges on this node's disk.
 	Cached(id pack.ID, off, n uint32) []byte
 	Keep(id pack.ID, off uint32, content []byte)
-	// Check reads an object whole and compares it with its name.
+	// Check downloads an object and compares its hash with its name.
 	Check(ctx context.Context, id pack.ID, size uint32) error
-	// Keys, Key and PutKey are the wrapped data keys with which objects are encrypted; fresh leaves a key that is there as it is.
+	// Keys, Key and PutKey list, read and write the wrapped data keys that encrypt the objects. With fresh, PutKey does not
+	// overwrite an existing key.
 	Keys(ctx context.Context) ([]keys.ID, error)
 	Key(ctx context.Context, id keys.ID) ([]byte, error)
 	PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh bool) error
-	// Add has the cluster agree on an object that was put; o.Pack is not set. The number that it gets comes, on all nodes,
-	// by ChangeObjects; Add returns it with storepack.Shared set.
+	// Add makes the cluster agree on an uploaded object, whose o.Pack is not set yet. It returns the object's number with
+	// storepack.Shared set. All nodes learn the number through replica.Set.ChangeObjects.
 	Add(ctx context.Context, g ident.GroupID, o storepack.Object) (no uint32, err error)
-	// About describes a group, so that it can be made again with the points that its past tells of.
+	// About returns a description from which the group can be recreated with the points in its manifest.
 	About(g ident.GroupID) ([]byte, error)
 	past.Bucket
-	// Self is the identity of this node's folder.
+	// Self returns the identity of this node's data directory.
 	Self() ident.UUID
-	// Rank returns how many replicas of the group should put its blocks into the bucket rather than this node; below 0:
-	// this node should not.
+	// Rank returns how many other replicas come before this node for uploading the group's blocks. It is negative if this node
+	// should not upload them.
 	Rank(g ident.GroupID) int
 }
 
@@ -53,43 +54,43 @@ type Bucket interface {
 type BucketObject struct {
 	storepack.Object
 	Group     ident.GroupID
-	Condemned bool // entries must not begin to refer to it
+	Condemned bool // marked for deletion; no new entry may refer to it
 }
 
-// Objects is what a Set knows of the objects in the bucket, and reads them for the store. The Set owns it; lifter, indexer and
-// historian work by it. It calls the bucket and the stores, and guards the table of objects and the data keys.
+// Objects is the node's table of the objects in the bucket. It reads objects for the store, tracks which of them are in use, and
+// exchanges data keys with the bucket. It is safe for concurrent use.
 type Objects struct {
 	s           *store.Store
 	bucket      Bucket
 	uploadAfter time.Duration // see replica.Options.LiftAfter
 
-	atOpen map[uint32]storepack.Nonce // objects that were indexed when the set was opened
+	atOpen map[uint32]storepack.Nonce // the objects that were already indexed at Open
 
-	wake chan struct{} // buffers one: an object may be indexed
+	wake chan struct{} // wakes the Indexer; has a buffer of one
 
-	keyMu      sync.Mutex       // guards the two below, over calls to the bucket
-	keysSynced bool             // all data keys of the bucket were taken over
-	published  map[keys.ID]bool // data keys that are in the bucket
+	keyMu      sync.Mutex       // guards the next two fields and is held during calls to the bucket
+	keysSynced bool             // all data keys of the bucket have been imported
+	published  map[keys.ID]bool // data keys that this node has uploaded
 
 	mu          sync.Mutex
 	objects     map[uint32]*object
 	toBeIndexed map[uint32]bool
-	catalogues  map[pack.ID]*storepack.Catalogue // of objects that this node has put, until they are indexed
-	indexedOne  chan struct{}                    // closed when an object was indexed
-	err         map[string]error                 // what does not work now, by what it is
+	catalogues  map[pack.ID]*storepack.Catalogue // of objects that this node has uploaded, until they are indexed
+	indexedOne  chan struct{}                    // closed and replaced when an object has been indexed
+	err         map[string]error                 // current failures, by activity
 
-	manifestPoint map[ident.GroupID]uint64            // see Told
-	manifests     map[ident.GroupID]*roaring64.Bitmap // objects that the past of a group names, as this node has told it; replaced, never changed
+	manifestPoint map[ident.GroupID]uint64            // see ManifestPoint
+	manifests     map[ident.GroupID]*roaring64.Bitmap // objects of this node's manifest of each group; a bitmap is never modified
 }
 
-// object is one object, and this node's use of it.
+// object is an object in the bucket and this node's use of it.
 type object struct {
 	BucketObject
 	indexed bool
-	synced  bool            // that nothing refers to it was seen on stable storage
-	pins    int             // entries that refer to it are being written
-	touched uint64          // counts what may have ended synced
-	nonce   storepack.Nonce // once it is known, if frames are bound to it
+	synced  bool            // the durable state of the index has no reference to it
+	pins    int             // writers that are adding references to it
+	touched uint64          // incremented by every event that may invalidate synced
+	nonce   storepack.Nonce // binds the frames to the object; zero if unknown or unused
 }
 
 var _ storepack.Remote = (*Objects)(nil)
@@ -109,6 +110,7 @@ func (h *Objects) signal() {
 	}
 }
 
+// Find returns the object with the given pack number, or storepack.ErrNotFound.
 func (h *Objects) Find(no uint32) (BucketObject, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -153,7 +155,7 @@ func (h *Objects) End(no uint32) uint32 {
 	return o.Catalogue
 }
 
-// objectError gives errors of the bucket the meaning that those of store packs have.
+// objectError translates an error of the bucket into the corresponding error of package storepack.
 func objectError(o BucketObject, err error) error {
 	kind := storepack.ErrUnreachable
 	switch {
@@ -169,6 +171,7 @@ func objectError(o BucketObject, err error) error {
 	return fmt.Errorf("%w: object %d (%s): %w", kind, o.Pack&^storepack.Shared, o.ID, err)
 }
 
+// Set replaces the list of objects.
 func (h *Objects) Set(all []BucketObject) {
 	there := make(map[uint32]bool, len(all))
 	for _, o := range all {
@@ -185,6 +188,7 @@ func (h *Objects) Set(all []BucketObject) {
 	h.Change(all, gone)
 }
 
+// Change adds or updates the objects in changed, and removes those in gone.
 func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 	h.mu.Lock()
 	for _, c := range changed {
@@ -214,7 +218,8 @@ func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 	h.signal()
 }
 
-// Pin keeps an object from being deleted while entries that refer to it are written; false: it is condemned or gone.
+// Pin protects an object from deletion while entries that refer to it are written. It returns false if the object is condemned or
+// deleted.
 func (h *Objects) Pin(no uint32) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -236,14 +241,15 @@ func (h *Objects) unpin(no uint32) {
 	}
 }
 
-// Unused says which objects nothing on this node refers to.
+// Unused reports which objects this node no longer references.
 type Unused struct {
-	Dead      []uint32 // indexed and not condemned
-	Confirmed []uint32 // condemned: nothing refers to them, on stable storage, and nothing will while they are
-	Needed    []uint32 // condemned, and yet something does
-	Past      int      // referred to by nothing but the past of their group, until there is a newer one
+	Dead      []uint32 // indexed, unreferenced and not yet condemned
+	Confirmed []uint32 // condemned and durably unreferenced; no reference is added while they stay condemned
+	Needed    []uint32 // condemned, but still referenced
+	Past      int      // number of objects that only the current manifest of their group references
 }
 
+// Unused reports which objects this node no longer references. replica.Set.ObjectUse documents the contract.
 func (h *Objects) Unused(follows func(ident.GroupID) bool, limit int) (Unused, error) {
 	u, fresh := h.use(follows, limit)
 	if len(fresh) == 0 {
@@ -252,8 +258,8 @@ func (h *Objects) Unused(follows func(ident.GroupID) bool, limit int) (Unused, e
 	if h.s.Index.Full() != nil {
 		return u, nil
 	}
-	// Indexed for good: not even a node that lives through the agreement again will begin to refer to them. No lock is taken:
-	// a disk that runs full now must not delay those who read.
+	// Record the objects as indexed, so that the node does not refer to them again when it replays the Raft log. No lock is held
+	// here, because a disk that fills up now must not block readers.
 	for _, f := range fresh {
 		if err := h.s.Index.Objects.PutIndexed(f.no, f.nonce); err != nil {
 			return Unused{}, err
@@ -267,15 +273,15 @@ func (h *Objects) Unused(follows func(ident.GroupID) bool, limit int) (Unused, e
 	return u, nil
 }
 
-// unreferenced is a condemned object that nothing refers to, but perhaps on stable storage.
+// unreferenced is a condemned object without references in the index, which may not have been synced since.
 type unreferenced struct {
 	no      uint32
 	touched uint64
 	nonce   storepack.Nonce
 }
 
-// use finds what ObjectUse tells. Of condemned objects that nothing refers to it returns apart those of which that was not
-// synced yet.
+// use classifies the objects for Unused. Condemned objects whose lack of references is not known to be durable are returned in
+// fresh.
 func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fresh []unreferenced) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -305,12 +311,12 @@ func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fr
 }
 
 func (h *Objects) usedLocked(o *object) bool {
-	told := h.manifests[o.Group]
-	return o.pins > 0 || h.s.Index.Packs.Usage(o.Pack).Live > 0 || told != nil && told.Contains(uint64(o.Pack))
+	named := h.manifests[o.Group]
+	return o.pins > 0 || h.s.Index.Packs.Usage(o.Pack).Live > 0 || named != nil && named.Contains(uint64(o.Pack))
 }
 
-// confirm takes note that nothing refers to the objects, on stable storage, and returns those of which that is true: none that
-// was spared or referred to meanwhile.
+// confirm is called after the index was synced. It marks and returns the objects that were neither spared nor referenced
+// meanwhile.
 func (h *Objects) confirm(fresh []unreferenced) []uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -327,7 +333,7 @@ func (h *Objects) confirm(fresh []unreferenced) []uint32 {
 	return out
 }
 
-// setError notes what does not work, or with nil that it does.
+// setError records the failure of an activity, or clears it if err is nil.
 func (h *Objects) setError(what string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -341,7 +347,7 @@ func (h *Objects) setError(what string, err error) {
 	h.err[what] = err
 }
 
-// catalogue returns what is in an object.
+// catalogue returns the table of contents of an object.
 func (h *Objects) catalogue(ctx context.Context, o BucketObject) (*storepack.Catalogue, error) {
 	h.mu.Lock()
 	c := h.catalogues[o.ID]
@@ -362,7 +368,7 @@ func (h *Objects) catalogue(ctx context.Context, o BucketObject) (*storepack.Cat
 	return c, nil
 }
 
-// waitIndexed returns when an object is indexed here, or is gone, or that takes too long.
+// waitIndexed waits until this node has indexed the object or the object is deleted. It fails after indexWait.
 func (h *Objects) waitIndexed(ctx context.Context, no uint32) error {
 	timer := time.NewTimer(indexWait)
 	defer timer.Stop()
@@ -378,7 +384,7 @@ func (h *Objects) waitIndexed(ctx context.Context, no uint32) error {
 		}
 		select {
 		case <-news:
-		case <-time.After(100 * time.Millisecond): // the cluster's agreement is on its way here
+		case <-time.After(100 * time.Millisecond): // this node may not have applied the agreement yet
 		case <-timer.C:
 			return fmt.Errorf("object %d of the bucket is not indexed within %v", no&^storepack.Shared, indexWait)
 		case <-ctx.Done():
@@ -387,7 +393,7 @@ func (h *Objects) waitIndexed(ctx context.Context, no uint32) error {
 	}
 }
 
-// Load reads what the index has noted of the bucket.
+// Load reads the indexed objects and the manifests' objects from the index. It must be called before the table is used.
 func (h *Objects) Load() (err error) {
 	if h.atOpen, err = h.s.Index.Objects.Indexed(); err == nil {
 		h.manifests, err = h.s.Index.Objects.Pasts()
@@ -395,14 +401,14 @@ func (h *Objects) Load() (err error) {
 	return err
 }
 
-// Unindexed lists the objects that entries do not refer to yet.
+// Unindexed lists the objects that the Indexer has not processed yet.
 func (h *Objects) Unindexed() []uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Sorted(maps.Keys(h.toBeIndexed))
 }
 
-// noteIndexed takes note that entries refer to an object wherever they can.
+// noteIndexed records that every entry that can refer to the object does so.
 func (h *Objects) noteIndexed(o BucketObject, nonce storepack.Nonce) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -19,94 +19,94 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Paces of a lifter.
+// Timing of the Uploader.
 const (
-	uploadPollMax = 5 * time.Second // between two looks at what may be lifted
-	indexWait     = time.Minute     // for this node to index what it has lifted
-	rankPatience  = 2               // LiftAfters that a replica waits for each one whose rank is before its own
+	uploadPollMax = 5 * time.Second // longest pause between two rounds
+	indexWait     = time.Minute     // time allowed for this node to index an object that it has uploaded
+	rankPatience  = 2               // upload delays that a replica waits for each replica ranked before it
 )
 
-// Uploader puts blocks of this node's store packs into objects of the bucket, and has the cluster agree on them. An object
-// has blocks of one group. What is in it stays where it is on this node until the object is indexed; a crash in
-// between leaves an object in the bucket that nobody knows of, which is deleted in time. The Set owns it and its goroutine, which
-// alone has its state and that of its historian.
+// Uploader copies live blocks from local store packs into objects in the bucket, and makes the cluster agree on the objects. Each
+// object holds blocks of one group. The local copies stay until the object is indexed. A crash before the agreement leaves an
+// orphaned object, which the cluster deletes later. An Uploader is not safe for concurrent use.
 type Uploader struct {
 	h        *Objects
 	groups   *group.Table
 	deleter  PackDeleter
-	seen     map[uint32]time.Time              // when a pack was first seen
-	groupsIn map[uint32]map[ident.GroupID]bool // whose blocks are in a closed pack
-	tried    map[uint32]int64                  // live blocks of objects that could not be emptied
+	seen     map[uint32]time.Time              // when each pack was first seen
+	groupsIn map[uint32]map[ident.GroupID]bool // the groups that have blocks in each closed pack
+	tried    map[uint32]int64                  // live block counts of objects that a rewrite could not empty
 }
 
+// NewUploader returns an Uploader for the groups in the table.
 func NewUploader(h *Objects, groups *group.Table, deleter PackDeleter) *Uploader {
 	return &Uploader{h: h, groups: groups, deleter: deleter,
 		seen: map[uint32]time.Time{}, groupsIn: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
 }
 
-// Run works until the set is closed.
-func (l *Uploader) Run() {
-	s := l.h.s
+// Run uploads blocks and writes manifests until the store is closed.
+func (u *Uploader) Run() {
+	s := u.h.s
 	s.LowerPriority()
-	t := NewManifestWriter(l.h, l.groups, l.deleter)
-	for backoff.Sleep(s.Ctx, min(l.h.uploadAfter/2, uploadPollMax)) == nil {
-		err := errors.Join(l.Round(s.Ctx, time.Now()), l.RewriteSparse(s.Ctx))
-		told := t.round(s.Ctx, time.Now())
+	t := NewManifestWriter(u.h, u.groups, u.deleter)
+	for backoff.Sleep(s.Ctx, min(u.h.uploadAfter/2, uploadPollMax)) == nil {
+		err := errors.Join(u.Round(s.Ctx, time.Now()), u.RewriteSparse(s.Ctx))
+		manifestErr := t.round(s.Ctx, time.Now())
 		if s.Ctx.Err() != nil {
 			return
 		}
-		l.h.setError("storing packs in the bucket", err)
-		l.h.setError("telling the bucket which points there are", told)
+		u.h.setError("storing packs in the bucket", err)
+		u.h.setError("telling the bucket which points there are", manifestErr)
 	}
 }
 
-// Round lifts what is old enough.
-func (l *Uploader) Round(ctx context.Context, now time.Time) error {
-	s := l.h.s
-	if err := l.h.syncKeys(ctx); err != nil {
+// Round closes the packs that have waited long enough, and uploads the blocks that are due.
+func (u *Uploader) Round(ctx context.Context, now time.Time) error {
+	s := u.h.s
+	if err := u.h.syncKeys(ctx); err != nil {
 		return err
 	}
 	there := s.Packs.Packs()
 	var errs []error
 	for no := range there {
-		if _, known := l.seen[no]; !known {
-			l.seen[no] = now
+		if _, known := u.seen[no]; !known {
+			u.seen[no] = now
 		}
-		if !s.Packs.Closed(no) && now.Sub(l.seen[no]) >= l.h.uploadAfter {
+		if !s.Packs.Closed(no) && now.Sub(u.seen[no]) >= u.h.uploadAfter {
 			errs = append(errs, s.Packs.FinishPack())
 		}
 		if s.Packs.Closed(no) && s.Index.Packs.Usage(no).Live == 0 {
-			s.Index.Packs.PutDead(no) // its blocks may have died while it was appended to
+			s.Index.Packs.PutDead(no) // its blocks may have died while it was still open
 		}
 	}
-	errs = append(errs, l.deleter.DeleteDead())
-	for no := range l.seen {
+	errs = append(errs, u.deleter.DeleteDead())
+	for no := range u.seen {
 		if _, ok := there[no]; !ok {
-			delete(l.seen, no)
-			delete(l.groupsIn, no)
+			delete(u.seen, no)
+			delete(u.groupsIn, no)
 		}
 	}
-	groups, err := l.due(now)
+	groups, err := u.due(now)
 	errs = append(errs, err)
 	for id, frames := range groups {
-		if err := l.uploadFrames(ctx, id, frames); err != nil {
+		if err := u.uploadFrames(ctx, id, frames); err != nil {
 			errs = append(errs, fmt.Errorf("group %s: %w", id, err))
 			if errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, bucket.ErrAway) || ctx.Err() != nil {
-				break // the others would wait as long
+				break // the other groups would only run into the same timeout
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// due returns the frames of closed packs, by group, that it is this node's turn to lift.
-func (l *Uploader) due(now time.Time) (map[ident.GroupID][]store.Frame, error) {
-	s := l.h.s
+// due returns, by group, the frames of closed packs that it is this node's turn to upload.
+func (u *Uploader) due(now time.Time) (map[ident.GroupID][]store.Frame, error) {
+	s := u.h.s
 	var o *store.Owners
 	out := map[ident.GroupID][]store.Frame{}
 	var errs []error
 	for no := range s.Packs.Packs() {
-		if !s.Packs.Closed(no) || s.Index.Packs.Usage(no).Live == 0 || !l.anyDue(no, now) {
+		if !s.Packs.Closed(no) || s.Index.Packs.Usage(no).Live == 0 || !u.anyDue(no, now) {
 			continue
 		}
 		if o == nil {
@@ -121,10 +121,10 @@ func (l *Uploader) due(now time.Time) (map[ident.GroupID][]store.Frame, error) {
 			errs = append(errs, err)
 			continue
 		}
-		l.groupsIn[no] = map[ident.GroupID]bool{}
+		u.groupsIn[no] = map[ident.GroupID]bool{}
 		for id, list := range frames {
-			l.groupsIn[no][id] = true
-			if l.isDue(id, no, now) {
+			u.groupsIn[no][id] = true
+			if u.isDue(id, no, now) {
 				out[id] = append(out[id], list...)
 			}
 		}
@@ -132,25 +132,25 @@ func (l *Uploader) due(now time.Time) (map[ident.GroupID][]store.Frame, error) {
 	return out, errors.Join(errs...)
 }
 
-func (l *Uploader) isDue(id ident.GroupID, no uint32, now time.Time) bool {
-	rank := l.h.bucket.Rank(id)
-	return rank >= 0 && now.Sub(l.seen[no]) >= time.Duration(rank*rankPatience)*l.h.uploadAfter
+func (u *Uploader) isDue(id ident.GroupID, no uint32, now time.Time) bool {
+	rank := u.h.bucket.Rank(id)
+	return rank >= 0 && now.Sub(u.seen[no]) >= time.Duration(rank*rankPatience)*u.h.uploadAfter
 }
 
 // anyDue reports whether a pack may have frames that are due.
-func (l *Uploader) anyDue(no uint32, now time.Time) bool {
-	groups, known := l.groupsIn[no]
+func (u *Uploader) anyDue(no uint32, now time.Time) bool {
+	groups, known := u.groupsIn[no]
 	for id := range groups {
-		if l.isDue(id, no, now) {
+		if u.isDue(id, no, now) {
 			return true
 		}
 	}
 	return !known
 }
 
-// uploadFrames puts what is needed of frames of a group into objects, one after the other. A frame that can not be read is passed
-// over, so that it does not keep others from being lifted, and told of in the end.
-func (l *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []store.Frame) error {
+// uploadFrames uploads the live blocks of a group's frames as a series of objects. It skips unreadable frames, so that they do
+// not hold up the others, and returns the first such error at the end.
+func (u *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []store.Frame) error {
 	slices.SortFunc(frames, func(a, b store.Frame) int {
 		for _, d := range []int64{int64(a.Head.Volume) - int64(b.Head.Volume), int64(a.Head.Point) - int64(b.Head.Point),
 			int64(a.Head.Slots[0].Slot) - int64(b.Head.Slots[0].Slot)} {
@@ -160,61 +160,62 @@ func (l *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []
 		}
 		return 0
 	})
-	g, err := l.groups.Get(id)
+	g, err := u.groups.Get(id)
 	if err != nil {
 		return err
 	}
 	var bad error
 	for len(frames) > 0 {
-		made, n, err := l.gather(g, frames, &bad)
+		built, n, err := u.gather(g, frames, &bad)
 		if err != nil {
 			return err
 		}
 		frames = frames[n:]
-		if made == nil {
+		if built == nil {
 			continue
 		}
-		if err := l.upload(ctx, id, made); err != nil {
+		if err := u.upload(ctx, id, built); err != nil {
 			return err
 		}
 	}
 	return bad
 }
 
-// newObject is an object that is not stored yet.
+// newObject is an object that has been built but not uploaded.
 type newObject struct {
 	storepack.Object
 	content   []byte
 	catalogue *storepack.Catalogue
-	key       keys.ID // that it is encrypted with
+	key       keys.ID // valid if encrypted is set
 	encrypted bool
 }
 
-// gather builds an object of what is needed of frames, as many as fit, and returns how many they were; nil if nothing of
-// them is. The first that is damaged goes to bad.
-func (l *Uploader) gather(g *group.Group, frames []store.Frame, bad *error) (o *newObject, n int, err error) {
+// gather builds an object from the live blocks of as many frames as fit, and returns the number of frames consumed. The object is
+// nil if none of their blocks is live. The first damaged frame is reported in bad.
+func (u *Uploader) gather(g *group.Group, frames []store.Frame, bad *error) (o *newObject, n int, err error) {
 	if storepack.IsShared(frames[0].Ref.Pack) {
 		// Only this goroutine moves blocks out of objects, and reading from the bucket must not delay new points.
-		return l.build(g, frames, bad)
+		return u.build(g, frames, bad)
 	}
-	g.Exclusive(func() { o, n, err = l.build(g, frames, bad) })
+	g.Exclusive(func() { o, n, err = u.build(g, frames, bad) })
 	return o, n, err
 }
 
-func (l *Uploader) build(g *group.Group, frames []store.Frame, bad *error) (*newObject, int, error) {
-	volumes, numbers, err := l.h.s.VolumesOf(g.ID())
+// build implements gather, which does the locking.
+func (u *Uploader) build(g *group.Group, frames []store.Frame, bad *error) (*newObject, int, error) {
+	volumes, numbers, err := u.h.s.VolumesOf(g.ID())
 	if err != nil {
 		return nil, 0, err
 	}
-	encrypter, err := l.h.s.Opt.Keys.Encrypter(l.h.s.Ctx, g.ID())
+	encrypter, err := u.h.s.Opt.Keys.Encrypter(u.h.s.Ctx, g.ID())
 	if err != nil {
 		return nil, 0, err
 	}
-	m, err := l.h.s.Index.NewMover()
+	m, err := u.h.s.Index.NewMover()
 	if err != nil {
 		return nil, 0, err
 	}
-	b := objectBuilder{bad: bad, s: l.h.s, m: m, numbers: map[uint32][]uint32{}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
+	b := objectBuilder{bad: bad, s: u.h.s, m: m, numbers: map[uint32][]uint32{}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
 	for n, id := range volumes {
 		b.numbers[n] = numbers[id]
 	}
@@ -239,10 +240,10 @@ func (l *Uploader) build(g *group.Group, frames []store.Frame, bad *error) (*new
 		return nil, 0, err
 	}
 	out.Size, out.Newest = uint32(len(out.content)), b.newest
-	return out, n, out.check(l.h.s.Opt.Keys)
+	return out, n, out.check(u.h.s.Opt.Keys)
 }
 
-// objectBuilder collects the blocks of an object. Of an emptying it uses what finds out which blocks are needed.
+// objectBuilder collects the blocks of one object.
 type objectBuilder struct {
 	s       *store.Store
 	m       *index.Mover
@@ -259,10 +260,10 @@ type objectBuilder struct {
 	catalogue storepack.Catalogue
 	newest    uint64
 	began     bool
-	bad       *error // the first frame that is damaged
+	bad       *error // receives the error of the first damaged frame
 }
 
-// frame adds what is needed of a frame.
+// frame adds the live blocks of a frame.
 func (b *objectBuilder) frame(f *store.Frame) error {
 	if _, known := b.volumes[f.Head.Volume]; !known {
 		return nil
@@ -301,7 +302,7 @@ func (b *objectBuilder) frame(f *store.Frame) error {
 	return nil
 }
 
-// start begins a volume and point unless f goes on with the last one.
+// start begins a new run for the volume and point of f, unless f continues the current run.
 func (b *objectBuilder) start(f *store.Frame) {
 	b.newest = max(b.newest, f.Head.Point)
 	if b.began && b.volume == f.Head.Volume && b.point == f.Head.Point && f.Head.Slots[0].Slot > b.slot {
@@ -341,7 +342,7 @@ func (b *objectBuilder) put(f *store.Frame, c storepack.SlotChange, first uint8,
 	b.slot = c.Slot
 }
 
-// check reads an object back before anybody counts on it.
+// check decodes the object again before anything depends on it.
 func (o *newObject) check(ring *keys.Ring) error {
 	if err := storepack.CheckObject(o.content, o.Catalogue, ring); err != nil {
 		return fmt.Errorf("an object for the bucket does not read back: %w", err)
@@ -349,9 +350,9 @@ func (o *newObject) check(ring *keys.Ring) error {
 	return nil
 }
 
-// upload puts an object into the bucket, has the cluster agree on it and waits until this node has indexed it.
-func (l *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (err error) {
-	h := l.h
+// upload stores an object in the bucket, makes the cluster agree on it, and waits until this node has indexed it.
+func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (err error) {
+	h := u.h
 	if o.encrypted {
 		if err := h.publishKey(ctx, o.key); err != nil {
 			return err
@@ -373,20 +374,20 @@ func (l *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (
 	return h.waitIndexed(ctx, no)
 }
 
-// RewriteSparse puts what is live of objects that are mostly dead into new ones.
-func (l *Uploader) RewriteSparse(ctx context.Context) error {
-	h := l.h
+// RewriteSparse copies the live blocks of mostly dead objects into new objects.
+func (u *Uploader) RewriteSparse(ctx context.Context) error {
+	h := u.h
 	var bad error
-	for _, o := range h.mostlyDead(l.tried) {
+	for _, o := range h.mostlyDead(u.tried) {
 		if h.bucket.Rank(o.Group) != 0 {
 			continue
 		}
 		if !h.Pin(o.Pack) {
 			continue
 		}
-		frames, err := l.framesOf(ctx, o)
+		frames, err := u.framesOf(ctx, o)
 		if err == nil {
-			err = l.uploadFrames(ctx, o.Group, frames)
+			err = u.uploadFrames(ctx, o.Group, frames)
 		}
 		h.unpin(o.Pack)
 		if err != nil {
@@ -396,18 +397,18 @@ func (l *Uploader) RewriteSparse(ctx context.Context) error {
 			return err
 		}
 		bad = cmp.Or(bad, err)
-		l.tried[o.Pack] = h.s.Index.Packs.Usage(o.Pack).Live
+		u.tried[o.Pack] = h.s.Index.Packs.Usage(o.Pack).Live
 	}
 	return bad
 }
 
-// framesOf lists the frames of an object with the volume numbers of this node's index.
-func (l *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame, error) {
-	c, err := l.h.catalogue(ctx, o)
+// framesOf lists the frames of an object, translated to the volume numbers of this node's index.
+func (u *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame, error) {
+	c, err := u.h.catalogue(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	_, numbers, err := l.h.s.VolumesOf(o.Group)
+	_, numbers, err := u.h.s.VolumesOf(o.Group)
 	if err != nil {
 		return nil, err
 	}

@@ -6,23 +6,24 @@ import (
 )
 
 const (
-	SegmentBytes   = 128 << 20 // of a point, that are stored in one way at most
-	probeEvery     = 8         // one stretch in so many tries the way that has been slower
-	lightPenalty   = 1.5       // what storing loosely takes counts so often: it is expanded again, for standby disks
-	backlogDivisor = 8         // part of the disk's free space that what is bare may take
+	SegmentBytes   = 128 << 20 // amount of a point after which the method is chosen again
+	probeEvery     = 8         // one segment in this many tries the slower method
+	lightPenalty   = 1.5       // weight of light compression's time; such data is also decompressed for standby disks
+	backlogDivisor = 8         // uncompressed data may take one part in this many of the free space
 )
 
-// Policy chooses how points are stored in a hurry: loosely compressed, or bare, which spares a node that is short of processors the
-// second packing and costs one with a slow disk twice the writes. It takes whichever has been faster of late. Safe for concurrent use.
+// Policy chooses between light compression and no compression for points that must be stored fast. No compression saves processor
+// time, but doubles the writes, because the data is compressed later. The policy picks whichever method has recently been faster.
+// The zero Policy is ready to use, and is safe for concurrent use.
 type Policy struct {
 	mu         sync.Mutex
-	last       time.Time // when frames were stored in a hurry
+	last       time.Time // when frames were last stored fast
 	light, raw cost
 	segments   int
-	pending    int64 // bytes that compress and were stored bare, since all was last compressed again
+	pending    int64 // see Backlog
 }
 
-// cost is what storing in one way has taken of late.
+// cost is a moving sum of the time spent and the bytes stored with one method.
 type cost struct{ seconds, bytes float64 }
 
 func (e *cost) add(s Segment) {
@@ -30,70 +31,70 @@ func (e *cost) add(s Segment) {
 	e.seconds, e.bytes = e.seconds*kept+s.Took.Seconds(), e.bytes*kept+float64(s.Bytes)
 }
 
-// perByte is 0 for a way that was not tried, which therefore is.
+// perByte returns 0 for a method that has not been tried, so that it is chosen next.
 func (e *cost) perByte() float64 { return e.seconds / max(e.bytes, 1) }
 
-// Segment is a part of a point that is stored in one way.
+// Segment is a part of a point that is stored with one method. The writer fills in the measurements.
 type Segment struct {
 	Raw     bool
-	Bytes   int64 // of content; 0: it has not begun
-	Backlog int64 // bytes of its frames that are to be compressed again
+	Bytes   int64 // size of the content; 0 if the segment has not begun
+	Backlog int64 // size of the frames that must be compressed later
 	Took    time.Duration
 }
 
-// Begin chooses the way of the next stretch, on a disk with so many free bytes.
-func (h *Policy) Begin(free int64) Segment {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.pending+SegmentBytes > free/backlogDivisor {
+// Begin chooses the method for the next segment. free is the disk space, in bytes, that uncompressed data may count on.
+func (p *Policy) Begin(free int64) Segment {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.pending+SegmentBytes > free/backlogDivisor {
 		return Segment{}
 	}
-	bare := h.raw.perByte() <= lightPenalty*h.light.perByte()
-	if h.segments++; h.segments%probeEvery == 0 {
-		bare = !bare
+	raw := p.raw.perByte() <= lightPenalty*p.light.perByte()
+	if p.segments++; p.segments%probeEvery == 0 {
+		raw = !raw
 	}
-	return Segment{Raw: bare}
+	return Segment{Raw: raw}
 }
 
-// End learns from s.
-func (h *Policy) End(s Segment) {
+// End adds the measurements of a finished segment.
+func (p *Policy) End(s Segment) {
 	if s.Bytes == 0 {
 		return
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if s.Raw {
-		h.raw.add(s)
-		h.pending += s.Backlog
+		p.raw.add(s)
+		p.pending += s.Backlog
 	} else {
-		h.light.add(s)
+		p.light.add(s)
 	}
 }
 
-// NoteActivity says that frames are stored in a hurry.
-func (h *Policy) NoteActivity(now time.Time) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.last = now
+// NoteActivity records that frames were stored fast at the given time.
+func (p *Policy) NoteActivity(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.last = now
 }
 
-// IdleFor returns how long there has been no hurry.
-func (h *Policy) IdleFor() time.Duration {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return time.Since(h.last)
+// IdleFor returns the time since frames were last stored fast.
+func (p *Policy) IdleFor() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.last)
 }
 
-// ClearBacklog notes that all has been compressed again.
-func (h *Policy) ClearBacklog() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.pending = 0
+// ClearBacklog records that all data has been recompressed.
+func (p *Policy) ClearBacklog() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pending = 0
 }
 
 // Backlog returns the number of compressible bytes that were stored uncompressed and wait to be compressed.
-func (h *Policy) Backlog() int64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.pending
+func (p *Policy) Backlog() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.pending
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// candidates is the content around the hooks of one question.
+// candidates holds the leaves of the blocks around the anchors that one query has matched.
 type candidates struct {
 	r     *index.Reader
-	own   map[uint32]uint64 // volumes of the group that asks, and its newest point
+	own   map[uint32]uint64 // the newest point of the requesting group, by volume number
 	at    map[leaf.Leaf]pack.Location
 	leaf  map[pack.Location]leaf.Leaf
-	taken map[[3]uint64]bool // slots that are in it: volume, number, slot
+	taken map[[3]uint64]bool // slots already loaded, as volume, point number and slot
 }
 
 func newCandidates(s *store.Store, own ident.GroupID, heads []*store.Point) (*candidates, error) {
@@ -34,31 +34,31 @@ func newCandidates(s *store.Store, own ident.GroupID, heads []*store.Point) (*ca
 	return b, err
 }
 
-func (b *candidates) close(err error) error { return errors.Join(err, b.r.Close()) }
+func (c *candidates) close(err error) error { return errors.Join(err, c.r.Close()) }
 
-// load adds the segment that begins with the slot of h.
-func (b *candidates) load(h anchor) error {
+// load adds the segment that begins at the slot of h.
+func (c *candidates) load(h anchor) error {
 	var s, now index.Slot
 	for slot := h.slot; slot < h.slot+segmentSlots; slot++ {
 		key := [3]uint64{uint64(h.volume), h.number, slot}
-		if b.taken[key] {
+		if c.taken[key] {
 			continue
 		}
-		b.taken[key] = true
-		if _, err := b.r.Lookup(h.volume, slot, h.number, &s); err != nil {
+		c.taken[key] = true
+		if _, err := c.r.Lookup(h.volume, slot, h.number, &s); err != nil {
 			return err
 		}
-		if head, ok := b.own[h.volume]; ok {
-			if _, err := b.r.Lookup(h.volume, slot, head, &now); err != nil {
+		if head, ok := c.own[h.volume]; ok {
+			if _, err := c.r.Lookup(h.volume, slot, head, &now); err != nil {
 				return err
 			}
 		}
 		for i := range s {
 			if l := s[i].Leaf; l != 0 && l != now[i].Leaf {
 				p := pack.Location{Volume: h.volume, Number: h.number, Block: slot*index.SlotBlocks + uint64(i)}
-				b.leaf[p] = l
-				if _, ok := b.at[l]; !ok {
-					b.at[l] = p
+				c.leaf[p] = l
+				if _, ok := c.at[l]; !ok {
+					c.at[l] = p
 				}
 			}
 		}
@@ -66,25 +66,25 @@ func (b *candidates) load(h anchor) error {
 	return nil
 }
 
-// places returns a place for each leaf that has one, after that of the leaf before where that is possible.
-func (b *candidates) places(leaves []leaf.Leaf) []pack.Location {
+// places returns a location for each leaf that was found. It prefers the block that follows the previous leaf's location.
+func (c *candidates) places(leaves []leaf.Leaf) []pack.Location {
 	out := make([]pack.Location, len(leaves))
 	for i, l := range leaves {
 		if i > 0 && !out[i-1].IsZero() {
 			next := out[i-1]
 			next.Block++
-			if b.leaf[next] == l && l != 0 {
+			if c.leaf[next] == l && l != 0 {
 				out[i] = next
 				continue
 			}
 		}
-		out[i] = b.at[l]
+		out[i] = c.at[l]
 	}
 	return out
 }
 
-// Read fills p with the blocks from a place on that Find has told of, if a group of groups still has them there; what it
-// brings is whatever is there now.
+// Read fills p with the blocks that start at a location returned by Find, provided that the volume still belongs to one of
+// groups. It returns whatever is at the location now, so the caller must check the content.
 func (l *Finder) Read(groups []ident.GroupID, from pack.Location, p []byte) error {
 	for _, h := range l.groups.NewestOf(groups) {
 		for _, v := range h.Volumes {

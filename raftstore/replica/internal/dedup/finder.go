@@ -14,62 +14,64 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Bounds of a Lender.
+// Limits of a Finder.
 const (
-	anchorsMax      = 1 << 19     // of all domains, some 60 bytes each
-	anchorsMin      = 1 << 10     // of one domain
-	anchorMask      = 7           // one block in eight is a hook at first
-	segmentSlots    = 16          // slots around a hook that are looked at
-	segmentsMax     = 2048        // that one question looks at
-	learnTimeMax    = time.Second // that a question spends on learning what was not seen yet
-	learnCheckSlots = 256         // slots between two looks at the clock
+	anchorsMax      = 1 << 19     // anchors of all domains together, about 60 bytes each
+	anchorsMin      = 1 << 10     // anchors that each domain may keep at least
+	anchorMask      = 7           // initially, one block in eight is an anchor
+	segmentSlots    = 16          // slots that are examined around an anchor
+	segmentsMax     = 2048        // segments that one query examines
+	learnTimeMax    = time.Second // time that one query spends scanning new data
+	learnCheckSlots = 256         // slots between two checks of the clock
 )
 
-// Finder finds content that this node stores, of the groups of one domain: groups that may know of each other's content.
+// Finder finds blocks that this node already stores for the groups of one domain. A domain is a set of groups that are allowed to
+// deduplicate against each other.
 //
-// It keeps no index of all blocks. Of each volume it knows the leaves of a few blocks, the hooks, chosen by their content;
-// where a hook of a new volume is known, the leaves around it come from the snapshot index. What it knows is in memory
-// alone, bounded, and learned from the index when somebody asks. Safe for concurrent use.
+// There is no index of all blocks. The Finder remembers a sample of leaves, the anchors, which are selected by their value. When
+// a query matches an anchor, the leaves around it are read from the snapshot index. The anchors are held only in memory, are
+// limited in number, and are collected from the index during queries. A Finder is safe for concurrent use.
 type Finder struct {
 	s      *store.Store
 	groups *group.Table
 
-	mu    sync.Mutex
-	max   int
-	mask  uint64 // leaves that have a bit of it set are no hooks
-	hooks map[leaf.Leaf]anchor
-	seen  map[uint32]*progress // by number of the volume
+	mu      sync.Mutex
+	max     int
+	mask    uint64 // a leaf with any of these bits set is not an anchor
+	anchors map[leaf.Leaf]anchor
+	seen    map[uint32]*progress // by volume number
 }
 
-// anchor is where a block is: in a slot, as it is at a point.
+// anchor locates a sampled block by its slot and point.
 type anchor struct {
 	volume       uint32
 	slot, number uint64
 }
 
-// progress is how far a volume has been looked at: up to a point, and on the way to the next one up to a slot.
+// progress records that a volume has been scanned up to the point number, and that the scan for a later point resumes at slot
+// next.
 type progress struct {
 	number uint64
 	next   uint64
 }
 
-// NewFinder returns a Lender that knows nothing yet.
+// NewFinder returns a Finder without anchors.
 func NewFinder(s *store.Store, groups *group.Table) *Finder {
-	return &Finder{s: s, groups: groups, max: anchorsMax, mask: anchorMask, hooks: map[leaf.Leaf]anchor{}, seen: map[uint32]*progress{}}
+	return &Finder{s: s, groups: groups, max: anchorsMax, mask: anchorMask, anchors: map[leaf.Leaf]anchor{}, seen: map[uint32]*progress{}}
 }
 
-// Share makes l one of n Lenders that share the memory of hooks.
+// Share limits l to its share of the memory that n Finders have together.
 func (l *Finder) Share(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.max = max(anchorsMin, anchorsMax/n)
 }
 
-// isAnchor reports whether a gateway asks for a block with the leaf first of all.
+// isAnchor reports whether a leaf belongs to the sample that a gateway asks for first.
 func isAnchor(l leaf.Leaf) bool { return l != 0 && l&anchorMask == 0 }
 
-// Find returns for each leaf a place where a group of groups has such a block, or the zero Place. What own, the group
-// that asks, has at the same node's newest point of it is left out: its gateway has that too.
+// Find returns, for each leaf, the location of such a block in one of groups, or the zero Location. own is the requesting group.
+// Blocks that are unchanged in its newest point on this node are omitted, because its gateway has them too.
 func (l *Finder) Find(ctx context.Context, own ident.GroupID, groups []ident.GroupID, leaves []leaf.Leaf) ([]pack.Location, error) {
 	heads := l.groups.NewestOf(groups)
 	l.mu.Lock()
@@ -94,7 +96,7 @@ func (l *Finder) Find(ctx context.Context, own ident.GroupID, groups []ident.Gro
 	return b.places(leaves), nil
 }
 
-// segmentsLocked returns the segments in which hooks of leaves are, each once.
+// segmentsLocked returns the distinct segments that contain anchors matching the leaves.
 func (l *Finder) segmentsLocked(heads []*store.Point, leaves []leaf.Leaf) []anchor {
 	allowed := map[uint32]uint64{}
 	for _, h := range heads {
@@ -105,7 +107,7 @@ func (l *Finder) segmentsLocked(heads []*store.Point, leaves []leaf.Leaf) []anch
 	seen := map[anchor]bool{}
 	var out []anchor
 	for _, f := range leaves {
-		h, ok := l.hooks[f]
+		h, ok := l.anchors[f]
 		if !ok || !isAnchor(f) || h.number > allowed[h.volume] {
 			continue
 		}
@@ -118,7 +120,7 @@ func (l *Finder) segmentsLocked(heads []*store.Point, leaves []leaf.Leaf) []anch
 	return out
 }
 
-// learn adds what heads have and was not seen yet, for as long as a question may take.
+// learn collects anchors from the parts of heads that have not been scanned, for at most learnTimeMax.
 func (l *Finder) learn(ctx context.Context, heads []*store.Point) error {
 	end := time.Now().Add(learnTimeMax)
 	for _, h := range heads {
@@ -128,14 +130,14 @@ func (l *Finder) learn(ctx context.Context, heads []*store.Point) error {
 				return fmt.Errorf("looking at volume %s of point %d: %w", v.ID, h.Number, err)
 			}
 			if !done {
-				return nil // the rest with the next question
+				return nil // the next query continues the scan
 			}
 		}
 	}
 	return nil
 }
 
-// learnVolume adds what a volume has up to a point; done is false when it has not come to the end by the time end.
+// learnVolume collects the anchors of a volume up to a point. done is false if the deadline end came first.
 func (l *Finder) learnVolume(ctx context.Context, volume uint32, number uint64, end time.Time) (done bool, err error) {
 	p := l.seen[volume]
 	if p == nil {
@@ -191,18 +193,19 @@ func eachChanged(s *store.Store, volume uint32, from, to, next uint64, f func(sl
 	return err
 }
 
-// addLocked makes the hooks of a slot known. When they become too many, half of all are forgotten.
+// addLocked adds the anchors of a slot. When there are too many, it halves the sampling rate and drops the anchors that no longer
+// qualify.
 func (l *Finder) addLocked(volume uint32, slot, number uint64, s *index.Slot) {
 	for i := range s {
 		if f := s[i].Leaf; f != 0 && uint64(f)&l.mask == 0 {
-			l.hooks[f] = anchor{volume, slot, number}
+			l.anchors[f] = anchor{volume, slot, number}
 		}
 	}
-	for len(l.hooks) > l.max {
+	for len(l.anchors) > l.max {
 		l.mask = l.mask<<1 | 1
-		for f := range l.hooks {
+		for f := range l.anchors {
 			if uint64(f)&l.mask != 0 {
-				delete(l.hooks, f)
+				delete(l.anchors, f)
 			}
 		}
 	}

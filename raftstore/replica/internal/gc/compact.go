@@ -16,17 +16,17 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Compactor rewrites store packs that are mostly dead. It works on one group at a time, under the group's lock, so that
-// a point being taken in or forgotten never sees a block that moves; readers look up again what has moved. The Set owns it and its
-// goroutine, which alone has its state.
+// Compactor rewrites store packs that are mostly dead, and recompresses packs that were stored fast. It moves the blocks of one
+// group at a time with the group's work lock held, so that ingesting or forgetting a point never sees a block move. Readers take
+// no lock, and look a moved block up again. Only Signal and UntilIdle may be called concurrently with other methods.
 type Compactor struct {
 	s       *store.Store
 	opt     Options
 	policy  *compression.Policy
 	groups  *group.Table
 	deleter *Deleter
-	wake    chan struct{}    // buffers one: something died
-	stuck   map[uint32]int64 // live blocks of packs that could not be emptied, when that was tried
+	wake    chan struct{}    // has a buffer of one
+	stuck   map[uint32]int64 // live block counts of packs that compaction could not empty
 }
 
 // NewCompactor returns a Compactor that uses the options of deleter.
@@ -35,7 +35,7 @@ func NewCompactor(s *store.Store, groups *group.Table, deleter *Deleter, policy 
 		wake: make(chan struct{}, 1), stuck: map[uint32]int64{}}
 }
 
-// Signal has the compactor look for packs soon. It never blocks.
+// Signal asks the Compactor to look for work soon. It never blocks.
 func (c *Compactor) Signal() {
 	select {
 	case c.wake <- struct{}{}:
@@ -43,7 +43,7 @@ func (c *Compactor) Signal() {
 	}
 }
 
-// Run works until the set is closed.
+// Run compacts packs until the store is closed.
 func (c *Compactor) Run() {
 	c.s.LowerPriority()
 	var again <-chan time.Time
@@ -65,13 +65,13 @@ func (c *Compactor) Run() {
 	}
 }
 
-// Round empties every pack that is mostly dead, at the pace of Options.CompactBytesPerSec.
+// Round compacts every pack that is mostly dead, at the rate of Options.CompactBytesPerSec.
 func (c *Compactor) Round(ctx context.Context) error {
 	return c.compactAll(ctx, c.victims(), func() bool { return true })
 }
 
-// compactAll empties packs as long as goOn says so.
-func (c *Compactor) compactAll(ctx context.Context, victims []uint32, goOn func() bool) error {
+// compactAll compacts the given packs, and stops early when proceed returns false.
+func (c *Compactor) compactAll(ctx context.Context, victims []uint32, proceed func() bool) error {
 	if len(victims) == 0 {
 		return nil
 	}
@@ -89,19 +89,19 @@ func (c *Compactor) compactAll(ctx context.Context, victims []uint32, goOn func(
 			c.stuck[no] = live
 		}
 		errs = append(errs, c.deleter.DeleteDead())
-		if !pause(ctx, sizes[no], c.opt.CompactBytesPerSec) || !goOn() {
+		if !pause(ctx, sizes[no], c.opt.CompactBytesPerSec) || !proceed() {
 			break
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// pause waits as long as n bytes take at the rate, and reports whether ctx goes on.
+// pause sleeps for the time that n bytes take at the given rate. It returns false if ctx ends first.
 func pause(ctx context.Context, n, perSec int64) bool {
 	return backoff.Sleep(ctx, time.Duration(float64(n)/float64(perSec)*float64(time.Second))) == nil
 }
 
-// victims lists the packs to empty, those with the fewest live blocks first.
+// victims lists the packs to compact, those with the fewest live blocks first.
 func (c *Compactor) victims() []uint32 {
 	usage := c.s.Index.Packs.All()
 	var out []uint32
@@ -122,7 +122,7 @@ func (c *Compactor) victims() []uint32 {
 	return out
 }
 
-// CompactPack moves what is live in a pack to another one.
+// CompactPack moves the live blocks of a pack to another pack. It does not delete the pack.
 func (c *Compactor) CompactPack(ctx context.Context, o *store.Owners, no uint32) error {
 	frames, bad, err := o.Survey(no)
 	if err != nil {
@@ -177,9 +177,9 @@ type rewriter struct {
 	builder storepack.Builder
 	moves   []slotMove
 	group   ident.GroupID
-	took    int64 // bytes, by the blocks of moves where they were
+	took    int64 // bytes that the blocks in moves take in their old frames
 
-	volume uint32 // of the frame that is being built, its point and last slot
+	volume uint32 // volume, point and last slot of the frame that is being built
 	point  uint64
 	slot   uint64
 }
@@ -193,7 +193,7 @@ type slotMove struct {
 	position storepack.Position
 }
 
-// frame adds what is live of a frame to the builder.
+// frame adds the live blocks of a frame to the builder.
 func (e *rewriter) frame(f *store.Frame) error {
 	need := make([]store.Live, len(f.Head.Slots))
 	live := false
@@ -228,7 +228,7 @@ func (e *rewriter) frame(f *store.Frame) error {
 	return nil
 }
 
-// add puts what is needed of a slot into the builder.
+// add adds the live blocks of one slot to the builder.
 func (e *rewriter) add(f *store.Frame, c storepack.SlotChange, first uint8, n store.Live, content *storepack.Frame) {
 	if n.Data|n.Zero == 0 {
 		return
@@ -256,7 +256,7 @@ func (e *rewriter) add(f *store.Frame, c storepack.SlotChange, first uint8, n st
 	e.moves = append(e.moves, move)
 }
 
-// flush makes what was built durable and has the index say so.
+// flush makes the new frames durable, and then points the index to them.
 func (e *rewriter) flush() error {
 	if e.builder.Empty() {
 		return nil

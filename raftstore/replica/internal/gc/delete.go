@@ -18,8 +18,8 @@ type Options struct {
 	LingerBytes        int64
 }
 
-// Deleter deletes the store packs that have no live block. The Set owns it; whoever has made blocks die or move calls it. It calls
-// nothing but the stores, and guards the packs that linger.
+// Deleter deletes store packs that have no live block. Every part that frees or moves blocks calls it afterwards. It is safe for
+// concurrent use.
 type Deleter struct {
 	s   *store.Store
 	opt Options
@@ -33,10 +33,10 @@ func NewDeleter(s *store.Store, opt Options) *Deleter {
 	return &Deleter{s: s, opt: opt}
 }
 
-// DeleteDead deletes store packs without a live block. What the packs were deleted for is made durable before. After an error the next
-// call tries those again that are left.
+// DeleteDead deletes the store packs that have no live block. It first syncs the index, so that a crash cannot bring back a
+// reference to a deleted pack. After an error, the next call retries the remaining packs.
 func (d *Deleter) DeleteDead() error {
-	dead := slices.DeleteFunc(d.s.Index.Packs.TakeDead(), storepack.IsShared) // those are the cluster's to delete
+	dead := slices.DeleteFunc(d.s.Index.Packs.TakeDead(), storepack.IsShared) // the cluster deletes objects in the bucket
 	if len(dead) == 0 {
 		return nil
 	}
@@ -51,13 +51,13 @@ func (d *Deleter) DeleteDead() error {
 	return err
 }
 
-// deleteIfDead deletes a store pack if it has no live block and is not written to any more.
+// deleteIfDead deletes a store pack if it is closed and has no live block.
 func (d *Deleter) deleteIfDead(no uint32) error {
 	if d.s.Packs.Size(no) > 0 && !d.s.Packs.Closed(no) {
 		d.s.Index.Packs.PutDead(no)
 		return nil
 	}
-	if d.s.Index.Packs.Usage(no).Live > 0 { // what was appended to it last has come into the index since it was taken for dead
+	if d.s.Index.Packs.Usage(no).Live > 0 { // its last blocks entered the index after it was listed as dead
 		return nil
 	}
 	if d.s.Opt.HasBucket {
@@ -74,7 +74,7 @@ func (d *Deleter) deleteIfDead(no uint32) error {
 	return d.delete(no)
 }
 
-// delete deletes a store pack without a live block, or has that tried again.
+// delete deletes a store pack that has no live block, or queues it for another attempt.
 func (d *Deleter) delete(no uint32) error {
 	gone, err := d.s.Packs.Delete(no)
 	if err == nil && gone {
@@ -88,10 +88,11 @@ func (d *Deleter) delete(no uint32) error {
 	return nil
 }
 
-// notesEvery is between two looks at the packs that have nothing but notes.
+// notesEvery is the interval at which packs that contain only notes are checked. See store.Store.SaveNotes.
 const notesEvery = 6 * time.Hour
 
-// Run looks at such packs, at the pace of compaction, until the set is closed: no count tells when their points are forgotten.
+// Run periodically calls DeleteNotes until the store is closed. Polling is needed because no block count changes when the points
+// of such packs are forgotten.
 func (d *Deleter) Run() {
 	d.s.LowerPriority()
 	for wait := time.Minute; backoff.Sleep(d.s.Ctx, wait) == nil; wait = notesEvery {
@@ -101,6 +102,8 @@ func (d *Deleter) Run() {
 	}
 }
 
+// DeleteNotes deletes the packs that contain only notes, unless most of their notes are still needed. It keeps to the rate of
+// compaction.
 func (d *Deleter) DeleteNotes() error {
 	for no, bytes := range d.s.Packs.Packs() {
 		if !d.s.Index.Packs.OnlyNotes(no) || !d.s.Packs.Closed(no) {

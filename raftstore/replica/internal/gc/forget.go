@@ -7,11 +7,11 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Forgetter removes the points that are not kept from the index. The workers own it, and call it with the work of the group locked,
-// which has all of its state. Blocks die by that, so it calls the compactor and the deleter.
+// Forgetter removes the points that are no longer retained from the index. That frees blocks, so it then calls the Compactor and
+// the Deleter. All its state is in the groups.
 type Forgetter struct {
 	s          *store.Store
-	disksKnown func(*group.Group) bool // until then a disk may need any point
+	disksKnown func(*group.Group) bool // until this is true, a standby disk may need any point
 	compactor  *Compactor
 	deleter    *Deleter
 }
@@ -21,14 +21,14 @@ func NewForgetter(s *store.Store, c *Compactor, d *Deleter, disksKnown func(*gro
 	return &Forgetter{s: s, disksKnown: disksKnown, compactor: c, deleter: d}
 }
 
-// Step forgets what Reconcile and Forget have asked for, as far as it is not needed.
+// Step forgets the group's expired points, except those that are still needed. The caller holds the group's work lock.
 func (f *Forgetter) Step(g *group.Group) error {
 	if !f.disksKnown(g) {
 		return nil
 	}
 	todo, recheck, left := g.TakeExpired()
 	var failed error
-	if recheck && left { // no next point comes to remove what a crash has left of one
+	if recheck && left { // no later point will clean up an ingestion that a crash interrupted
 		if failed = f.s.Index.ForgetUnfinished(g.ID()); failed == nil {
 			failed = f.free()
 		}
@@ -52,8 +52,8 @@ func (f *Forgetter) Step(g *group.Group) error {
 	return errors.Join(failed, f.forget(g, todo))
 }
 
-// forgetsMax is how many points are forgotten in one step. A shorter retention rule may drop very many, and new points must not
-// wait for all of them.
+// forgetsMax limits the points that one step forgets. A shortened retention policy can expire very many points, and new points
+// must not wait for all of them.
 const forgetsMax = 64
 
 func (f *Forgetter) forget(g *group.Group, numbers []uint64) error {
@@ -81,7 +81,7 @@ func (f *Forgetter) forget(g *group.Group, numbers []uint64) error {
 	return f.free()
 }
 
-// free gives back the room of blocks that have died.
+// free reclaims the space of dead blocks.
 func (f *Forgetter) free() error {
 	f.compactor.Signal()
 	return f.deleter.DeleteDead()

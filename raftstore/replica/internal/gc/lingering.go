@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// lingering are closed store packs without a live block that stay for a while where there is a bucket: what they say of points that the
-// bucket was not told of yet is nowhere else, should the index be lost. Guarded by deleter.mu.
+// lingering holds dead store packs whose deletion is delayed because there is a bucket. Until a manifest covers their points,
+// these packs are the only source from which a lost index could recover those points. It is guarded by Deleter.mu.
 type lingering struct {
 	since map[uint32]time.Time
 	bytes map[uint32]int64
 	sum   int64
 }
 
-// linger reports whether a pack that could be deleted stays until endLingering.
+// linger reports whether the deletion of a dead pack is delayed until EndLingering.
 func (d *Deleter) linger(no uint32, bytes int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -31,14 +31,15 @@ func (d *Deleter) linger(no uint32, bytes int64) bool {
 	return true
 }
 
-// EndLingering deletes the packs that began to linger before told, and the oldest while there are more than Options.LingerBytes.
-func (d *Deleter) EndLingering(told time.Time) {
+// EndLingering deletes the packs that began to linger before the given time. It also deletes the oldest packs while the total
+// exceeds Options.LingerBytes.
+func (d *Deleter) EndLingering(before time.Time) {
 	d.mu.Lock()
 	r := &d.lingering
 	order := slices.SortedFunc(maps.Keys(r.since), func(a, b uint32) int { return cmp.Or(r.since[a].Compare(r.since[b]), cmp.Compare(a, b)) })
 	var out []uint32
 	for _, no := range order {
-		if !r.since[no].Before(told) && r.sum <= d.opt.LingerBytes {
+		if !r.since[no].Before(before) && r.sum <= d.opt.LingerBytes {
 			break
 		}
 		r.sum -= r.bytes[no]
@@ -54,7 +55,7 @@ func (d *Deleter) EndLingering(told time.Time) {
 	}
 }
 
-// LingeringBytes is the size of the packs that linger.
+// LingeringBytes returns the size of the dead packs whose deletion is delayed.
 func (d *Deleter) LingeringBytes() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

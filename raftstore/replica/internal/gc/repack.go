@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// repackPacks is how many packs are compressed again between two looks for packs that are mostly dead, which free more.
+// repackPacks limits the packs that are recompressed before the Compactor checks for mostly dead packs again, which free more
+// space.
 const repackPacks = 64
 
-// repack empties packs that were written in a hurry, which compresses their blocks well, once there has been no hurry for
-// Options.RepackAfter. It returns when it is to be called again; 0: nothing is left. Blocks that go to a bucket are compressed again
-// on their way.
+// repack rewrites packs that were stored fast with full compression, once nothing has been stored fast for Options.RepackAfter.
+// It returns the delay until the next call, or 0 if nothing is left. With a bucket it does nothing, because the upload
+// recompresses the blocks.
 func (c *Compactor) repack(ctx context.Context) (again time.Duration, err error) {
 	if c.s.Opt.HasBucket {
 		return 0, nil
@@ -47,7 +48,7 @@ func (c *Compactor) repack(ctx context.Context) (again time.Duration, err error)
 	return again, nil
 }
 
-// UntilIdle is what is left of Options.RepackAfter.
+// UntilIdle returns how much of Options.RepackAfter has yet to pass before recompression may start.
 func (c *Compactor) UntilIdle() time.Duration {
 	return c.opt.RepackAfter - c.policy.IdleFor()
 }

@@ -16,61 +16,60 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Waits between two tries of a group that can not go on.
+// Delays between attempts to ingest a point that fails.
 const (
 	retryMin         = 100 * time.Millisecond
 	retryMax         = 30 * time.Second
-	diskFullRetryMax = 2 * time.Second // at most, when the disk is full
+	diskFullRetryMax = 2 * time.Second // the longest delay when the disk is full
 )
 
-// Group is the state of one group on this node: what waits to be taken in, its newest point, and what may be forgotten. It does no
-// work; it tells the scheduler when there is some.
+// Group is the state of one group on this node: the queue of points to ingest, the newest point, and the points that are retained
+// or pinned. It does no I/O, and notifies the Scheduler when there is work. It is safe for concurrent use.
 type Group struct {
 	sched *Scheduler
 	log   *slog.Logger
 	id    ident.GroupID
 
-	forgets atomic.Uint64 // points hidden so far; see Point.check
+	forgets atomic.Uint64 // see ForgetCount
 
-	// work is locked by whoever writes entries of the group's volumes: one worker at a time, or the compactor. It is taken
-	// before mu.
+	// work is held by whoever writes index entries of the group's volumes; see Exclusive. It is acquired before mu.
 	work sync.Mutex
 
 	mu         sync.Mutex
-	queue      []Entry                 // not taken in, in order of number
-	waited     bool                    // queue[0] has had to wait for the point before it
-	copying    uint64                  // number of the point that is being copied from a peer, or has just been; 0: none
-	gaps       []Gap                   // as of the last recheck
-	newest     *store.Point            // nil: nothing taken in yet
-	err        error                   // what keeps queue[0] from being taken in
-	retryDelay time.Duration           // until the next try, while err is set
-	timer      *time.Timer             // nil: no try is due
-	changed    chan struct{}           // closed and replaced whenever something above changes
-	retained   map[uint64]bool         // numbers to keep, by the last Reconcile and Advance; nil: no Reconcile came yet
-	knownUpTo  uint64                  // the last point that the last Reconcile knew of
-	recheck    bool                    // numbers that are not kept may be in the index
-	left       bool                    // the last Reconcile kept nothing: the group is none of this node's
-	expired    []uint64                // numbers to forget as soon as nothing needs them
-	pins       map[ident.UUID][]uint64 // numbers of the points that a disk needs, by disk
+	queue      []Entry                 // not yet ingested, in ascending order
+	waited     bool                    // queue[0] had to wait for the previous point
+	copying    uint64                  // the point that is being, or was just, copied from a peer; 0 if none
+	gaps       []Gap                   // as of the last FindGaps
+	newest     *store.Point            // nil if no point has been ingested
+	err        error                   // why queue[0] cannot be ingested
+	retryDelay time.Duration           // delay before the next attempt, while err is set
+	timer      *time.Timer             // non-nil while a retry is pending
+	changed    chan struct{}           // closed and replaced to wake the callers of Watch
+	retained   map[uint64]bool         // from the last Reconcile and later entries; nil before the first Reconcile
+	knownUpTo  uint64                  // the newest point that the last Reconcile knew of
+	recheck    bool                    // the index may contain points that are not retained
+	left       bool                    // the last Reconcile retained nothing: the node no longer stores the group
+	expired    []uint64                // points to forget as soon as they are not needed
+	pins       map[ident.UUID][]uint64 // pinned point numbers, by owner
 }
 
 func newGroup(id ident.GroupID, sched *Scheduler, log *slog.Logger) *Group {
 	return &Group{sched: sched, log: log, id: id, changed: make(chan struct{}), pins: map[ident.UUID][]uint64{}}
 }
 
-// Notify wakes all who wait for news.
+// Notify wakes all callers that wait on the channel from Watch.
 func (g *Group) Notify() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.notifyLocked()
 }
 
-// notifyLocked wakes all who wait for news.
 func (g *Group) notifyLocked() {
 	close(g.changed)
 	g.changed = make(chan struct{})
 }
 
+// Enqueue appends a committed point to the queue. It ignores an entry that is not newer than those already known.
 func (g *Group) Enqueue(e Entry) {
 	g.mu.Lock()
 	last := uint64(0)
@@ -86,12 +85,13 @@ func (g *Group) Enqueue(e Entry) {
 	}
 	g.queue, g.left = append(g.queue, e), false
 	if g.retained != nil {
-		g.retained[e.Number] = true // the last Reconcile may not have known of it
+		g.retained[e.Number] = true // the last Reconcile may not have known this point
 	}
 	g.mu.Unlock()
 	g.Schedule()
 }
 
+// Retry cancels the backoff delay and schedules the group.
 func (g *Group) Retry() {
 	g.mu.Lock()
 	g.retryDelay = 0
@@ -100,6 +100,7 @@ func (g *Group) Retry() {
 	g.Schedule()
 }
 
+// StopTimer cancels a pending retry.
 func (g *Group) StopTimer() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -113,19 +114,20 @@ func (g *Group) stopTimerLocked() {
 	}
 }
 
-// MarkIngested makes p the newest point, that of e or a later one; nil says that e's was there already.
+// MarkIngested records that p is the newest point, and removes the entries up to it from the queue. p is the point of e or a
+// later one, or nil if the point of e was already stored. It reports whether the group has more work.
 func (g *Group) MarkIngested(e Entry, p *store.Point) (more bool) {
 	g.mu.Lock()
 	number := e.Number
 	if p != nil {
 		g.newest, number = p, p.Number
-		if g.expiredLocked(number) { // what builds on it is taken in now, or the node stores the group no more
+		if g.expiredLocked(number) { // it was needed only as a base for later points, or the node has left the group
 			g.expired = append(g.expired, number)
 		}
 	}
 	for ; len(g.queue) > 0 && g.queue[0].Number <= number; g.queue = g.queue[1:] {
 		if passed := g.queue[0].Number; passed < number && !g.expiredLocked(passed) {
-			g.recheck = true // it is a gap now
+			g.recheck = true // the skipped point is now a gap
 		}
 	}
 	if g.copying != number {
@@ -141,11 +143,11 @@ func (g *Group) MarkIngested(e Entry, p *store.Point) (more bool) {
 	return more
 }
 
-// MarkFailed latches err and has the entry tried again later.
+// MarkFailed records why e could not be ingested, and schedules a retry with exponential backoff.
 func (g *Group) MarkFailed(e Entry, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.queue) == 0 { // the node has left the group meanwhile: no later point would clear the error
+	if len(g.queue) == 0 { // the node has left the group, so no later point would clear the error
 		return
 	}
 	g.err = fmt.Errorf("group %s: point %d is not taken in: %w", g.id, e.Number, err)
@@ -163,24 +165,24 @@ func (g *Group) MarkFailed(e Entry, err error) {
 	g.log.Error("replica: point not taken in", "group", g.id, "number", e.Number, "again_in", g.retryDelay, "err", err)
 }
 
-// Schedule has a worker look at the group soon.
+// Schedule asks for a worker to process the group soon. It does not block.
 func (g *Group) Schedule() { g.sched.add(g) }
 
-// Lagging reports whether points come faster than they are taken in.
+// Lagging reports whether points arrive faster than they are ingested.
 func (g *Group) Lagging() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.waited || len(g.queue) > 1
 }
 
-// OutOfSpace reports whether the next point has found no room.
+// OutOfSpace reports whether the last attempt to ingest a point failed because the disk was full.
 func (g *Group) OutOfSpace() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return errors.Is(g.err, storepack.ErrFull)
 }
 
-// Pending returns the entries of the queue whose points are kept.
+// Pending returns the queued entries whose points are retained.
 func (g *Group) Pending() []Entry {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -191,7 +193,7 @@ func (g *Group) pendingLocked() []Entry {
 	return slices.DeleteFunc(slices.Clone(g.queue), func(e Entry) bool { return g.expiredLocked(e.Number) })
 }
 
-// MarkCopying notes which point is being copied.
+// MarkCopying records which point is being copied from a peer.
 func (g *Group) MarkCopying(number uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -252,15 +254,15 @@ func (g *Group) Next() (e Entry, newest *store.Point, state QueueState) {
 	return g.queue[0], g.newest, QueueReady
 }
 
-// Entry is one committed point of a group. Number grows by commit within the group, on all timelines; neither it nor
-// the commit ever changes.
+// Entry is one committed point of a group. Number increases with each commit of the group, across all timelines. Neither the
+// number nor the commit ever changes.
 type Entry struct {
 	Number uint64
 	Commit *chain.Commit
-	From   Commits // for Reconcile, in place of Commit: it is asked when the point is to be taken in
+	From   Commits // may replace Commit in Reconcile; consulted when the point is ingested
 }
 
-// WithCommit returns e with its Commit.
+// WithCommit returns e with Commit set, loading it from e.From if necessary.
 func (e Entry) WithCommit() (_ Entry, err error) {
 	if e.Commit == nil {
 		e.Commit, err = e.From.Commit(e.Number)
@@ -268,7 +270,7 @@ func (e Entry) WithCommit() (_ Entry, err error) {
 	return e, err
 }
 
-// Commits has the commits of a group's points, by number.
+// Commits looks up the commits of a group's points by number.
 type Commits interface {
 	Commit(number uint64) (*chain.Commit, error)
 }

@@ -5,27 +5,27 @@ import (
 	"slices"
 )
 
-// Lack is what a node lacks of a group, beside the points that it is taking in as usual.
+// Lack describes the points of a group that a node is missing, apart from those that it is ingesting normally.
 type Lack struct {
-	Behind int   // kept points that wait while it copies from peers, or keeps failing
-	Err    error // why it keeps failing
-	Gaps   []Gap // ascending
+	Behind int   // retained points that wait while the node copies from a peer or keeps failing
+	Err    error // why the node keeps failing
+	Gaps   []Gap // in ascending order
 
-	// Needs are the points that peers should keep: the one that it copies, which may take longer than retention allows, and its own
-	// newest, from which they list the changes.
+	// Needs lists the points that peers should keep. One is the point being copied, because the copy may take longer than
+	// retention allows. The other is this node's newest point, from which the peers list the changes.
 	Needs []uint64
 }
 
-// Gap is a stretch of numbers in which a node lacks all kept points, although it has a later one. The index takes points in the order of
-// their numbers, so a gap stays as long as its points do.
+// Gap is a range of point numbers in which a node has none of the retained points, although it has a later point. The index
+// accepts points only in ascending order, so a gap lasts until its points expire.
 type Gap struct{ First, Last uint64 }
 
-// FindGaps compares what is kept with the numbers of the points that the node has, ascending. The group's work is locked.
+// FindGaps recomputes the gaps from have, the ascending numbers of the points in the index. The caller holds the work lock.
 func (g *Group) FindGaps(have []uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.gaps = nil
-	before := -1 // of have, the index of the point after the last gap
+	before := -1 // index in have of the point that follows the last gap
 	for _, n := range slices.Sorted(maps.Keys(g.retained)) {
 		switch i, found := slices.BinarySearch(have, n); {
 		case found || g.newest == nil || n >= g.newest.Number:
@@ -45,7 +45,7 @@ func (g *Group) Lack() Lack {
 	if len(g.queue) == 0 {
 		return l
 	}
-	if g.retryDelay >= retryMax { // it has failed for about a minute
+	if g.retryDelay >= retryMax { // the node has been failing for about a minute
 		l.Err = g.err
 	}
 	if g.copying > 0 {

@@ -8,12 +8,12 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// expiredLocked reports whether the point is not kept, by the last Reconcile.
+// expiredLocked reports whether the last Reconcile knew of the point and did not retain it.
 func (g *Group) expiredLocked(number uint64) bool {
 	return g.retained != nil && !g.retained[number] && number <= g.knownUpTo
 }
 
-// Needed reports whether the point must stay, and why for the time being only: it is the newest, or a disk needs it.
+// Needed reports whether an expired point must not be forgotten yet, because it is pinned or is not older than the newest point.
 func (g *Group) Needed(number uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -105,13 +105,14 @@ func (g *Group) CountForget() { g.forgets.Add(1) }
 // ForgetCount returns the number of points hidden so far. A reader that sees it change must check that its point still exists.
 func (g *Group) ForgetCount() uint64 { return g.forgets.Load() }
 
-// Pin keeps the points that a disk needs.
+// Pin replaces the points that the owner id, such as a standby disk, protects from being forgotten.
 func (g *Group) Pin(id ident.UUID, needs []uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pins[id] = needs
 }
 
+// Unpin removes the pins of the owner id.
 func (g *Group) Unpin(id ident.UUID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -2,25 +2,27 @@ package group
 
 import "sync"
 
-// Lane is a queue of groups with workers of its own, so that a small point never waits for the large ones of other groups.
+// Lane is a queue of groups with its own workers. There are two, so that a small point never waits for other groups' large
+// points.
 type Lane int
 
 const (
-	Small Lane = iota // where all work begins
-	Large             // where a group goes for one point, when that has turned out to be large
+	Small Lane = iota // all work starts here
+	Large             // a group moves here for one point when that point turns out to be large
 	lanes
 )
 
-// Scheduler hands groups that have work to workers, each to one at a time, in turn. The Set owns it; it calls nothing.
+// Scheduler hands out groups that have work in round-robin order, each to one worker at a time. It is safe for concurrent use.
 type Scheduler struct {
 	mu     sync.Mutex
 	wake   [lanes]sync.Cond
 	ready  [lanes][]*Group
-	queued map[*Group]bool // in ready
-	busy   map[*Group]bool // with a worker; true: it has got more work meanwhile
+	queued map[*Group]bool // groups that are in ready
+	busy   map[*Group]bool // groups that a worker has; true if more work has arrived meanwhile
 	closed bool
 }
 
+// NewScheduler returns a Scheduler without work.
 func NewScheduler() *Scheduler {
 	q := &Scheduler{queued: map[*Group]bool{}, busy: map[*Group]bool{}}
 	for l := range lanes {
@@ -29,7 +31,7 @@ func NewScheduler() *Scheduler {
 	return q
 }
 
-// add has a worker look at g soon.
+// add queues g in the small lane, or notes the new work if a worker has g.
 func (q *Scheduler) add(g *Group) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -49,7 +51,7 @@ func (q *Scheduler) pushLocked(g *Group, l Lane) {
 	q.wake[l].Signal()
 }
 
-// Next waits for a group with work; nil when the scheduler is closed.
+// Next waits for a group with work in the lane. It returns nil once the Scheduler is closed.
 func (q *Scheduler) Next(l Lane) *Group {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -66,7 +68,7 @@ func (q *Scheduler) Next(l Lane) *Group {
 	return g
 }
 
-// Done ends a worker's turn with g; with more, g goes to the end of the lane.
+// Done returns g from a worker. If more is set or new work has arrived, g goes to the end of lane l.
 func (q *Scheduler) Done(g *Group, more bool, l Lane) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -77,6 +79,7 @@ func (q *Scheduler) Done(g *Group, more bool, l Lane) {
 	}
 }
 
+// Close makes all current and future calls of Next return nil.
 func (q *Scheduler) Close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -11,8 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Table is the table of the groups that a node has heard of. The Set owns it. It guards the table alone, reads the index, and hands a
-// group with work to the scheduler.
+// Table holds the groups that this node knows. Its mutex guards only the table, not the groups. It is safe for concurrent use.
 type Table struct {
 	s     *store.Store
 	sched *Scheduler
@@ -27,7 +26,7 @@ func NewTable(s *store.Store, sched *Scheduler) *Table {
 	return &Table{s: s, sched: sched, byID: map[ident.GroupID]*Group{}}
 }
 
-// Get returns the state of a group, which it loads when it is asked for the first time.
+// Get returns a group, loading its newest point from the index on first use. It returns store.ErrClosed after Close.
 func (t *Table) Get(id ident.GroupID) (*Group, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -38,7 +37,7 @@ func (t *Table) Get(id ident.GroupID) (*Group, error) {
 		return g, nil
 	}
 	g := newGroup(id, t.sched, t.s.Opt.Logger)
-	p, err := t.s.Index.Points.Before(id, math.MaxUint64) // a later one was being forgotten, when the node stored the group no more
+	p, err := t.s.Index.Points.Before(id, math.MaxUint64) // skips later points that were being forgotten when the node left the group
 	if err == nil {
 		g.newest, err = store.NewPoint(p)
 	}
@@ -49,6 +48,7 @@ func (t *Table) Get(id ident.GroupID) (*Group, error) {
 	return g, nil
 }
 
+// All returns the known groups in no particular order.
 func (t *Table) All() []*Group {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -59,7 +59,7 @@ func (t *Table) All() []*Group {
 	return out
 }
 
-// NewestOf is the newest point of each of the groups that this node stores.
+// NewestOf returns the newest point of each of the given groups that this node stores.
 func (t *Table) NewestOf(groups []ident.GroupID) []*store.Point {
 	var out []*store.Point
 	for _, id := range groups {
@@ -76,7 +76,7 @@ func (t *Table) NewestOf(groups []ident.GroupID) []*store.Point {
 	return out
 }
 
-// IngestedUpTo returns a group if the node has taken it in up to a point.
+// IngestedUpTo returns the group, and whether the node stores it and has ingested the point with the given number or a later one.
 func (t *Table) IngestedUpTo(id ident.GroupID, number uint64) (*Group, bool) {
 	t.mu.Lock()
 	g := t.byID[id]
@@ -88,7 +88,7 @@ func (t *Table) IngestedUpTo(id ident.GroupID, number uint64) (*Group, bool) {
 	return g, newest != nil && newest.Number >= number
 }
 
-// Close refuses all groups from now on, and reports whether it is the first to do so.
+// Close makes Get fail from now on. It reports whether this was the first call.
 func (t *Table) Close() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

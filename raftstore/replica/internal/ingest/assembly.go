@@ -22,33 +22,32 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// blockPool are the buffers of changed blocks, leaf.BlockSize bytes each.
+// blockPool holds buffers for changed blocks.
 var blockPool = sync.Pool{New: func() any { return new([leaf.BlockSize]byte) }}
 
-// assembly is where the chunks of one point come together as whole blocks. When it has grown to assemblyBytes, its
-// blocks are written to the store and to the index under the new point, where nobody sees them before commit, and it
-// goes on empty. Not safe for concurrent use.
+// assembly merges the chunks of one point into whole blocks. Whenever it holds Options.AssemblyBytes, it writes the blocks to the
+// store and the index and continues empty. They are invisible to readers until commit. It is not safe for concurrent use.
 type assembly struct {
 	s      *store.Store
 	opt    *Options
 	policy *compression.Policy
 	e      group.Entry
 	point  ident.Point
-	base   *store.Point // nil: the empty group
+	base   *store.Point // nil if the point builds on an empty group
 	intake *index.Intake
 	reader *index.Reader
 
 	volumes map[ident.VolumeID]*newVolume
-	order   []*newVolume // by number
-	bytes   int64        // of changed blocks in memory
+	order   []*newVolume // sorted by volume number
+	bytes   int64        // memory taken by changed blocks
 
-	locator    *cloud.Locator // what the bucket has already; nil: nothing is known of it
+	locator    *cloud.Locator // finds blocks that are already in the bucket; may be nil
 	lane       group.Lane
-	changes    int64               // bytes of chunks so far
+	changes    int64               // total size of the chunks so far
 	pool       *workerPool         // nil in the small lane
-	fast       bool                // frames are compressed loosely, or not at all
-	outOfSpace bool                // the try before found no room
-	segment    compression.Segment // of a hurry, that is being stored
+	fast       bool                // frames get light compression or none
+	outOfSpace bool                // the previous attempt failed because the disk was full
+	segment    compression.Segment // the current segment, if fast is set
 	encrypter  *keys.Encrypter
 	batches    []*batch // not stored yet; the last one is being filled
 	appended   []storepack.Batch
@@ -59,22 +58,22 @@ type newVolume struct {
 	id      ident.VolumeID
 	number  uint32
 	size    int64
-	oldSize int64      // at base; 0 if base lacks it
-	state   leaf.State // of what was written so far
+	oldSize int64      // size at the base point; 0 if that lacks the volume
+	state   leaf.State // state hash of the content written so far
 	want    leaf.State
 	blocks  map[uint64]*newBlock
-	touched ranges      // what the point changes, for errors
-	old     *store.View // content at base; nil if base lacks it
+	touched ranges      // ranges that the point changes, for error messages
+	old     *store.View // content at the base point; nil if that lacks the volume
 }
 
-// newBlock is one block as the new point has it.
+// newBlock is the content of one block at the new point.
 type newBlock struct {
-	data   *[leaf.BlockSize]byte // nil: zero
+	data   *[leaf.BlockSize]byte // nil for a zero block
 	class  classify.Class
-	remote *index.Block // not nil: it is in the bucket, there; data is nil
+	remote *index.Block // if not nil, the block's location in the bucket; data is then nil
 }
 
-// newAssembly begins the intake of a point on top of base; newest is the group's newest point.
+// newAssembly starts to ingest a point on top of base. newest is the group's newest point.
 func (in *ingester) newAssembly(l group.Lane, e group.Entry, p ident.Point, base, newest *store.Point) (*assembly, error) {
 	a := &assembly{s: in.s, opt: in.opt, policy: in.policy, lane: l, e: e, point: p, base: base,
 		volumes: map[ident.VolumeID]*newVolume{}}
@@ -103,8 +102,9 @@ func (in *ingester) newAssembly(l group.Lane, e group.Entry, p ident.Point, base
 	return a, nil
 }
 
-// addVolumes sets up the volumes of the commit. A volume that base has goes on; another one begins empty. The number
-// of a volume that base has and the newest point lacks is not used again, since its history ends there.
+// addVolumes sets up the volumes of the commit. A volume that exists at the base point continues from there, and any other starts
+// empty. A volume that exists at the base point but not at the newest point gets a new number, because the history of its old
+// number has ended.
 func (a *assembly) addVolumes(newest *store.Point) error {
 	for i := range a.e.Commit.Volumes {
 		c := &a.e.Commit.Volumes[i]
@@ -133,7 +133,7 @@ func (a *assembly) addVolumes(newest *store.Point) error {
 	return nil
 }
 
-// growTails makes the short last block of a volume that has grown a changed one: its leaf covers more bytes now.
+// growTails marks the short last block of a grown volume as changed, because its leaf now covers more bytes.
 func (a *assembly) growTails() error {
 	for _, v := range a.order {
 		if v.size == v.oldSize || v.oldSize%leaf.BlockSize == 0 {
@@ -148,17 +148,17 @@ func (a *assembly) growTails() error {
 	return nil
 }
 
-// old is codec.Target.Old.
+// old implements codec.Target.Old.
 func (a *assembly) old(id ident.VolumeID) codec.View {
 	if a.base != nil {
-		if old := a.base.Find(id); old != nil { // a deleted volume may still be copied from
+		if old := a.base.Find(id); old != nil { // a deleted volume can still be the source of a copy
 			return &baseView{a: a, view: a.s.View(old, a.base.Number)}
 		}
 	}
 	return nil
 }
 
-// size is codec.Target.Size.
+// size implements codec.Target.Size.
 func (a *assembly) size(id ident.VolumeID) int64 {
 	if v := a.volumes[id]; v != nil {
 		return v.size
@@ -166,7 +166,7 @@ func (a *assembly) size(id ident.VolumeID) int64 {
 	return 0
 }
 
-// emit is codec.Target.Emit.
+// emit implements codec.Target.Emit.
 func (a *assembly) emit(c codec.Chunk) error {
 	v := a.volumes[c.Volume]
 	if v == nil {
@@ -203,7 +203,7 @@ func (a *assembly) emit(c codec.Chunk) error {
 	return a.flushIfFull()
 }
 
-// flushIfFull writes the assembly out when it has enough.
+// flushIfFull writes the blocks out if they have reached the memory limit.
 func (a *assembly) flushIfFull() error {
 	if a.bytes < a.opt.AssemblyBytes {
 		return nil
@@ -214,7 +214,7 @@ func (a *assembly) flushIfFull() error {
 	return a.flush()
 }
 
-// fill gives a block of zeroes a buffer; whole says that all of it is about to be written.
+// fill allocates the buffer of a zero block. If whole is set, the caller overwrites all of it, so it is not cleared.
 func (a *assembly) fill(b *newBlock, whole bool) {
 	if b.data == nil {
 		b.data = blockPool.Get().(*[leaf.BlockSize]byte)
@@ -225,7 +225,7 @@ func (a *assembly) fill(b *newBlock, whole bool) {
 	}
 }
 
-// block returns a block of the assembly, as it is so far; with fresh, what it had does not matter.
+// block returns a block of the assembly, loading its current content if necessary. With fresh, the old content is not loaded.
 func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) {
 	b := v.blocks[i]
 	if b != nil {
@@ -249,14 +249,14 @@ func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) 
 	return b, nil
 }
 
-// blockCost is what a block of the assembly takes beside its content.
+// blockCost is the memory overhead of one block, apart from its content.
 const blockCost = 96
 
-// zero makes a range zero. Blocks that are zero already are not touched, so a discard of a large empty range is cheap.
+// zero zeroes a range. It skips blocks that are already zero, so discarding a large empty range is cheap.
 func (a *assembly) zero(v *newVolume, c codec.Chunk) error {
 	end := c.Off + c.Len
-	first := (c.Off + leaf.BlockSize - 1) / leaf.BlockSize // first whole block
-	last := end / leaf.BlockSize                           // after the last whole one
+	first := (c.Off + leaf.BlockSize - 1) / leaf.BlockSize // the first whole block
+	last := end / leaf.BlockSize                           // the block after the last whole one
 	if end == v.size {
 		last = (end + leaf.BlockSize - 1) / leaf.BlockSize
 	}
@@ -272,7 +272,7 @@ func (a *assembly) zero(v *newVolume, c codec.Chunk) error {
 	return a.zeroBlocks(v, uint64(first), uint64(last))
 }
 
-// zeroPart makes bytes from off to end, all in one block or in the two parts around a block boundary, zero.
+// zeroPart zeroes the bytes from off to end, which lie in one block or on both sides of one block boundary.
 func (a *assembly) zeroPart(v *newVolume, off, end int64, class classify.Class) error {
 	for off < end {
 		at := off % leaf.BlockSize
@@ -290,7 +290,7 @@ func (a *assembly) zeroPart(v *newVolume, off, end int64, class classify.Class) 
 	return nil
 }
 
-// zeroBlocks makes whole blocks zero: those in the assembly, and those that the index has content for.
+// zeroBlocks zeroes whole blocks, both in the assembly and where the index has content.
 func (a *assembly) zeroBlocks(v *newVolume, first, last uint64) error {
 	if uint64(len(v.blocks)) < last-first {
 		for i, b := range v.blocks {
@@ -323,7 +323,7 @@ func (a *assembly) zeroBlocks(v *newVolume, first, last uint64) error {
 	return a.flushIfFull()
 }
 
-// clear makes a block of the assembly, or nil, zero.
+// clear turns b into a zero block. b may be nil.
 func (a *assembly) clear(b *newBlock) {
 	if b != nil && b.data != nil {
 		blockPool.Put(b.data)
@@ -332,7 +332,7 @@ func (a *assembly) clear(b *newBlock) {
 	}
 }
 
-// flush commits what was written so far to the index and takes a Reader that sees it.
+// flush writes the pending entries to the index, and opens a new reader that sees them.
 func (a *assembly) flush() error {
 	if err := a.intake.Flush(); err != nil {
 		return err
@@ -345,8 +345,8 @@ func (a *assembly) flush() error {
 	return err
 }
 
-// abort removes what was written of the point. A pack that has nothing else is deleted with the next ones: if it stayed, the next
-// start would find a whole point in it that the index does not have there.
+// abort removes everything that was written for the point. Packs that contain nothing else are queued for deletion. If they
+// stayed, the next start would find a complete point in them that the index does not know.
 func (a *assembly) abort() error {
 	for _, b := range a.appended {
 		a.s.Index.Packs.PutDead(b.Pack())
@@ -362,7 +362,7 @@ func (a *assembly) abort() error {
 	return nil
 }
 
-// end ends the use of what was appended to store packs.
+// end releases the appended frames and the block buffers.
 func (a *assembly) end() {
 	for _, b := range a.appended {
 		b.Release()
@@ -378,7 +378,7 @@ func (a *assembly) end() {
 	}
 }
 
-// sameContent reports whether the block that the index has has data.
+// sameContent reports whether the stored block k contains data.
 func (a *assembly) sameContent(k *index.Block, data []byte) (bool, error) {
 	old, err := a.s.BlockData(k)
 	if err != nil {

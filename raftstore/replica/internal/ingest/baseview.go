@@ -10,8 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// baseView is a volume at the point that an assembly builds on, as the decoder sees it. It belongs to the assembly, whose reader of the
-// index it uses.
+// baseView presents a volume at the assembly's base point to the decoder. It shares the assembly's index reader.
 type baseView struct {
 	view   *store.View
 	a      *assembly
@@ -42,7 +41,7 @@ func (w *baseView) Prefetch(off, n int64) {
 	if n > vfs.PrefetchMost {
 		return
 	}
-	_ = w.view.Slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // an error comes again with the read
+	_ = w.view.Slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // the read that follows reports any error
 		for _, k := range blocks {
 			if !k.IsZero() {
 				w.a.s.Packs.Prefetch(k.Loc.Ref, int(k.Loc.Block))

@@ -10,31 +10,31 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// slotsPerBatch bounds the slots of a parcel, which take memory also when they have no content.
+// slotsPerBatch limits the slots of a batch, because slots take memory even without content.
 const slotsPerBatch = 256
 
-// batch is changed slots that are compressed and appended together, with about batchBytes of content. The parcels of an assembly have
-// no slot in common, and are stored side by side.
+// batch is a set of changed slots with about store.BatchBytes of content, which are compressed and appended together. The batches
+// of an assembly have no slot in common, and are stored in parallel.
 type batch struct {
 	slots   []pendingSlot
 	blocks  []storepack.Block // of all slots, in order; the assembly owns their content
-	fresh   int               // of them, those with content
+	fresh   int               // number of blocks that have content
 	builder storepack.Builder
 
-	refs     []storepack.Ref // nil: nothing was appended
+	refs     []storepack.Ref // nil if nothing was appended
 	appended storepack.Batch
 	err      error
 }
 
-// pendingSlot is a slot that waits for its frame's location.
+// pendingSlot is a changed slot that waits for the location of its frame.
 type pendingSlot struct {
 	volume   uint32
 	slot     uint64
-	older    index.Slot // at the point before
+	older    index.Slot // the slot at the previous point
 	own      *index.Slot
-	now      index.Slot // to be written, its changed blocks without location
-	changed  int        // blocks of the parcel
-	fresh    uint16     // the changed blocks that have content
+	now      index.Slot // the new entry; its changed blocks have no location yet
+	changed  int        // number of this slot's blocks in batch.blocks
+	fresh    uint16     // bit mask of the changed blocks that have content
 	position storepack.Position
 }
 
@@ -44,7 +44,7 @@ func (p *batch) full() bool {
 	return p.fresh*leaf.BlockSize >= store.BatchBytes || len(p.slots) >= slotsPerBatch
 }
 
-// add adds a slot with its changed blocks. The slots of a volume come in ascending order.
+// add adds a slot with its changed blocks. The slots of a volume must be added in ascending order.
 func (p *batch) add(w *pendingSlot, changed []storepack.Block) {
 	for _, k := range changed {
 		w.now[k.Index] = index.Block{Leaf: k.Leaf, Class: k.Class}
@@ -57,7 +57,7 @@ func (p *batch) add(w *pendingSlot, changed []storepack.Block) {
 	p.slots, p.blocks = append(p.slots, *w), append(p.blocks, changed...)
 }
 
-// store builds the frames, as of the point with the number, and appends them.
+// store builds the frames for the point with the given number, and appends them to a store pack.
 func (p *batch) store(to *storepack.Store, number uint64) {
 	rest := p.blocks
 	for i := range p.slots {
@@ -74,7 +74,7 @@ func (p *batch) store(to *storepack.Store, number uint64) {
 	}
 }
 
-// putEntries puts the entries of a parcel that is stored, and returns the size of its frames.
+// putEntries writes the index entries of a stored batch, and returns the size of its frames.
 func (p *batch) putEntries(intake *index.Intake) (bytes int64, err error) {
 	for i := range p.slots {
 		w := &p.slots[i]
@@ -94,7 +94,7 @@ func (p *batch) putEntries(intake *index.Intake) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// recycle ends the use of p.
+// recycle returns p to the pool.
 func (p *batch) recycle() {
 	clear(p.blocks)
 	p.builder.Reset()

@@ -5,8 +5,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// branch prepares a point that does not build on the newest one: a history that was cut off stays readable as far as
-// its points are kept, and the new point begins with the slots of base where the two differ.
+// branch prepares a point whose base is not the newest point. The retained points of the abandoned timeline stay readable, so the
+// new point starts with explicit entries for every slot in which the base differs from the newest point.
 func (a *assembly) branch(newest *store.Point) error {
 	if newest == nil || a.base == nil || newest.Number == a.base.Number {
 		return nil
@@ -31,7 +31,7 @@ func (a *assembly) branch(newest *store.Point) error {
 	return a.flush()
 }
 
-// revert writes the slots that points after base have changed as they were at base.
+// revert restores the base point's entries for the slots that later points have changed.
 func (a *assembly) revert(v *newVolume, newest uint64) error {
 	slots, err := a.s.Index.Changed(v.number, a.base.Number, newest)
 	if err != nil {
@@ -56,7 +56,7 @@ func (a *assembly) revert(v *newVolume, newest uint64) error {
 	return nil
 }
 
-// adopt writes the slots of a volume that the newest point lacks under its new number.
+// adopt copies the entries of a volume that the newest point lacks to the volume's new number.
 func (a *assembly) adopt(v *newVolume) error {
 	var none, s index.Slot
 	slot, ok, err := a.reader.Next(v.old.Volume(), 0, a.base.Number, &s)

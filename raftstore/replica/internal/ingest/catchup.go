@@ -8,12 +8,13 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// catchUp copies a point from a peer in place of the next one, which can not be decoded for a reason: the oldest that waits, is kept, and
-// is stored by somebody. Those before it are given up only once it is here, so that a node without peers can still be mended.
+// catchUp copies a point from a peer when the next point cannot be decoded for the given reason. It chooses the oldest queued
+// point that is retained and that a peer stores. Earlier points are given up only after the copy has succeeded, so that a node
+// without peers can still be repaired.
 func (in *ingester) catchUp(ctx context.Context, g *group.Group, t *turn, newest *store.Point, reason error) (*store.Point, error) {
 	wanted := g.Pending()
 	i, err := in.firstStored(ctx, wanted)
-	if err == nil && i > 0 { // a peer may have taken in all of them between two questions
+	if err == nil && i > 0 { // a peer may have ingested all of them between two requests
 		i, err = in.firstStored(ctx, wanted[:i+1])
 	}
 	if err != nil {
@@ -32,7 +33,7 @@ func (in *ingester) catchUp(ctx context.Context, g *group.Group, t *turn, newest
 	return p, err
 }
 
-// firstStored returns the index of the first entry whose point a peer has.
+// firstStored returns the index of the first entry whose point a peer stores.
 func (in *ingester) firstStored(ctx context.Context, entries []group.Entry) (int, error) {
 	var oldest error
 	for i, e := range entries {

@@ -14,40 +14,40 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// A copy asks a peer for several things at once, and for leaves that it does not need if that spares a call: scattered blocks would cost two
-// round trips each otherwise.
+// A copy sends several requests to the peer at once, and fetches unneeded leaves where that saves a request. Otherwise each
+// scattered block would cost two round trips.
 const (
-	CopyCalls  = 32      // at once
-	copyLeaves = 1 << 16 // blocks whose leaves are asked for at once: 256 MiB of a volume
-	copyBridge = 256     // blocks between two ranges whose leaves come in one call
-	copyBlocks = 256     // of content in one call: 1 MiB
-	copyFlight = 2048    // of content at once: 8 MiB
+	CopyCalls  = 32      // concurrent requests
+	copyLeaves = 1 << 16 // leaves requested at once, covering 256 MiB of a volume
+	copyBridge = 256     // largest gap, in blocks, between two ranges that share a request for leaves
+	copyBlocks = 256     // blocks of content in one request: 1 MiB
+	copyFlight = 2048    // blocks of content requested at once: 8 MiB
 )
 
-// comparison brings the blocks of a volume that differ from a peer's into an assembly. It is told where they may be, in address order, and
-// must be flushed.
+// comparison fetches the blocks of a volume that differ from a peer's into an assembly. The caller passes the ranges that may
+// differ in address order, and then calls flush.
 type comparison struct {
 	a *assembly
 	v *newVolume
 
-	ranges, runs pending // whose leaves, and whose content, are to be asked for
+	ranges, runs pending // pending requests for leaves and for content
 }
 
-// pending is calls that wait for others.
+// pending collects requests that are sent together.
 type pending struct {
 	calls  []call
 	blocks int
 }
 
-// call is about count blocks from first on.
+// call is a request for count blocks starting at first.
 type call struct {
 	first   uint64
 	count   int
-	leaves  []leaf.Leaf // the peer's
+	leaves  []leaf.Leaf // as reported by the peer
 	content []byte
 }
 
-// ask makes the calls side by side, and returns them.
+// ask sends the pending requests concurrently, and returns them with their results.
 func (p *pending) ask(ctx context.Context, do func(context.Context, *call) error) ([]call, error) {
 	calls := p.calls
 	*p = pending{}
@@ -58,7 +58,7 @@ func (p *pending) ask(ctx context.Context, do func(context.Context, *call) error
 	return calls, all.Wait()
 }
 
-// compare has the blocks from first up to end compared.
+// compare queues the blocks from first up to end for comparison.
 func (c *comparison) compare(ctx context.Context, first, end uint64) error {
 	for p := &c.ranges; first < end; {
 		last := len(p.calls) - 1
@@ -99,7 +99,8 @@ func (c *comparison) compareRanges(ctx context.Context) error {
 	return err
 }
 
-// differing has the runs of blocks read whose leaves are not the ones that this node has. Those that are zero came by add.
+// differing queues reads for the runs of blocks whose leaves differ from this node's. Zero blocks are skipped, because add has
+// handled them.
 func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.Leaf) error {
 	mine, err := c.localLeaves(first, len(theirs))
 	if err != nil {
@@ -139,7 +140,7 @@ func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 	}
 	have := store.BlockCount(v.oldSize)
 	if v.size != v.oldSize && v.oldSize%leaf.BlockSize != 0 {
-		have-- // the leaf of the short last block does not stand for the same bytes any more
+		have-- // the leaf of the short last block no longer covers the same bytes
 	}
 	if first >= have {
 		return out, nil
@@ -161,7 +162,7 @@ func (c *comparison) readRuns(ctx context.Context) error {
 	return err
 }
 
-// read gets the content of a run, which must have the leaves that the peer told.
+// read fetches the content of a run, and checks it against the leaves that the peer reported.
 func (c *comparison) read(ctx context.Context, k *call) error {
 	off := int64(k.first) * leaf.BlockSize
 	n := min(int64(k.count)*leaf.BlockSize, c.v.size-off)

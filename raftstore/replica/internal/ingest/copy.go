@@ -14,15 +14,15 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Steps in which a peer is asked where a volume may differ, bytes of the volume.
+// The number of bytes of a volume for which one request asks the peer for extents.
 const (
 	copyRange = 1 << 30
-	copyHole  = 1 << 40 // at most, after ranges without data
+	copyHole  = 1 << 40 // the upper limit, reached after ranges without data
 )
 
-// copyPoint takes in a point by comparing it, at a peer, with the newest point of this node: only blocks whose leaves
-// differ are read. The points in between are never stored here. With sound, nothing speaks against this node's newest point, and only what
-// the peer lists as changed since then is compared.
+// copyPoint ingests a point by comparing the peer's copy with this node's newest point, and fetching only the blocks whose leaves
+// differ. The points in between are never stored here. If sound is set, the newest point is trusted, and only the ranges that the
+// peer lists as changed since then are compared.
 func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point, sound bool) (*store.Point, error) {
 	book, err := in.locatorOf(ctx, g, newest)
 	if err != nil {
@@ -56,8 +56,8 @@ func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e gr
 	return a.commit(t)
 }
 
-// shrunk reports whether a volume is smaller at c than at an older point: history has gone back to before it grew. Nothing can be built on
-// that point then.
+// shrunk reports whether a volume is smaller at c than at the older point. That happens after a revert to a time before the
+// volume grew, and the older point then cannot serve as a base.
 func shrunk(older *store.Point, c *chain.Commit) bool {
 	return slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool {
 		was := older.Find(v.Volume)
@@ -80,7 +80,8 @@ func (a *assembly) copyVolume(ctx context.Context, v *newVolume, sound bool) (er
 	return c.flush(ctx)
 }
 
-// changes has compared what the peer lists as changed, and returns up to where it could tell: it may not have this node's point any more.
+// changes compares the ranges that the peer lists as changed, and returns the offset up to which it got a list. The peer cannot
+// give one if it no longer has this node's newest point.
 func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, error) {
 	off := int64(0)
 	for step := c.v.size; off < c.v.size; {
@@ -106,13 +107,14 @@ func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, err
 		if at <= off || at > end {
 			return 0, fmt.Errorf("%w: changes end at %d, asked for from %d up to %d", target.ErrOutOfRange, at, off, end)
 		}
-		// The peer looks at all of a range, also at what it omits: the next is not much longer than what fitted this answer.
+		// The peer examines the whole range even when it omits results, so keep the next range close to the size that fitted this
+		// answer.
 		off, step = at, 2*(at-off)
 	}
 	return off, nil
 }
 
-// content has all that the peer has from off on compared.
+// content compares all of the peer's content from off to the end of the volume.
 func (c *comparison) content(ctx context.Context, off int64) error {
 	for step := int64(copyRange); off < c.v.size; {
 		end := min(off+step, c.v.size)
@@ -139,7 +141,7 @@ func (c *comparison) content(ctx context.Context, off int64) error {
 	return nil
 }
 
-// add takes the next range that may differ; with zero it is known to be all zero at the peer.
+// add handles the next range that may differ. zero means that the range is known to be all zero at the peer.
 func (c *comparison) add(ctx context.Context, off, n int64, zero bool) error {
 	if zero {
 		return c.a.emit(codec.Chunk{Volume: c.v.id, Off: off, Len: n, Zero: true})

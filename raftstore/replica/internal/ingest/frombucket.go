@@ -50,8 +50,8 @@ func (b *locators) closeIfLost(g *group.Group) {
 	}
 }
 
-// locatorOf returns the group's book, which it makes for a group of which this node has nothing yet; nil: there is none, and content
-// is copied. The group's work is locked.
+// locatorOf returns the group's locator, and opens one if this node has no point of the group yet. It returns nil if there is
+// none, in which case all content is fetched from the peer. The caller holds the group's work lock.
 func (in *ingester) locatorOf(ctx context.Context, g *group.Group, newest *store.Point) (*cloud.Locator, error) {
 	if book := in.locators.get(g); book != nil || in.bucket == nil || newest != nil {
 		return book, nil
@@ -63,7 +63,8 @@ func (in *ingester) locatorOf(ctx context.Context, g *group.Group, newest *store
 	return book, err
 }
 
-// referenceBucket takes the blocks of a run that the bucket has, so that they need not be read from the peer, and returns which it has.
+// referenceBucket references the differing blocks of a run that are in the bucket, so that they need not be fetched from the
+// peer. It returns which blocks it found.
 func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
 	found := make([]bool, len(theirs))
 	if a.locator == nil {
@@ -96,7 +97,7 @@ func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []le
 	return found, a.flushIfFull()
 }
 
-// put makes a block of the assembly one that is in the bucket.
+// put sets block i to a location in the bucket.
 func (a *assembly) put(v *newVolume, i uint64, at index.Block) {
 	if b := v.blocks[i]; b != nil {
 		a.release(b)

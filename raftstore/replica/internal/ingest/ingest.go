@@ -22,40 +22,40 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ingester takes points in: from their wire packs, or else from a peer. The workers own it, and call it with the work of the group
-// locked. What belongs to one point is in its assembly.
+// ingester stores points by decoding their wire packs or, failing that, by copying them from a peer. It is called with the
+// group's work lock held. The state of a single point is in its assembly.
 type ingester struct {
 	s        *store.Store
 	opt      *Options
 	policy   *compression.Policy
-	bucket   *cloud.Objects // nil: there is no bucket
+	bucket   *cloud.Objects // nil if there is no bucket
 	pool     *workerPool
 	locators *locators
 }
 
-// A point is small up to so many bytes of wire packs, and of changes.
+// A point is small if neither its wire packs nor its changes exceed these sizes.
 const (
 	smallWireBytes   = 2 << 20
 	SmallChangeBytes = 4 << 20
 )
 
-// A point is stored in a hurry from hurryWireBytes of wire packs on, and from lagWireBytes on while its group lags: compressing well is
-// half of a node's work. The compactor makes up for it.
+// A point is stored fast if its wire packs reach fastWireBytes, or lagWireBytes while its group lags. Full compression is half of
+// a node's work, so it is left to the compactor in these cases.
 const (
 	lagWireBytes  = 4 << 20
 	fastWireBytes = 16 << 20
 )
 
-// errLarge ends the work at a point in the small lane. Nothing of it stays.
+// errLarge aborts a point in the small lane. Nothing of the point is kept, and the large lane starts over.
 var errLarge = errors.New("the point is large")
 
 var packBuffers = sync.Pool{New: func() any { return new([pack.MaxBytes]byte) }}
 
-// ErrUndecodable says that a point can not be decoded because what it builds on, or its wire packs, can not be had any more.
+// ErrUndecodable means that a point cannot be decoded, because its base point or its wire packs are no longer available.
 var ErrUndecodable = errors.New("can not be decoded here any more")
 
-// ingest takes in the point of e, or else a later one, on top of newest, the group's newest point. It returns nil, nil when the point is
-// there. The turn t ends when the point is written and waits to be on stable storage.
+// ingest stores the point of e, or else a later one, on top of the group's newest point. It returns nil, nil if the point is
+// already stored. It gives up the turn t once the point is written and only waits for the sync.
 func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point) (*store.Point, error) {
 	if newest != nil && e.Number <= newest.Number {
 		return nil, nil
@@ -76,7 +76,7 @@ func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group
 		return nil, err
 	}
 	if t.lane == group.Small {
-		return nil, errLarge // nobody knows how much the peer has to send
+		return nil, errLarge // the size of a copy is not known in advance
 	}
 	h, copyErr := in.catchUp(ctx, g, t, newest, err)
 	if copyErr != nil {
@@ -85,7 +85,7 @@ func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group
 	return h, nil
 }
 
-// Repairable reports whether a good copy of the point would help.
+// Repairable reports whether copying the point from a peer would get past err.
 func Repairable(err error) bool {
 	if errors.Is(err, keys.ErrKey) {
 		return false
@@ -94,7 +94,7 @@ func Repairable(err error) bool {
 		errors.As(err, new(*codec.BaseMismatchError))
 }
 
-// baseOf finds the point that the commit builds on; nil for the empty group.
+// baseOf returns the point that the commit builds on, or nil if it builds on an empty group.
 func (in *ingester) baseOf(c *chain.Commit, newest *store.Point) (*store.Point, error) {
 	if c.Previous.IsZero() {
 		return nil, nil
@@ -112,7 +112,7 @@ func (in *ingester) baseOf(c *chain.Commit, newest *store.Point) (*store.Point, 
 	return store.NewPoint(p)
 }
 
-// decode takes in a point from its wire packs.
+// decode ingests a point from its wire packs.
 func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group.Entry, p ident.Point, base, newest *store.Point) (*store.Point, error) {
 	wire := int64(0)
 	for _, ref := range e.Commit.Packs {
@@ -123,9 +123,9 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 		if t.lane == group.Small {
 			return nil, errLarge
 		}
-		room := packBuffers.Get().(*[pack.MaxBytes]byte)
-		defer packBuffers.Put(room)
-		buf = room[:]
+		pooled := packBuffers.Get().(*[pack.MaxBytes]byte)
+		defer packBuffers.Put(pooled)
+		buf = pooled[:]
 	}
 	a, err := in.newAssembly(t.lane, e, p, base, newest)
 	if err != nil {
@@ -152,7 +152,7 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 	return a.commit(t)
 }
 
-// wirePack returns a wire pack from the node's store or, after fetching and keeping it, from elsewhere. It may use buf.
+// wirePack reads a wire pack from the local store, or fetches it and stores it there. The result may use buf.
 func (in *ingester) wirePack(ctx context.Context, buf []byte, g ident.GroupID, id pack.ID) ([]byte, error) {
 	b, err := in.opt.Packs.Read(buf, id)
 	if err == nil {

@@ -39,33 +39,32 @@ type Hooks struct {
 // DecodeFunc turns wire packs into chunks; it is codec.Decode.
 type DecodeFunc func(ctx context.Context, read func(i int) ([]byte, error), to codec.Target) error
 
-// FetchFunc returns a wire pack of the group from wherever it can be had. An error that is packs.ErrNotFound says that
-// nobody has it any more.
+// FetchFunc fetches a wire pack of the group from another node. It returns packs.ErrNotFound if no node has the pack any more.
 type FetchFunc func(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error)
 
-// Peer reads points from another replica of the same group. It picks the replica by the point's group. An error is ErrNowhere when all
-// have answered that they do not store the point. Safe for concurrent use.
+// Peer reads points from the other replicas of the point's group. Its methods return store.ErrNowhere if all replicas have
+// answered that they do not store the point. It must be safe for concurrent use.
 type Peer interface {
 	// ReadPoint returns n bytes of the volume at off; the caller owns them.
 	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
-	// Leaves returns the leaves of count blocks from block first on.
+	// Leaves returns the leaves of count blocks starting at first.
 	Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
 	// Extents describes [off, off+n) in address order.
 	Extents(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) ([]target.Extent, error)
 }
 
-// ChangeLister is a Peer that can tell where two points differ, as Point.ExplainSince does.
+// ChangeLister is a Peer that can list the differences between two points, as point.Reader.ExplainSince does.
 type ChangeLister interface {
 	Changes(ctx context.Context, p, since ident.Point, v ident.VolumeID, off, n int64) (store.Explanation, error)
 }
 
-// MismatchError says that a volume, as taken in by this node, is not what the gateway had. Nothing of the point is
-// offered. It is ErrMismatch.
+// MismatchError reports that an ingested volume does not match the state hash that the gateway committed. No part of the point is
+// served. The error matches store.ErrMismatch.
 type MismatchError struct {
 	Point     ident.Point
 	Volume    ident.VolumeID
 	Got, Want leaf.State
-	Ranges    []target.Extent // where the difference lies, as narrowly as is known
+	Ranges    []target.Extent // the ranges in which the difference must lie
 }
 
 func (e *MismatchError) Error() string {

@@ -6,14 +6,14 @@ import (
 	"sync/atomic"
 )
 
-// workerPool is goroutines that help with large points, so that one group can use all cores. The Set owns them. Nobody waits for one to be
-// free: who asks works too. The nil crew has none.
+// workerPool lets one large point use all cores. A caller never waits for a free goroutine, because it does a share of the work
+// itself. A nil pool has no goroutines.
 type workerPool struct {
-	size int // the one who asks included
+	size int // includes the caller
 	jobs chan func()
 }
 
-// serve is one of the goroutines. It ends with ctx.
+// serve runs jobs until ctx ends.
 func (c *workerPool) serve(ctx context.Context) {
 	for {
 		select {

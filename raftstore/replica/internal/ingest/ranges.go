@@ -6,10 +6,10 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// rangesMax is how many ranges an error lists; more are joined with their neighbours.
+// rangesMax limits the ranges that an error lists. Beyond it, neighbouring ranges are merged.
 const rangesMax = 1024
 
-// ranges collects byte ranges for an error message. The zero ranges is empty.
+// ranges collects byte ranges for an error message. The zero value is empty.
 type ranges struct{ list []target.Extent }
 
 func (r *ranges) add(off, n int64) {
@@ -23,7 +23,7 @@ func (r *ranges) add(off, n int64) {
 	}
 }
 
-// extents returns the ranges in address order, at most rangesMax: where there are more, small gaps are closed.
+// extents returns at most rangesMax ranges in address order, closing small gaps if necessary.
 func (r *ranges) extents() []target.Extent {
 	slices.SortFunc(r.list, func(a, b target.Extent) int { return int(min(max(a.Off-b.Off, -1), 1)) })
 	list := join(r.list, 0)
@@ -33,7 +33,7 @@ func (r *ranges) extents() []target.Extent {
 	return list
 }
 
-// join joins neighbours that lie at most gap bytes apart.
+// join merges neighbours that are at most gap bytes apart.
 func join(list []target.Extent, gap int64) []target.Extent {
 	var out []target.Extent
 	for _, e := range list {

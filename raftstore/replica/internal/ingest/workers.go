@@ -10,12 +10,12 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Workers take groups from the scheduler, and have the forgetter and the ingester do one step for each. The Set owns them and their
-// goroutines. They guard nothing: a step runs with the work of its group locked.
+// Workers take groups from the scheduler and run one step for each: they forget expired points and ingest the next point. A step
+// runs with the group's work lock held.
 type Workers struct {
 	s        *store.Store
 	sched    *group.Scheduler
-	turns    chan struct{} // has one for each group that is worked on in the small lane
+	turns    chan struct{} // semaphore for the groups that are active in the small lane
 	ingester *ingester
 	hooks    Hooks
 }
@@ -51,7 +51,7 @@ func (w *Workers) Release(groups []*group.Group) {
 	}
 }
 
-// work takes the groups of a lane in turn until the set is closed.
+// work processes the groups of a lane until the scheduler is closed.
 func (w *Workers) work(l group.Lane) {
 	w.s.LowerPriority()
 	for g := w.sched.Next(l); g != nil; g = w.sched.Next(l) {
@@ -64,8 +64,8 @@ func (w *Workers) work(l group.Lane) {
 	}
 }
 
-// step does one piece of work, for which it has the turn t, and reports whether there is more, and in which lane. One worker at a time is
-// in it.
+// step forgets expired points and ingests at most one point. It reports whether the group has more work, and for which lane. The
+// caller holds the turn t and the group's work lock.
 func (w *Workers) step(g *group.Group, t *turn) (more bool, next group.Lane) {
 	if w.s.Ctx.Err() != nil {
 		return false, group.Small
@@ -92,7 +92,7 @@ func (w *Workers) step(g *group.Group, t *turn) (more bool, next group.Lane) {
 			w.s.MarkIndexUsed()
 			w.hooks.Ingested(g.ID())
 			if t.lane == group.Large {
-				w.hooks.Compact() // it may have been stored in a hurry
+				w.hooks.Compact() // the point may have been stored fast
 			}
 		}
 		return more, group.Small
@@ -104,17 +104,18 @@ func (w *Workers) step(g *group.Group, t *turn) (more bool, next group.Lane) {
 	return false, group.Small
 }
 
-// WaitersPerWorker is how many groups, for each that is worked on, may wait until what was written for them is on
-// stable storage. Those that wait together share their fdatasyncs.
+// WaitersPerWorker is the number of goroutines in the small lane for each turn. The extra ones wait for their points to become
+// durable, and those that wait together share an fdatasync.
 const WaitersPerWorker = 16
 
-// turn is the right to work on a group. Not safe for concurrent use.
+// turn is the permission to use the memory for one point. It is not safe for concurrent use.
 type turn struct {
 	lane  group.Lane
 	turns chan struct{}
 }
 
-// takeTurn waits until there is memory for another small point. The large lane has no more workers than it has memory for.
+// takeTurn waits until there is memory for another small point. The large lane needs no semaphore, because it has only as many
+// workers as there is memory for.
 func (w *Workers) takeTurn(l group.Lane) *turn {
 	if l == group.Large {
 		return &turn{lane: l}
@@ -123,7 +124,7 @@ func (w *Workers) takeTurn(l group.Lane) *turn {
 	return &turn{l, w.turns}
 }
 
-// leave lets another one work, once.
+// leave gives up the turn. Further calls do nothing.
 func (t *turn) leave() {
 	if t.turns != nil {
 		<-t.turns

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// write moves all blocks of the assembly to store packs and their entries to the intake.
+// write appends all blocks of the assembly to store packs, and passes their entries to the index.
 func (a *assembly) write() error {
 	for _, v := range a.order {
 		if err := a.writeVolume(v); err != nil {
@@ -56,7 +56,7 @@ func (a *assembly) writeVolume(v *newVolume) error {
 	return nil
 }
 
-// writeSlot adds the blocks of one slot that really differ to a parcel.
+// writeSlot adds the blocks of one slot whose content has really changed to a batch.
 func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 	w := pendingSlot{volume: v.number, slot: slot}
 	at, err := a.reader.Lookup(v.number, slot, a.e.Number, &w.now)
@@ -95,7 +95,7 @@ func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 	return a.add(&w, changed[:n])
 }
 
-// add puts a slot into a parcel, and stores the parcels when there are enough for the crew.
+// add adds a slot to the current batch, and stores the batches once there are enough to occupy the worker pool.
 func (a *assembly) add(w *pendingSlot, changed []storepack.Block) error {
 	if n := len(a.batches); n == 0 || a.batches[n-1].full() {
 		p := batchPool.Get().(*batch)
@@ -118,7 +118,7 @@ func (a *assembly) release(b *newBlock) {
 	}
 }
 
-// change compares block i with what the index has, and counts a difference in the volume's state hash.
+// change compares block i with the stored block, and updates the volume's state hash if they differ.
 func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block) (storepack.Block, bool, error) {
 	k := storepack.Block{Index: uint8(i % index.SlotBlocks), Class: b.class}
 	if b.data != nil {
@@ -146,7 +146,7 @@ func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block)
 	return k, true, nil
 }
 
-// storeBatches appends the parcels, side by side, and puts their entries.
+// storeBatches appends the batches in parallel, and writes their index entries.
 func (a *assembly) storeBatches() (err error) {
 	if a.fast {
 		if err := a.s.Index.AllowLoose(); err != nil {
@@ -158,7 +158,7 @@ func (a *assembly) storeBatches() (err error) {
 	a.pool.Each(len(a.batches), func(i int) { a.batches[i].store(a.s.Packs, a.e.Number) })
 	a.segment.Took += time.Since(began)
 	for _, p := range a.batches {
-		if p.refs != nil { // also after an error: abort releases it
+		if p.refs != nil { // recorded even after an error, so that abort releases it
 			a.appended = append(a.appended, p.appended)
 		}
 		if err = cmp.Or(err, p.err); err == nil {
@@ -170,9 +170,9 @@ func (a *assembly) storeBatches() (err error) {
 	return err
 }
 
-// chooseCompression says whether the parcels are stored bare.
+// chooseCompression decides whether the batches get light compression or none.
 func (a *assembly) chooseCompression() {
-	if !a.outOfSpace { // try after try would keep the compactor from making room
+	if !a.outOfSpace { // otherwise the retries would keep the compactor from freeing space
 		a.policy.NoteActivity(time.Now())
 	}
 	if a.segment.Bytes == 0 || a.segment.Bytes >= compression.SegmentBytes {
@@ -207,7 +207,7 @@ func (a *assembly) verify() error {
 	return errors.Join(errs...)
 }
 
-// commit makes the point durable and offers it. It ends the turn t before it waits.
+// commit makes the point durable and visible in the index. It gives up the turn t before it waits for the sync.
 func (a *assembly) commit(t *turn) (*store.Point, error) {
 	p := &index.Point{Point: a.point, Number: a.e.Number, Commit: a.e.Commit.Encode()}
 	if a.base != nil {
@@ -241,8 +241,8 @@ func (a *assembly) commit(t *turn) (*store.Point, error) {
 	return &store.Point{Point: p, Decoded: a.e.Commit}, nil
 }
 
-// freeFor returns how much of the disk is free, as far as bare content of the group may count on it: not at all where a quota or a
-// bucket's local limit counts bytes.
+// freeFor returns the free disk space that uncompressed content may count on. It returns 0 if stored bytes count against a quota
+// or against the local limit of a bucket.
 func (a *assembly) freeFor() int64 {
 	if a.s.Opt.HasBucket || a.opt.HasQuota != nil && a.opt.HasQuota(a.point.Group) {
 		return 0

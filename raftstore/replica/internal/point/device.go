@@ -9,7 +9,7 @@ import (
 
 var _ target.Device = (*device)(nil)
 
-// device is one volume of a point for a frontend. Its content never changes; every mutating call is refused.
+// device presents one volume of a point as a block device. Its content never changes, and it refuses all writes.
 type device struct {
 	p         *Reader
 	volume    ident.VolumeID

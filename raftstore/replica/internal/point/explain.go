@@ -11,13 +11,12 @@ import (
 )
 
 const (
-	explainSlotsMax = 1 << 20 // changed slots that one call looks at: 64 GiB of changes
-	explainTries    = 8       // points to compare with that are forgotten meanwhile
+	explainSlotsMax = 1 << 20 // changed slots that one call examines: 64 GiB
+	explainTries    = 8       // attempts, in case the point to compare with is forgotten meanwhile
 )
 
-// Explain lists what the point changed in [off, off+n) of the volume, 0 for n being to the end, at most limit runs. A
-// block that was written with what it had before has not changed. Where more than 64 GiB have changed, it looks at
-// the first of them.
+// Explain lists at most limit runs of blocks that the point changed in [off, off+n) of the volume. An n of 0 means up to the end.
+// A block that was rewritten with the same content does not count as changed. Only the first 64 GiB of changes are examined.
 func (p *Reader) Explain(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (store.Explanation, error) {
 	to, err := p.view(v)
 	if err != nil {
@@ -41,8 +40,8 @@ func (p *Reader) Explain(ctx context.Context, v ident.VolumeID, off, n int64, li
 	return store.Explanation{}, err
 }
 
-// ExplainSince lists like Explain what differs between an older point of the group and this one, whatever lies between them.
-// ErrNotIngested when the older one is not stored any more.
+// ExplainSince is like Explain, but lists the differences from any older point of the group. It returns store.ErrNotIngested if
+// that point is no longer stored.
 func (p *Reader) ExplainSince(ctx context.Context, v ident.VolumeID, since ident.Point, off, n int64, limit int) (store.Explanation, error) {
 	to, err := p.view(v)
 	if err != nil {
@@ -75,8 +74,8 @@ func (p *Reader) ExplainSince(ctx context.Context, v ident.VolumeID, since ident
 	return x, errors.Join(q.check(), p.check())
 }
 
-// Content lists what is not zero in [off, off+n) of the volume at the point, as Explain lists changes: with the class of
-// the change that brought it, in whichever epoch that was.
+// Content lists the non-zero blocks in [off, off+n) of the volume, in the format of Explain. Each run has the class of the change
+// that wrote it, in whichever epoch that was.
 func (p *Reader) Content(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (store.Explanation, error) {
 	to, err := p.view(v)
 	if err != nil {
@@ -95,7 +94,7 @@ func (p *Reader) Content(ctx context.Context, v ident.VolumeID, off, n int64, li
 	return x, p.check()
 }
 
-// explain returns ErrNotIngested when p, or the point that it is compared with, was forgotten meanwhile.
+// explain returns store.ErrNotIngested if p, or the point that it is compared with, was forgotten meanwhile.
 func (p *Reader) explain(ctx context.Context, v ident.VolumeID, to *store.View, off, end int64, limit int) (store.Explanation, error) {
 	since, complete, err := p.before()
 	if err != nil {
@@ -118,8 +117,8 @@ func (p *Reader) explain(ctx context.Context, v ident.VolumeID, to *store.View, 
 	return x, errors.Join(err, p.check())
 }
 
-// before returns the point that p is to be compared with: the one that p's epoch was built on, or, complete being false,
-// the nearest that is stored. It is nil for the first point, and when nothing before p is stored.
+// before returns the point to compare p with. That is the base of p's epoch if it is stored. Otherwise it is the nearest stored
+// point, and complete is false. since is nil if p is the first point or no earlier point is stored.
 func (p *Reader) before() (since *Reader, complete bool, err error) {
 	previous := p.h.Decoded.Previous
 	if previous.IsZero() {

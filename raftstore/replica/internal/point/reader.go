@@ -13,15 +13,15 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Reader reads a recovery point. It needs no closing. A point that is forgotten while it is in use answers
-// ErrNotIngested from then on, never wrong content. Safe for concurrent use.
+// Reader reads a recovery point. It need not be closed. If the point is forgotten while in use, the Reader returns
+// store.ErrNotIngested from then on, and never wrong content. It is safe for concurrent use.
 type Reader struct {
 	s      *store.Store
 	groups *group.Table
 	g      *group.Group
 	h      *store.Point
 
-	forgets atomic.Uint64 // value of g.forgets at which the point was last seen in the index
+	forgets atomic.Uint64 // the group's ForgetCount when the point was last seen in the index
 }
 
 // Open returns a reader of the point p, or ErrNotIngested.
@@ -46,9 +46,9 @@ func Open(s *store.Store, t *group.Table, p ident.Point) (*Reader, error) {
 	return q, q.check()
 }
 
-// check returns ErrNotIngested if the point was forgotten before what was read of it could be trusted. A point is
-// hidden first, then counted in g.forgets, then its entries are removed; so whoever has read a removed entry finds the
-// count changed and the point hidden.
+// check is called after a read, and returns store.ErrNotIngested if the point has been forgotten. Forgetting first hides the
+// point, then increments the group's ForgetCount, and then removes the entries. A read that has met a removed entry therefore
+// finds the count changed and the point hidden.
 func (p *Reader) check() error {
 	now := p.g.ForgetCount()
 	if now == p.forgets.Load() {
@@ -67,10 +67,10 @@ func (p *Reader) Identity() ident.Point { return p.h.Point.Point }
 // Number returns the point's number in its group.
 func (p *Reader) Number() uint64 { return p.h.Number }
 
-// Commit returns the commit that made the point. It must not be changed.
+// Commit returns the commit that created the point. The caller must not modify it.
 func (p *Reader) Commit() *chain.Commit { return p.h.Decoded }
 
-// Volumes returns every volume of the point with its size and state hash. It must not be changed.
+// Volumes returns every volume of the point with its size and state hash. The caller must not modify the result.
 func (p *Reader) Volumes() []chain.VolumeState { return p.h.Decoded.Volumes }
 
 func (p *Reader) view(v ident.VolumeID) (*store.View, error) {
@@ -81,7 +81,7 @@ func (p *Reader) view(v ident.VolumeID) (*store.View, error) {
 	return p.s.View(rec, p.h.Number), nil
 }
 
-// in is view after checking that a range lies within the volume.
+// in returns the view of a volume, after checking that the range lies within it.
 func (p *Reader) in(v ident.VolumeID, off, n int64) (*store.View, error) {
 	w, err := p.view(v)
 	if err != nil {
@@ -90,7 +90,7 @@ func (p *Reader) in(v ident.VolumeID, off, n int64) (*store.View, error) {
 	return w, target.CheckRange(off, n, w.Size())
 }
 
-// ReadAt fills b with the volume's content at off. Damage is a *target.MediumError.
+// ReadAt fills b with the volume's content at off. It reports damage as a *target.MediumError.
 func (p *Reader) ReadAt(v ident.VolumeID, b []byte, off int64) error {
 	w, err := p.in(v, off, int64(len(b)))
 	if err != nil {
@@ -102,7 +102,7 @@ func (p *Reader) ReadAt(v ident.VolumeID, b []byte, off int64) error {
 	return p.check()
 }
 
-// Leaves returns the leaves of count blocks of the volume from block first on.
+// Leaves returns the leaves of count blocks of the volume, starting at first.
 func (p *Reader) Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
 	b, err := p.blocks(v, first, count)
 	if err != nil {

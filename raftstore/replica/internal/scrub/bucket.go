@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// readObjects reads all objects of the bucket that entries of this node refer to, and compares them with their names. A scrub that
-// is local takes them as sound.
+// readObjects downloads every object that this node's index refers to, and checks it against its name. A local scrub assumes that
+// the objects are intact.
 func (k *pass) readObjects() error {
 	h := k.bucket
 	if h == nil {
@@ -44,7 +44,7 @@ func (k *pass) readObjects() error {
 	return nil
 }
 
-// cached returns the blocks of a suspect from this node's caches, nil if they do not have all of them.
+// cached returns the suspect's blocks from the node's caches of the bucket, or nil unless all of them are cached.
 func (k *pass) cached(x suspect) []byte {
 	r, err := k.s.Index.NewReader()
 	if err != nil {

@@ -12,11 +12,11 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// repairTimeout bounds the reading of one range from a peer.
+// repairTimeout limits the time for reading one range from a peer.
 const repairTimeout = time.Minute
 
-// repair reads the blocks of a suspect from a peer, at a point that shows them, and stores them anew if they have the
-// leaves that the index has for them. Every point that shows them reads them there from then on; it is durable on return.
+// repair fetches the suspect's blocks from the cache, or from a peer at the point p, and stores them again if they match the
+// leaves in the index. All points that contain the blocks then read the new copy, which is durable on return.
 func (k *pass) repair(x suspect, v *scrubVolume, p *index.Point) error {
 	off := int64(x.Slot)*index.SlotBytes + int64(x.first)*leaf.BlockSize
 	if cached := k.cached(x); cached != nil {
@@ -42,9 +42,9 @@ func (k *pass) repair(x suspect, v *scrubVolume, p *index.Point) error {
 	return k.restore(x, v, off, b)
 }
 
-// restore stores content, from off on, for the blocks of a suspect that can not be read and have its leaves.
+// restore repairs the suspect from content, which starts at off, and checks that the blocks are readable afterwards.
 func (k *pass) restore(x suspect, v *scrubVolume, off int64, content []byte) error {
-	apart := pass{s: k.s, groups: k.groups, ctx: k.ctx} // what it finds, k has found already
+	apart := pass{s: k.s, groups: k.groups, ctx: k.ctx} // a separate pass, so that the damage is not reported twice
 	if _, err := apart.repairRange(v.group, v.id, off, content); err != nil {
 		return err
 	}

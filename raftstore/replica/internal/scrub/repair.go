@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// RepairBytesMax bounds the content of one Mend.
+// RepairBytesMax limits the content of one call to RepairFrom.
 const RepairBytesMax = 4 << 20
 
 // RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Mend documents the contract.
@@ -28,6 +28,8 @@ func (s *Scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.Vol
 	return n, k.report.Damages, err
 }
 
+// repairRange repairs the unreadable blocks of a volume from content, which starts at off. It returns the number of bytes
+// repaired.
 func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, error) {
 	if off < 0 || off%leaf.BlockSize != 0 || len(content) > RepairBytesMax {
 		return 0, fmt.Errorf("%w: %d bytes at %d", target.ErrOutOfRange, len(content), off)
@@ -48,8 +50,8 @@ func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, conten
 	total := int64(0)
 	for at := off; len(content) > 0 && k.ctx.Err() == nil; {
 		n := min(int64(len(content)), index.SlotBytes-at%index.SlotBytes)
-		mended, err := k.repairSlot(g, numbers, at, content[:n])
-		total += mended
+		repaired, err := k.repairSlot(g, numbers, at, content[:n])
+		total += repaired
 		if err != nil {
 			return total, err
 		}
@@ -58,16 +60,16 @@ func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, conten
 	return total, k.ctx.Err()
 }
 
-// fix is a block that can not be read where the index says, and its content.
+// fix is an unreadable block together with its correct content.
 type fix struct {
 	volume uint32
-	number uint64 // of the oldest point that has the block there
+	number uint64 // the oldest point that refers to this location
 	at     index.Loc
 	block  storepack.Block
 }
 
-// repairSlot is Mend for a range within one slot. Blocks are read, from the bucket too, while new points are taken in: the group's work is locked
-// only to store what is mended.
+// repairSlot repairs a range within one slot. It holds the group's work lock only to store the fixes, so that reading blocks,
+// possibly from the bucket, does not delay new points.
 func (k *pass) repairSlot(g *group.Group, numbers []uint32, off int64, content []byte) (int64, error) {
 	slot, first := uint64(off/index.SlotBytes), int(off%index.SlotBytes/leaf.BlockSize)
 	var fixes map[index.Loc]fix
@@ -95,7 +97,7 @@ func (k *pass) repairSlot(g *group.Group, numbers []uint32, off int64, content [
 	return n, nil
 }
 
-// withMover calls f with a Mover that sees what the index says now.
+// withMover calls f with a Mover that sees the current state of the index.
 func (k *pass) withMover(f func(*index.Mover) error) error {
 	m, err := k.s.Index.NewMover()
 	if err != nil {
@@ -104,7 +106,7 @@ func (k *pass) withMover(f func(*index.Mover) error) error {
 	return errors.Join(f(m), m.Close())
 }
 
-// fixes finds the blocks of a slot, from block first on, that can not be read and whose content this is.
+// fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block first.
 func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte) (map[index.Loc]fix, error) {
 	fixes := map[index.Loc]fix{}
 	for _, volume := range numbers {
@@ -130,7 +132,7 @@ func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, c
 	return fixes, nil
 }
 
-// suspects adds the blocks of a slot, from first on, that can not be read.
+// suspects records which of count blocks of a slot, starting at first, are unreadable.
 func (k *pass) suspects(m *index.Mover, numbers []uint32, slot uint64, first, count int) error {
 	for _, volume := range numbers {
 		entries, err := m.Entries(volume, slot)
@@ -156,7 +158,7 @@ func (k *pass) suspects(m *index.Mover, numbers []uint32, slot uint64, first, co
 	return nil
 }
 
-// storeFixes stores the blocks and has every point read them there.
+// storeFixes stores the blocks durably, and redirects the entries of all points to them.
 func (k *pass) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, slot uint64, fixes map[index.Loc]fix) error {
 	encrypter, err := k.s.Opt.Keys.Encrypter(k.ctx, g)
 	if err != nil {

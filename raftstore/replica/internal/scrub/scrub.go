@@ -18,31 +18,31 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// damagesMax bounds the damages that one scrub lists.
+// damagesMax limits the damaged ranges that one scrub lists.
 const damagesMax = 4096
 
-// damagePointsMax bounds the points that are listed for a damage.
+// damagePointsMax limits the points that are listed for one damaged range.
 const damagePointsMax = 256
 
-// Damage is a range of a volume that this node can not read, at some of its points.
+// Damage is a range of a volume that this node cannot read at some points.
 type Damage struct {
 	Group    ident.GroupID
 	Volume   ident.VolumeID
-	Off, Len int64         // bytes
-	Points   []ident.Point // kept points that show the range, oldest first
+	Off, Len int64         // in bytes
+	Points   []ident.Point // the retained points that are affected, oldest first
 	Err      error
 }
 
-// Report is what a scrub has found.
+// Report is the result of a scrub.
 type Report struct {
 	Packs    int   // store packs that were read
-	Bytes    int64 // their size
+	Bytes    int64 // their total size
 	Damages  []Damage
-	Omitted  int   // damages that are not listed
-	Repaired int64 // bytes of volumes that were damaged and are not any more
+	Omitted  int   // damaged ranges that are not listed
+	Repaired int64 // bytes of volumes that were repaired
 
-	// Keys that are missing: what is encrypted with them was not looked at. It is no damage, and not repaired: the key
-	// ring has to be restored.
+	// Locked lists errors about missing keys. Data encrypted with these keys was not checked. It does not count as damaged and is
+	// not repaired; the key ring must be restored.
 	Locked []error
 }
 
@@ -80,36 +80,36 @@ func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, local bool) 
 	return k.report, k.resolve(true)
 }
 
-// pass is one Scrub or Mend under way.
+// pass is the state of one scrub or repair.
 type pass struct {
 	s       *store.Store
 	groups  *group.Table
-	bucket  *cloud.Objects // nil: there is no bucket
+	bucket  *cloud.Objects // nil if there is no bucket
 	peer    Peer           // nil if there is no other replica
 	ctx     context.Context
-	local   bool // objects of the bucket are not read
+	local   bool // do not read objects in the bucket
 	limiter rateLimiter
-	bad     map[uint32]bool         // packs in which something is damaged, maybe after what the index refers to
-	known   map[storepack.Ref]error // frames of such packs, once they were looked at
+	bad     map[uint32]bool         // for each pack that was read, whether any part is damaged, referenced or not
+	known   map[storepack.Ref]error // results of reading single frames of damaged packs
 	found   []suspect
 	report  Report
 }
 
-// suspect is a run of blocks of an entry that could not be read.
+// suspect is a run of blocks in an index entry that could not be read.
 type suspect struct {
 	index.Written
-	first, count int // blocks of the slot
+	first, count int // blocks within the slot
 	err          error
 }
 
-// rateLimiter keeps a rate.
+// rateLimiter limits the average rate of reading.
 type rateLimiter struct {
-	rate  int64 // bytes per second; 0: none
+	rate  int64 // bytes per second; 0 for no limit
 	since time.Time
 	bytes int64
 }
 
-// wait waits until n more bytes are due.
+// wait blocks until n more bytes may be read.
 func (p *rateLimiter) wait(ctx context.Context, n int64) error {
 	if p.rate <= 0 {
 		return ctx.Err()
@@ -125,7 +125,7 @@ func (p *rateLimiter) wait(ctx context.Context, n int64) error {
 	return backoff.Sleep(ctx, wait)
 }
 
-// readPacks reads all packs from end to end.
+// readPacks reads and decodes every local store pack.
 func (k *pass) readPacks() error {
 	for no, bytes := range k.s.Packs.Packs() {
 		if k.s.Ctx.Err() != nil {
@@ -148,8 +148,8 @@ func (k *pass) readPacks() error {
 	return nil
 }
 
-// keyMissing reports whether err says that a key is missing, and takes note of it. What is wrong with such a pack beside
-// that is not known.
+// keyMissing reports whether err is about a missing key, and if so adds it to the report. Whether such a pack is also damaged is
+// unknown.
 func (k *pass) keyMissing(err error) bool {
 	if !errors.Is(err, keys.ErrKey) {
 		return false
@@ -160,7 +160,7 @@ func (k *pass) keyMissing(err error) bool {
 	return true
 }
 
-// readIndex looks at every block that a point refers to and that lies in a pack with damage, or in none.
+// readIndex checks every referenced block whose pack is damaged or missing.
 func (k *pass) readIndex() error {
 	err := k.s.Index.Entries(func(e index.Written, s *index.Slot) error {
 		for i := 0; i < len(s); {
@@ -178,7 +178,7 @@ func (k *pass) readIndex() error {
 	return nil
 }
 
-// check looks at the block i of a slot, and at those after it that fare the same. It returns how many they are.
+// check checks block i of a slot. It returns the length of the run of blocks from i that are all readable or all unreadable.
 func (k *pass) check(s *index.Slot, i int) (n int, err error) {
 	err = k.block(&s[i])
 	for n = 1; i+n < len(s); n++ {
@@ -207,7 +207,7 @@ func (k *pass) block(b *index.Block) error {
 	return err
 }
 
-// read reads a block past the cache.
+// read reads a block, bypassing the cache.
 func (k *pass) read(b *index.Block) ([]byte, error) {
 	f, err := k.s.Packs.ReadAnew(b.Loc.Ref)
 	if err != nil {
@@ -216,8 +216,8 @@ func (k *pass) read(b *index.Block) ([]byte, error) {
 	return store.FrameBlock(f, b)
 }
 
-// resolve turns what was found into ranges of volumes at points, after repairing what a peer has, and leaves out what nobody refers
-// to any more.
+// resolve translates the suspects into ranges of volumes and their points, and skips those that are no longer referenced. With
+// repair, it tries to repair each range, and reports only those for which that fails.
 func (k *pass) resolve(repair bool) error {
 	if len(k.found) == 0 {
 		return nil
@@ -283,7 +283,7 @@ func (k *pass) add(d Damage) {
 	k.report.Damages = append(k.report.Damages, d)
 }
 
-// stillDamaged reports whether the entry is in the index as it is now, and the block can not be read where it says.
+// stillDamaged reports whether the suspect's entry is still in the index and its first block is still unreadable.
 func (k *pass) stillDamaged(x suspect) (bool, error) {
 	r, err := k.s.Index.NewReader()
 	if err != nil {
@@ -301,11 +301,11 @@ func (k *pass) stillDamaged(x suspect) (bool, error) {
 	return err != nil, nil
 }
 
-// scrubVolume is what is known of a volume by its number in the index.
+// scrubVolume describes the volume that has a given number in the index.
 type scrubVolume struct {
 	group  ident.GroupID
 	id     ident.VolumeID
-	points []*index.Point // that have it, oldest first
+	points []*index.Point // the points that contain the volume, oldest first
 }
 
 func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
@@ -324,7 +324,7 @@ func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
 			if err != nil {
 				return store.IgnoreNoPoint(err)
 			}
-			if slices.Equal(before, p.Volumes) { // there may be very many points
+			if slices.Equal(before, p.Volumes) { // share the slice, because there may be very many points
 				p.Volumes = before
 			}
 			before, p.Commit = p.Volumes, nil

@@ -8,22 +8,22 @@ import (
 )
 
 const (
-	stallMax     = 10 * time.Second // that a change of a disk which is let go may stand still, before it is cut off
-	probeTimeout = time.Second      // that a look at disks may take
-	closeMax     = 20 * time.Second // that the end of the set waits for disks: what a dead file server keeps, nothing can end
+	stallMax     = 10 * time.Second // how long the update of a detaching disk may stall before it is cancelled
+	probeTimeout = time.Second      // how long a probe of the disks may take
+	closeMax     = 20 * time.Second // how long Close waits; I/O to a dead file server cannot be interrupted
 )
 
-// detach ends the following of a disk. One that follows no more is left with a mark, and at a point: a change that has begun is finished,
-// unless the disk stands still.
-func (f *follower) detach(letGo bool) {
+// detach stops the follower and closes the disk. With final, the disk stops following for good: it is marked as detached, and an
+// update in progress is first completed unless it stalls, so that the disk is left at a point.
+func (f *follower) detach(final bool) {
 	defer close(f.gone)
-	if letGo {
+	if final {
 		f.stayAtPoint()
 	}
 	f.cancel()
 	<-f.done
 	end := f.d.Close
-	if letGo {
+	if final {
 		end = f.d.LetGo
 	}
 	err := end()
@@ -31,31 +31,31 @@ func (f *follower) detach(letGo bool) {
 		f.s.Opt.Logger.Error("replica: let go of a disk", "disk", f.d.Spec().ID, "place", f.d.Spec().Place, "err", err)
 	}
 	f.g.Unpin(f.d.Spec().ID)
-	f.g.Schedule() // a group that the node has left gets no other turn to forget what the disk needed
+	f.g.Schedule() // if the node has left the group, nothing else would forget the unpinned points
 	f.manager.detached(f, err)
 }
 
-// stayAtPoint lets the change that has begun end, and no other begin.
+// stayAtPoint waits for the update in progress, and prevents further updates.
 func (f *follower) stayAtPoint() {
 	f.d.Leave()
 	close(f.leaving)
 	f.finish()
 }
 
-// detached takes note that a disk is closed, with the error of that.
-func (t *Manager) detached(f *follower, err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.detaching, f)
+// detached records that a disk was closed with the result err.
+func (m *Manager) detached(f *follower, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.detaching, f)
 	if errors.Is(err, disk.ErrTorn) {
 		st := f.d.Status()
 		st.State, st.Err = disk.Detached, err
-		t.torn[st.Spec.ID] = st
+		m.torn[st.Spec.ID] = st
 	}
 }
 
-// finish returns when the change that is under way at the disk is made, or will not be. Where nothing has been shown yet, there is
-// nothing to save.
+// finish waits until the update in progress ends or stalls. It does not wait for a disk that has never reached a point, because
+// there is no consistent state to preserve.
 func (f *follower) finish() {
 	tick := time.NewTicker(detachPoll)
 	defer tick.Stop()
@@ -78,22 +78,22 @@ func (f *follower) finish() {
 	}
 }
 
-// detachPoll is between two looks whether a disk that is let go has come to its point.
+// detachPoll is the interval at which finish checks the disk.
 const detachPoll = 20 * time.Millisecond
 
-// Close ends the following of all disks, for the end of the set.
-func (t *Manager) Close() error {
-	t.mu.Lock()
-	for _, f := range t.byID {
-		t.detaching[f] = true
+// Close stops all followers and closes their disks, without marking them as detached.
+func (m *Manager) Close() error {
+	m.mu.Lock()
+	for _, f := range m.byID {
+		m.detaching[f] = true
 		go f.detach(false)
 	}
-	clear(t.byID)
+	clear(m.byID)
 	var all []*follower
-	for f := range t.detaching {
+	for f := range m.detaching {
 		all = append(all, f)
 	}
-	t.mu.Unlock()
+	m.mu.Unlock()
 	enough := time.NewTimer(closeMax)
 	defer enough.Stop()
 	for _, f := range all {

@@ -15,24 +15,24 @@ import (
 // followRetry sets the pauses between attempts to update a disk that fails.
 var followRetry = backoff.Policy{First: 100 * time.Millisecond, Max: 30 * time.Second}
 
-// follower runs one disk of this node: one goroutine that brings it on whenever its group has a newer point.
+// follower is the goroutine that updates one standby disk whenever its group has a newer point.
 type follower struct {
 	s       *store.Store
 	manager *Manager
 	d       *disk.Disk
 	g       *group.Group
-	wake    chan struct{}   // buffers one
-	ctx     context.Context // ends when the disk is let go
+	wake    chan struct{}   // has a buffer of one
+	ctx     context.Context // ends when the disk is detached
 	cancel  context.CancelFunc
 
-	after   []*follower   // of the same disk or place, to be gone before this one begins
-	leaving chan struct{} // closed when no other change is to begin
-	done    chan struct{} // closed when run has ended
-	gone    chan struct{} // closed when the disk is closed
-	pinned  atomic.Bool   // the points that the disk needs are kept
+	after   []*follower   // earlier followers of the same disk or path, which must end first
+	leaving chan struct{} // closed when no further update may start
+	done    chan struct{} // closed when run has returned
+	gone    chan struct{} // closed when the disk has been closed
+	pinned  atomic.Bool   // the points that the disk needs have been pinned
 }
 
-// run follows until it is cancelled.
+// run updates the disk until ctx ends or the disk is detached.
 func (f *follower) run(ctx context.Context) {
 	defer close(f.done)
 	f.s.LowerPriority()
@@ -53,9 +53,9 @@ func (f *follower) run(ctx context.Context) {
 		err := f.d.Follow(ctx, &volume{f: f})
 		f.g.Pin(f.d.Spec().ID, f.d.Needs())
 		f.g.Notify()
-		f.g.Schedule() // points that the disk needed may be forgotten now
+		f.g.Schedule() // the points that were unpinned can be forgotten now
 		select {
-		case <-f.leaving: // which has cut Follow short: that is no failure
+		case <-f.leaving: // detaching has interrupted Follow, which is not a failure
 			return
 		default:
 		}
@@ -73,8 +73,8 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// begin waits for those that had the disk before, and has the points kept that it needs: its sidecar tells them before the disk has
-// answered.
+// begin waits for the disk's earlier followers, and pins the points that the disk needs. It takes them from the sidecar file, so
+// the disk itself need not respond.
 func (f *follower) begin(ctx context.Context) bool {
 	for _, o := range f.after {
 		select {
@@ -90,7 +90,7 @@ func (f *follower) begin(ctx context.Context) bool {
 	return true
 }
 
-// signal has the follower look for a newer point; it never blocks.
+// signal asks the follower to check for a newer point. It never blocks.
 func (f *follower) signal() {
 	select {
 	case f.wake <- struct{}{}:
@@ -98,8 +98,8 @@ func (f *follower) signal() {
 	}
 }
 
-// within returns a context that ends with ctx, and as soon as the disk is let go: whoever is told that it follows no more
-// may start a guest on it.
+// within returns a context that ends with ctx, or as soon as the disk is detached. Access must stop then, because a guest may be
+// started on a detached disk.
 func (f *follower) within(ctx context.Context) (context.Context, context.CancelFunc) {
 	both, cancel := context.WithCancel(f.ctx)
 	stop := context.AfterFunc(ctx, cancel)
@@ -109,8 +109,8 @@ func (f *follower) within(ctx context.Context) (context.Context, context.CancelF
 	}
 }
 
-// follows reports whether the disk's volume is part of the group's newest point, and all of it. One that is not stays as
-// it is.
+// follows reports whether the group's newest point contains the whole volume of the disk. If it does not, the disk is left
+// unchanged.
 func (f *follower) follows() bool {
 	newest := f.g.Newest()
 	return newest != nil && newest.Complete(f.d.Spec().Volume)

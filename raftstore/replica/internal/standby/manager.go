@@ -15,21 +15,20 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Manager are the standby disks of a node. The Set owns them; they own a follower for each disk. They read points from the stores, have
-// groups keep the points that disks need, and guard which disks there are.
+// Manager runs a follower for each standby disk of the node. It is safe for concurrent use.
 type Manager struct {
 	s            *store.Store
 	groups       *group.Table
 	openBacking  disk.OpenBackingFunc
 	precedence   disk.Precedence
-	specsChanged chan struct{} // buffers one: specs has changed
+	specsChanged chan struct{} // has a buffer of one
 
 	mu        sync.Mutex
 	byID      map[ident.UUID]*follower
-	detaching map[*follower]bool         // that are being let go
-	torn      map[ident.UUID]disk.Status // disks that were left between two points
-	specs     []disk.Spec                // by the last SetDisks
-	known     bool                       // the disks of a SetDisks were looked at: points that they need can be told from others
+	detaching map[*follower]bool         // followers that are being stopped
+	torn      map[ident.UUID]disk.Status // detached disks that were left between two points
+	specs     []disk.Spec                // from the last Set
+	known     bool                       // Run has applied a Set at least once
 }
 
 // NewManager returns a Manager without disks.
@@ -38,83 +37,85 @@ func NewManager(s *store.Store, groups *group.Table, open disk.OpenBackingFunc) 
 		detaching: map[*follower]bool{}, torn: map[ident.UUID]disk.Status{}}
 }
 
-func (t *Manager) Set(specs []disk.Spec) {
-	t.mu.Lock()
-	t.specs = slices.Clone(specs)
-	t.mu.Unlock()
+// Set records the wanted disks for Run to apply. It never blocks.
+func (m *Manager) Set(specs []disk.Spec) {
+	m.mu.Lock()
+	m.specs = slices.Clone(specs)
+	m.mu.Unlock()
 	select {
-	case t.specsChanged <- struct{}{}:
+	case m.specsChanged <- struct{}{}:
 	default:
 	}
 }
 
-// Run makes the changes that SetDisks asks for until the set is closed.
-func (t *Manager) Run() {
+// Run applies the changes from Set until the store is closed.
+func (m *Manager) Run() {
 	for {
 		select {
-		case <-t.s.Ctx.Done():
+		case <-m.s.Ctx.Done():
 			return
-		case <-t.specsChanged:
+		case <-m.specsChanged:
 		}
-		t.mu.Lock()
-		specs := t.specs
-		t.mu.Unlock()
-		t.change(specs)
-		t.mu.Lock()
-		t.known = true
-		t.mu.Unlock()
-		for _, g := range t.groups.All() {
+		m.mu.Lock()
+		specs := m.specs
+		m.mu.Unlock()
+		m.change(specs)
+		m.mu.Lock()
+		m.known = true
+		m.mu.Unlock()
+		for _, g := range m.groups.All() {
 			g.Notify()
 			g.Schedule()
 		}
 	}
 }
 
-func (t *Manager) change(specs []disk.Spec) {
+func (m *Manager) change(specs []disk.Spec) {
 	wanted := map[ident.UUID]disk.Spec{}
 	for _, spec := range specs {
 		if spec.Policy == "" {
 			spec.Policy = disk.Refuse
 		}
 		if err := spec.Valid(); err != nil {
-			t.s.Opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
+			m.s.Opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
 			continue
 		}
 		wanted[spec.ID] = spec
 	}
-	t.detachUnwanted(wanted)
+	m.detachUnwanted(wanted)
 	for _, spec := range wanted {
-		if err := t.add(spec); err != nil {
-			t.s.Opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
+		if err := m.add(spec); err != nil {
+			m.s.Opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
 		}
 	}
 }
 
-// PinsKnown reports whether the disks of a group, nil for all, are known, and the points that they need.
-func (t *Manager) PinsKnown(g *group.Group) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, f := range t.byID {
+// PinsKnown reports whether all disks of a group are known and have pinned the points that they need. A nil g stands for all
+// groups.
+func (m *Manager) PinsKnown(g *group.Group) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range m.byID {
 		if (g == nil || f.g == g) && !f.pinned.Load() {
 			return false
 		}
 	}
-	return t.known
+	return m.known
 }
 
-// detachUnwanted lets go of the disks that are not wanted as they are. It does not wait for any of them.
-func (t *Manager) detachUnwanted(wanted map[ident.UUID]disk.Spec) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id, f := range t.byID {
+// detachUnwanted starts to detach the disks that are not in wanted or whose spec has changed. It does not wait for them.
+func (m *Manager) detachUnwanted(wanted map[ident.UUID]disk.Spec) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, f := range m.byID {
 		spec, follows := wanted[id]
 		if follows && spec == f.d.Spec() {
 			continue
 		}
-		delete(t.byID, id)
-		t.detaching[f] = true
+		delete(m.byID, id)
+		m.detaching[f] = true
 		go func() {
-			if follows && spec.Group != f.d.Spec().Group { // the new group has neither of the points that the disk may be between
+			if follows && spec.Group != f.d.Spec().Group { // a disk left between two points could not be completed from the new group
 				f.stayAtPoint()
 			}
 			f.detach(!follows)
@@ -122,41 +123,41 @@ func (t *Manager) detachUnwanted(wanted map[ident.UUID]disk.Spec) {
 	}
 }
 
-// add begins to follow a disk, unless that is done already. It waits for no disk.
-func (t *Manager) add(spec disk.Spec) error {
-	g, err := t.groups.Get(spec.Group)
+// add starts a follower for a disk, unless it has one. It does not wait for the disk.
+func (m *Manager) add(spec disk.Spec) error {
+	g, err := m.groups.Get(spec.Group)
 	if err != nil {
 		return err
 	}
-	d, err := disk.New(spec, disk.Options{Dir: t.s.Path("disks"), FS: t.s.Opt.FS, OpenBacking: t.openBacking,
-		Precedence: &t.precedence, Logger: t.s.Opt.Logger})
+	d, err := disk.New(spec, disk.Options{Dir: m.s.Path("disks"), FS: m.s.Opt.FS, OpenBacking: m.openBacking,
+		Precedence: &m.precedence, Logger: m.s.Opt.Logger})
 	if err != nil {
 		return err
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.s.Ctx.Err() != nil || t.byID[spec.ID] != nil {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.s.Ctx.Err() != nil || m.byID[spec.ID] != nil {
 		return nil
 	}
-	f := &follower{s: t.s, manager: t, d: d, g: g, wake: make(chan struct{}, 1), leaving: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{})}
-	f.ctx, f.cancel = context.WithCancel(t.s.Ctx)
-	for o := range t.detaching {
+	f := &follower{s: m.s, manager: m, d: d, g: g, wake: make(chan struct{}, 1), leaving: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{})}
+	f.ctx, f.cancel = context.WithCancel(m.s.Ctx)
+	for o := range m.detaching {
 		if was := o.d.Spec(); was.ID == spec.ID || was.Kind == spec.Kind && was.Place == spec.Place {
 			f.after = append(f.after, o)
 		}
 	}
-	delete(t.torn, spec.ID)
-	t.byID[spec.ID] = f
-	f.signal() // a new point may have done so already
+	delete(m.torn, spec.ID)
+	m.byID[spec.ID] = f
+	f.signal() // check for a point at once
 	go f.run(f.ctx)
 	return nil
 }
 
-// Wake tells the disks of a group that there is a newer point.
-func (t *Manager) Wake(id ident.GroupID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, f := range t.byID {
+// Wake notifies the disks of a group of a new point. It never blocks.
+func (m *Manager) Wake(id ident.GroupID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range m.byID {
 		if f.g.ID() != id {
 			continue
 		}
@@ -164,12 +165,13 @@ func (t *Manager) Wake(id ident.GroupID) {
 	}
 }
 
-func (t *Manager) List() []disk.Status {
-	t.mu.Lock()
-	all := slices.AppendSeq(slices.Collect(maps.Values(t.byID)), maps.Keys(t.detaching))
-	list := slices.Collect(maps.Values(t.torn))
-	t.mu.Unlock()
-	t.probe(all)
+// List probes the disks and returns their status, sorted by ID.
+func (m *Manager) List() []disk.Status {
+	m.mu.Lock()
+	all := slices.AppendSeq(slices.Collect(maps.Values(m.byID)), maps.Keys(m.detaching))
+	list := slices.Collect(maps.Values(m.torn))
+	m.mu.Unlock()
+	m.probe(all)
 	for _, f := range all {
 		list = append(list, f.d.Status())
 	}
@@ -177,29 +179,30 @@ func (t *Manager) List() []disk.Status {
 	return list
 }
 
-// With calls do for a disk that follows. It ends early when the disk is let go.
-func (t *Manager) With(ctx context.Context, id ident.UUID, do func(context.Context, *disk.Disk, disk.Volume) error) error {
-	t.mu.Lock()
-	f := t.byID[id]
-	t.mu.Unlock()
+// With calls do for a disk that has a follower. The context passed to do ends when the disk is detached.
+func (m *Manager) With(ctx context.Context, id ident.UUID, do func(context.Context, *disk.Disk, disk.Volume) error) error {
+	m.mu.Lock()
+	f := m.byID[id]
+	m.mu.Unlock()
 	if f == nil {
 		return fmt.Errorf("%w: %s", store.ErrNoDisk, id)
 	}
-	defer f.signal() // what it found may be something to do
+	defer f.signal() // the call may have left work for the follower
 	ctx, cancel := f.within(ctx)
 	defer cancel()
 	return do(ctx, f.d, &volume{f: f})
 }
 
-// Reached reports whether each of the disks is there and shows the point with the number or a later one.
-func (t *Manager) Reached(g *group.Group, disks []ident.UUID, number uint64) (bool, error) {
+// Reached reports whether each of the disks exists and is at the point with the given number or a later one. It returns the error
+// of a disk that is in conflict.
+func (m *Manager) Reached(g *group.Group, disks []ident.UUID, number uint64) (bool, error) {
 	list := make([]*follower, len(disks))
-	t.mu.Lock()
+	m.mu.Lock()
 	for i, id := range disks {
-		list[i] = t.byID[id]
+		list[i] = m.byID[id]
 	}
-	t.mu.Unlock()
-	if slices.ContainsFunc(list, func(f *follower) bool { return f == nil || f.g != g }) { // numbers are those of one group
+	m.mu.Unlock()
+	if slices.ContainsFunc(list, func(f *follower) bool { return f == nil || f.g != g }) { // point numbers are only comparable within a group
 		return false, nil
 	}
 	for _, f := range list {
@@ -214,21 +217,21 @@ func (t *Manager) Reached(g *group.Group, disks []ident.UUID, number uint64) (bo
 	return true, nil
 }
 
-// probeEvery is between two looks whether a disk is still what it was.
+// probeEvery is the interval between checks that a disk has not been changed or replaced.
 const probeEvery = 2 * time.Second
 
-// Watch looks at all disks now and then, until the set is closed. A follower sleeps as long as its disk has nothing to do.
-func (t *Manager) Watch() {
-	for backoff.Sleep(t.s.Ctx, probeEvery) == nil {
-		t.mu.Lock()
-		all := slices.Collect(maps.Values(t.byID))
-		t.mu.Unlock()
-		t.probe(all)
+// Watch probes all disks periodically until the store is closed. It is needed because an idle follower does not touch its disk.
+func (m *Manager) Watch() {
+	for backoff.Sleep(m.s.Ctx, probeEvery) == nil {
+		m.mu.Lock()
+		all := slices.Collect(maps.Values(m.byID))
+		m.mu.Unlock()
+		m.probe(all)
 	}
 }
 
-// probe has disks looked at side by side. One whose file system does not answer is left behind.
-func (t *Manager) probe(all []*follower) {
+// probe checks the disks in parallel. It stops waiting after probeTimeout, in case a file system does not respond.
+func (m *Manager) probe(all []*follower) {
 	var wg sync.WaitGroup
 	for _, f := range all {
 		wg.Go(func() {
@@ -250,19 +253,19 @@ func (t *Manager) probe(all []*follower) {
 	}
 }
 
-// Prioritize returns when there is news of a group. Until then its disks go before others.
-func (t *Manager) Prioritize(ctx context.Context, disks []ident.UUID, news <-chan struct{}) error {
-	t.mu.Lock()
+// Prioritize gives the disks priority over the others, and blocks until changed is closed, ctx ends or the store is closed.
+func (m *Manager) Prioritize(ctx context.Context, disks []ident.UUID, changed <-chan struct{}) error {
+	m.mu.Lock()
 	for _, id := range disks {
-		if f := t.byID[id]; f != nil {
+		if f := m.byID[id]; f != nil {
 			defer f.d.Hurry()()
 		}
 	}
-	t.mu.Unlock()
+	m.mu.Unlock()
 	select {
-	case <-news:
+	case <-changed:
 		return nil
-	case <-t.s.Ctx.Done():
+	case <-m.s.Ctx.Done():
 		return store.ErrClosed
 	case <-ctx.Done():
 		return ctx.Err()

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// volume is the history of a follower's volume, for package disk.
+// volume implements disk.Volume: it gives package disk the points of a follower's volume.
 type volume struct{ f *follower }
 
 var _ disk.Volume = (*volume)(nil)
@@ -55,7 +55,7 @@ func (v *volume) Changed(from, to disk.Content, f func(first, count uint64) erro
 	return to.(*content).view.ChangedSince(old, f)
 }
 
-// content is a volume at one point, for package disk. The point is kept while the disk needs it.
+// content implements disk.Content for a volume at one point. The point stays pinned while the disk needs it.
 type content struct {
 	h    *store.Point
 	view *store.View

@@ -12,17 +12,17 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// checkUnknown refuses an index that has lost what it knew of store packs: those that it does not speak of are about to be deleted.
-// A crash leaves such packs too, with copies of old blocks and, of each group, the one point that was being taken in. More than
-// that is there when the database opened without a part of itself, which it does where the end of its log or list of files does not
-// check.
+// checkUnknown refuses an index that has lost its record of some store packs, because unknown packs are about to be deleted. A
+// crash also leaves unknown packs, but those hold only copies of old blocks and, for each group, the one point that was being
+// ingested. Anything more means that the database has opened with a part missing, which happens when the end of its log or of its
+// file list fails the checksum.
 func (s *Store) checkUnknown(usage map[uint32]index.Usage) error {
 	c := census{s: s, wrote: map[written]bool{}, whole: map[ident.GroupID]uint64{}}
 	for _, no := range slices.Sorted(maps.Keys(s.Packs.Packs())) {
 		if _, known := usage[no]; known {
 			continue
 		}
-		err := s.Packs.Survey(no, c.frame, func(storepack.Ref, error) {}) // a crash cuts off the last frame
+		err := s.Packs.Survey(no, c.frame, func(storepack.Ref, error) {}) // a crash can truncate the last frame
 		if err != nil && !errors.Is(err, keys.ErrKey) {
 			return err
 		}
@@ -30,14 +30,14 @@ func (s *Store) checkUnknown(usage map[uint32]index.Usage) error {
 	return nil
 }
 
-// census finds out which points are in packs, in the order of the packs.
+// census finds the points that are in a series of packs, which it must be given in order.
 type census struct {
 	s     *Store
-	wrote map[written]bool         // there is content that a point brought
-	whole map[ident.GroupID]uint64 // the point after the newest one that the index has, of which all was stored
+	wrote map[written]bool         // the volumes and points for which content was seen
+	whole map[ident.GroupID]uint64 // a completely stored point that is newer than the index, by group
 }
 
-// written is a volume, by number, at a point.
+// written identifies a volume at a point, by their numbers.
 type written struct {
 	volume uint32
 	point  uint64
@@ -58,7 +58,7 @@ func (c *census) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 	return err
 }
 
-// point takes the record of a point, which stands after its content.
+// point handles the record of a point, which follows the point's content in the packs.
 func (c *census) point(ref storepack.Ref, p *index.Point) error {
 	if !slices.ContainsFunc(p.Volumes, func(v index.Volume) bool { return c.wrote[written{v.Number, p.Number}] }) {
 		return nil

@@ -12,29 +12,29 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 )
 
-// Change is a run of blocks of one class that a point changed, in bytes, clipped to the range that was asked for.
+// Change is a run of changed blocks of one class. It is given in bytes and clipped to the requested range.
 type Change struct {
 	Off, Len int64
-	Class    classify.Class // of the change, as the index keeps it; ZeroBlock for what reads as zeroes
-	Zero     bool           // its blocks are all zero at the point
+	Class    classify.Class // as recorded in the index; ZeroBlock if the run reads as zeroes
+	Zero     bool           // the blocks are all zero at the point
 }
 
-// ChangeTotal sums changes.
+// ChangeTotal is the sum of several changes.
 type ChangeTotal struct {
-	Chunks uint64 // runs
+	Chunks uint64 // number of runs
 	Bytes  uint64
 }
 
-// Explanation is what a point changed in a range of a volume.
+// Explanation lists the changes that a point made to a range of a volume.
 type Explanation struct {
 	Changes []Change                         // in address order
-	Totals  [classify.NumClasses]ChangeTotal // by class, of Changes and of what was omitted
-	Omitted uint64                           // changes beyond the limit
-	Since   ident.Point                      // what the point was compared with; zero: with zeroes
-	End     int64                            // bytes; what lies after it was not looked at
+	Totals  [classify.NumClasses]ChangeTotal // by class, including the omitted changes
+	Omitted uint64                           // number of changes beyond the limit
+	Since   ident.Point                      // the point compared with; zero for a volume of zeroes
+	End     int64                            // the byte offset at which the comparison stopped
 
-	// Complete says that the changes are those of the point's own epoch. Without it, the point that the epoch was built
-	// on is not stored any more, and what lies between Since and the point is listed, all epochs together.
+	// Complete means that the changes are exactly those of the point's own epoch. If it is false, the epoch's base point is no
+	// longer stored, and the list combines all epochs between Since and the point.
 	Complete bool
 }
 
@@ -46,13 +46,13 @@ func Diff(ctx context.Context, from, to *View, off, end int64, limit, slotsMax i
 	return e.out, err
 }
 
-// differ compares a volume at two points.
+// differ compares two views of a volume.
 type differ struct {
-	from, to *View // from nil: zeroes
+	from, to *View // a nil from stands for zeroes
 	limit    int
 	slotsMax int
 	out      Explanation
-	last     Change // not in out yet; Len 0: none
+	last     Change // the run that is not in out yet; empty if Len is 0
 }
 
 func (e *differ) run(ctx context.Context, off, end int64) error {
@@ -81,8 +81,8 @@ func (e *differ) run(ctx context.Context, off, end int64) error {
 	return errors.Join(err, r.Close())
 }
 
-// slots returns a function that finds the first slot from the given one on in which the points may differ. Calls of it
-// must ascend.
+// slots returns a function that finds the first slot, at or after the given one, in which the views may differ. The function must
+// be called with ascending arguments.
 func (e *differ) slots(r *index.Reader) (func(uint64) (uint64, bool, error), error) {
 	var s index.Slot
 	to := func(at uint64) (uint64, bool, error) { return r.Next(e.to.volume, at, e.to.number, &s) }
@@ -189,8 +189,8 @@ func (w *View) ChangedSince(from *View, f func(first, count uint64) error) error
 	return f(first*index.SlotBlocks, count*index.SlotBlocks)
 }
 
-// differing returns slots outside of which w is what it was at from. Where no list of changes leads from there, as when the volume has
-// left its group and come back, these are all that have content in either.
+// differing returns a set of slots outside of which w equals from. If the index has no list of changes between them, for example
+// because the volume left its group and came back, the set has every slot with content in either view.
 func (w *View) differing(from *View) (*roaring64.Bitmap, error) {
 	if from.volume == w.volume && from.number <= w.number {
 		return w.s.Index.Changed(w.volume, from.number, w.number)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// What a caller may have to tell apart.
+// Errors that callers may need to distinguish. Package replica exports them under the same names.
 var (
 	ErrNotIngested = errkind.NotHere.Errorf("point is not stored by this node")
 	ErrNowhere     = errkind.NotHere.Errorf("no other replica stores the point")
@@ -21,7 +21,7 @@ var (
 	ErrClosed      = errkind.NotHere.Errorf("replica is closed")
 )
 
-// MapNoPoint turns the index's way of saying that a point is not there into this package's.
+// MapNoPoint wraps index.ErrNoPoint in ErrNotIngested, and returns other errors unchanged.
 func MapNoPoint(err error) error {
 	if errors.Is(err, index.ErrNoPoint) {
 		return fmt.Errorf("%w: %w", ErrNotIngested, err)
@@ -29,9 +29,10 @@ func MapNoPoint(err error) error {
 	return err
 }
 
+// IsNoPoint reports whether err means that the index does not have a point.
 func IsNoPoint(err error) bool { return errors.Is(err, index.ErrNoPoint) }
 
-// IgnoreNoPoint makes nothing of a point that was forgotten meanwhile.
+// IgnoreNoPoint returns nil if err only says that a point has been forgotten, and err otherwise.
 func IgnoreNoPoint(err error) error {
 	if IsNoPoint(err) {
 		return nil
@@ -39,13 +40,13 @@ func IgnoreNoPoint(err error) error {
 	return err
 }
 
-// IsDamage reports whether err says that content is gone, rather than that it can not be reached or opened now.
+// IsDamage reports whether err means that content is lost, rather than unreachable or locked by a missing key.
 func IsDamage(err error) bool {
 	return errors.Is(err, storepack.ErrDamaged) || errors.Is(err, storepack.ErrNotFound)
 }
 
-// ReadError says that n bytes at off can not be read. That a key is missing, or the bucket away, is no damage, and nothing
-// that a copy mends.
+// ReadError returns the error for n unreadable bytes at off. It is a *target.MediumError, unless a key is missing or the bucket
+// is unreachable. Those cases are not damage, and a copy from a peer would not help.
 func ReadError(off, n int64, err error) error {
 	if errors.Is(err, keys.ErrKey) || errors.Is(err, storepack.ErrUnreachable) {
 		return fmt.Errorf("%d bytes at %d: %w", n, off, err)

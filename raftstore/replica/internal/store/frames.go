@@ -10,11 +10,11 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Owners says whose volume a number of the index is, as it was when it was asked for.
+// Owners is a snapshot of the mapping from volume numbers in the index to groups and volumes.
 type Owners struct {
 	s       *Store
-	volumes map[uint32]volumeOf                   // by number
-	Numbers map[ident.GroupID]map[uint32][]uint32 // all numbers of the same volume, by each of them
+	volumes map[uint32]volumeOf                   // by volume number
+	Numbers map[ident.GroupID]map[uint32][]uint32 // all numbers of a volume, by group and by each of those numbers
 }
 
 type volumeOf struct {
@@ -22,13 +22,13 @@ type volumeOf struct {
 	id    ident.VolumeID
 }
 
-// Owners finds out to which groups volume numbers belong. A volume has several when it reappeared.
+// Owners returns the current mapping. A volume has several numbers if it left its group and came back.
 func (s *Store) Owners() (*Owners, error) {
 	o := &Owners{s: s, volumes: map[uint32]volumeOf{}}
 	same := map[volumeOf][]uint32{}
 	err := s.Index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
-		// All blocks go to the bucket. Without one, frames under numbers that no point has stay where they are: to make the index anew
-		// takes the records beside them.
+		// With a bucket, all blocks are uploaded. Without one, frames under a number that no point uses stay in their pack,
+		// because rebuilding the index needs the point records next to them.
 		if entries || s.Opt.HasBucket {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
@@ -47,14 +47,14 @@ func (s *Store) Owners() (*Owners, error) {
 	return o, err
 }
 
-// Frame is a frame of the pack being emptied.
+// Frame is the location and header of a frame in a pack.
 type Frame struct {
 	Ref  storepack.Ref
 	Head storepack.Head
 }
 
-// Survey reads the heads of a pack's frames. Frames of volumes that no point has are not needed. What does not check is left
-// out, and the first of it goes to bad: if anything refers to it, the pack stays.
+// Survey returns the frames of a pack by group, without those of volumes that no point contains. It skips damaged frames and
+// returns the first such error in bad. If the index refers to a skipped frame, the pack keeps live blocks and is not deleted.
 func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err error) {
 	frames = map[ident.GroupID][]Frame{}
 	err = o.s.Packs.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
@@ -71,7 +71,7 @@ func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err e
 		return nil
 	}, func(_ storepack.Ref, err error) { bad = cmp.Or(bad, err) })
 	if errors.Is(err, storepack.ErrNotFound) {
-		return nil, nil, nil // its last block has died meanwhile
+		return nil, nil, nil // its last block has died and the pack was deleted
 	}
 	if errors.Is(err, storepack.ErrDamaged) {
 		bad, err = cmp.Or(bad, err), nil
@@ -79,7 +79,7 @@ func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err e
 	return frames, bad, err
 }
 
-// VolumesOf returns the volumes of a group by their numbers in the index, and all numbers of each.
+// VolumesOf returns the group's volumes by their number in the index, and all numbers of each volume.
 func (s *Store) VolumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[ident.VolumeID][]uint32, error) {
 	volumes, numbers := map[uint32]ident.VolumeID{}, map[ident.VolumeID][]uint32{}
 	err := s.Index.Volumes.OfGroup(g, func(v index.Volume) {
@@ -91,23 +91,24 @@ func (s *Store) VolumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[ident
 	return volumes, numbers, err
 }
 
-// A store pack with at most one block in compactDivisor live is rewritten: what it still has goes to a new pack, and
-// the file goes. So a block is written at most once more for each time that as many blocks beside it have died.
+// CompactDivisor sets when a pack or object is rewritten: when at most one block in this many is live. Compaction therefore
+// rewrites at most one block for each block that has died.
 const CompactDivisor = 2
 
-// Frames are appended to store packs in batches of about this many bytes, or for this many slots.
+// Frames are appended to store packs in batches of about BatchBytes, or at most BatchSlots slots.
 const (
 	BatchBytes = 1 << 20
 	BatchSlots = 2048
 )
 
-// Live is what of a slot in a frame some point still needs.
+// Live holds bit masks of the blocks of one slot in a frame that some point still needs.
 type Live struct {
 	Data uint16 // blocks whose content is in the frame
-	Zero uint16 // blocks that the frame says became zero
+	Zero uint16 // blocks that the frame records as zeroed
 }
 
-// LiveBlocks looks through the histories of the slot under all numbers of its volume.
+// LiveBlocks finds the live blocks of slot c in frame f by searching the slot's history under all numbers of its volume. first is
+// the position of the slot's first data block in the frame.
 func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, f *Frame, c storepack.SlotChange, first uint8) (Live, error) {
 	var n Live
 	for _, volume := range numbers[f.Head.Volume] {
@@ -132,7 +133,8 @@ func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, f *Frame, c sto
 	return n, nil
 }
 
-// nonZeroBlocks returns the blocks that are not zero at the oldest point from number on; all of them if there is none.
+// nonZeroBlocks returns the mask of the blocks that are not zero in the oldest entry at or after number. If there is no such
+// entry, all bits are set.
 func nonZeroBlocks(entries []index.Entry, number uint64) uint16 {
 	mask := ^uint16(0)
 	for k := range entries {

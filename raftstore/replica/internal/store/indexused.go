@@ -8,10 +8,11 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
-// indexUsed is an empty file beside the index: points were taken in here. An index that knows of none then was lost.
+// indexUsed names an empty file next to the index, which records that points have been ingested. If the file exists and the index
+// is new, the index was lost.
 const indexUsed = "index.used"
 
-// MarkIndexUsed leaves the file, once.
+// MarkIndexUsed creates the indexUsed file. Only the first call has an effect.
 func (s *Store) MarkIndexUsed() {
 	s.used.Do(func() {
 		if _, err := s.Opt.FS.Stat(s.Path(indexUsed)); err == nil {
@@ -27,7 +28,7 @@ func (s *Store) MarkIndexUsed() {
 	})
 }
 
-// CheckIndex refuses an index that was lost: a node that went on with an empty one would delete what the lost one had found.
+// CheckIndex returns an error if the index was lost. A node that continued with an empty index would delete its store packs.
 func (s *Store) CheckIndex() error {
 	if !s.Index.Volumes.Fresh() {
 		s.MarkIndexUsed()

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// keyCheckPacks is how many store packs, the newest, are looked at for frames whose key is missing.
+// keyCheckPacks is the number of newest store packs that MissingKey examines.
 const keyCheckPacks = 16
 
 // MissingKey returns a keys.ErrKey if one of the newest store packs is encrypted with a key that the ring does not have.

@@ -7,15 +7,15 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// SaveNotes writes again what a pack that is about to be deleted says beside content, so that the index can be made from packs
-// alone: the records of kept points, and that blocks became zero which points show so. They are on stable storage on return.
-// A pack of nothing but notes stays instead, while most of them are needed.
+// SaveNotes copies the notes of a pack that is about to be deleted into another pack, and makes them durable. Notes are what
+// rebuilding the index needs apart from content: the records of retained points, and the records of zeroed blocks that a point
+// still reads as zero. If the pack contains only notes and most of them are needed, SaveNotes copies nothing and returns stays.
 func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
 	n := notes{s: s, b: storepack.Builder{Frees: true}}
 	if n.m, err = s.Index.NewMover(); err != nil {
 		return false, err
 	}
-	err = s.Packs.Survey(no, n.frame, func(storepack.Ref, error) {}) // what does not check is gone already
+	err = s.Packs.Survey(no, n.frame, func(storepack.Ref, error) {}) // damaged frames are lost anyway
 	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
 		if errors.Is(err, storepack.ErrNotFound) {
 			return false, nil
@@ -33,12 +33,12 @@ func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
 	return false, errors.Join(batch.Sync(), s.Index.Packs.Know(batch.Pack()))
 }
 
-// notes are collected from a pack.
+// notes collects the notes of a pack that are still needed.
 type notes struct {
 	s      *Store
 	m      *index.Mover
 	b      storepack.Builder
-	volume uint32 // of the frame that is being built, its point and last slot
+	volume uint32 // volume, point and last slot of the frame that is being built
 	point  uint64
 	slot   uint64
 }
@@ -66,7 +66,7 @@ func (n *notes) frame(_ storepack.Ref, typ uint8, payload []byte) error {
 	return nil
 }
 
-// zero notes that blocks of a slot became zero. Such a frame has no content, and is not encrypted.
+// zero records that blocks of a slot were zeroed. Such a frame has no content and is not encrypted.
 func (n *notes) zero(volume uint32, point, slot uint64, mask uint16) {
 	n.b.Encrypter = nil
 	if n.volume != volume || n.point != point || slot <= n.slot {
@@ -91,7 +91,7 @@ func (n *notes) record(payload []byte) error {
 	if err != nil || q.Point != p.Point {
 		return IgnoreNoPoint(err)
 	}
-	n.b.Start(0, 0) // ends the frame that is being built, which is not encrypted
+	n.b.Start(0, 0) // ends the current frame, which is not encrypted
 	n.volume = 0
 	if n.b.Encrypter, err = n.s.Opt.Keys.Encrypter(n.s.Ctx, p.Group); err != nil {
 		return err

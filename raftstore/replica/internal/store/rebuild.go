@@ -16,14 +16,15 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// IndexBefore is the folder, beside the index, to which RebuildIndex moves the one that it replaces.
+// IndexBefore names the directory to which RebuildIndex moves the index that it replaces.
 const IndexBefore = "index.before"
 
-// StoreBefore is the folder, beside the store packs, where RebuildIndex keeps all of them when it has left points out: a node
-// that starts deletes the packs that its index has no use for. They are links, and cost no space as long as the packs are there.
+// StoreBefore names the directory in which RebuildIndex keeps all store packs if it had to leave points out. Otherwise the node
+// would delete the packs that the new index does not refer to. The files are hard links, and take no space while the originals
+// exist.
 const StoreBefore = "store.before"
 
-// IndexMade is an index that was made anew, is durable, and is to take the place of the one that is there.
+// IndexMade names a rebuilt index that is durable and is about to replace the current one.
 const IndexMade = "index.made"
 
 // RebuildIndex implements replica.RebuildIndex, which documents the contract.
@@ -43,9 +44,9 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bo
 	if err != nil {
 		return index.Rebuilt{}, err
 	}
-	err = errors.Join(fs.RemoveAll(path("index.new")), replaceIndex(fs, opt.Dir)) // what a call that was cut off has left
+	err = errors.Join(fs.RemoveAll(path("index.new")), replaceIndex(fs, opt.Dir)) // clean up after an interrupted call
 	if err == nil {
-		err = store.SyncFound() // the new index will refer to whatever they have
+		err = store.SyncFound() // the new index may refer to anything in the packs
 	}
 	var out index.Rebuilt
 	if err == nil {
@@ -74,7 +75,7 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bo
 	return out, nil
 }
 
-// replaceIndex puts an index that was made anew in its place, if there is one. A crash at any step leaves it to the next call.
+// replaceIndex moves a rebuilt index into place, if there is one. After a crash at any step, the next call completes the move.
 func replaceIndex(fs vfs.FS, dir string) error {
 	path := func(name string) string { return fs.PathJoin(dir, name) }
 	if _, err := fs.Stat(path(IndexMade)); err != nil {
@@ -98,12 +99,12 @@ func ignoreAbsent(err error) error {
 	return err
 }
 
-// keepStore links all store packs of the folder dir into StoreBefore. They are there on return, also after a crash.
+// keepStore links all store packs below dir into StoreBefore. The links are durable on return.
 func keepStore(fs vfs.FS, dir string) error {
 	from, made, to := fs.PathJoin(dir, "store"), fs.PathJoin(dir, "store.new"), fs.PathJoin(dir, StoreBefore)
 	names, err := fs.List(from)
 	if err == nil {
-		err = fs.RemoveAll(made) // of a call that was cut off
+		err = fs.RemoveAll(made) // left by an interrupted call
 	}
 	if err == nil {
 		err = durable.MkdirAll(fs, made)
@@ -129,21 +130,21 @@ func keepStore(fs vfs.FS, dir string) error {
 	return durable.SyncDir(fs, dir)
 }
 
-// numberAside renames a folder, if it is there, to the first name with a number that is free: what an earlier attempt has kept may be
-// all that there is of some points.
-func numberAside(fs vfs.FS, folder string) error {
-	if _, err := fs.Stat(folder); err != nil {
+// numberAside renames a directory, if it exists, by appending the first unused number. It must not be deleted, because the packs
+// that an earlier attempt kept may be the only copy of some points.
+func numberAside(fs vfs.FS, dir string) error {
+	if _, err := fs.Stat(dir); err != nil {
 		return ignoreAbsent(err)
 	}
 	for i := 2; ; i++ {
-		name := fmt.Sprintf("%s.%d", folder, i)
+		name := fmt.Sprintf("%s.%d", dir, i)
 		if _, err := fs.Stat(name); err != nil {
-			return errors.Join(ignoreAbsent(err), fs.Rename(folder, name))
+			return errors.Join(ignoreAbsent(err), fs.Rename(dir, name))
 		}
 	}
 }
 
-// statesOf returns what the commit of a point says of its volumes.
+// statesOf returns the state hashes of the volumes in a point's commit.
 func statesOf(p *index.Point) (map[ident.VolumeID]leaf.State, error) {
 	c, err := chain.DecodeCommit(p.Commit)
 	if err != nil {

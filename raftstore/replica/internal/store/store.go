@@ -33,17 +33,17 @@ type Options struct {
 	MemTableBytes   int64
 }
 
-// Store are the snapshot index and the store packs of a node, and read blocks by way of both. The Set owns them; every other part
-// stands on them, and they know none of those. Index and store have locks of their own.
+// Store is the snapshot index and the store packs of a node. The other packages use both directly, and each does its own locking.
+// The exported fields must not be assigned after Open.
 type Store struct {
 	Opt   Options
-	Ctx   context.Context // ends with Set.Close
+	Ctx   context.Context // ends when the replica is closed
 	Index *index.DB
 	Packs *storepack.Store
 
-	Written   atomic.Int64 // bytes of frames of new points, since Open
-	Rewritten atomic.Int64 // bytes of frames that were written again, since Open
-	used      sync.Once    // noteIndexUsed
+	Written   atomic.Int64 // bytes of frames written for new points since Open
+	Rewritten atomic.Int64 // bytes of frames written by compaction since Open
+	used      sync.Once    // for MarkIndexUsed
 }
 
 // New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
@@ -56,7 +56,7 @@ func (s *Store) Path(elem ...string) string {
 	return s.Opt.FS.PathJoin(append([]string{s.Opt.Dir}, elem...)...)
 }
 
-// Open opens both; remote reads objects of the bucket, nil if there is none.
+// Open opens the store packs and the index. remote reads objects in the bucket, and is nil if there is no bucket.
 func (s *Store) Open(remote storepack.Remote) error {
 	if err := durable.MkdirAll(s.Opt.FS, s.Path("disks")); err != nil {
 		return err
@@ -83,12 +83,13 @@ func (s *Store) Open(remote storepack.Remote) error {
 	return nil
 }
 
-// spareOf is what the index keeps back of a disk of which new points leave so much free.
+// spareOf returns the disk space that the index sets aside for itself, given the space that new points leave free.
 func spareOf(reserveBytes int64) int64 { return min(reserveBytes/8, 16<<20) }
 
+// Close closes the index and the store packs.
 func (s *Store) Close() error { return errors.Join(s.Index.Close(), s.Packs.Close()) }
 
-// checkStore refuses an index that was lost while the store packs, from which it can be made again, are there.
+// checkStore refuses an empty index if there are store packs from which it could be rebuilt.
 func (s *Store) checkStore(groups int, usage map[uint32]index.Usage) error {
 	count, bytes := s.Packs.Usage()
 	if groups > 0 || len(usage) > 0 || count <= lostIndexPacks {
@@ -97,10 +98,12 @@ func (s *Store) checkStore(groups int, usage map[uint32]index.Usage) error {
 	return fmt.Errorf("%w: it is empty beside %d store packs of %d bytes; weir provider index rebuild makes it anew", index.ErrDamaged, count, bytes)
 }
 
-// lostIndexPacks is how many packs may lie beside an empty index: what the first, unfinished points of a new node leave.
+// lostIndexPacks is the number of packs that may exist next to an empty index. The first, unfinished points of a new node can
+// leave that many.
 const lostIndexPacks = 16
 
-// CheckAgainstPacks refuses an index, of so many groups, that does not fit the store packs, and has those deleted that nothing refers to.
+// CheckAgainstPacks returns an error if the index, which contains the given number of groups, does not match the store packs.
+// Otherwise it queues the unreferenced packs for deletion.
 func (s *Store) CheckAgainstPacks(groups int) error {
 	usage := s.Index.Packs.All()
 	for no := range usage {
@@ -112,15 +115,15 @@ func (s *Store) CheckAgainstPacks(groups int) error {
 		return err
 	}
 	for no := range s.Packs.Packs() {
-		if usage[no].Live == 0 && !s.Index.Packs.OnlyNotes(no) { // those are as many as the points are: see deleter.run
+		if usage[no].Live == 0 && !s.Index.Packs.OnlyNotes(no) { // there can be a pack of notes for each point; gc.Deleter.Run handles them
 			s.Index.Packs.PutDead(no)
 		}
 	}
 	return nil
 }
 
-// LowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so
-// nobody inherits it.
+// LowerPriority locks the calling goroutine to a thread with the configured niceness. The thread ends with the goroutine, so no
+// other goroutine inherits the priority.
 func (s *Store) LowerPriority() {
 	if s.Opt.Nice <= 0 {
 		return
@@ -131,10 +134,10 @@ func (s *Store) LowerPriority() {
 	}
 }
 
-// LocatorPrefix has the book of a group while that is taken in from a peer.
+// LocatorPrefix starts the name of the temporary directory that a group has while it is copied from a peer. See cloud.Locator.
 const LocatorPrefix = "book."
 
-// removeLocators removes what a process that was killed has left.
+// removeLocators removes the temporary directories that a killed process has left.
 func (s *Store) removeLocators() error {
 	names, err := s.Opt.FS.List(s.Opt.Dir)
 	for _, name := range names {

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// BlockData returns the content of a block that is not zero, leaf.BlockSize bytes, not to be changed.
+// BlockData returns the leaf.BlockSize bytes of a non-zero block. The caller must not modify them.
 func (s *Store) BlockData(k *index.Block) ([]byte, error) {
 	f, err := s.Packs.Read(k.Loc.Ref)
 	if err != nil {
@@ -19,7 +19,7 @@ func (s *Store) BlockData(k *index.Block) ([]byte, error) {
 	return FrameBlock(f, k)
 }
 
-// FrameBlock returns the content of k out of its frame, after checking that it is the block that was put there.
+// FrameBlock returns the content of k from its frame, after checking that the frame has the expected leaf at that position.
 func FrameBlock(f *storepack.Frame, k *index.Block) ([]byte, error) {
 	i := int(k.Loc.Block)
 	if i >= len(f.Blocks) || f.Blocks[i].Leaf != k.Leaf {
@@ -29,12 +29,13 @@ func FrameBlock(f *storepack.Frame, k *index.Block) ([]byte, error) {
 	return f.Block(i), nil
 }
 
-// View is the content of one volume at one point. Safe for concurrent use.
+// View reads one volume at one point. It does not notice if the point is forgotten, so the caller must pin the point or check it
+// afterwards. It is safe for concurrent use.
 type View struct {
 	s      *Store
 	volume uint32
 	number uint64
-	size   int64 // bytes at the point
+	size   int64 // size of the volume at the point, in bytes
 }
 
 // View returns the content of a volume at the point with the given number.
@@ -48,7 +49,7 @@ func (w *View) Size() int64 { return w.size }
 // Volume returns the number of the volume in the index.
 func (w *View) Volume() uint32 { return w.volume }
 
-// ReadAt fills p with the content at off; what lies beyond the size of the volume reads as zeroes. Damage is a
+// ReadAt fills p with the content at off. Bytes beyond the end of the volume read as zeroes. It reports damage as a
 // *target.MediumError.
 func (w *View) ReadAt(p []byte, off int64) error {
 	if off < 0 {
@@ -58,9 +59,9 @@ func (w *View) ReadAt(p []byte, off int64) error {
 		clear(p)
 		return nil
 	}
-	if room := w.size - off; int64(len(p)) > room {
-		clear(p[room:])
-		p = p[:room]
+	if rest := w.size - off; int64(len(p)) > rest {
+		clear(p[rest:])
+		p = p[:rest]
 	}
 	for try := 0; ; {
 		n, err := w.read(p, off)
@@ -74,11 +75,11 @@ func (w *View) ReadAt(p []byte, off int64) error {
 	}
 }
 
-// lookupsMax is how often a block is looked up before a store pack that is not there counts as lost: it may have been
-// emptied between lookup and read.
+// lookupsMax is the number of lookups after which a missing store pack counts as lost. A pack can be compacted and deleted
+// between a lookup and the read.
 const lookupsMax = 4
 
-// read fills p as the index is now, and returns how much it did before an error.
+// read fills p using the current state of the index, and returns the number of bytes read before an error.
 func (w *View) read(p []byte, off int64) (done int, err error) {
 	r, err := w.s.Index.NewReader()
 	if err != nil {
@@ -104,7 +105,8 @@ func (w *View) read(p []byte, off int64) (done int, err error) {
 	return done, nil
 }
 
-// ReadSlot copies the bytes from at on of a slot into p. off is where that is in the volume, for errors.
+// ReadSlot fills p with the bytes of a slot, starting at offset at within the slot. off is the corresponding offset in the
+// volume, for error messages.
 func (s *Store) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
 	var f *storepack.Frame
 	var ref storepack.Ref
@@ -135,8 +137,8 @@ func (s *Store) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
 	return nil
 }
 
-// readRun reads the whole blocks from at on that lie one after the other in a frame straight into p, and returns how many bytes
-// these are; 0 when the frame has to be read, or was.
+// readRun reads whole blocks that are consecutive in one frame directly into p, and returns the number of bytes. It returns 0 if
+// the caller must read the frame, or already has it (framed).
 func (s *Store) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 	if framed || at%leaf.BlockSize != 0 {
 		return 0
@@ -167,7 +169,7 @@ func (w *View) Blocks(first uint64, out []index.Block) error {
 	return errors.Join(err, r.Close())
 }
 
-// Slots calls f with the entries of n blocks, slot by slot.
+// Slots calls f with the entries of n blocks starting at first, one slot at a time.
 func (w *View) Slots(r *index.Reader, first, n uint64, f func([]index.Block)) error {
 	var s index.Slot
 	for n > 0 {
@@ -182,7 +184,7 @@ func (w *View) Slots(r *index.Reader, first, n uint64, f func([]index.Block)) er
 	return nil
 }
 
-// Extents describes [off, off+n), a range within the volume, by blocks that are zero and blocks that are not.
+// Extents describes [off, off+n) as data and holes. The range must lie within the volume.
 func (w *View) Extents(off, n int64) ([]target.Extent, error) {
 	r, err := w.s.Index.NewReader()
 	if err != nil {
@@ -206,7 +208,7 @@ func (w *View) Extents(off, n int64) ([]target.Extent, error) {
 
 // extentBuilder turns ranges of data, in address order, into extents that cover [off, end).
 type extentBuilder struct {
-	off, end int64 // off is as far as list covers
+	off, end int64 // list covers the range up to off
 	list     []target.Extent
 }
 
@@ -220,7 +222,7 @@ func (b *extentBuilder) data(off, n int64) {
 	b.put(end, target.Data)
 }
 
-// put covers everything up to end with kind.
+// put extends the list up to end with the given kind.
 func (b *extentBuilder) put(end int64, kind target.ExtentKind) {
 	if end <= b.off {
 		return
@@ -257,7 +259,7 @@ func (w *View) runs(f func(first, count uint64) error) error {
 	return errors.Join(err, r.Close())
 }
 
-// BlockCount is the number of blocks of a volume of size bytes, a short last one included.
+// BlockCount returns the number of blocks in a volume of size bytes, including a short last block.
 func BlockCount(size int64) uint64 {
 	return uint64((size + leaf.BlockSize - 1) / leaf.BlockSize)
 }

@@ -1,0 +1,9 @@
+// Package ingest stores committed points.
+//
+// A worker fetches the wire packs of a point, decodes them against the base point, and writes the changed blocks to store packs
+// and their locations to the index. It computes the state hash of every volume from the stored bytes, and compares it with the
+// commit. Only then does the point become visible. After a crash, the previous point is intact and the commit is ingested again.
+//
+// If a point cannot be decoded, it is copied from another replica. If it is no longer retained, or no replica stores it, a later
+// point is copied instead.
+package ingest

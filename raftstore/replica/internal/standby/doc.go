@@ -1,0 +1,3 @@
+// Package standby keeps a node's standby disks at the newest point of their groups. The Manager runs one follower for each disk,
+// and the follower pins the points that its disk needs. Package disk does the writing.
+package standby
