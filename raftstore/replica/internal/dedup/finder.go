@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -209,4 +210,91 @@ func (l *Finder) addLocked(volume uint32, slot, number uint64, s *index.Slot) {
 			}
 		}
 	}
+}
+
+// candidates holds the leaves of the blocks around the anchors that one query has matched.
+type candidates struct {
+	r     *index.Reader
+	own   map[uint32]uint64 // the newest point of the requesting group, by volume number
+	at    map[leaf.Leaf]pack.Location
+	leaf  map[pack.Location]leaf.Leaf
+	taken map[[3]uint64]bool // slots already loaded, as volume, point number and slot
+}
+
+func newCandidates(s *store.Store, own ident.GroupID, heads []*store.Point) (*candidates, error) {
+	b := &candidates{own: map[uint32]uint64{}, at: map[leaf.Leaf]pack.Location{}, leaf: map[pack.Location]leaf.Leaf{}, taken: map[[3]uint64]bool{}}
+	for _, h := range heads {
+		if h.Group == own {
+			for _, v := range h.Volumes {
+				b.own[v.Number] = h.Number
+			}
+		}
+	}
+	var err error
+	b.r, err = s.Index.NewReader()
+	return b, err
+}
+
+func (c *candidates) close(err error) error { return errors.Join(err, c.r.Close()) }
+
+// load adds the segment that begins at the slot of h.
+func (c *candidates) load(h anchor) error {
+	var s, now index.Slot
+	for slot := h.slot; slot < h.slot+segmentSlots; slot++ {
+		key := [3]uint64{uint64(h.volume), h.number, slot}
+		if c.taken[key] {
+			continue
+		}
+		c.taken[key] = true
+		if _, err := c.r.Lookup(h.volume, slot, h.number, &s); err != nil {
+			return err
+		}
+		if head, ok := c.own[h.volume]; ok {
+			if _, err := c.r.Lookup(h.volume, slot, head, &now); err != nil {
+				return err
+			}
+		}
+		for i := range s {
+			if l := s[i].Leaf; l != 0 && l != now[i].Leaf {
+				p := pack.Location{Volume: h.volume, Number: h.number, Block: slot*index.SlotBlocks + uint64(i)}
+				c.leaf[p] = l
+				if _, ok := c.at[l]; !ok {
+					c.at[l] = p
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// places returns a location for each leaf that was found. It prefers the block that follows the previous leaf's location.
+func (c *candidates) places(leaves []leaf.Leaf) []pack.Location {
+	out := make([]pack.Location, len(leaves))
+	for i, l := range leaves {
+		if i > 0 && !out[i-1].IsZero() {
+			next := out[i-1]
+			next.Block++
+			if c.leaf[next] == l && l != 0 {
+				out[i] = next
+				continue
+			}
+		}
+		out[i] = c.at[l]
+	}
+	return out
+}
+
+// Read fills p with the blocks that start at a location returned by Find, provided that the volume still belongs to one of
+// groups. It returns whatever is at the location now, so the caller must check the content.
+func (l *Finder) Read(groups []ident.GroupID, from pack.Location, p []byte) error {
+	for _, h := range l.groups.NewestOf(groups) {
+		for _, v := range h.Volumes {
+			if v.Number != from.Volume || from.Number > h.Number {
+				continue
+			}
+			w := l.s.View(&v, from.Number)
+			return w.ReadAt(p, int64(from.Block)*leaf.BlockSize)
+		}
+	}
+	return fmt.Errorf("%w: block %d of volume number %d at point %d", store.ErrNotIngested, from.Block, from.Volume, from.Number)
 }

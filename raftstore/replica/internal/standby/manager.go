@@ -2,6 +2,7 @@ package standby
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -270,4 +271,41 @@ func (m *Manager) Prioritize(ctx context.Context, disks []ident.UUID, changed <-
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// detached records that a disk was closed with the result err.
+func (m *Manager) detached(f *follower, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.detaching, f)
+	if errors.Is(err, disk.ErrTorn) {
+		st := f.d.Status()
+		st.State, st.Err = disk.Detached, err
+		m.torn[st.Spec.ID] = st
+	}
+}
+
+// Close stops all followers and closes their disks, without marking them as detached.
+func (m *Manager) Close() error {
+	m.mu.Lock()
+	for _, f := range m.byID {
+		m.detaching[f] = true
+		go f.detach(false)
+	}
+	clear(m.byID)
+	var all []*follower
+	for f := range m.detaching {
+		all = append(all, f)
+	}
+	m.mu.Unlock()
+	enough := time.NewTimer(closeMax)
+	defer enough.Stop()
+	for _, f := range all {
+		select {
+		case <-f.gone:
+		case <-enough.C:
+			return errors.New("a disk does not answer, and was not closed: " + f.d.Spec().Place)
+		}
+	}
+	return nil
 }
