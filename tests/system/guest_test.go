@@ -40,7 +40,7 @@ func TestLinuxKernel(t *testing.T) {
 	_, iscsi, _ := net.SplitHostPort(d.Addresses.ISCSI)
 	_, nbd, _ := net.SplitHostPort(d.Addresses.NBD)
 	script := fmt.Sprintf("ISCSI=%s NBD=%s\n%s", iscsi, nbd, guestScript)
-	out, err := image.Run(ctx, guest.Config{Script: script})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: script})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
