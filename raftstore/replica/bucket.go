@@ -36,7 +36,7 @@ func (s *Set) BucketErr() error {
 
 // LocalBytes returns the size of the local store packs that wait to be uploaded.
 func (s *Set) LocalBytes() int64 {
-	_, n := s.store.Packs.Usage()
+	_, n := s.store.PackStore.Usage()
 	return n - s.deleter.LingeringBytes()
 }
 

@@ -181,8 +181,8 @@ func TestLift(t *testing.T) {
 		}
 	}
 	testenv.Until(t, "packs of the nodes are deleted", func() bool {
-		x, _ := a.store.Packs.Usage()
-		y, _ := b.store.Packs.Usage()
+		x, _ := a.store.PackStore.Usage()
+		y, _ := b.store.PackStore.Usage()
 		return x+y == 0
 	})
 	b.close()

@@ -27,7 +27,7 @@ import (
 // seal closes the active store pack, so that packs stay small and can be emptied.
 func (n *node) seal() {
 	n.tb.Helper()
-	if err := n.store.Packs.FinishPack(); err != nil {
+	if err := n.store.PackStore.FinishPack(); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -119,7 +119,7 @@ func TestCompactRandom(t *testing.T) {
 			n.compact()
 			n.checkCounts(64 * 16)
 			for no, u := range n.store.Index.Packs.All() {
-				if u.Live > 0 && u.Live*store.CompactDivisor <= u.Total && n.store.Packs.Closed(no) {
+				if u.Live > 0 && u.Live*store.CompactDivisor <= u.Total && n.store.PackStore.Closed(no) {
 					t.Errorf("pack %d has %d live blocks of %d", no, u.Live, u.Total)
 				}
 			}
@@ -185,7 +185,7 @@ func TestCompactUnderReaders(t *testing.T) {
 	for range 8 {
 		for no := range n.store.Index.Packs.All() {
 			c := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy)
-			if !n.store.Packs.Closed(no) {
+			if !n.store.PackStore.Closed(no) {
 				continue
 			}
 			o, err := n.store.Owners()

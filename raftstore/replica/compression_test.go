@@ -45,7 +45,7 @@ func TestBare(t *testing.T) {
 		t.Run(c.what, func(t *testing.T) {
 			src := newSource(t, 1)
 			content := src.words(size)
-			for at := 0; at < size; at += store.BatchBytes { // no parcel is known by its beginning
+			for at := 0; at < size; at += store.BatchBytes { // no batch is known by its beginning
 				copy(content[at:], src.random(storepack.SlotBytes))
 			}
 			if c.random {
@@ -74,7 +74,7 @@ func TestBare(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.open()
-			testenv.Until(t, "the pack is gone", func() bool { return n.store.Packs.Size(1) == 0 })
+			testenv.Until(t, "the pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
 			if got := n.Usage().PackBytes; got > size*3/4 {
 				t.Errorf("%d bytes are stored for %d", got, size)
 			}

@@ -103,7 +103,7 @@ func (c *counter) blockBytes() func(pack uint32) float64 {
 			return each
 		}
 		total := c.s.Index.Packs.Usage(pack).Total
-		size := c.s.Packs.Size(pack)
+		size := c.s.PackStore.Size(pack)
 		if storepack.IsShared(pack) && c.bucket != nil {
 			if o, err := c.bucket.Find(pack); err == nil {
 				size = int64(o.Size)

@@ -121,12 +121,12 @@ func TestPackOfRecords(t *testing.T) {
 	n.wait(src.points[9], false)
 	n.close()
 	n.open()
-	if err := n.deleter.DeleteNotes(); err != nil || n.store.Packs.Size(1) == 0 || n.Usage().Packs != 1 {
-		t.Fatalf("the records were written again: %v, %v", n.store.Packs.Packs(), err)
+	if err := n.deleter.DeleteNotes(); err != nil || n.store.PackStore.Size(1) == 0 || n.Usage().Packs != 1 {
+		t.Fatalf("the records were written again: %v, %v", n.store.PackStore.Packs(), err)
 	}
 	n.Reconcile(src.group, kept(src.points[8:]))
 	n.awaitIdle()
-	if err := n.deleter.DeleteNotes(); err != nil || n.store.Packs.Size(1) != 0 || n.framesOfType(storepack.TypePoint) != 2 {
-		t.Fatalf("want a new pack of two records: %v, %v", n.store.Packs.Packs(), err)
+	if err := n.deleter.DeleteNotes(); err != nil || n.store.PackStore.Size(1) != 0 || n.framesOfType(storepack.TypePoint) != 2 {
+		t.Fatalf("want a new pack of two records: %v, %v", n.store.PackStore.Packs(), err)
 	}
 }

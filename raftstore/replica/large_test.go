@@ -39,8 +39,8 @@ func inHurry(o *Options) {
 
 // framesOfType counts the frames of a type in the node's store.
 func (n *node) framesOfType(want uint8) (count int) {
-	for no := range n.store.Packs.Packs() {
-		_ = n.store.Packs.Scan(no, func(_ storepack.Ref, typ uint8, _ []byte) error { // the pack may go meanwhile
+	for no := range n.store.PackStore.Packs() {
+		_ = n.store.PackStore.Scan(no, func(_ storepack.Ref, typ uint8, _ []byte) error { // the pack may go meanwhile
 			if typ == want {
 				count++
 			}
@@ -92,7 +92,7 @@ func TestHurry(t *testing.T) {
 			n.policy.NoteActivity(time.Time{})
 			n.compactor.Signal()
 		}
-		testenv.Until(t, "the loose pack is gone", func() bool { return n.store.Packs.Size(1) == 0 })
+		testenv.Until(t, "the loose pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
 		if now := n.Usage().PackBytes; n.framesOfType(storepack.TypeLoose) > 0 || now > loose*9/10 || !encrypted && stored() > loose*9/10 {
 			t.Errorf("%d bytes, counted as %d; in a hurry %d", now, stored(), loose)
 		}
@@ -186,7 +186,7 @@ func TestHurryCrash(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	offered.Store(true)
-	testenv.Until(t, "the loose pack is gone", func() bool { return n.store.Packs.Size(1) == 0 })
+	testenv.Until(t, "the loose pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
 	crashes := rec.Stop()
 	t.Log(len(crashes), "crashes")
 	for _, c := range crashes {

@@ -81,7 +81,7 @@ func (n *node) offer(src *source) {
 }
 
 // TestJoinFromBucket has an empty node take a group in: of what is in the bucket it reads catalogues alone, of what is not content from
-// a peer. It goes on, lifts and scrubs as the others do, and nothing of its book is left.
+// a peer. It then ingests, uploads and scrubs like the others, and its locator is removed.
 func TestJoinFromBucket(t *testing.T) {
 	for _, assembly := range []int64{0, 100 << 10} {
 		p := newPool(t)

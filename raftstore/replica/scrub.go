@@ -39,7 +39,7 @@ func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport
 
 // Mend repairs a range of a volume from content that the caller has, for example from a gateway. It stores a block again if the
 // node cannot read it at some point and the content matches the leaf in the index. Nothing else changes. off must be a multiple
-// of leaf.BlockSize, and the last block may be short.
+// of leaf.BlockSize, and the last block may be short. One call takes at most 4 MiB.
 //
 // Mend returns the number of bytes that were durably repaired, and the damage that remains in the range. It may run concurrently
 // with all other methods.

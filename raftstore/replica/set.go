@@ -211,7 +211,7 @@ type Usage struct {
 // Usage returns the space that the node's store takes.
 func (s *Set) Usage() Usage {
 	u := Usage{WrittenBytes: s.store.Written.Load(), RewrittenBytes: s.store.Rewritten.Load()}
-	u.Packs, u.PackBytes = s.store.Packs.Usage()
+	u.Packs, u.PackBytes = s.store.PackStore.Usage()
 	sum := s.store.Index.Packs.Sum()
 	u.BlocksLive, u.BlocksTotal = sum.Live, sum.Total
 	return u

@@ -26,7 +26,7 @@ const indexBatch = 1024
 // compaction and deletion of those packs. It writes entries with the work lock of their group held.
 type Indexer struct {
 	s       *store.Store
-	h       *Objects
+	objects *Objects
 	groups  *group.Table
 	compact func() // wakes the compactor
 	deleter PackDeleter
@@ -34,7 +34,7 @@ type Indexer struct {
 
 // NewIndexer returns an Indexer. It calls compact after it has moved blocks out of local packs.
 func NewIndexer(h *Objects, groups *group.Table, deleter PackDeleter, compact func()) *Indexer {
-	return &Indexer{s: h.s, h: h, groups: groups, deleter: deleter, compact: compact}
+	return &Indexer{s: h.s, objects: h, groups: groups, deleter: deleter, compact: compact}
 }
 
 // Run indexes objects until the store is closed.
@@ -46,25 +46,25 @@ func (x *Indexer) Run() {
 		select {
 		case <-x.s.Ctx.Done():
 			return
-		case <-x.h.wake:
+		case <-x.objects.wake:
 		case <-timer.C:
 		}
 		err := x.round(x.s.Ctx)
 		if x.s.Ctx.Err() != nil {
 			return
 		}
-		x.h.setError("reading catalogues of the bucket", err)
+		x.objects.setError("reading catalogues of the bucket", err)
 		timer.Reset(indexRetry)
 	}
 }
 
 // round indexes every object whose points this node has ingested. A damaged catalogue does not hold up the other objects.
 func (x *Indexer) round(ctx context.Context) error {
-	todo := x.h.Unindexed()
+	todo := x.objects.Unindexed()
 	did := false
 	var failed error
 	for _, no := range todo {
-		o, err := x.h.Find(no)
+		o, err := x.objects.Find(no)
 		if err != nil || o.Condemned {
 			continue
 		}
@@ -130,21 +130,21 @@ func candidatesOf(o BucketObject, c *storepack.Catalogue) map[slotOf]*candidates
 
 // index redirects the group's entries to the object wherever the object contains the same block.
 func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) error {
-	c, err := x.h.catalogue(ctx, o)
+	c, err := x.objects.catalogue(ctx, o)
 	if err != nil {
 		return err
 	}
-	if !x.h.Pin(o.Pack) {
+	if !x.objects.Pin(o.Pack) {
 		return nil // condemned meanwhile
 	}
-	defer x.h.unpin(o.Pack)
+	defer x.objects.unpin(o.Pack)
 	if err := x.move(ctx, g, candidatesOf(o, c)); err != nil {
 		return fmt.Errorf("object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
 	}
 	if err := x.s.Index.Objects.PutIndexed(o.Pack, c.Nonce); err != nil {
 		return err
 	}
-	x.h.noteIndexed(o, c.Nonce)
+	x.objects.noteIndexed(o, c.Nonce)
 	return nil
 }
 

@@ -102,7 +102,7 @@ func (h *Objects) Open(encrypted, with []byte) ([]byte, error) {
 func (h *Objects) Nonce(no uint32) (storepack.Nonce, error) {
 	h.mu.Lock()
 	var nonce storepack.Nonce
-	if o := h.objects[no]; o != nil {
+	if o := h.byNumber[no]; o != nil {
 		nonce = o.nonce
 	}
 	h.mu.Unlock()
@@ -119,7 +119,7 @@ func (h *Objects) Nonce(no uint32) (storepack.Nonce, error) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if known := h.objects[no]; known != nil {
+	if known := h.byNumber[no]; known != nil {
 		known.nonce = c.Nonce
 	}
 	return c.Nonce, nil

@@ -16,10 +16,10 @@ import (
 // transferring them. The group's worker keeps it from the first such point until the queue is empty. It is not safe for
 // concurrent use.
 type Locator struct {
-	h      *Objects
-	group  ident.GroupID
-	book   *index.Book
-	pinned map[uint32]bool // whether Pin succeeded, by object; each object is tried once for each point
+	objects *Objects
+	group   ident.GroupID
+	book    *index.Book
+	pinned  map[uint32]bool // whether Pin succeeded, by object; each object is tried once for each point
 }
 
 // OpenLocator reads the catalogues of the group's objects into a temporary database. It returns nil if the bucket has no such object.
@@ -47,7 +47,7 @@ func (h *Objects) OpenLocator(ctx context.Context, id ident.GroupID) (*Locator, 
 		}
 	}
 	h.s.Opt.Logger.Info("replica: a group is taken in from the bucket's catalogues", "group", id, "objects", len(objects))
-	return &Locator{h: h, group: id, book: book, pinned: map[uint32]bool{}}, nil
+	return &Locator{objects: h, group: id, book: book, pinned: map[uint32]bool{}}, nil
 }
 
 // objectsOf lists the group's objects that are not condemned.
@@ -55,7 +55,7 @@ func (h *Objects) objectsOf(id ident.GroupID) []BucketObject {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var out []BucketObject
-	for _, o := range h.objects {
+	for _, o := range h.byNumber {
 		if o.Group == id && !o.Condemned {
 			out = append(out, o.BucketObject)
 		}
@@ -66,7 +66,7 @@ func (h *Objects) objectsOf(id ident.GroupID) []BucketObject {
 func (h *Objects) noteNonce(no uint32, nonce storepack.Nonce) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if o := h.objects[no]; o != nil {
+	if o := h.byNumber[no]; o != nil {
 		o.nonce = nonce
 	}
 }
@@ -77,7 +77,7 @@ func (b *Locator) Find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]le
 	return b.book.Find(v, slot, want, func(no uint32) bool {
 		may, asked := b.pinned[no]
 		if !asked {
-			may = b.h.Pin(no)
+			may = b.objects.Pin(no)
 			b.pinned[no] = may
 		}
 		return may
@@ -91,7 +91,7 @@ func (b *Locator) Release() {
 	}
 	for no, may := range b.pinned {
 		if may {
-			b.h.unpin(no)
+			b.objects.unpin(no)
 		}
 	}
 	clear(b.pinned)
@@ -104,6 +104,6 @@ func (b *Locator) Lost() bool { return b.book.Lost() }
 func (b *Locator) Close() {
 	b.Release()
 	if err := b.book.Close(); err != nil {
-		b.h.s.Opt.Logger.Warn("replica: the book of a group's objects is not removed", "group", b.group, "err", err)
+		b.objects.s.Opt.Logger.Warn("replica: the book of a group's objects is not removed", "group", b.group, "err", err)
 	}
 }

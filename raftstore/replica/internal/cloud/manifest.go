@@ -29,7 +29,7 @@ var manifestPin = ident.UUID{'p', 'a', 's', 't'}
 // lists that point and the retained points before it. The objects that a manifest refers to are kept until the next manifest is
 // stored. It is not safe for concurrent use.
 type ManifestWriter struct {
-	h          *Objects
+	objects    *Objects
 	groups     *group.Table
 	deleter    PackDeleter
 	state      map[ident.GroupID]*manifestState
@@ -49,7 +49,7 @@ type manifestState struct {
 
 // NewManifestWriter returns a ManifestWriter that has not written anything yet.
 func NewManifestWriter(h *Objects, groups *group.Table, deleter PackDeleter) *ManifestWriter {
-	return &ManifestWriter{h: h, groups: groups, deleter: deleter,
+	return &ManifestWriter{objects: h, groups: groups, deleter: deleter,
 		state: map[ident.GroupID]*manifestState{}, byOthers: map[ident.GroupID]bool{}, oldestSeen: map[ident.GroupID]string{}}
 }
 
@@ -58,7 +58,7 @@ func (t *ManifestWriter) round(ctx context.Context, now time.Time) error {
 	var errs []error
 	groups := t.groups.All()
 	for _, g := range groups {
-		rank := t.h.bucket.Rank(g.ID())
+		rank := t.objects.bucket.Rank(g.ID())
 		if t.byOthers[g.ID()] = rank > 0; rank > 0 {
 			errs = append(errs, t.handOver(ctx, g))
 		}
@@ -101,15 +101,15 @@ func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 		g.Schedule()
 	}
 	delete(t.state, g.ID())
-	if !t.h.HasManifest(g.ID()) {
+	if !t.objects.HasManifest(g.ID()) {
 		return nil
 	}
-	all, err := past.All(ctx, t.h.bucket, g.ID())
+	all, err := past.All(ctx, t.objects.bucket, g.ID())
 	if err != nil || t.mayBeOurs(g.ID(), all) {
 		return err
 	}
 	delete(t.oldestSeen, g.ID())
-	return t.h.dropManifestObjects(g.ID())
+	return t.objects.dropManifestObjects(g.ID())
 }
 
 // mayBeOurs reports whether any of the group's manifests in the bucket may be this node's. A manifest from an older release does
@@ -117,7 +117,7 @@ func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []past.Made) bool {
 	nameless := false
 	for _, p := range all {
-		if p.By == t.h.bucket.Self() {
+		if p.By == t.objects.bucket.Self() {
 			return true
 		}
 		nameless = nameless || p.By.IsZero()
@@ -150,8 +150,8 @@ func (t *ManifestWriter) writtenUpTo(groups []*group.Group, now time.Time) time.
 
 // pick pins the group's newest point if the manifest is out of date, and reports whether it did.
 func (t *ManifestWriter) pick(g *group.Group, k *manifestState, now time.Time) bool {
-	k.notBefore = now.Add(t.h.uploadAfter)
-	same := !t.h.manifestHasDead(g.ID()) && t.sameAbout(g.ID(), k)
+	k.notBefore = now.Add(t.objects.uploadAfter)
+	same := !t.objects.manifestHasDead(g.ID()) && t.sameAbout(g.ID(), k)
 	number, ok := g.PinNewestIfChanged(manifestPin, k.number, !same)
 	if ok {
 		k.next, k.picked = number, now
@@ -160,7 +160,7 @@ func (t *ManifestWriter) pick(g *group.Group, k *manifestState, now time.Time) b
 }
 
 func (t *ManifestWriter) sameAbout(id ident.GroupID, k *manifestState) bool {
-	about, err := t.h.bucket.About(id)
+	about, err := t.objects.bucket.About(id)
 	return err == nil && sha256.Sum256(about) == k.about
 }
 
@@ -174,7 +174,7 @@ func (t *ManifestWriter) writePicked(ctx context.Context, g *group.Group, k *man
 		return err
 	}
 	k.number, k.upTo, k.next, k.about = k.next, k.picked, 0, sha256.Sum256(about)
-	t.h.setManifestPoint(g.ID(), k.number)
+	t.objects.setManifestPoint(g.ID(), k.number)
 	k.notBefore = later(k.notBefore, now.Add(manifestPause*took))
 	g.Unpin(manifestPin)
 	g.Schedule()
@@ -190,7 +190,7 @@ func later(a, b time.Time) time.Time {
 
 // write uploads a manifest and returns the description of the group that it contains.
 func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64) (about []byte, err error) {
-	h := t.h
+	h := t.objects
 	encrypter, err := h.s.Opt.Keys.Encrypter(ctx, g.ID())
 	if err != nil {
 		return nil, err
@@ -229,7 +229,7 @@ func (h *Objects) addManifestObjects(id ident.GroupID, objects *roaring64.Bitmap
 	}
 	gone := false
 	for it := objects.Iterator(); it.HasNext(); {
-		o := h.objects[uint32(it.Next())]
+		o := h.byNumber[uint32(it.Next())]
 		gone = gone || o == nil || o.Condemned
 	}
 	if !gone {
@@ -287,7 +287,7 @@ func (h *Objects) manifestHasDead(id ident.GroupID) bool {
 		return false
 	}
 	for it := h.manifests[id].Iterator(); it.HasNext(); {
-		if no := uint32(it.Next()); h.objects[no] != nil && h.s.Index.Packs.Usage(no).Live == 0 {
+		if no := uint32(it.Next()); h.byNumber[no] != nil && h.s.Index.Packs.Usage(no).Live == 0 {
 			return true
 		}
 	}

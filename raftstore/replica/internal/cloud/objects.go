@@ -73,7 +73,7 @@ type Objects struct {
 	published  map[keys.ID]bool // data keys that this node has uploaded
 
 	mu          sync.Mutex
-	objects     map[uint32]*object
+	byNumber    map[uint32]*object
 	toBeIndexed map[uint32]bool
 	catalogues  map[pack.ID]*storepack.Catalogue // of objects that this node has uploaded, until they are indexed
 	indexedOne  chan struct{}                    // closed and replaced when an object has been indexed
@@ -98,7 +98,7 @@ var _ storepack.Remote = (*Objects)(nil)
 // NewObjects returns an empty table of the objects in the bucket via.
 func NewObjects(s *store.Store, via Bucket, uploadAfter time.Duration) *Objects {
 	return &Objects{s: s, bucket: via, uploadAfter: uploadAfter, wake: make(chan struct{}, 1),
-		objects: map[uint32]*object{}, toBeIndexed: map[uint32]bool{},
+		byNumber: map[uint32]*object{}, toBeIndexed: map[uint32]bool{},
 		catalogues: map[pack.ID]*storepack.Catalogue{}, indexedOne: make(chan struct{}), err: map[string]error{}, published: map[keys.ID]bool{},
 		manifests: map[ident.GroupID]*roaring64.Bitmap{}, manifestPoint: map[ident.GroupID]uint64{}}
 }
@@ -114,7 +114,7 @@ func (h *Objects) signal() {
 func (h *Objects) Find(no uint32) (BucketObject, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if o := h.objects[no]; o != nil {
+	if o := h.byNumber[no]; o != nil {
 		return o.BucketObject, nil
 	}
 	return BucketObject{}, fmt.Errorf("%w: object %d is not known to the cluster", storepack.ErrNotFound, no&^storepack.Shared)
@@ -179,7 +179,7 @@ func (h *Objects) Set(all []BucketObject) {
 	}
 	h.mu.Lock()
 	var gone []uint32
-	for no := range h.objects {
+	for no := range h.byNumber {
 		if !there[no] {
 			gone = append(gone, no)
 		}
@@ -192,25 +192,25 @@ func (h *Objects) Set(all []BucketObject) {
 func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 	h.mu.Lock()
 	for _, c := range changed {
-		if o := h.objects[c.Pack]; o != nil {
+		if o := h.byNumber[c.Pack]; o != nil {
 			o.BucketObject, o.synced = c, false
 			o.touched++
 			continue
 		}
 		o := &object{BucketObject: c}
 		o.nonce, o.indexed = h.atOpen[c.Pack]
-		h.objects[c.Pack] = o
+		h.byNumber[c.Pack] = o
 		if !o.indexed {
 			h.toBeIndexed[c.Pack] = true
 		}
 	}
 	for _, no := range gone {
-		delete(h.objects, no)
+		delete(h.byNumber, no)
 		delete(h.toBeIndexed, no)
 	}
 	h.mu.Unlock()
 	for _, no := range gone {
-		h.s.Packs.Forget(no)
+		h.s.PackStore.Forget(no)
 		if err := h.s.Index.ForgetObject(no); err != nil {
 			h.s.Opt.Logger.Error("replica: forget an object of the bucket", "object", no&^storepack.Shared, "err", err)
 		}
@@ -223,7 +223,7 @@ func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 func (h *Objects) Pin(no uint32) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	o := h.objects[no]
+	o := h.byNumber[no]
 	if o == nil || o.Condemned {
 		return false
 	}
@@ -236,7 +236,7 @@ func (h *Objects) Pin(no uint32) bool {
 func (h *Objects) unpin(no uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if o := h.objects[no]; o != nil {
+	if o := h.byNumber[no]; o != nil {
 		o.pins--
 	}
 }
@@ -285,8 +285,8 @@ type unreferenced struct {
 func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fresh []unreferenced) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, no := range slices.Sorted(maps.Keys(h.objects)) {
-		o := h.objects[no]
+	for _, no := range slices.Sorted(maps.Keys(h.byNumber)) {
+		o := h.byNumber[no]
 		if !follows(o.Group) {
 			continue
 		}
@@ -322,7 +322,7 @@ func (h *Objects) confirm(fresh []unreferenced) []uint32 {
 	defer h.mu.Unlock()
 	var out []uint32
 	for _, f := range fresh {
-		o := h.objects[f.no]
+		o := h.byNumber[f.no]
 		if o == nil || o.touched != f.touched || !o.Condemned || h.usedLocked(o) {
 			continue
 		}
@@ -375,7 +375,7 @@ func (h *Objects) waitIndexed(ctx context.Context, no uint32) error {
 	known := false
 	for {
 		h.mu.Lock()
-		o, news := h.objects[no], h.indexedOne
+		o, news := h.byNumber[no], h.indexedOne
 		done := known && o == nil || o != nil && o.indexed
 		known = known || o != nil
 		h.mu.Unlock()
@@ -412,7 +412,7 @@ func (h *Objects) Unindexed() []uint32 {
 func (h *Objects) noteIndexed(o BucketObject, nonce storepack.Nonce) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if known := h.objects[o.Pack]; known != nil {
+	if known := h.byNumber[o.Pack]; known != nil {
 		known.indexed, known.nonce = true, nonce
 	}
 	delete(h.toBeIndexed, o.Pack)
@@ -436,7 +436,7 @@ func (h *Objects) Err() error {
 func (h *Objects) Numbers() []uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Sorted(maps.Keys(h.objects))
+	return slices.Sorted(maps.Keys(h.byNumber))
 }
 
 // cacheCatalogue keeps the catalogue of an uploaded object until the object is indexed, which saves downloading it.
@@ -458,7 +458,7 @@ func (h *Objects) mostlyDead(tried map[uint32]int64) []BucketObject {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var victims []BucketObject
-	for no, o := range h.objects {
+	for no, o := range h.byNumber {
 		u := usage[no]
 		if o.indexed && !o.Condemned && u.Live > 0 && u.Live*store.CompactDivisor <= u.Total && tried[no] != u.Live {
 			victims = append(victims, o.BucketObject)

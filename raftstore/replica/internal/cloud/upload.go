@@ -30,7 +30,7 @@ const (
 // object holds blocks of one group. The local copies stay until the object is indexed. A crash before the agreement leaves an
 // orphaned object, which the cluster deletes later. An Uploader is not safe for concurrent use.
 type Uploader struct {
-	h        *Objects
+	objects  *Objects
 	groups   *group.Table
 	deleter  PackDeleter
 	seen     map[uint32]time.Time              // when each pack was first seen
@@ -40,42 +40,42 @@ type Uploader struct {
 
 // NewUploader returns an Uploader for the groups in the table.
 func NewUploader(h *Objects, groups *group.Table, deleter PackDeleter) *Uploader {
-	return &Uploader{h: h, groups: groups, deleter: deleter,
+	return &Uploader{objects: h, groups: groups, deleter: deleter,
 		seen: map[uint32]time.Time{}, groupsIn: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
 }
 
 // Run uploads blocks and writes manifests until the store is closed.
 func (u *Uploader) Run() {
-	s := u.h.s
+	s := u.objects.s
 	s.LowerPriority()
-	t := NewManifestWriter(u.h, u.groups, u.deleter)
-	for backoff.Sleep(s.Ctx, min(u.h.uploadAfter/2, uploadPollMax)) == nil {
+	t := NewManifestWriter(u.objects, u.groups, u.deleter)
+	for backoff.Sleep(s.Ctx, min(u.objects.uploadAfter/2, uploadPollMax)) == nil {
 		err := errors.Join(u.Round(s.Ctx, time.Now()), u.RewriteSparse(s.Ctx))
 		manifestErr := t.round(s.Ctx, time.Now())
 		if s.Ctx.Err() != nil {
 			return
 		}
-		u.h.setError("storing packs in the bucket", err)
-		u.h.setError("telling the bucket which points there are", manifestErr)
+		u.objects.setError("storing packs in the bucket", err)
+		u.objects.setError("telling the bucket which points there are", manifestErr)
 	}
 }
 
 // Round closes the packs that have waited long enough, and uploads the blocks that are due.
 func (u *Uploader) Round(ctx context.Context, now time.Time) error {
-	s := u.h.s
-	if err := u.h.syncKeys(ctx); err != nil {
+	s := u.objects.s
+	if err := u.objects.syncKeys(ctx); err != nil {
 		return err
 	}
-	there := s.Packs.Packs()
+	there := s.PackStore.Packs()
 	var errs []error
 	for no := range there {
 		if _, known := u.seen[no]; !known {
 			u.seen[no] = now
 		}
-		if !s.Packs.Closed(no) && now.Sub(u.seen[no]) >= u.h.uploadAfter {
-			errs = append(errs, s.Packs.FinishPack())
+		if !s.PackStore.Closed(no) && now.Sub(u.seen[no]) >= u.objects.uploadAfter {
+			errs = append(errs, s.PackStore.FinishPack())
 		}
-		if s.Packs.Closed(no) && s.Index.Packs.Usage(no).Live == 0 {
+		if s.PackStore.Closed(no) && s.Index.Packs.Usage(no).Live == 0 {
 			s.Index.Packs.PutDead(no) // its blocks may have died while it was still open
 		}
 	}
@@ -101,12 +101,12 @@ func (u *Uploader) Round(ctx context.Context, now time.Time) error {
 
 // due returns, by group, the frames of closed packs that it is this node's turn to upload.
 func (u *Uploader) due(now time.Time) (map[ident.GroupID][]store.Frame, error) {
-	s := u.h.s
+	s := u.objects.s
 	var o *store.Owners
 	out := map[ident.GroupID][]store.Frame{}
 	var errs []error
-	for no := range s.Packs.Packs() {
-		if !s.Packs.Closed(no) || s.Index.Packs.Usage(no).Live == 0 || !u.anyDue(no, now) {
+	for no := range s.PackStore.Packs() {
+		if !s.PackStore.Closed(no) || s.Index.Packs.Usage(no).Live == 0 || !u.anyDue(no, now) {
 			continue
 		}
 		if o == nil {
@@ -133,8 +133,8 @@ func (u *Uploader) due(now time.Time) (map[ident.GroupID][]store.Frame, error) {
 }
 
 func (u *Uploader) isDue(id ident.GroupID, no uint32, now time.Time) bool {
-	rank := u.h.bucket.Rank(id)
-	return rank >= 0 && now.Sub(u.seen[no]) >= time.Duration(rank*rankPatience)*u.h.uploadAfter
+	rank := u.objects.bucket.Rank(id)
+	return rank >= 0 && now.Sub(u.seen[no]) >= time.Duration(rank*rankPatience)*u.objects.uploadAfter
 }
 
 // anyDue reports whether a pack may have frames that are due.
@@ -203,19 +203,19 @@ func (u *Uploader) gather(g *group.Group, frames []store.Frame, bad *error) (o *
 
 // build implements gather, which does the locking.
 func (u *Uploader) build(g *group.Group, frames []store.Frame, bad *error) (*newObject, int, error) {
-	volumes, numbers, err := u.h.s.VolumesOf(g.ID())
+	volumes, numbers, err := u.objects.s.VolumesOf(g.ID())
 	if err != nil {
 		return nil, 0, err
 	}
-	encrypter, err := u.h.s.Opt.Keys.Encrypter(u.h.s.Ctx, g.ID())
+	encrypter, err := u.objects.s.Opt.Keys.Encrypter(u.objects.s.Ctx, g.ID())
 	if err != nil {
 		return nil, 0, err
 	}
-	m, err := u.h.s.Index.NewMover()
+	m, err := u.objects.s.Index.NewMover()
 	if err != nil {
 		return nil, 0, err
 	}
-	b := objectBuilder{bad: bad, s: u.h.s, m: m, numbers: map[uint32][]uint32{}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
+	b := objectBuilder{bad: bad, s: u.objects.s, m: m, numbers: map[uint32][]uint32{}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
 	for n, id := range volumes {
 		b.numbers[n] = numbers[id]
 	}
@@ -240,7 +240,7 @@ func (u *Uploader) build(g *group.Group, frames []store.Frame, bad *error) (*new
 		return nil, 0, err
 	}
 	out.Size, out.Newest = uint32(len(out.content)), b.newest
-	return out, n, out.check(u.h.s.Opt.Keys)
+	return out, n, out.check(u.objects.s.Opt.Keys)
 }
 
 // objectBuilder collects the blocks of one object.
@@ -285,7 +285,7 @@ func (b *objectBuilder) frame(f *store.Frame) error {
 	var content *storepack.Frame
 	if all.Data != 0 {
 		var err error
-		if content, err = b.s.Packs.Read(f.Ref); store.IsDamage(err) {
+		if content, err = b.s.PackStore.Read(f.Ref); store.IsDamage(err) {
 			*b.bad = cmp.Or(*b.bad, err)
 			return nil
 		}
@@ -352,7 +352,7 @@ func (o *newObject) check(ring *keys.Ring) error {
 
 // upload stores an object in the bucket, makes the cluster agree on it, and waits until this node has indexed it.
 func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (err error) {
-	h := u.h
+	h := u.objects
 	if o.encrypted {
 		if err := h.publishKey(ctx, o.key); err != nil {
 			return err
@@ -376,7 +376,7 @@ func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (
 
 // RewriteSparse copies the live blocks of mostly dead objects into new objects.
 func (u *Uploader) RewriteSparse(ctx context.Context) error {
-	h := u.h
+	h := u.objects
 	var bad error
 	for _, o := range h.mostlyDead(u.tried) {
 		if h.bucket.Rank(o.Group) != 0 {
@@ -404,11 +404,11 @@ func (u *Uploader) RewriteSparse(ctx context.Context) error {
 
 // framesOf lists the frames of an object, translated to the volume numbers of this node's index.
 func (u *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame, error) {
-	c, err := u.h.catalogue(ctx, o)
+	c, err := u.objects.catalogue(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	_, numbers, err := u.h.s.VolumesOf(o.Group)
+	_, numbers, err := u.objects.s.VolumesOf(o.Group)
 	if err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func (c *Compactor) compactAll(ctx context.Context, victims []uint32, proceed fu
 		return err
 	}
 	var errs []error
-	sizes := c.s.Packs.Packs()
+	sizes := c.s.PackStore.Packs()
 	for _, no := range victims {
 		if err := c.CompactPack(ctx, o, no); err != nil {
 			errs = append(errs, err)
@@ -106,7 +106,7 @@ func (c *Compactor) victims() []uint32 {
 	usage := c.s.Index.Packs.All()
 	var out []uint32
 	for no, u := range usage {
-		if u.Live <= 0 || u.Live*store.CompactDivisor > u.Total || !c.s.Packs.Closed(no) {
+		if u.Live <= 0 || u.Live*store.CompactDivisor > u.Total || !c.s.PackStore.Closed(no) {
 			continue
 		}
 		if live, tried := c.stuck[no]; !tried || live != u.Live {
@@ -171,13 +171,13 @@ func (c *Compactor) compactGroup(g *group.Group, numbers map[uint32][]uint32, fr
 
 // rewriter moves the live blocks of one group out of a pack.
 type rewriter struct {
-	s       *store.Store
-	m       *index.Mover
-	numbers map[uint32][]uint32
-	builder storepack.Builder
-	moves   []slotMove
-	group   ident.GroupID
-	took    int64 // bytes that the blocks in moves take in their old frames
+	s        *store.Store
+	m        *index.Mover
+	numbers  map[uint32][]uint32
+	builder  storepack.Builder
+	moves    []slotMove
+	group    ident.GroupID
+	oldBytes int64 // bytes that the blocks in moves take in their old frames
 
 	volume uint32 // volume, point and last slot of the frame that is being built
 	point  uint64
@@ -209,7 +209,7 @@ func (e *rewriter) frame(f *store.Frame) error {
 	var content *storepack.Frame
 	if live {
 		var err error
-		if content, err = e.s.Packs.Read(f.Ref); err != nil {
+		if content, err = e.s.PackStore.Read(f.Ref); err != nil {
 			return err
 		}
 	}
@@ -252,7 +252,7 @@ func (e *rewriter) add(f *store.Frame, c storepack.SlotChange, first uint8, n st
 	}
 	move.position = e.builder.Add(c.Slot, blocks)
 	e.slot = c.Slot
-	e.took += int64(f.Ref.Len) * int64(len(move.blocks)) / int64(max(1, len(f.Head.Blocks)))
+	e.oldBytes += int64(f.Ref.Len) * int64(len(move.blocks)) / int64(max(1, len(f.Head.Blocks)))
 	e.moves = append(e.moves, move)
 }
 
@@ -261,7 +261,7 @@ func (e *rewriter) flush() error {
 	if e.builder.Empty() {
 		return nil
 	}
-	refs, batch, err := e.s.Packs.Append(&e.builder)
+	refs, batch, err := e.s.PackStore.Append(&e.builder)
 	if err != nil {
 		return err
 	}
@@ -293,13 +293,13 @@ func (e *rewriter) flush() error {
 	e.moves = e.moves[:0]
 	for _, r := range refs {
 		e.s.Rewritten.Add(int64(r.Len))
-		e.took -= int64(r.Len)
+		e.oldBytes -= int64(r.Len)
 	}
 	if err := e.m.Commit(); err != nil {
 		return err
 	}
-	e.s.Index.Sizes.Shrunk(e.group, max(0, e.took))
-	e.took = 0
+	e.s.Index.Sizes.Shrunk(e.group, max(0, e.oldBytes))
+	e.oldBytes = 0
 	return nil
 }
 
@@ -307,7 +307,7 @@ func (e *rewriter) flush() error {
 // space.
 const repackPacks = 64
 
-// repack rewrites packs that were stored fast with full compression, once nothing has been stored fast for Options.RepackAfter.
+// repack applies full compression to the packs that were stored fast, once nothing has been stored fast for Options.RepackAfter.
 // It returns the delay until the next call, or 0 if nothing is left. With a bucket it does nothing, because the upload
 // recompresses the blocks.
 func (c *Compactor) repack(ctx context.Context) (again time.Duration, err error) {
@@ -324,13 +324,13 @@ func (c *Compactor) repack(ctx context.Context) (again time.Duration, err error)
 	var due []uint32
 	for _, no := range loose {
 		live := c.s.Index.Packs.Usage(no).Live
-		if live == 0 || live == c.stuck[no] || c.s.Packs.Size(no) == 0 || len(due) == repackPacks {
+		if live == 0 || live == c.stuck[no] || c.s.PackStore.Size(no) == 0 || len(due) == repackPacks {
 			continue
 		}
-		if !c.s.Packs.Closed(no) {
-			err, again = errors.Join(err, c.s.Packs.Finish(no)), c.opt.RepackAfter
+		if !c.s.PackStore.Closed(no) {
+			err, again = errors.Join(err, c.s.PackStore.Finish(no)), c.opt.RepackAfter
 		}
-		if c.s.Packs.Closed(no) {
+		if c.s.PackStore.Closed(no) {
 			due = append(due, no)
 		}
 	}

@@ -55,7 +55,7 @@ func (d *Deleter) DeleteDead() error {
 
 // deleteIfDead deletes a store pack if it is closed and has no live block.
 func (d *Deleter) deleteIfDead(no uint32) error {
-	if d.s.Packs.Size(no) > 0 && !d.s.Packs.Closed(no) {
+	if d.s.PackStore.Size(no) > 0 && !d.s.PackStore.Closed(no) {
 		d.s.Index.Packs.PutDead(no)
 		return nil
 	}
@@ -63,10 +63,10 @@ func (d *Deleter) deleteIfDead(no uint32) error {
 		return nil
 	}
 	if d.s.Opt.HasBucket {
-		if d.s.Packs.Closed(no) && d.linger(no, d.s.Packs.Size(no)) {
+		if d.s.PackStore.Closed(no) && d.linger(no, d.s.PackStore.Size(no)) {
 			return nil
 		}
-	} else if d.s.Packs.Closed(no) {
+	} else if d.s.PackStore.Closed(no) {
 		if stays, err := d.s.SaveNotes(no); stays {
 			return nil
 		} else if err != nil {
@@ -78,7 +78,7 @@ func (d *Deleter) deleteIfDead(no uint32) error {
 
 // delete deletes a store pack that has no live block, or queues it for another attempt.
 func (d *Deleter) delete(no uint32) error {
-	gone, err := d.s.Packs.Delete(no)
+	gone, err := d.s.PackStore.Delete(no)
 	if err == nil && gone {
 		err = d.s.Index.Packs.Forget(no)
 	} else {
@@ -107,8 +107,8 @@ func (d *Deleter) Run() {
 // DeleteNotes deletes the packs that contain only notes, unless most of their notes are still needed. It keeps to the rate of
 // compaction.
 func (d *Deleter) DeleteNotes() error {
-	for no, bytes := range d.s.Packs.Packs() {
-		if !d.s.Index.Packs.OnlyNotes(no) || !d.s.Packs.Closed(no) {
+	for no, bytes := range d.s.PackStore.Packs() {
+		if !d.s.Index.Packs.OnlyNotes(no) || !d.s.PackStore.Closed(no) {
 			continue
 		}
 		d.s.Index.Packs.PutDead(no)

@@ -215,8 +215,8 @@ func (g *Group) Newest() *store.Point {
 	return g.newest
 }
 
-// NewestIfStored returns the newest ingested point, or nil if there is none or the node no longer stores the group.
-func (g *Group) NewestIfStored() *store.Point {
+// newestIfStored returns the newest ingested point, or nil if there is none or the node no longer stores the group.
+func (g *Group) newestIfStored() *store.Point {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.left {

@@ -69,7 +69,7 @@ func (t *Table) NewestOf(groups []ident.GroupID) []*store.Point {
 		if g == nil {
 			continue
 		}
-		if newest := g.NewestIfStored(); newest != nil {
+		if newest := g.newestIfStored(); newest != nil {
 			out = append(out, newest)
 		}
 	}
@@ -84,7 +84,7 @@ func (t *Table) IngestedUpTo(id ident.GroupID, number uint64) (*Group, bool) {
 	if g == nil {
 		return nil, false
 	}
-	newest := g.NewestIfStored()
+	newest := g.newestIfStored()
 	return g, newest != nil && newest.Number >= number
 }
 

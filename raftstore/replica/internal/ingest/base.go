@@ -110,7 +110,7 @@ func (w *baseView) Prefetch(off, n int64) {
 	_ = w.view.Slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // the read that follows reports any error
 		for _, k := range blocks {
 			if !k.IsZero() {
-				w.a.s.Packs.Prefetch(k.Loc.Ref, int(k.Loc.Block))
+				w.a.s.PackStore.Prefetch(k.Loc.Ref, int(k.Loc.Block))
 			}
 		}
 	})

@@ -155,7 +155,7 @@ func (a *assembly) storeBatches() (err error) {
 		a.chooseCompression()
 	}
 	began := time.Now()
-	a.pool.Each(len(a.batches), func(i int) { a.batches[i].store(a.s.Packs, a.e.Number) })
+	a.pool.Each(len(a.batches), func(i int) { a.batches[i].store(a.s.PackStore, a.e.Number) })
 	a.segment.Took += time.Since(began)
 	for _, p := range a.batches {
 		if p.refs != nil { // recorded even after an error, so that abort releases it
@@ -219,7 +219,7 @@ func (a *assembly) commit(t *turn) (*store.Point, error) {
 	}
 	record := storepack.Builder{Encrypter: a.encrypter}
 	record.Record(index.EncodePoint(p))
-	_, batch, err := a.s.Packs.Append(&record)
+	_, batch, err := a.s.PackStore.Append(&record)
 	if err == nil {
 		a.appended = append(a.appended, batch)
 		t.leave()

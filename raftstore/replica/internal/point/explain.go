@@ -57,11 +57,11 @@ func (p *Reader) ExplainSince(ctx context.Context, v ident.VolumeID, since ident
 	if err != nil {
 		return store.Explanation{}, err
 	}
-	if since.Group != p.h.Group || q.h.Number > p.h.Number {
+	if since.Group != p.stored.Group || q.stored.Number > p.stored.Number {
 		return store.Explanation{}, fmt.Errorf("%w: point %v is not older than %v", target.ErrOutOfRange, since, p.Identity())
 	}
 	var from *store.View
-	if q.h.Find(v) != nil {
+	if q.stored.Find(v) != nil {
 		if from, err = q.view(v); err != nil {
 			return store.Explanation{}, err
 		}
@@ -101,7 +101,7 @@ func (p *Reader) explain(ctx context.Context, v ident.VolumeID, to *store.View, 
 		return store.Explanation{}, err
 	}
 	var from *store.View
-	if since != nil && since.h.Find(v) != nil {
+	if since != nil && since.stored.Find(v) != nil {
 		if from, err = since.view(v); err != nil {
 			return store.Explanation{}, err
 		}
@@ -120,7 +120,7 @@ func (p *Reader) explain(ctx context.Context, v ident.VolumeID, to *store.View, 
 // before returns the point to compare p with. That is the base of p's epoch if it is stored. Otherwise it is the nearest stored
 // point, and complete is false. since is nil if p is the first point or no earlier point is stored.
 func (p *Reader) before() (since *Reader, complete bool, err error) {
-	previous := p.h.Decoded.Previous
+	previous := p.stored.Decoded.Previous
 	if previous.IsZero() {
 		return nil, true, nil
 	}
@@ -128,7 +128,7 @@ func (p *Reader) before() (since *Reader, complete bool, err error) {
 	if !errors.Is(err, store.ErrNotIngested) {
 		return since, true, err
 	}
-	rec, err := p.s.Index.Points.Before(p.h.Group, p.h.Number)
+	rec, err := p.s.Index.Points.Before(p.stored.Group, p.stored.Number)
 	if store.IsNoPoint(err) {
 		return nil, false, nil
 	}

@@ -19,7 +19,7 @@ type Reader struct {
 	s      *store.Store
 	groups *group.Table
 	g      *group.Group
-	h      *store.Point
+	stored *store.Point
 
 	forgets atomic.Uint64 // the group's ForgetCount when the point was last seen in the index
 }
@@ -41,7 +41,7 @@ func Open(s *store.Store, t *group.Table, p ident.Point) (*Reader, error) {
 			return nil, err
 		}
 	}
-	q := &Reader{s: s, groups: t, g: g, h: newest}
+	q := &Reader{s: s, groups: t, g: g, stored: newest}
 	q.forgets.Store(forgets)
 	return q, q.check()
 }
@@ -54,7 +54,7 @@ func (p *Reader) check() error {
 	if now == p.forgets.Load() {
 		return nil
 	}
-	if _, err := p.s.Index.Points.Point(p.h.Group, p.h.Number); err != nil {
+	if _, err := p.s.Index.Points.Point(p.stored.Group, p.stored.Number); err != nil {
 		return store.MapNoPoint(err)
 	}
 	p.forgets.Store(now)
@@ -62,23 +62,23 @@ func (p *Reader) check() error {
 }
 
 // Identity returns the point's identity.
-func (p *Reader) Identity() ident.Point { return p.h.Point.Point }
+func (p *Reader) Identity() ident.Point { return p.stored.Point.Point }
 
 // Number returns the point's number in its group.
-func (p *Reader) Number() uint64 { return p.h.Number }
+func (p *Reader) Number() uint64 { return p.stored.Number }
 
 // Commit returns the commit that created the point. The caller must not modify it.
-func (p *Reader) Commit() *chain.Commit { return p.h.Decoded }
+func (p *Reader) Commit() *chain.Commit { return p.stored.Decoded }
 
 // Volumes returns every volume of the point with its size and state hash. The caller must not modify the result.
-func (p *Reader) Volumes() []chain.VolumeState { return p.h.Decoded.Volumes }
+func (p *Reader) Volumes() []chain.VolumeState { return p.stored.Decoded.Volumes }
 
 func (p *Reader) view(v ident.VolumeID) (*store.View, error) {
-	rec := p.h.Find(v)
+	rec := p.stored.Find(v)
 	if rec == nil {
-		return nil, fmt.Errorf("%w: %s, point %v", store.ErrNoVolume, v, p.h.Point.Point)
+		return nil, fmt.Errorf("%w: %s, point %v", store.ErrNoVolume, v, p.stored.Point.Point)
 	}
-	return p.s.View(rec, p.h.Number), nil
+	return p.s.View(rec, p.stored.Number), nil
 }
 
 // in returns the view of a volume, after checking that the range lies within it.
@@ -97,7 +97,7 @@ func (p *Reader) ReadAt(v ident.VolumeID, b []byte, off int64) error {
 		return err
 	}
 	if err := w.ReadAt(b, off); err != nil {
-		return fmt.Errorf("read point %v: %w", p.h.Point.Point, err)
+		return fmt.Errorf("read point %v: %w", p.stored.Point.Point, err)
 	}
 	return p.check()
 }
@@ -125,7 +125,7 @@ func (p *Reader) blocks(v ident.VolumeID, first uint64, count int) ([]index.Bloc
 	}
 	out := make([]index.Block, count)
 	if err := w.Blocks(first, out); err != nil {
-		return nil, fmt.Errorf("leaves of point %v: %w", p.h.Point.Point, err)
+		return nil, fmt.Errorf("leaves of point %v: %w", p.stored.Point.Point, err)
 	}
 	return out, p.check()
 }
@@ -138,19 +138,19 @@ func (p *Reader) Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error
 	}
 	list, err := w.Extents(off, n)
 	if err != nil {
-		return nil, fmt.Errorf("extents of point %v: %w", p.h.Point.Point, err)
+		return nil, fmt.Errorf("extents of point %v: %w", p.stored.Point.Point, err)
 	}
 	return list, p.check()
 }
 
 // Device returns the volume as a read-only device.
 func (p *Reader) Device(v ident.VolumeID) (target.Device, error) {
-	c := p.h.State(v)
+	c := p.stored.State(v)
 	if c == nil {
-		return nil, fmt.Errorf("%w: %s, point %v", store.ErrNoVolume, v, p.h.Point.Point)
+		return nil, fmt.Errorf("%w: %s, point %v", store.ErrNoVolume, v, p.stored.Point.Point)
 	}
 	if c.Partial {
-		return nil, fmt.Errorf("%w: %s, point %v: its first sync was not complete", store.ErrNoVolume, v, p.h.Point.Point)
+		return nil, fmt.Errorf("%w: %s, point %v: its first sync was not complete", store.ErrNoVolume, v, p.stored.Point.Point)
 	}
 	return &device{p: p, volume: v, size: c.Size, blockSize: c.BlockSize}, nil
 }

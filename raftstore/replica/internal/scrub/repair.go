@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// RepairBytesMax limits the content of one call to RepairFrom.
-const RepairBytesMax = 4 << 20
+// repairBytesMax limits the content of one call to RepairFrom.
+const repairBytesMax = 4 << 20
 
 // RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Mend documents the contract.
 func (s *Scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
@@ -32,7 +32,7 @@ func (s *Scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.Vol
 // repairRange repairs the unreadable blocks of a volume from content, which starts at off. It returns the number of bytes
 // repaired.
 func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, error) {
-	if off < 0 || off%leaf.BlockSize != 0 || len(content) > RepairBytesMax {
+	if off < 0 || off%leaf.BlockSize != 0 || len(content) > repairBytesMax {
 		return 0, fmt.Errorf("%w: %d bytes at %d", target.ErrOutOfRange, len(content), off)
 	}
 	g, err := k.groups.Get(id)
@@ -171,7 +171,7 @@ func (k *pass) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, slo
 		build.Start(f.volume, f.number)
 		position[f.at] = build.Add(slot, []storepack.Block{f.block})
 	}
-	refs, batch, err := k.s.Packs.Append(&build)
+	refs, batch, err := k.s.PackStore.Append(&build)
 	if err != nil {
 		return err
 	}

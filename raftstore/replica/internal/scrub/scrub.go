@@ -128,14 +128,14 @@ func (p *rateLimiter) wait(ctx context.Context, n int64) error {
 
 // readPacks reads and decodes every local store pack.
 func (k *pass) readPacks() error {
-	for no, bytes := range k.s.Packs.Packs() {
+	for no, bytes := range k.s.PackStore.Packs() {
 		if k.s.Ctx.Err() != nil {
 			return store.ErrClosed
 		}
 		if err := k.limiter.wait(k.ctx, bytes); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
-		err := k.s.Packs.Scan(no, func(_ storepack.Ref, typ uint8, payload []byte) error {
+		err := k.s.PackStore.Scan(no, func(_ storepack.Ref, typ uint8, payload []byte) error {
 			if typ == storepack.TypePoint {
 				return nil
 			}
@@ -210,7 +210,7 @@ func (k *pass) block(b *index.Block) error {
 
 // read reads a block, bypassing the cache.
 func (k *pass) read(b *index.Block) ([]byte, error) {
-	f, err := k.s.Packs.ReadAnew(b.Loc.Ref)
+	f, err := k.s.PackStore.ReadAnew(b.Loc.Ref)
 	if err != nil {
 		return nil, err
 	}

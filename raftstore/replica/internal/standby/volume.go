@@ -26,7 +26,7 @@ func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
 
 func (v *volume) content(h *store.Point) *content {
 	rec := h.Find(v.f.d.Spec().Volume)
-	return &content{h: h, view: v.f.s.View(rec, h.Number)}
+	return &content{stored: h, view: v.f.s.View(rec, h.Number)}
 }
 
 func (v *volume) At(p ident.Point) (disk.Content, error) {
@@ -57,20 +57,20 @@ func (v *volume) Changed(from, to disk.Content, f func(first, count uint64) erro
 
 // content implements disk.Content for a volume at one point. The point stays pinned while the disk needs it.
 type content struct {
-	h    *store.Point
-	view *store.View
+	stored *store.Point
+	view   *store.View
 }
 
-func (c *content) Point() ident.Point { return c.h.Point.Point }
+func (c *content) Point() ident.Point { return c.stored.Point.Point }
 
-func (c *content) Number() uint64 { return c.h.Number }
+func (c *content) Number() uint64 { return c.stored.Number }
 
 func (c *content) Size() int64 { return c.view.Size() }
 
 func (c *content) State() leaf.State {
-	for i := range c.h.Volumes {
-		if c.h.Volumes[i].Number == c.view.Volume() {
-			return c.h.State(c.h.Volumes[i].ID).State
+	for i := range c.stored.Volumes {
+		if c.stored.Volumes[i].Number == c.view.Volume() {
+			return c.stored.State(c.stored.Volumes[i].ID).State
 		}
 	}
 	return leaf.State{}

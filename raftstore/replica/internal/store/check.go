@@ -19,11 +19,11 @@ import (
 // file list fails the checksum.
 func (s *Store) checkUnknown(usage map[uint32]index.Usage) error {
 	c := census{s: s, wrote: map[written]bool{}, whole: map[ident.GroupID]uint64{}}
-	for _, no := range slices.Sorted(maps.Keys(s.Packs.Packs())) {
+	for _, no := range slices.Sorted(maps.Keys(s.PackStore.Packs())) {
 		if _, known := usage[no]; known {
 			continue
 		}
-		err := s.Packs.Survey(no, c.frame, func(storepack.Ref, error) {}) // a crash can truncate the last frame
+		err := s.PackStore.Survey(no, c.frame, func(storepack.Ref, error) {}) // a crash can truncate the last frame
 		if err != nil && !errors.Is(err, keys.ErrKey) {
 			return err
 		}
@@ -114,9 +114,9 @@ const keyCheckPacks = 16
 
 // MissingKey returns a keys.ErrKey if one of the newest store packs is encrypted with a key that the ring does not have.
 func (s *Store) MissingKey() error {
-	newest := slices.Sorted(maps.Keys(s.Packs.Packs()))
+	newest := slices.Sorted(maps.Keys(s.PackStore.Packs()))
 	for _, no := range newest[max(0, len(newest)-keyCheckPacks):] {
-		err := s.Packs.Scan(no, func(storepack.Ref, uint8, []byte) error { return nil })
+		err := s.PackStore.Scan(no, func(storepack.Ref, uint8, []byte) error { return nil })
 		if errors.Is(err, keys.ErrKey) {
 			return err
 		}

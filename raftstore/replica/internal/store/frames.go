@@ -57,7 +57,7 @@ type Frame struct {
 // returns the first such error in bad. If the index refers to a skipped frame, the pack keeps live blocks and is not deleted.
 func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err error) {
 	frames = map[ident.GroupID][]Frame{}
-	err = o.s.Packs.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
+	err = o.s.PackStore.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
 		if typ == storepack.TypePoint {
 			return nil
 		}

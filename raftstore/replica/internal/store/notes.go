@@ -15,17 +15,17 @@ func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
 	if n.m, err = s.Index.NewMover(); err != nil {
 		return false, err
 	}
-	err = s.Packs.Survey(no, n.frame, func(storepack.Ref, error) {}) // damaged frames are lost anyway
+	err = s.PackStore.Survey(no, n.frame, func(storepack.Ref, error) {}) // damaged frames are lost anyway
 	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
 		if errors.Is(err, storepack.ErrNotFound) {
 			return false, nil
 		}
 		return false, err
 	}
-	if s.Index.Packs.OnlyNotes(no) && int64(n.b.Len())*CompactDivisor > s.Packs.Size(no) {
+	if s.Index.Packs.OnlyNotes(no) && int64(n.b.Len())*CompactDivisor > s.PackStore.Size(no) {
 		return true, nil
 	}
-	_, batch, err := s.Packs.Append(&n.b)
+	_, batch, err := s.PackStore.Append(&n.b)
 	if err != nil {
 		return false, err
 	}

@@ -36,10 +36,10 @@ type Options struct {
 // Store is the snapshot index and the store packs of a node. The other packages use both directly, and each does its own locking.
 // The exported fields must not be assigned after Open.
 type Store struct {
-	Opt   Options
-	Ctx   context.Context // ends when the replica is closed
-	Index *index.DB
-	Packs *storepack.Store
+	Opt       Options
+	Ctx       context.Context // ends when the replica is closed
+	Index     *index.DB
+	PackStore *storepack.Store
 
 	Written   atomic.Int64 // bytes of frames written for new points since Open
 	Rewritten atomic.Int64 // bytes of frames written by compaction since Open
@@ -65,7 +65,7 @@ func (s *Store) Open(remote storepack.Remote) error {
 		return err
 	}
 	var err error
-	s.Packs, err = storepack.Open(s.Path("store"), storepack.Options{
+	s.PackStore, err = storepack.Open(s.Path("store"), storepack.Options{
 		FS: s.Opt.FS, CacheBytes: s.Opt.FrameCacheBytes, Keys: s.Opt.Keys, ReserveBytes: s.Opt.ReserveBytes, Logger: s.Opt.Logger,
 		Remote: remote})
 	if err != nil {
@@ -78,7 +78,7 @@ func (s *Store) Open(remote storepack.Remote) error {
 		if !errors.Is(err, storepack.ErrFull) {
 			err = fmt.Errorf("%w; weir provider index rebuild makes a damaged one anew", err)
 		}
-		return errors.Join(err, s.Packs.Close())
+		return errors.Join(err, s.PackStore.Close())
 	}
 	return nil
 }
@@ -87,11 +87,11 @@ func (s *Store) Open(remote storepack.Remote) error {
 func spareOf(reserveBytes int64) int64 { return min(reserveBytes/8, 16<<20) }
 
 // Close closes the index and the store packs.
-func (s *Store) Close() error { return errors.Join(s.Index.Close(), s.Packs.Close()) }
+func (s *Store) Close() error { return errors.Join(s.Index.Close(), s.PackStore.Close()) }
 
 // checkStore refuses an empty index if there are store packs from which it could be rebuilt.
 func (s *Store) checkStore(groups int, usage map[uint32]index.Usage) error {
-	count, bytes := s.Packs.Usage()
+	count, bytes := s.PackStore.Usage()
 	if groups > 0 || len(usage) > 0 || count <= lostIndexPacks {
 		return nil
 	}
@@ -108,13 +108,13 @@ func (s *Store) CheckAgainstPacks(groups int) error {
 	usage := s.Index.Packs.All()
 	for no := range usage {
 		if !storepack.IsShared(no) {
-			s.Packs.Skip(no)
+			s.PackStore.Skip(no)
 		}
 	}
 	if err := errors.Join(s.checkStore(groups, usage), s.checkUnknown(usage)); err != nil {
 		return err
 	}
-	for no := range s.Packs.Packs() {
+	for no := range s.PackStore.Packs() {
 		if usage[no].Live == 0 && !s.Index.Packs.OnlyNotes(no) { // there can be a pack of notes for each point; gc.Deleter.Run handles them
 			s.Index.Packs.PutDead(no)
 		}

@@ -12,7 +12,7 @@ import (
 
 // BlockData returns the leaf.BlockSize bytes of a non-zero block. The caller must not modify them.
 func (s *Store) BlockData(k *index.Block) ([]byte, error) {
-	f, err := s.Packs.Read(k.Loc.Ref)
+	f, err := s.PackStore.Read(k.Loc.Ref)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (s *Store) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
 		} else {
 			var err error
 			if f == nil || ref != k.Loc.Ref {
-				if f, err = s.Packs.Read(k.Loc.Ref); err != nil {
+				if f, err = s.PackStore.Read(k.Loc.Ref); err != nil {
 					return ReadError(off, int64(n), err)
 				}
 				ref = k.Loc.Ref
@@ -152,8 +152,8 @@ func (s *Store) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 		n++
 	}
 	loc := blocks[0].Loc
-	if n > 0 && s.Packs.ReadBlocks(loc.Ref, int(loc.Block), leaves[:n], p) ||
-		n == storepack.FrameBlocksMax && s.Packs.ReadWhole(loc.Ref, leaves[:n], p) {
+	if n > 0 && s.PackStore.ReadBlocks(loc.Ref, int(loc.Block), leaves[:n], p) ||
+		n == storepack.FrameBlocksMax && s.PackStore.ReadWhole(loc.Ref, leaves[:n], p) {
 		return n * leaf.BlockSize
 	}
 	return 0
