@@ -1,6 +1,11 @@
 package api
 
-// The bodies of calls that answer with a list. An object leaves room for paging.
+import (
+	"fmt"
+	"strings"
+)
+
+// The responses of calls that return a list. They are objects so that paging fields can be added.
 type (
 	VolumeList struct {
 		Items []Volume `json:"items"`
@@ -24,3 +29,11 @@ type (
 		Next  string  `json:"next,omitempty" doc:"cursor of the next page; absent on the last one"`
 	}
 )
+
+// ShortList joins at most the given number of names for a message, and counts the rest.
+func ShortList(names []string, most int) string {
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}

@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+)
+
+// FinishTree gives every command at or below root the behaviour that its name, usage line and flags imply: --group, --watch,
+// shell completion, usage errors, and durations in days. Call it once, after all commands are added.
+func FinishTree(root *cobra.Command) {
+	for _, c := range allCommands(root) {
+		addGroupFlag(c)
+		addDefaultWatch(c)
+		addCompletions(c)
+		wrapArgErrors(c)
+	}
+	wrapDurationFlags(root)
+}
+
+// allCommands returns c and all commands below it.
+func allCommands(c *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{c}
+	for _, sub := range c.Commands() {
+		all = append(all, allCommands(sub)...)
+	}
+	return all
+}
+
+// wrapArgErrors turns argument errors and unknown subcommands into usage errors.
+func wrapArgErrors(c *cobra.Command) {
+	if check := c.Args; check != nil {
+		c.Args = func(c *cobra.Command, args []string) error {
+			if err := errors.Join(check(c, args), c.ValidateRequiredFlags()); err != nil {
+				return api.Advise(fmt.Errorf("%w: %w", exit.ErrUsage, err), "usage: %s", c.UseLine())
+			}
+			return nil
+		}
+	}
+	if c.HasSubCommands() && c.RunE == nil {
+		c.Args, c.RunE = cobra.ArbitraryArgs, unknownCommand
+	}
+}
+
+// unknownCommand is the body of a command that only groups subcommands.
+func unknownCommand(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return c.Help()
+	}
+	err := fmt.Errorf("%w: %s has no command %q", exit.ErrUsage, c.CommandPath(), args[0])
+	c.SuggestionsMinimumDistance = 2
+	if like := c.SuggestionsFor(args[0]); len(like) > 0 {
+		return api.Advise(err, "did you mean: %s %s", c.CommandPath(), strings.Join(like, ", "))
+	}
+	return api.Advise(err, "see: %s --help", c.CommandPath())
+}
+
+// addGroupFlag adds --group to a command with an optional GROUP argument.
+func addGroupFlag(c *cobra.Command) {
+	if strings.Contains(c.Use, "[GROUP]") && c.Flag("group") == nil {
+		c.Flags().String("group", "", GroupHelp)
+	}
+}
+
+// GroupHelp describes the flag --group where it replaces an argument.
+const GroupHelp = "the `GROUP`, instead of the argument"
+
+// durationFlag is a duration flag that also accepts the units of the configuration file, such as 7d.
+type durationFlag struct{ pflag.Value }
+
+func (f durationFlag) Set(s string) error {
+	if f.Value.Set(s) == nil {
+		return nil
+	}
+	d, err := config.ParseDuration(s)
+	if err != nil {
+		return err
+	}
+	return f.Value.Set(d.String())
+}
+
+// wrapDurationFlags turns every duration flag at or below c into a durationFlag.
+func wrapDurationFlags(c *cobra.Command) {
+	wrap := func(f *pflag.Flag) {
+		if f.Value.Type() != "duration" {
+			return
+		}
+		f.Value = durationFlag{f.Value}
+		if f.DefValue == "0s" {
+			f.DefValue = "0" // for a type that it does not know, pflag hides the default only if it is "0"
+		}
+	}
+	c.Flags().VisitAll(wrap)
+	c.PersistentFlags().VisitAll(wrap)
+	for _, sub := range c.Commands() {
+		wrapDurationFlags(sub)
+	}
+}

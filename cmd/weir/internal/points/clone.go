@@ -1,0 +1,152 @@
+package points
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// uuidWarning is for users who mount a clone on the same host as its original.
+const uuidWarning = "A clone has the same UUIDs as its original. Beside it, XFS needs mount -o nouuid, LVM vgimportclone; btrfs needs another machine."
+
+// serveCommand is weir snapshot serve.
+func serveCommand(r *cli.Remote) *cobra.Command {
+	var in api.CloneCreate
+	var all bool
+	var places []string
+	c := &cobra.Command{
+		Use: "serve VOLUME@POINT", Short: "Serve a point over NBD and iSCSI, read-only or as a writable clone", Args: cobra.ExactArgs(1),
+		Long: "Serves a point, by name or end, under VOLUME@NAME: at once, without a copy, and until weir clone delete. The point is\n" +
+			"kept meanwhile. With --writable, what is written stays with the clone; the point does not change.\n" +
+			"With --all-volumes, all volumes of the group are served as they were together.\n\n" + uuidWarning,
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Clone, error) {
+			at, err := lookup.PointToRead(c.Context(), d, args[0])
+			if err != nil {
+				return api.Clone{}, err
+			}
+			in.Group, in.Point = at.Group, at.Point
+			if !all {
+				in.Volumes = []string{at.Volume}
+			}
+			if in.Places, err = cli.ParsePlaces(places); err != nil {
+				return api.Clone{}, err
+			}
+			return d.CreateClone(c.Context(), in)
+		}, func(p *output.Printer, x api.Clone) {
+			showClones(p, []api.Clone{x})
+			p.Line("%s", uuidWarning)
+		}),
+	}
+	f := c.Flags()
+	f.StringVar(&in.Name, "name", "", "`NAME` of the clone (default: clone-1, clone-2, …)")
+	f.BoolVar(&in.Writable, "writable", false, "take writes")
+	f.BoolVar(&all, "all-volumes", false, "serve all volumes of the group")
+	f.StringArrayVar(&places, "place", nil, "`VOLUME=PATH` of a block device or new file, at the daemon, that takes a volume's content")
+	return withMomentForm(c, "with a NAME for VOLUME@POINT: a clone of each group in the moment of these `GROUPS`", serveMoment(r, &in))
+}
+
+// CloneCommand returns weir clone.
+func CloneCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{
+		Use: "clone", Short: "Points that are served: list, fill, delete",
+		Long: "A clone is a point that weir snapshot serve serves, read-only or for writing.",
+	}
+	r.AddFlags(c)
+	var in calls.DeleteCloneIn
+	del := cli.FromCall(r, calls.DeleteClone, &in, nil, &cobra.Command{Use: "delete", Short: "Stop serving; what was written to the clone is gone"})
+	del.Flags().BoolVar(&in.Force, "force", false, "also while somebody is attached to it")
+	c.AddCommand(
+		&cobra.Command{Use: "list", Short: "List clones with what each has itself", Args: cobra.NoArgs,
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Clone, error) {
+				return d.Clones(c.Context())
+			}, showClones)},
+		cli.FromCall(r, calls.FillClone, nil, func(p *output.Printer, x api.Clone) { showClones(p, []api.Clone{x}) }, &cobra.Command{Use: "fill", Short: "Copy the point into the clone while it is in use; a plain disk in the end"}),
+		del,
+	)
+	return c
+}
+
+func showClones(p *output.Printer, list []api.Clone) {
+	if len(list) == 0 {
+		p.Line("no point is served; serve one with: weir snapshot serve VOLUME@POINT --writable")
+		return
+	}
+	p.Row("CLONE", "OF", "MODE", "OWN", "CREATED", "EXPORTS")
+	for _, c := range list {
+		mode := "writable"
+		switch {
+		case c.ReadOnly:
+			mode = "read-only"
+		case c.Filled:
+			mode = "writable, filled"
+		}
+		of := c.PointName
+		if of == "" {
+			of = fmt.Sprint(c.Point.End)
+		}
+		var exports []string
+		for _, v := range c.Volumes {
+			exports = append(exports, v.Export)
+		}
+		p.Row(c.Name, c.Group+"@"+of, mode, output.Size(c.OwnBytes), output.Time(c.Created), strings.Join(exports, ", "))
+		if c.Error != "" {
+			p.Line("  not served: %s", c.Error)
+		}
+	}
+	for _, c := range list {
+		for _, v := range c.Volumes {
+			for _, at := range []string{v.Attach.NBD, v.Attach.ISCSI} {
+				if at != "" {
+					p.Line("%s", at)
+				}
+			}
+		}
+	}
+}
+
+// PinCommand returns weir pin.
+func PinCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{Use: "pin", Short: "What keeps points from being deleted: list, release",
+		Long: "Clones pin their points, also while their folder is not mounted, and so does work that reads points. A pin of a clone\n" +
+			"whose folder is lost is released by hand."}
+	r.AddFlags(c)
+	c.AddCommand(
+		&cobra.Command{Use: "list", Short: "List pins with what each is for", Args: cobra.NoArgs,
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Pin, error) {
+				return d.Pins(c.Context())
+			}, showPins)},
+		&cobra.Command{Use: "release PIN...", Short: "Release pins; retention may delete their points", Args: cobra.MinimumNArgs(1),
+			RunE: func(c *cobra.Command, args []string) error {
+				return r.Do(func(d *client.Client) error {
+					for _, id := range args {
+						if err := d.ReleasePin(c.Context(), id); err != nil {
+							return err
+						}
+					}
+					return nil
+				})
+			}},
+	)
+	return c
+}
+
+func showPins(p *output.Printer, list []api.Pin) {
+	if len(list) == 0 {
+		p.Line("nothing pins a point")
+		return
+	}
+	p.Row("PIN", "GROUP", "POINT", "OWNER", "FOR")
+	for _, x := range list {
+		p.Row(x.ID, x.Group, fmt.Sprint(x.Point.End), x.Owner, x.Note)
+	}
+}

@@ -1,0 +1,158 @@
+package standby
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// VerifyCommand returns weir verify.
+func VerifyCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var repair bool
+	c := &cobra.Command{
+		Use: "verify [VOLUME]", Short: "Compare volumes on both sides, and their disks, byte for byte by hash", Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			b := output.NewBar(c.ErrOrStderr(), r.JSON)
+			var v workflow.Verification
+			err := r.Do(func(d *client.Client) (err error) {
+				defer b.Close()
+				v.VerifyResult, err = verifyChosen(c, d, args, b.Report)
+				if err == nil && repair {
+					err = v.Repair(c.Context(), d, b.Report)
+				}
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			err = r.Print(c, v, func(p *output.Printer) { showVerify(p, v.VerifyResult); showRepairs(p, v.Repairs) })
+			if !v.Equal {
+				err = errors.Join(err, fmt.Errorf("%w: see above", api.ErrDiffers))
+			}
+			return err
+		},
+	}
+	r.AddFlags(c)
+	c.Flags().String("group", "", "compare the volumes of this `GROUP`")
+	c.Flags().BoolVar(&repair, "repair", false, "write what differs on a disk from its point again; what the disk had there is saved")
+	return c
+}
+
+// verifyChosen compares one volume, those of --group, or all.
+func verifyChosen(c *cobra.Command, d *client.Client, args []string, report func(api.Progress)) (all api.VerifyResult, err error) {
+	if !c.Flags().Changed("group") {
+		return d.Verify(c.Context(), strings.Join(args, ""), report)
+	}
+	if len(args) > 0 {
+		return all, lookup.ErrVolumeOrGroup
+	}
+	volumes, err := lookup.Volumes(c, d, nil)
+	if err != nil {
+		return all, err
+	}
+	all.Equal = true
+	for _, v := range volumes {
+		one, err := d.Verify(c.Context(), v.Name, report)
+		if err != nil {
+			return all, err
+		}
+		all = api.VerifyResult{Equal: all.Equal && one.Equal, Volumes: append(all.Volumes, one.Volumes...), Disks: append(all.Disks, one.Disks...)}
+	}
+	return all, nil
+}
+
+func showVerify(p *output.Printer, r api.VerifyResult) {
+	for _, v := range r.Volumes {
+		verdict := "equal on both sides"
+		if !v.Equal {
+			verdict = "DIFFERS"
+		}
+		p.Row("volume "+v.Volume, "point", v.Point.End, verdict, v.Gateway)
+		if v.Error != "" {
+			p.Line("  %s", v.Error)
+		}
+		if !v.Equal {
+			p.Line("  provider: %s", strings.Join(v.Provider, ", "))
+		}
+		showRanges(p, v.Differ)
+	}
+	for _, d := range r.Disks {
+		showDiskReport(p, d)
+	}
+}
+
+// ScrubCommand returns weir scrub.
+func ScrubCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var rate string
+	c := &cobra.Command{
+		Use: "scrub", Short: "Read everything that the provider nodes store, and name what is damaged", Args: cobra.NoArgs,
+		Long: "Has every provider node read all of its packs and its index. What is damaged is repaired from another replica,\n" +
+			"or else from the gateway's own content of the volume; what neither has is named by volume, range and points. Exit code 6 when something is damaged or a node was not read.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var limit int64
+			if rate != "" {
+				var err error
+				if limit, err = cli.ParseSize(rate); err != nil {
+					return err
+				}
+			}
+			b := output.NewBar(c.ErrOrStderr(), r.JSON)
+			var v api.ScrubResult
+			err := r.Do(func(d *client.Client) (err error) {
+				defer b.Close()
+				v, err = d.Scrub(c.Context(), limit, b.Report)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			err = r.Print(c, v, func(p *output.Printer) { showScrub(p, v) })
+			if !v.Sound {
+				err = errors.Join(err, fmt.Errorf("%w: see above", api.ErrDiffers))
+			}
+			return err
+		},
+	}
+	r.AddFlags(c)
+	c.Flags().StringVar(&rate, "rate", "", "read at most so much a second on each node, for example `50M` (default: no limit)")
+	return c
+}
+
+func showScrub(p *output.Printer, r api.ScrubResult) {
+	for _, n := range r.Nodes {
+		verdict := "sound"
+		switch {
+		case n.Error != "":
+			verdict = "NOT READ"
+		case len(n.Damages) > 0:
+			verdict = "DAMAGED"
+		}
+		p.Row("node "+n.Node, fmt.Sprintf("%d packs", n.Packs), output.USize(n.Bytes), verdict)
+		if n.Repaired > 0 {
+			p.Line("  %s were damaged and are repaired from another replica", output.USize(n.Repaired))
+		}
+		if n.Mended > 0 {
+			p.Line("  %s were damaged and are stored anew from the gateway's own content", output.USize(n.Mended))
+		}
+		if n.Error != "" {
+			p.Line("  %s", n.Error)
+		}
+		for _, d := range n.Damages {
+			p.Line("  volume %s: %d bytes at %d, at %d points that end at %v: %s", d.Volume, d.Range.Len, d.Range.Off, len(d.Points), d.Points, d.Error)
+		}
+		if n.Omitted > 0 {
+			p.Line("  and %d more", n.Omitted)
+		}
+	}
+}
