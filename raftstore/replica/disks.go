@@ -2,284 +2,80 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"sync"
-	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
-	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
 )
 
-// disks are the standby disks of a node. The Set owns them; they own a follower for each disk. They read points from the stores, have
-// groups keep the points that disks need, and guard which disks there are.
-type disks struct {
-	s          *stores
-	groups     *groups
-	precedence disk.Precedence
-	respecs    chan struct{} // buffers one: specs has changed
+// SetDisks sets the standby disks of this node. A new disk starts to follow its group, a disk that is no longer listed is
+// detached with its current content, and a disk whose spec has changed is detached and started again. An invalid spec is logged
+// and ignored.
+//
+// No point is forgotten before the first call, because a disk might need it. SetDisks must therefore be called even if there are
+// no disks. It never blocks: a background goroutine applies the changes in the order of the calls.
+func (s *Set) SetDisks(specs []DiskSpec) { s.disks.Set(specs) }
 
-	mu      sync.Mutex
-	byID    map[ident.UUID]*follower
-	parting map[*follower]bool        // that are being let go
-	torn    map[ident.UUID]DiskStatus // disks that were left between two points
-	specs   []DiskSpec                // by the last SetDisks
-	known   bool                      // the disks of a SetDisks were looked at: points that they need can be told from others
-}
+// Disks probes every standby disk and returns their status, sorted by ID. The list includes disks that are being detached, and
+// detached disks that were left between two points.
+func (s *Set) Disks() []DiskStatus { return s.disks.List() }
 
-func newDisks(s *stores, groups *groups) *disks {
-	return &disks{s: s, groups: groups, respecs: make(chan struct{}, 1), byID: map[ident.UUID]*follower{},
-		parting: map[*follower]bool{}, torn: map[ident.UUID]DiskStatus{}}
-}
-
-// SetDisks tells which disks this node keeps. New ones begin to follow, those that are not listed any more are let go
-// with what they show, and one whose description has changed is let go and begun again. It must be called once, even
-// without disks, before anything is forgotten, since a disk may need it. It never blocks: the change is made by a
-// goroutine of the set, in the order of the calls; a description that is not valid is logged and left out.
-func (s *Set) SetDisks(specs []DiskSpec) { s.disks.set(specs) }
-
-func (t *disks) set(specs []DiskSpec) {
-	t.mu.Lock()
-	t.specs = slices.Clone(specs)
-	t.mu.Unlock()
-	select {
-	case t.respecs <- struct{}{}:
-	default:
-	}
-}
-
-// run makes the changes that SetDisks asks for until the set is closed.
-func (t *disks) run() {
-	for {
-		select {
-		case <-t.s.ctx.Done():
-			return
-		case <-t.respecs:
-		}
-		t.mu.Lock()
-		specs := t.specs
-		t.mu.Unlock()
-		t.change(specs)
-		t.mu.Lock()
-		t.known = true
-		t.mu.Unlock()
-		for _, g := range t.groups.all() {
-			g.tell()
-			g.schedule()
-		}
-	}
-}
-
-func (t *disks) change(specs []DiskSpec) {
-	wanted := map[ident.UUID]DiskSpec{}
-	for _, spec := range specs {
-		if spec.Policy == "" {
-			spec.Policy = disk.Refuse
-		}
-		if err := spec.Valid(); err != nil {
-			t.s.opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
-			continue
-		}
-		wanted[spec.ID] = spec
-	}
-	t.letGo(wanted)
-	for _, spec := range wanted {
-		if err := t.add(spec); err != nil {
-			t.s.opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
-		}
-	}
-}
-
-// knownOf reports whether the disks of a group, nil for all, are known, and the points that they need.
-func (t *disks) knownOf(g *group) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, f := range t.byID {
-		if (g == nil || f.g == g) && !f.pinned.Load() {
-			return false
-		}
-	}
-	return t.known
-}
-
-// letGo lets go of the disks that are not wanted as they are. It does not wait for any of them.
-func (t *disks) letGo(wanted map[ident.UUID]DiskSpec) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id, f := range t.byID {
-		spec, follows := wanted[id]
-		if follows && spec == f.d.Spec() {
-			continue
-		}
-		delete(t.byID, id)
-		t.parting[f] = true
-		go func() {
-			if follows && spec.Group != f.d.Spec().Group { // the new group has neither of the points that the disk may be between
-				f.stayAtPoint()
-			}
-			f.part(!follows)
-		}()
-	}
-}
-
-// add begins to follow a disk, unless that is done already. It waits for no disk.
-func (t *disks) add(spec DiskSpec) error {
-	g, err := t.groups.get(spec.Group)
-	if err != nil {
-		return err
-	}
-	d, err := disk.New(spec, disk.Options{Dir: t.s.path("disks"), FS: t.s.opt.FS, OpenBacking: t.s.opt.OpenBacking,
-		Precedence: &t.precedence, Logger: t.s.opt.Logger})
-	if err != nil {
-		return err
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.s.ctx.Err() != nil || t.byID[spec.ID] != nil {
-		return nil
-	}
-	f := &follower{s: t.s, of: t, d: d, g: g, wake: make(chan struct{}, 1), leaving: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{})}
-	f.ctx, f.cancel = context.WithCancel(t.s.ctx)
-	for o := range t.parting {
-		if was := o.d.Spec(); was.ID == spec.ID || was.Kind == spec.Kind && was.Place == spec.Place {
-			f.after = append(f.after, o)
-		}
-	}
-	delete(t.torn, spec.ID)
-	t.byID[spec.ID] = f
-	f.nudge() // a new point may have done so already
-	go f.run(f.ctx)
-	return nil
-}
-
-// wake tells the disks of a group that there is a newer point.
-func (t *disks) wake(id ident.GroupID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, f := range t.byID {
-		if f.g.id != id {
-			continue
-		}
-		f.nudge()
-	}
-}
-
-// Disks returns the condition of every disk of this node, by ID, after a look at each. Those that are being let go are among them, and
-// those that were left between two points.
-func (s *Set) Disks() []DiskStatus { return s.disks.list() }
-
-func (t *disks) list() []DiskStatus {
-	t.mu.Lock()
-	all := slices.AppendSeq(slices.Collect(maps.Values(t.byID)), maps.Keys(t.parting))
-	list := slices.Collect(maps.Values(t.torn))
-	t.mu.Unlock()
-	t.look(all)
-	for _, f := range all {
-		list = append(list, f.d.Status())
-	}
-	slices.SortFunc(list, func(a, b DiskStatus) int { return slices.Compare(a.Spec.ID[:], b.Spec.ID[:]) })
-	return list
-}
-
-// VerifyDisk compares every block of a disk with the point that it shows, and its state hash with the commit's.
+// VerifyDisk compares every block of a disk with the point that the disk is at, and its state hash with that of the commit.
 func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r Report, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
+	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, err = d.Verify(ctx, v)
 		return err
 	})
 	return r, err
 }
 
-// VerifyUnlessKnown is VerifyDisk, unless nobody else can have written to the disk since that was last done; known says so.
+// VerifyUnlessKnown is like VerifyDisk, but skips the check and sets known if nobody else can have written to the disk since the
+// last verification.
 func (s *Set) VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r Report, known bool, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
+	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, known, err = d.VerifyUnlessKnown(ctx, v)
 		return err
 	})
 	return r, known, err
 }
 
-// at calls do for a disk that follows. It ends early when the disk is let go.
-func (t *disks) at(ctx context.Context, id ident.UUID, do func(context.Context, *disk.Disk, disk.Volume) error) error {
-	t.mu.Lock()
-	f := t.byID[id]
-	t.mu.Unlock()
-	if f == nil {
-		return fmt.Errorf("%w: %s", ErrNoDisk, id)
-	}
-	defer f.nudge() // what it found may be something to do
-	ctx, cancel := f.within(ctx)
-	defer cancel()
-	return do(ctx, f.d, &volume{f: f})
-}
-
-// RepairDisk writes the blocks of a disk that differ from the point that it shows, and has it follow on. It ends early when
-// the disk is let go.
+// RepairDisk rewrites the blocks of a disk that differ from the point that the disk is at, and lets the disk resume following. It
+// ends early if the disk is detached.
 func (s *Set) RepairDisk(ctx context.Context, id ident.UUID) (r disk.Repair, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
+	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, err = d.Repair(ctx, v)
 		return err
 	})
 	return r, err
 }
 
-// reached reports whether each of the disks is there and shows the point with the number or a later one.
-func (t *disks) reached(g *group, disks []ident.UUID, number uint64) (bool, error) {
-	list := make([]*follower, len(disks))
-	t.mu.Lock()
-	for i, id := range disks {
-		list[i] = t.byID[id]
+// WaitApplied waits until this node has ingested p or a later point of its timeline, and each of the given disks has reached such
+// a point. The disks must belong to the group. A disk that SetDisks has not listed yet is waited for too. The wait fails when ctx
+// ends, or when a disk is in conflict, because waiting does not resolve a conflict.
+func (s *Set) WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error {
+	g, err := s.groups.Get(p.Group)
+	if err != nil {
+		return err
 	}
-	t.mu.Unlock()
-	if slices.ContainsFunc(list, func(f *follower) bool { return f == nil || f.g != g }) { // numbers are those of one group
-		return false, nil
-	}
-	for _, f := range list {
-		st := f.d.Status()
-		if st.State == disk.Conflict {
-			return false, st.Err
+	for {
+		changed, latched := g.Watch()
+		done, err := s.applied(g, p, disks)
+		if done || err != nil {
+			return err
 		}
-		if (st.State != disk.Clean || st.Number < number) && f.follows() {
-			return false, nil
+		if err := s.disks.Prioritize(ctx, disks, changed); err != nil {
+			return errors.Join(fmt.Errorf("wait for point %v: %w", p, err), latched)
 		}
-	}
-	return true, nil
-}
-
-// lookEvery is between two looks whether a disk is still what it was.
-const lookEvery = 2 * time.Second
-
-// watch looks at all disks now and then, until the set is closed. A follower sleeps as long as its disk has nothing to do.
-func (t *disks) watch() {
-	for backoff.Sleep(t.s.ctx, lookEvery) == nil {
-		t.mu.Lock()
-		all := slices.Collect(maps.Values(t.byID))
-		t.mu.Unlock()
-		t.look(all)
 	}
 }
 
-// look has disks looked at side by side. One whose file system does not answer is left behind.
-func (t *disks) look(all []*follower) {
-	var wg sync.WaitGroup
-	for _, f := range all {
-		wg.Go(func() {
-			if f.d.Look() {
-				f.nudge()
-			}
-		})
+func (s *Set) applied(g *group.Group, p ident.Point, disks []ident.UUID) (bool, error) {
+	newest := g.Newest()
+	number, err := s.store.Reached(newest, p)
+	if err != nil || number == 0 {
+		return false, err
 	}
-	looked := make(chan struct{})
-	go func() {
-		defer close(looked)
-		wg.Wait()
-	}()
-	enough := time.NewTimer(lookMax)
-	defer enough.Stop()
-	select {
-	case <-looked:
-	case <-enough.C:
-	}
+	return s.disks.Reached(g, disks, number)
 }

@@ -1,0 +1,117 @@
+package ingest
+
+import (
+	"time"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/codec"
+)
+
+// branch prepares a point whose base is not the newest point. The retained points of the abandoned timeline stay readable, so the
+// new point starts with explicit entries for every slot in which the base differs from the newest point.
+func (a *assembly) branch(newest *store.Point) error {
+	if newest == nil || a.base == nil || newest.Number == a.base.Number {
+		return nil
+	}
+	var err error
+	if a.reader, err = a.s.Index.NewReader(); err != nil {
+		return err
+	}
+	for _, v := range a.order {
+		switch {
+		case v.old == nil:
+			continue
+		case v.old.Volume() == v.number:
+			err = a.revert(v, newest.Number)
+		default:
+			err = a.adopt(v)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return a.flush()
+}
+
+// revert restores the base point's entries for the slots that later points have changed.
+func (a *assembly) revert(v *newVolume, newest uint64) error {
+	slots, err := a.s.Index.Changed(v.number, a.base.Number, newest)
+	if err != nil {
+		return err
+	}
+	var older, now index.Slot
+	for it := slots.Iterator(); it.HasNext(); {
+		slot := it.Next()
+		if _, err := a.reader.Lookup(v.number, slot, newest, &older); err != nil {
+			return err
+		}
+		if _, err := a.reader.Lookup(v.number, slot, a.base.Number, &now); err != nil {
+			return err
+		}
+		if older == now {
+			continue
+		}
+		if err := a.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// adopt copies the entries of a volume that the newest point lacks to the volume's new number.
+func (a *assembly) adopt(v *newVolume) error {
+	var none, s index.Slot
+	slot, ok, err := a.reader.Next(v.old.Volume(), 0, a.base.Number, &s)
+	for ; ok && err == nil; slot, ok, err = a.reader.Next(v.old.Volume(), slot+1, a.base.Number, &s) {
+		if s == none {
+			continue
+		}
+		if err := a.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// baseView presents a volume at the assembly's base point to the decoder. It shares the assembly's index reader.
+type baseView struct {
+	view   *store.View
+	a      *assembly
+	waited bool
+}
+
+var _ codec.StoredView = (*baseView)(nil)
+
+func (w *baseView) ReadAt(p []byte, off int64) error {
+	began := time.Now()
+	err := w.view.ReadAt(p, off)
+	w.waited = vfs.Waited(len(p), time.Since(began))
+	return err
+}
+
+func (w *baseView) Waited() bool { return w.waited }
+
+func (w *baseView) Leaves(first uint64, out []leaf.Leaf) error {
+	return w.view.Slots(w.a.reader, first, uint64(len(out)), func(blocks []index.Block) {
+		for i := range blocks {
+			out[i] = blocks[i].Leaf
+		}
+		out = out[len(blocks):]
+	})
+}
+
+func (w *baseView) Prefetch(off, n int64) {
+	if n > vfs.PrefetchMost {
+		return
+	}
+	_ = w.view.Slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // the read that follows reports any error
+		for _, k := range blocks {
+			if !k.IsZero() {
+				w.a.s.PackStore.Prefetch(k.Loc.Ref, int(k.Loc.Block))
+			}
+		}
+	})
+}

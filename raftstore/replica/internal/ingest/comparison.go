@@ -1,0 +1,184 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/target"
+)
+
+// A copy sends several requests to the peer at once, and fetches unneeded leaves where that saves a request. Otherwise each
+// scattered block would cost two round trips.
+const (
+	CopyCalls  = 32      // concurrent requests
+	copyLeaves = 1 << 16 // leaves requested at once, covering 256 MiB of a volume
+	copyBridge = 256     // largest gap, in blocks, between two ranges that share a request for leaves
+	copyBlocks = 256     // blocks of content in one request: 1 MiB
+	copyFlight = 2048    // blocks of content requested at once: 8 MiB
+)
+
+// comparison fetches the blocks of a volume that differ from a peer's into an assembly. The caller passes the ranges that may
+// differ in address order, and then calls flush.
+type comparison struct {
+	a *assembly
+	v *newVolume
+
+	ranges, runs pending // pending requests for leaves and for content
+}
+
+// pending collects requests that are sent together.
+type pending struct {
+	calls  []call
+	blocks int
+}
+
+// call is a request for count blocks starting at first.
+type call struct {
+	first   uint64
+	count   int
+	leaves  []leaf.Leaf // as reported by the peer
+	content []byte
+}
+
+// ask sends the pending requests concurrently, and returns them with their results.
+func (p *pending) ask(ctx context.Context, do func(context.Context, *call) error) ([]call, error) {
+	calls := p.calls
+	*p = pending{}
+	all, ctx := errgroup.WithContext(ctx)
+	for i := range calls {
+		all.Go(func() error { return do(ctx, &calls[i]) })
+	}
+	return calls, all.Wait()
+}
+
+// compare queues the blocks from first up to end for comparison.
+func (c *comparison) compare(ctx context.Context, first, end uint64) error {
+	for p := &c.ranges; first < end; {
+		last := len(p.calls) - 1
+		if last < 0 || first > p.calls[last].first+uint64(p.calls[last].count)+copyBridge {
+			p.calls, last = append(p.calls, call{first: first}), last+1
+		}
+		k := &p.calls[last]
+		from := k.first + uint64(k.count)
+		first = min(end, max(first, from)+uint64(copyLeaves-p.blocks))
+		k.count, p.blocks = k.count+int(first-from), p.blocks+int(first-from)
+		if p.blocks >= copyLeaves || len(p.calls) == CopyCalls {
+			if err := c.compareRanges(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *comparison) flush(ctx context.Context) error {
+	if err := c.compareRanges(ctx); err != nil {
+		return err
+	}
+	return c.readRuns(ctx)
+}
+
+func (c *comparison) compareRanges(ctx context.Context) error {
+	calls, err := c.ranges.ask(ctx, func(ctx context.Context, k *call) (err error) {
+		k.leaves, err = c.a.opt.Peer.Leaves(ctx, c.a.point, c.v.id, k.first, k.count)
+		if err == nil && len(k.leaves) != k.count {
+			err = fmt.Errorf("%w: %d leaves, asked for %d", target.ErrOutOfRange, len(k.leaves), k.count)
+		}
+		return err
+	})
+	for i := 0; i < len(calls) && err == nil; i++ {
+		err = c.differing(ctx, calls[i].first, calls[i].leaves)
+	}
+	return err
+}
+
+// differing queues reads for the runs of blocks whose leaves differ from this node's. Zero blocks are skipped, because add has
+// handled them.
+func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.Leaf) error {
+	mine, err := c.localLeaves(first, len(theirs))
+	if err != nil {
+		return err
+	}
+	there, err := c.a.referenceBucket(c.v, first, theirs, mine)
+	if err != nil {
+		return err
+	}
+	done := func(i int) bool { return theirs[i] == mine[i] || theirs[i] == 0 || there[i] }
+	for i := 0; i < len(theirs); {
+		if done(i) {
+			i++
+			continue
+		}
+		n := 1
+		for i+n < len(theirs) && !done(i+n) && n < copyBlocks {
+			n++
+		}
+		p := &c.runs
+		p.calls, p.blocks = append(p.calls, call{first: first + uint64(i), count: n, leaves: theirs[i : i+n]}), p.blocks+n
+		if p.blocks >= copyFlight || len(p.calls) == CopyCalls {
+			if err := c.readRuns(ctx); err != nil {
+				return err
+			}
+		}
+		i += n
+	}
+	return nil
+}
+
+// localLeaves returns this node's leaves, as if the volume had its new size.
+func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
+	v, out := c.v, make([]leaf.Leaf, n)
+	if v.old == nil {
+		return out, nil
+	}
+	have := store.BlockCount(v.oldSize)
+	if v.size != v.oldSize && v.oldSize%leaf.BlockSize != 0 {
+		have-- // the leaf of the short last block no longer covers the same bytes
+	}
+	if first >= have {
+		return out, nil
+	}
+	known := make([]index.Block, min(uint64(n), have-first))
+	err := v.old.Blocks(first, known)
+	for i := range known {
+		out[i] = known[i].Leaf
+	}
+	return out, err
+}
+
+func (c *comparison) readRuns(ctx context.Context) error {
+	calls, err := c.runs.ask(ctx, c.read)
+	for i := 0; i < len(calls) && err == nil; i++ {
+		k := &calls[i]
+		err = c.a.emit(codec.Chunk{Volume: c.v.id, Off: int64(k.first) * leaf.BlockSize, Len: int64(len(k.content)), Class: classify.LargeData, Data: k.content})
+	}
+	return err
+}
+
+// read fetches the content of a run, and checks it against the leaves that the peer reported.
+func (c *comparison) read(ctx context.Context, k *call) error {
+	off := int64(k.first) * leaf.BlockSize
+	n := min(int64(k.count)*leaf.BlockSize, c.v.size-off)
+	b, err := c.a.opt.Peer.ReadPoint(ctx, c.a.point, c.v.id, off, int(n))
+	if err != nil {
+		return err
+	}
+	if int64(len(b)) != n {
+		return fmt.Errorf("%w: %d bytes at %d, asked for %d", target.ErrOutOfRange, len(b), off, n)
+	}
+	for i, want := range k.leaves {
+		at := i * leaf.BlockSize
+		if got := leaf.Of(b[at:min(at+leaf.BlockSize, len(b))]); got != want {
+			return store.ReadError(off+int64(at), leaf.BlockSize, fmt.Errorf("peer sent leaf %016x, told %016x", uint64(got), uint64(want)))
+		}
+	}
+	k.content = b
+	return nil
+}
