@@ -10,10 +10,10 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Set replaces the rules of a volume. A user without secret keeps the one that it has. A revision other than 0 has to be
-// that of the rules in force. The rules are on stable storage, and clients that they do not let be as they are, are
-// gone, when it returns; an error of ErrRule or ErrConflict has changed nothing. Sharing can not be taken away while
-// several clients write.
+// Set replaces the rules of a volume. A user given without a secret keeps its current one. A nonzero r.Revision must
+// match the current revision. When Set returns, the rules are on stable storage and the sessions that they no longer
+// allow have ended. After ErrRule or ErrConflict, nothing has changed. Sharing cannot be turned off while several
+// clients are writing.
 func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules) (Rules, error) {
 	r = r.clone()
 	t.mu.Lock()
@@ -42,7 +42,7 @@ func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules
 	return r.clone(), t.gone(ctx, cut)
 }
 
-// inherit gives users without secret the one that they have.
+// inherit fills in missing secrets from the users of the same name in old.
 func (r *Rules) inherit(old *Rules) error {
 	for i, u := range r.Users {
 		if u.Secret != "" {
@@ -63,7 +63,7 @@ func (r *Rules) inherit(old *Rules) error {
 	return nil
 }
 
-// sharedLocked refuses rules without sharing while several clients that may go on writing do so.
+// sharedLocked rejects rules that turn sharing off while several writers that the rules still allow are attached.
 func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 	if r.Sharing {
 		return nil
@@ -75,7 +75,7 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 			continue
 		}
 		if ro, err := r.check(base(p.Name), p.Client); err != nil || ro {
-			continue // will be cut off
+			continue // this session will be disconnected
 		}
 		first := writers[p.Name]
 		if first != nil && first.Client.identity() != p.Client.identity() {
@@ -87,7 +87,7 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 	return nil
 }
 
-// writeLocked makes records the ones in force, and durable.
+// writeLocked adds or replaces the given records, first on stable storage and then in memory.
 func (t *Table) writeLocked(records map[ident.UUID]record) error {
 	next := maps.Clone(t.mu.records)
 	maps.Copy(next, records)
@@ -99,7 +99,8 @@ func (t *Table) writeLocked(records map[ident.UUID]record) error {
 	return nil
 }
 
-// cutLocked cuts off clients that may not stay as they are, and returns their sessions.
+// cutLocked disconnects the sessions whose access, read-only mode or CHAP secret is changed by r, and returns their
+// IDs.
 func (t *Table) cutLocked(volume ident.UUID, r *Rules) []uint64 {
 	var cut []uint64
 	for _, id := range t.sortedSessionsLocked() {
@@ -118,8 +119,8 @@ func (t *Table) cutLocked(volume ident.UUID, r *Rules) []uint64 {
 	return cut
 }
 
-// Close keeps everybody out of a volume that is about to be deleted, cuts off who is attached and returns when they are
-// gone. The rules stay: the volume's points are still there. Reopen takes it back.
+// Close refuses new clients of a volume that is about to be deleted, disconnects the attached ones and waits for their
+// sessions to end. The rules are kept, because the volume's recovery points still exist. Reopen undoes Close.
 func (t *Table) Close(ctx context.Context, volume ident.UUID, why string) error {
 	t.mu.Lock()
 	t.mu.closed[volume] = why
@@ -134,14 +135,14 @@ func (t *Table) Close(ctx context.Context, volume ident.UUID, why string) error 
 	return t.gone(ctx, cut)
 }
 
-// Reopen lets clients in again: the volume itself after a failed deletion, or its points after a successful one.
+// Reopen admits clients again: to the volume after a failed deletion, or to its recovery points after a successful one.
 func (t *Table) Reopen(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.closed, volume)
 }
 
-// Find returns the volumes, deleted ones too, whose rules were last set under a name.
+// Find returns the volumes, including deleted ones, that had the given name when their rules were last set.
 func (t *Table) Find(name string) []ident.UUID {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Protocol is where a client comes from.
+// Protocol identifies the frontend through which a client connects.
 type Protocol string
 
 const (
@@ -15,19 +15,19 @@ const (
 	ISCSI Protocol = "iscsi"
 )
 
-// Client is what a frontend knows of a client.
+// Client describes a client as a frontend sees it.
 type Client struct {
 	Protocol  Protocol
 	Addr      netip.Addr // not valid for Unix sockets
-	Process   int        // that opened the Unix socket; else 0
-	Remote    string     // for people: address and port, or process
+	Process   int        // ID of the process that opened the Unix socket; otherwise 0
+	Remote    string     // for display: address and port, or process
 	Initiator string     // iSCSI name
-	Machine   string     // what the initiator calls its machine; it may not say
-	User      string     // CHAP name that was proved
-	TLS       []string   // names in the certificate that was verified, the first for people; empty: none was shown
+	Machine   string     // machine name reported by the initiator; may be empty
+	User      string     // authenticated CHAP name
+	TLS       []string   // names in the verified client certificate, if any; the first is for display
 }
 
-// identity tells clients apart that may not write together; see the package comment.
+// identity returns a key that is equal for all sessions of one client. See the package comment.
 func (c Client) identity() string {
 	switch {
 	case c.Protocol == ISCSI:
@@ -38,7 +38,7 @@ func (c Client) identity() string {
 	return fmt.Sprintf("nbd %s %q", c.Addr, c.TLS)
 }
 
-// String names the client for people.
+// String describes the client for messages.
 func (c Client) String() string {
 	switch {
 	case c.Protocol == ISCSI:
@@ -49,17 +49,17 @@ func (c Client) String() string {
 	return "NBD client at " + c.Remote
 }
 
-// Refusal says why a client may not attach; its text is for the person at the client.
+// Refusal is the error for a client that may not attach. Its text is written for the user of that client.
 type Refusal struct {
 	Text string
-	Busy bool // another client is there, which may leave
+	Busy bool // the volume is in use or reserved, so a later attempt may succeed
 }
 
 func (r *Refusal) Error() string { return r.Text }
 
 func refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprintf(format, args...)} }
 
-// check returns whether c may only read, or why it may not attach at all.
+// check reports whether c is limited to reading. It returns a Refusal if c may not attach at all.
 func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
 	if !r.Opens(c.Protocol) {
 		return false, refuse("volume %s can not be attached here: it has access rules, and none for this protocol; see: weir volume access show %s", volume, volume)
@@ -93,7 +93,7 @@ func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
 	return readOnly, nil
 }
 
-// host finds the rule for the address of c; the narrowest network counts.
+// host finds the rule for the address of c. The longest matching prefix wins.
 func (r *Rules) host(c Client) (readOnly, ok bool) {
 	best := -1
 	for _, e := range r.Hosts {
@@ -111,7 +111,7 @@ func (r *Rules) host(c Client) (readOnly, ok bool) {
 	return readOnly, best >= 0
 }
 
-// certificate finds the rule for the certificate of c. If several of its names have rules, one for writing counts.
+// certificate finds the rule for the certificate of c. If several of its names match, a read-write rule wins.
 func (r *Rules) certificate(volume string, c Client) (readOnly bool, err error) {
 	if len(r.TLS) == 0 {
 		return false, nil

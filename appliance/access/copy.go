@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// copiesMax is the number of volumes of one group, deleted ones too, whose rules a node keeps.
+// copiesMax limits the volumes per group, including deleted ones, for which a node keeps rules.
 const copiesMax = 16384
 
 // Volume is a volume with its rules.
@@ -19,15 +19,15 @@ type Volume struct {
 	Rules Rules
 }
 
-// origin says which rules of a gateway a node took last.
+// origin identifies the gateway and revision from which a node last copied a volume's rules.
 type origin struct {
 	Group    ident.UUID `json:"group"`
 	Gateway  ident.UUID `json:"gateway"`
 	Revision uint64     `json:"revision"`
 }
 
-// OpenCopy is Open for a cluster node, which gets the rules from gateways and knows volumes by Key. A volume that it was told
-// nothing of is open and shared: it may be that of a cluster file system.
+// OpenCopy is Open for a cluster node, which receives rules from gateways and identifies volumes by Key. A volume for
+// which it has no rules is open and shared, because it may hold a cluster file system.
 func OpenCopy(dir string) (*Table, error) {
 	t, err := Open(dir)
 	if err == nil {
@@ -36,13 +36,14 @@ func OpenCopy(dir string) (*Table, error) {
 	return t, err
 }
 
-// Key names a volume at a node. Gateways choose the IDs of volumes, and one must not set rules for another's by choosing the same.
+// Key returns the ID of a volume in a node's table. It includes the group, because gateways choose volume IDs and one
+// gateway must not be able to set another's rules by choosing the same ID.
 func Key(group, volume ident.UUID) ident.UUID {
 	sum := sha256.Sum256(append(group[:], volume[:]...))
 	return ident.UUID(sum[:16])
 }
 
-// Volumes lists those whose rules were ever set, deleted ones too; the caller owns the result.
+// Volumes lists the volumes whose rules were ever set, including deleted ones. The caller owns the result.
 func (t *Table) Volumes() []Volume {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,9 +54,10 @@ func (t *Table) Volumes() []Volume {
 	return out
 }
 
-// Copy takes the rules that a gateway has for volumes of a group, as durably as Set, and returns the names of those that were news.
-// Rules that it has taken before do not undo a later Set. Nor do rules that were never set replace any: a gateway that has
-// taken a group over begins with none. ErrRule has changed nothing.
+// Copy stores a gateway's rules for the volumes of a group, as durably as Set, and returns the names of the volumes
+// that it updated. It skips a revision that it has already copied, so that a repeated copy does not undo a later Set.
+// Rules that were never set (revision 0) replace nothing, because a gateway that takes over a group starts without
+// rules. After ErrRule, nothing has changed.
 func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []Volume) (changed []string, err error) {
 	t.mu.Lock()
 	news, err := t.newsLocked(group, gateway, volumes)

@@ -1,35 +1,36 @@
-// Package access decides who may attach a volume, and keeps it so while clients are attached.
+// Package access decides which clients may attach a volume, and enforces that decision while they are attached.
 //
 // # Rules
 //
-// A volume without rules is open to everybody who reaches a frontend. Rules are of four kinds, and each kind that is set
-// has to be met by a client at every frontend where it can be checked:
+// A volume without rules is open to every client that reaches a frontend. There are four kinds of rules. A client must
+// satisfy each kind that is set and that its frontend can check:
 //
-//	hosts       addresses and networks; both frontends. "unix" stands for the Unix sockets of this machine
+//	hosts       addresses and networks; both frontends. "unix" stands for the local Unix sockets
 //	initiators  iSCSI names; iSCSI
 //	users       CHAP names and secrets; iSCSI
 //	tls         names in client certificates; NBD
 //
-// A frontend at which none of the rules of a volume can be checked is shut for it. Each rule lets a client read and write,
-// or only read; if one of those that a client meets is for reading only, it reads only.
+// A frontend that can check none of a volume's rules refuses all clients of that volume. Each rule grants read-write or
+// read-only access. If any kind of rule grants a client only read access, the client is read-only.
 //
 // # Sessions
 //
-// A client that is attached has a session: one for each NBD connection and each iSCSI session. Sessions with the right to
-// write are of one client, unless the volume is shared: the second client is refused. One client is one iSCSI
-// initiator name, one address with one certificate at the NBD server's TCP ports, or one process at its Unix sockets. So
-// several connections and paths of one client are no conflict, and a client that comes again does not wait for the
-// end of what it had before. A client that has just gone is waited for a little.
+// Each NBD connection and each iSCSI session has a Session. Unless the volume is shared, all writable sessions must
+// belong to one client, and a second writer is refused. A client is one iSCSI initiator name, one address and
+// certificate at the NBD server's TCP ports, or one process at its Unix sockets. Multiple connections and paths of a
+// client therefore do not conflict, and a client that reconnects need not wait for its old session to end. A second
+// writer waits a few seconds before it is refused, in case the first is just disconnecting.
 //
-// When the rules change, sessions that they do not allow any more, or not as they are, are cut off.
+// When the rules change, sessions that they no longer allow in their current form are disconnected.
 //
 // # Copies
 //
-// A cluster node has a Table of its own, with copies of the gateways' rules, for the clones that it serves: OpenCopy, Copy.
+// A cluster node has its own Table for the clones that it serves, with copies of the gateways' rules. See OpenCopy and
+// Table.Copy.
 //
 // # Secrets
 //
-// CHAP (RFC 1994) needs the secret itself on both sides, so it can not be kept as a hash. The file holds secrets encrypted
-// with AES-256-GCM under a key of its own file, mode 0600: a copy of the rules alone, in a backup or a support bundle,
-// gives nothing away; one of the whole folder does.
+// CHAP (RFC 1994) needs the plain secret on both sides, so a hash is not enough. The rules file holds the secrets
+// encrypted with AES-256-GCM, and the key is in a separate file with mode 0600. A copy of the rules file alone, in a
+// backup or a support bundle, reveals no secrets. A copy of the whole directory does.
 package access

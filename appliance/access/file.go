@@ -19,11 +19,11 @@ const (
 	fileVersion = 1
 )
 
-// ErrDamaged says that the file of rules is not what was written. Nothing is opened then: a volume whose rules are not
-// known must not be open to everybody.
+// ErrDamaged means that the rules file is corrupt. Open then fails, because a volume whose rules are unknown must not
+// become open to everybody.
 var ErrDamaged = errors.New("access rules are damaged")
 
-// fileForm is the file DATA/access/rules.json.
+// fileForm is the JSON layout of DATA/access/rules.json.
 type fileForm struct {
 	Version int          `json:"version"`
 	Volumes []volumeForm `json:"volumes"`
@@ -31,7 +31,7 @@ type fileForm struct {
 
 type volumeForm struct {
 	ID         ident.UUID `json:"id"`
-	Name       string     `json:"name"` // when the rules were set, for people
+	Name       string     `json:"name"` // the volume's name when the rules were set
 	Initiators []Entry    `json:"initiators,omitempty"`
 	Users      []userForm `json:"users,omitempty"`
 	Mutual     *userForm  `json:"mutual,omitempty"`
@@ -49,7 +49,7 @@ type userForm struct {
 	Encrypted []byte `json:"sealed"` // nonce, ciphertext and tag
 }
 
-// record is what is kept of one volume.
+// record is the stored state of one volume.
 type record struct {
 	name  string
 	rules Rules
@@ -73,7 +73,7 @@ func load(dir string, key cipher.AEAD) (map[ident.UUID]record, error) {
 	return records, nil
 }
 
-// decode reads the content of a file of rules.
+// decode parses and validates the content of a rules file.
 func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
 	var f fileForm
 	d := json.NewDecoder(bytes.NewReader(b))
@@ -104,7 +104,7 @@ func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
 	return records, nil
 }
 
-// label binds an encrypted secret to its volume and user.
+// label returns the associated data that binds an encrypted secret to its volume, direction and user.
 func label(id ident.UUID, direction, user string) string {
 	return "weir access 1\x00" + id.String() + "\x00" + direction + "\x00" + user
 }

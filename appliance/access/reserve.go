@@ -7,14 +7,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Departure is a client that could write to a volume, and when it left.
+// Departure records a client with write access to a volume, and when it detached.
 type Departure struct {
 	Client Client
 	At     time.Time
 }
 
-// Reserve keeps all clients out of a volume until Unreserve; they are told that it is busy, and why. Its points and clones stay open.
-// Nobody is cut off: a client that is attached and does not leave within some seconds is returned, and nothing is reserved.
+// Reserve refuses all clients of a volume as busy, with the reason why, until Unreserve. The volume's recovery points
+// and clones stay accessible. Reserve disconnects nobody: if a client is still attached after a few seconds, it returns
+// that session and reserves nothing.
 func (t *Table) Reserve(ctx context.Context, volume ident.UUID, why string) (attached *Session) {
 	ctx, cancel := context.WithTimeout(ctx, t.leave)
 	defer cancel()
@@ -43,14 +44,15 @@ func (t *Table) tryReserve(volume ident.UUID, why string) (attached *Session, ch
 	return nil, nil
 }
 
-// Unreserve lets clients in again.
+// Unreserve ends a reservation made by Reserve.
 func (t *Table) Unreserve(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.reserved, volume)
 }
 
-// LastWriter returns the writer that left a volume last; the zero Departure if none has since the table was opened.
+// LastWriter returns the writer that most recently detached from a volume, or the zero Departure if none has since the
+// table was opened.
 func (t *Table) LastWriter(volume ident.UUID) Departure {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,14 +12,14 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrRule says that a rule can not be.
+// ErrRule means that a rule is invalid.
 var ErrRule = errkind.Invalid.Errorf("access rule is not valid")
 
 // Unix is the entry of Hosts that stands for the Unix sockets of this machine.
 const Unix = "unix"
 
 const (
-	entriesMax   = 256 // of one kind
+	entriesMax   = 256 // per kind of rule
 	secretMin    = 12  // bytes; RFC 7143, section 9.2.1: at least 96 bits
 	secretMax    = 255
 	userNameMax  = 255
@@ -27,43 +27,43 @@ const (
 	initiatorMax = 223 // bytes of an iSCSI name (RFC 7143, section 4.2.7.1)
 )
 
-// Entry lets one name in.
+// Entry grants access to one initiator, certificate name, address or network.
 type Entry struct {
 	Name     string `json:"name"`
 	ReadOnly bool   `json:"read_only,omitempty"`
 }
 
-// Secret is a CHAP secret. It prints as stars.
+// Secret is a CHAP secret. It prints as asterisks.
 type Secret string
 
 func (Secret) String() string   { return "***" }
 func (Secret) GoString() string { return "***" }
 
-// User lets a CHAP user in.
+// User grants access to a CHAP user.
 type User struct {
 	Name     string
 	ReadOnly bool
 	Secret   Secret
 }
 
-// Rules are the rules of one volume. The zero Rules let everybody in.
+// Rules are the access rules of one volume. The zero value admits every client.
 type Rules struct {
 	Initiators []Entry
 	Users      []User
-	Mutual     *User // what the target answers to an initiator that asks who it is; ReadOnly has no meaning
+	Mutual     *User // the target's credentials for mutual CHAP; ReadOnly is ignored
 	TLS        []Entry
 	Hosts      []Entry
-	ReadOnly   bool // for all
+	ReadOnly   bool // applies to all clients
 	Sharing    bool // several clients may write
 	Revision   uint64
 }
 
-// open reports whether everybody is let in.
+// open reports whether the rules admit every client.
 func (r *Rules) open() bool {
 	return len(r.Initiators)+len(r.Users)+len(r.TLS)+len(r.Hosts) == 0
 }
 
-// Opens reports whether one of the rules can be checked at a frontend.
+// Opens reports whether the volume is available over protocol d: it has no rules, or that frontend can check one.
 func (r *Rules) Opens(d Protocol) bool {
 	switch {
 	case r.open() || len(r.Hosts) > 0:
@@ -86,7 +86,7 @@ func (r *Rules) user(name string) (User, bool) {
 
 var initiatorName = regexp.MustCompile(`^(iqn\.[0-9]{4}-[0-9]{2}\.[!-+\--~]+|eui\.[0-9a-f]{16}|naa\.([0-9a-f]{16}|[0-9a-f]{32}))$`)
 
-// normalize brings names into one form and refuses what can not be.
+// normalize converts names to their canonical form and rejects invalid rules.
 func (r *Rules) normalize() error {
 	errs := []error{
 		api.At("initiators", entries("initiator", r.Initiators, normalInitiator)), api.At("tls", entries("TLS name", r.TLS, normalTLS)),
@@ -95,7 +95,7 @@ func (r *Rules) normalize() error {
 	return errors.Join(errs...)
 }
 
-// entries puts each name of a kind into its normal form.
+// entries normalizes the names in list in place, and rejects invalid names, duplicates and overlong lists.
 func entries(kind string, list []Entry, normal func(string) (string, error)) error {
 	if len(list) > entriesMax {
 		return fmt.Errorf("%w: %d entries of kind %s, at most %d", ErrRule, len(list), kind, entriesMax)
@@ -144,7 +144,7 @@ func normalHost(s string) (string, error) {
 	return p.String(), nil
 }
 
-// Prefix reads an entry of Rules.Hosts: an address or a network.
+// Prefix parses an entry of Rules.Hosts, which is an address or a network.
 func Prefix(s string) (netip.Prefix, error) {
 	if a, err := netip.ParseAddr(s); err == nil && a.Zone() == "" {
 		a = a.Unmap()
@@ -192,7 +192,7 @@ func (u User) check() error {
 	return nil
 }
 
-// plain reports whether s is 1 to most printable ASCII characters.
+// plain reports whether s is nonempty, printable ASCII and no longer than most.
 func plain(s string, most int) bool {
 	if s == "" || len(s) > most {
 		return false
@@ -200,7 +200,7 @@ func plain(s string, most int) bool {
 	return !strings.ContainsFunc(s, func(c rune) bool { return c < 0x20 || c > 0x7e })
 }
 
-// clone returns a copy that shares nothing with r.
+// clone returns a deep copy of r.
 func (r Rules) clone() Rules {
 	r.Initiators, r.TLS, r.Hosts = slices.Clone(r.Initiators), slices.Clone(r.TLS), slices.Clone(r.Hosts)
 	r.Users = slices.Clone(r.Users)

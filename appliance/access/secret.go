@@ -17,10 +17,10 @@ const (
 	keySize = 32 // bytes: AES-256
 )
 
-// ErrKey says that secrets can not be read with the key that is there.
+// ErrKey means that the key is missing or does not decrypt the stored secrets.
 var ErrKey = errors.New("the key of the access rules does not fit")
 
-// openKey reads the key in dir, or makes it where no rules were ever set.
+// openKey reads the key in dir. It creates a missing key only if there is no rules file.
 func openKey(dir string) (cipher.AEAD, error) {
 	path := filepath.Join(dir, keyFile)
 	key, err := os.ReadFile(path)
@@ -52,7 +52,7 @@ func makeKey(path string) ([]byte, error) {
 	return key, durable.Replace(path, key)
 }
 
-// encrypt hides a secret; label binds it to its volume and user, so that encrypted secrets can not be exchanged.
+// encrypt encrypts a secret. The label binds it to its volume and user, so that ciphertexts cannot be swapped.
 func encrypt(a cipher.AEAD, label string, s Secret) ([]byte, error) {
 	nonce := make([]byte, a.NonceSize())
 	if _, err := rand.Read(nonce); err != nil {

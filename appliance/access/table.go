@@ -14,53 +14,53 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrConflict says that rules can not be changed as things are.
+// ErrConflict means that a change of rules conflicts with the current revision or with the attached clients.
 var ErrConflict = errkind.Conflict.Errorf("access rules can not be changed so")
 
 const (
-	leaveTime = 5 * time.Second  // that a writer which has just gone is waited for
-	cutTime   = 20 * time.Second // that a client which was cut off is waited for
+	leaveTime = 5 * time.Second  // how long to wait for a client that may be disconnecting
+	cutTime   = 20 * time.Second // how long to wait for a disconnected client's session to end
 )
 
-// Table knows the rules of all volumes and who is attached. Its methods are safe for concurrent use.
+// Table holds the rules of all volumes and the sessions of attached clients. It is safe for concurrent use.
 type Table struct {
 	dir   string
 	key   cipher.AEAD
 	leave time.Duration
-	unset Rules // of a volume that has none
+	unset Rules // default for a volume without rules
 
 	mu struct {
 		sync.Mutex
 		records  map[ident.UUID]record
-		closed   map[ident.UUID]string // why nobody gets in any more
-		reserved map[ident.UUID]string // why nobody gets in at present
+		closed   map[ident.UUID]string // volumes closed by Close, with the reason
+		reserved map[ident.UUID]string // volumes reserved by Reserve, with the reason
 		left     map[ident.UUID]Departure
 		sessions map[uint64]*Session
 		last     uint64
-		changed  chan struct{} // closed, and made anew, when a session is given back or rules change
+		changed  chan struct{} // closed and replaced when a session ends or rules change
 	}
 }
 
-// Session is a client that is attached. What it says does not change.
+// Session represents an attached client. Its fields are immutable.
 type Session struct {
-	ID     uint64 // counts from 1
+	ID     uint64 // starts at 1
 	Volume ident.UUID
-	Name   string // of the volume, or VOLUME@POINT
+	Name   string // the volume's name, or VOLUME@POINT
 	Client Client
 	Since  time.Time
 	Reader bool // may only read
 
 	table  *Table
-	fixed  bool // it can not be written in any case
+	fixed  bool // read-only regardless of the rules
 	cut    func(error)
-	secret Secret // that its user has proved
+	secret Secret // the secret with which its user authenticated
 }
 
 // ReadOnly reports whether the client may only read.
 func (p *Session) ReadOnly() bool { return p.Reader }
 
-// Open reads the rules in folder dir, which is made when it is not there. Damaged rules are an error: ErrDamaged,
-// ErrKey.
+// Open reads the rules in dir, and creates the directory if needed. It returns ErrDamaged or ErrKey if the rules cannot
+// be decoded.
 func Open(dir string) (*Table, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("access rules: %w", err)
@@ -95,8 +95,8 @@ func (t *Table) rulesLocked(volume ident.UUID) Rules {
 	return t.unset
 }
 
-// Check says whether a client may attach a volume now, and whether it may only read; it does not look at who is
-// attached. The error is a Refusal.
+// Check reports whether the rules allow a client to attach a volume, and whether it is limited to reading. It ignores
+// existing sessions. The error is a Refusal.
 func (t *Table) Check(volume ident.UUID, name string, c Client) (readOnly bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -117,10 +117,12 @@ func base(name string) string {
 	return v
 }
 
-// Attach gives a client its session. readOnly says that it can not write in any case. While another client that writes is
-// attached to a volume that is not shared, it waits for that one to leave, up to some seconds or the end of ctx. The
-// error is a Refusal. cut is called, from anywhere and while locks are held, when the session is to be given back at once;
-// it must not block or call the Table.
+// Attach creates a session for a client. If readOnly is set, the session is read-only regardless of the rules. If
+// another client is writing to a volume that is not shared, Attach waits for it to detach, for a few seconds or until
+// ctx ends. The error is a Refusal.
+//
+// The Table calls cut when the session must be detached at once. It may do so from any goroutine and with locks held,
+// so cut must not block or call the Table.
 func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Client, readOnly bool, cut func(error)) (*Session, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.leave)
 	defer cancel()
@@ -137,7 +139,7 @@ func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Cl
 	}
 }
 
-// try is one attempt. If changed is not nil, it may go better when that is closed.
+// try makes one attempt to attach. If changed is not nil, a retry may succeed after that channel is closed.
 func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut func(error)) (p *Session, changed <-chan struct{}, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -162,13 +164,13 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	return p, nil, nil
 }
 
-// inUse is what the second writer is told.
+// inUse returns the Refusal for a second writer.
 func inUse(p, other *Session) error {
 	return &Refusal{Busy: true, Text: fmt.Sprintf("volume %s is in use for writing by %s (session %d): detach it there, or end it with: weir session drop %d, "+
 		"or let several clients write with: weir volume access set %s --sharing on", p.Name, other.Client, other.ID, other.ID, base(p.Name))}
 }
 
-// otherWriterLocked finds a client other than that of p that writes to its volume, or to its clone of it.
+// otherWriterLocked returns a writable session of another client on the same volume or clone as p, or nil.
 func (t *Table) otherWriterLocked(p *Session) *Session {
 	if p.Reader {
 		return nil
@@ -190,7 +192,7 @@ func (t *Table) sortedSessionsLocked() []uint64 {
 	return ids
 }
 
-// Detach gives the session back; to be called when nothing of the client is with the volume any more.
+// Detach ends the session. Call it only when the client has no more requests in flight on the volume.
 func (p *Session) Detach() {
 	t := p.table
 	t.mu.Lock()
@@ -202,13 +204,13 @@ func (p *Session) Detach() {
 	t.wakeLocked()
 }
 
-// wakeLocked lets those who wait look again.
+// wakeLocked wakes all goroutines that wait on t.mu.changed.
 func (t *Table) wakeLocked() {
 	close(t.mu.changed)
 	t.mu.changed = make(chan struct{})
 }
 
-// Sessions lists who is attached, oldest first.
+// Sessions lists the current sessions, oldest first.
 func (t *Table) Sessions() []*Session {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -219,7 +221,7 @@ func (t *Table) Sessions() []*Session {
 	return out
 }
 
-// Drop cuts a client off, and returns when it is gone; false if there is no such session.
+// Drop disconnects a session and waits for it to end. It returns false if there is no such session.
 func (t *Table) Drop(ctx context.Context, id uint64, why error) (bool, error) {
 	t.mu.Lock()
 	p, ok := t.mu.sessions[id]
@@ -233,7 +235,7 @@ func (t *Table) Drop(ctx context.Context, id uint64, why error) (bool, error) {
 	return true, t.gone(ctx, []uint64{id})
 }
 
-// gone returns when none of the sessions is taken any more.
+// gone waits, for at most cutTime, until all the given sessions have ended.
 func (t *Table) gone(ctx context.Context, ids []uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, cutTime)
 	defer cancel()
