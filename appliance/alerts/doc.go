@@ -1,8 +1,8 @@
-// Package alerts watches a running system and tells people what is wrong with it.
+// Package alerts monitors a running system and notifies people of its problems.
 //
-// Look turns what is known of the system (Facts) into observations: for each rule and subject a value and the limit that
-// it is compared with. Engine.Step turns observations into alerts: one that stays above its limit for the rule's time
-// begins to fire, and is over when it has been at or below the rule's clear value for ClearFor. Both are pure, so that each
-// rule and each transition can be tested without waiting. Sender brings what changed to webhooks and mail servers, with
-// bounded tries and a bounded queue; it never holds up the watching.
+// Look turns the system's state (Facts) into observations, each of which is a value for one rule and one subject.
+// Engine.Step turns observations into alerts. An alert fires when its value has stayed above the rule's limit for
+// Rule.For, and resolves when the value has been at or below Rule.Clear for ClearFor. Neither function does I/O or
+// reads the clock, so every rule and transition can be tested without waiting. Sender delivers the changes to webhooks
+// and mail servers, with bounded retries and a bounded queue. It never blocks the monitoring.
 package alerts

@@ -7,37 +7,37 @@ import (
 	"time"
 )
 
-// ClearFor is how long a value has to be fine before an alert is over.
+// ClearFor is how long a value must stay at or below Rule.Clear before its alert resolves.
 const ClearFor = time.Minute
 
-// Observation is what a rule sees of one subject.
+// Observation is the current value of one rule for one subject.
 type Observation struct {
 	Rule    string
-	Subject string // volume, group, node, place or file
+	Subject string // volume, group, node, path of a disk, or file
 	Value   float64
 	Text    string // what is wrong, with figures
 	Action  string // what to do about it
 }
 
-// Alert is something that is wrong, or was.
+// Alert is a current or past problem of one subject.
 type Alert struct {
 	Rule    Rule
 	Subject string
 	Since   time.Time // when its value rose above the limit
-	Fired   time.Time // zero: not yet; whether receivers were told is Told
-	Ended   time.Time // zero: it lasts
+	Fired   time.Time // zero until it fires; Told records whether receivers were notified
+	Ended   time.Time // zero until it resolves
 	Value   float64   // latest
 	Text    string
 	Action  string
-	Told    bool // receivers know that it fires
+	Told    bool // receivers were notified that it fires
 
-	fine time.Time // since when its value is at or below Clear; zero: it is not
+	fine time.Time // when its value fell to Clear or below; zero while it is above
 }
 
-// Firing reports whether it has lasted long enough, and lasts.
+// Firing reports whether the alert has fired and is not yet resolved.
 func (a *Alert) Firing() bool { return !a.Fired.IsZero() && a.Ended.IsZero() }
 
-// Change is what begins or is over.
+// Change is the transition of an alert to firing or to resolved.
 type Change struct {
 	Alert  Alert
 	Status string // "firing" or "resolved"
@@ -49,15 +49,15 @@ const (
 	StatusResolved = "resolved"
 )
 
-// endedKept is how many alerts that are over are remembered.
+// endedKept is the number of resolved alerts that are remembered.
 const endedKept = 100
 
-// Engine keeps the alerts. It belongs to one goroutine.
+// Engine tracks the state of all alerts. It is not safe for concurrent use.
 type Engine struct {
 	rules map[string]Rule
-	own   map[string]Rule // by subject
+	own   map[string]Rule // overrides, by subject
 	open  map[key]*Alert
-	ended []Alert // latest last
+	ended []Alert // oldest first
 
 	silences []Silence
 }
@@ -73,11 +73,11 @@ func NewEngine(rules []Rule) *Engine {
 	return e
 }
 
-// SetOwnRules gives subjects a rule of their own instead of the one of the same name, from the next Step on.
+// SetOwnRules sets a rule per subject that overrides the general rule of the same name, from the next Step on.
 func (e *Engine) SetOwnRules(bySubject map[string]Rule) { e.own = bySubject }
 
-// Step takes everything that is observed at one moment and returns what began to fire or is over. A subject that is not
-// observed any more is fine, unless it is said to be unseen.
+// Step processes all observations of one moment and returns the alerts that fired or resolved. A subject without an
+// observation counts as healthy, unless it is marked as unknown (see unseen).
 func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 	at, blind := make(map[key]bool), make(map[key]bool)
 	for _, o := range seen {
@@ -115,7 +115,7 @@ func sortChanges(list []Change) {
 	})
 }
 
-// observe takes one observation.
+// observe applies one observation and returns the resulting change, if any.
 func (e *Engine) observe(now time.Time, r Rule, k key, o Observation) *Change {
 	a := e.open[k]
 	switch {
@@ -136,7 +136,7 @@ func (e *Engine) observe(now time.Time, r Rule, k key, o Observation) *Change {
 	return nil
 }
 
-// calm takes an alert whose value is fine: one that has not fired is forgotten, one that has is over after ClearFor.
+// calm handles an alert whose value is healthy. A pending alert is dropped, and a firing one resolves after ClearFor.
 func (e *Engine) calm(now time.Time, k key, a *Alert) *Change {
 	if a.Fired.IsZero() {
 		delete(e.open, k)
@@ -157,7 +157,7 @@ func (e *Engine) calm(now time.Time, k key, a *Alert) *Change {
 	return &Change{*a, StatusResolved}
 }
 
-// Alerts lists what fires, then what is over, the latest first.
+// Alerts lists the firing alerts and then the resolved ones, each newest first.
 func (e *Engine) Alerts() []Alert {
 	var out []Alert
 	for _, a := range e.open {

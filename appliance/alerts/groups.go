@@ -2,7 +2,7 @@ package alerts
 
 import "github.com/weirstor/weir/admin/api"
 
-// GroupsOf returns a function that names the group which an alert concerns; "" for none.
+// GroupsOf returns a function that maps an alert to the name of its group, or to "" if it concerns no group.
 func GroupsOf(st *api.Status) func(*Alert) string {
 	groups, volumes, disks := map[string]string{}, map[string]string{}, map[string]string{}
 	for _, g := range st.Groups {
@@ -27,8 +27,8 @@ func GroupsOf(st *api.Status) func(*Alert) string {
 	}
 }
 
-// lookAtGroupHealth is lookAtHealth for each of several groups, so that the trouble of one hides no other's. What many have for the
-// same reason is told once.
+// lookAtGroupHealth applies the check of lookAtHealth to each group if there are several, so that one group's problem
+// does not hide another's. A reason that several groups share is reported once.
 func lookAtGroupHealth(st *api.Status, others []Observation) (out []Observation) {
 	if len(st.Groups) < 2 {
 		return nil

@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// lookAtLock tells earlier than the rule on quotas does: a locked group gets no room by deleting, and larger disks take time.
+// lookAtLock observes the quota usage of a locked group. Its rule fires earlier than RuleQuota, because a locked group
+// cannot free space by deleting recovery points, and getting larger disks takes time.
 func lookAtLock(g api.Group) []Observation {
 	q := g.Quota
 	if g.Kept == nil || g.Kept.LockDays == 0 || q == nil || q.Bytes == 0 {

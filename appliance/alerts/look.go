@@ -11,22 +11,22 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Facts is what is known of the system at one moment.
+// Facts is the state of the system at one moment, as input for Look.
 type Facts struct {
 	Now          time.Time
 	Status       api.Status
 	Lag          map[string]api.Lag // by group
-	Mismatch     map[string]string  // what differs, by group or node
+	Mismatch     map[string]string  // description of a content mismatch, by group or node
 	Certificates map[string]time.Time
-	Space        map[string]Space  // by folder
+	Space        map[string]Space  // by directory
 	Scrambled    map[string]Rise   // by volume
-	Twins        map[string]string // machines with one initiator name, by that name and volume
+	Twins        map[string]string // machines that share an initiator name, by that name and volume
 }
 
-// Space is how full a file system is.
+// Space is the usage of a file system, in bytes.
 type Space struct{ Used, Size uint64 }
 
-// Look lists what each rule sees.
+// Look returns the observations of all rules for f.
 func Look(f *Facts) (out []Observation) {
 	see := func(rule, subject string, value float64, action, format string, args ...any) {
 		out = append(out, Observation{rule, subject, value, fmt.Sprintf(format, args...), action})
@@ -72,7 +72,7 @@ func Look(f *Facts) (out []Observation) {
 	return append(out, lookAtHealth(&f.Status, out))
 }
 
-// diskRules are the rules by the state of a disk that they tell of.
+// diskRules maps the state of a standby disk to the rule that reports it.
 var diskRules = map[string]string{"conflict": RuleConflict, "failed": RuleDiskFailed}
 
 func lookAtGroup(f *Facts, g api.Group, see func(rule, subject string, value float64, action, format string, args ...any)) {

@@ -25,20 +25,20 @@ type mailer struct {
 
 	mu struct {
 		sync.Mutex
-		of   Message          // the latest alert that was tried
-		done map[string]error // recipients that have it (nil) or refused it for good: no further try is for them
+		of   Message          // the most recently attempted message
+		done map[string]error // recipients not to retry: delivered (nil) or permanently rejected
 	}
 }
 
-// quitTimeout is how long a server that has the mail is waited for to say goodbye.
+// quitTimeout is how long to wait for the reply to QUIT.
 const quitTimeout = 2 * time.Second
 
 var _ Receiver = (*mailer)(nil)
 
 func (s *mailer) Name() string { return "mail server " + s.conf.Server }
 
-// Send implements Receiver (RFC 5321; STARTTLS: RFC 3207; TLS from the start: RFC 8314, section 3.3).
-// Each recipient gets m once, however often it is tried and whatever becomes of the others.
+// Send implements Receiver (RFC 5321; STARTTLS: RFC 3207; implicit TLS: RFC 8314, section 3.3). Each recipient gets m
+// once, regardless of retries and of failures for other recipients.
 func (s *mailer) Send(ctx context.Context, m Message) error {
 	done := s.doneWith(m)
 	err := s.deliver(ctx, m, done)
@@ -54,8 +54,9 @@ func (s *mailer) Send(ctx context.Context, m Message) error {
 	return nil
 }
 
-// doneWith returns what earlier tries of m have reached, for the caller to add to. Alerts come one after the other; tests come
-// beside them, and once.
+// doneWith returns the results per recipient of earlier attempts to send m, for the caller to extend. One map is
+// enough, because alerts are sent sequentially. Test messages run concurrently and are not retried, so they get a new
+// map.
 func (s *mailer) doneWith(m Message) map[string]error {
 	if m.Status == StatusTest {
 		return map[string]error{}
@@ -68,7 +69,7 @@ func (s *mailer) doneWith(m Message) map[string]error {
 	return s.mu.done
 }
 
-// permanent reports whether err is an answer after which the same is not to be tried again (RFC 5321, section 4.2.1).
+// permanent reports whether err is a permanent SMTP failure, which must not be retried (RFC 5321, section 4.2.1).
 func permanent(err error) bool {
 	var answer *textproto.Error
 	return errors.As(err, &answer) && answer.Code >= 500
@@ -85,7 +86,7 @@ func (s *mailer) deliver(ctx context.Context, m Message, done map[string]error) 
 	}
 	defer conn.Close()
 	plain := conn
-	stop := context.AfterFunc(ctx, func() { _ = plain.SetDeadline(time.Unix(1, 0)) }) // ends what is under way
+	stop := context.AfterFunc(ctx, func() { _ = plain.SetDeadline(time.Unix(1, 0)) }) // interrupts pending I/O
 	defer stop()
 	conf, err := trust(s.conf.CAFile)
 	if err != nil {
@@ -100,7 +101,7 @@ func (s *mailer) deliver(ctx context.Context, m Message, done map[string]error) 
 		return err
 	}
 	defer c.Close()
-	name, _ := os.Hostname() // without one the address serves
+	name, _ := os.Hostname() // without a host name, greeting uses the address
 	if err := c.Hello(cmp.Or(s.conf.Hello, greeting(name, conn.LocalAddr().(*net.TCPAddr).IP))); err != nil {
 		return fmt.Errorf("greeting (the setting hello gives it another name): %w", err)
 	}
@@ -114,11 +115,12 @@ func (s *mailer) deliver(ctx context.Context, m Message, done map[string]error) 
 	}
 	err = s.write(c, m, done)
 	_ = conn.SetDeadline(time.Now().Add(quitTimeout))
-	_ = c.Quit() // the server has the mail since it answered its end (RFC 5321, section 4.1.1.4)
+	_ = c.Quit() // the server accepted the mail when it acknowledged the end of the data (RFC 5321, section 4.1.1.4)
 	return err
 }
 
-// greeting is the machine's full name or, where it has none, its address (RFC 5321, section 4.1.4). Relays hang up on "localhost".
+// greeting returns the name for EHLO: the fully qualified host name, or else an address literal (RFC 5321, section
+// 4.1.4). Relays close the connection on "localhost".
 func greeting(name string, address net.IP) string {
 	switch {
 	case strings.Contains(name, ".") && !strings.HasPrefix(name, "localhost."):
@@ -129,7 +131,8 @@ func greeting(name string, address net.IP) string {
 	return "[" + address.String() + "]"
 }
 
-// write sends m to the recipients that are not done, each of which has an answer of its own (RFC 5321, section 3.3).
+// write sends m to the recipients that are not in done, and records their results there. The server accepts or rejects
+// each recipient separately (RFC 5321, section 3.3).
 func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
 	if err := withAddress(s.conf.From, c.Mail); err != nil {
 		return err
@@ -168,7 +171,7 @@ func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
 	return later
 }
 
-// withAddress gives the bare address of a mailbox to a command.
+// withAddress calls command with the address of mailbox, without its display name.
 func withAddress(mailbox string, command func(string) error) error {
 	a, err := mail.ParseAddress(mailbox)
 	if err == nil {
@@ -180,7 +183,7 @@ func withAddress(mailbox string, command func(string) error) error {
 	return nil
 }
 
-// compose makes the mail (RFC 5322); lines of the text are the server's client's to escape.
+// compose formats m as a mail (RFC 5322). Dot-stuffing is left to the SMTP client.
 func (s *mailer) compose(m Message) []byte {
 	var b strings.Builder
 	head := func(name, value string) { fmt.Fprintf(&b, "%s: %s\r\n", name, value) }
@@ -188,7 +191,8 @@ func (s *mailer) compose(m Message) []byte {
 	head("To", strings.Join(s.conf.To, ", "))
 	head("Subject", mime.QEncoding.Encode("utf-8", oneLine(m.subject())))
 	head("Date", m.At.Format(time.RFC1123Z))
-	// Mail services keep one mail of an ID: it is the same for each try, and differs between the subjects of one rule.
+	// Mail services deduplicate by Message-ID, so the ID is the same for each retry and differs between the subjects of
+	// one rule.
 	head("Message-ID", fmt.Sprintf("<%d.%s.%.8x.weir@%s>", m.At.UnixNano(), m.Rule, sha256.Sum256([]byte(m.Subject)), oneLine(m.System)))
 	head("Auto-Submitted", "auto-generated")
 	head("MIME-Version", "1.0")
@@ -199,7 +203,7 @@ func (s *mailer) compose(m Message) []byte {
 	return []byte(b.String())
 }
 
-// oneLine keeps what comes from names out of the next header.
+// oneLine replaces line breaks with spaces, so that a name cannot inject a header.
 func oneLine(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\r' || r == '\n' {

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// login logs in at a mail server, in a way that it offers (RFC 4954).
+// login authenticates to a mail server with a mechanism that the server offers (RFC 4954).
 func login(ctx context.Context, c *smtp.Client, conf config.SMTP, host string) error {
 	if conf.User == "" {
 		return nil
@@ -33,7 +33,8 @@ func login(ctx context.Context, c *smtp.Client, conf config.SMTP, host string) e
 		if err != nil {
 			return fmt.Errorf("token: %w", err)
 		}
-		// A server that refuses says why in a challenge, and wants an empty line before its verdict.
+		// A server that rejects the token sends the reason as a challenge, and expects an empty line before its final
+		// reply.
 		return c.Auth(&mechanism{name: "XOAUTH2", first: "user=" + conf.User + "\x01auth=Bearer " + token + "\x01\x01", answers: []string{""}})
 	case slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
 		err = c.Auth(&mechanism{name: "LOGIN", answers: []string{conf.User, secret}})
@@ -46,7 +47,7 @@ func login(ctx context.Context, c *smtp.Client, conf config.SMTP, host string) e
 	return err
 }
 
-// accessToken gets a token for one login (RFC 6749, section 4.4): alerts are too rare to keep it.
+// accessToken fetches a token for one login (RFC 6749, section 4.4). Alerts are too rare to make caching worthwhile.
 func accessToken(ctx context.Context, conf config.SMTP, secret string) (string, error) {
 	trusted, err := trust(conf.CAFile)
 	if err != nil {
@@ -61,7 +62,7 @@ func accessToken(ctx context.Context, conf config.SMTP, secret string) (string, 
 	return token.AccessToken, nil
 }
 
-// mechanism is a login whose answers do not depend on the server's challenges.
+// mechanism is a SASL mechanism whose responses do not depend on the server's challenges.
 type mechanism struct {
 	name, first string
 	answers     []string

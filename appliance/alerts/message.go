@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Message is what receivers get. Webhooks get it as JSON.
+// Message is the notification that receivers get. Webhooks get it as JSON.
 type Message struct {
 	Version int       `json:"version"` // 1
 	Status  string    `json:"status"`  // firing, resolved or test
@@ -25,13 +25,13 @@ type Message struct {
 	AliasOf string `json:"alias_of,omitempty"`
 }
 
-// messageVersion rises when a field changes its meaning.
+// messageVersion is incremented when a field changes its meaning.
 const messageVersion = 1
 
-// StatusTest marks a message that only tries the way to its receiver.
+// StatusTest marks a message that only tests delivery to a receiver.
 const StatusTest = "test"
 
-// MessageOf tells of a change.
+// MessageOf returns the message that reports a change.
 func MessageOf(system string, now time.Time, c Change) Message {
 	a := c.Alert
 	return Message{
@@ -40,13 +40,13 @@ func MessageOf(system string, now time.Time, c Change) Message {
 	}
 }
 
-// TestMessage tries the way to a receiver.
+// TestMessage returns a message for testing delivery to a receiver.
 func TestMessage(system string, now time.Time) Message {
 	return Message{Version: messageVersion, Status: StatusTest, System: system, Rule: "test", Level: "info", Since: now, At: now,
 		Text: "this is a test of the alerts of " + system + ": nothing is wrong"}
 }
 
-// subject is the line that a mail has.
+// subject returns the subject line of the mail for m.
 func (m *Message) subject() string {
 	if m.Subject == "" {
 		return fmt.Sprintf("[weir %s] %s: %s", m.System, m.Status, m.Rule)
@@ -54,7 +54,7 @@ func (m *Message) subject() string {
 	return fmt.Sprintf("[weir %s] %s: %s %s", m.System, m.Status, m.Rule, m.Subject)
 }
 
-// body is the text of a mail.
+// body returns the text of the mail for m.
 func (m *Message) body() string {
 	s := m.Text + "\n"
 	if m.Action != "" {

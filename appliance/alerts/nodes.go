@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// lookAtNodes lists what the rules about provider nodes see.
+// lookAtNodes returns the observations for the rules about provider nodes.
 func lookAtNodes(c *api.Cluster) (out []Observation) {
 	for _, n := range c.Nodes {
 		action := "start it again"
@@ -24,7 +24,7 @@ func lookAtNodes(c *api.Cluster) (out []Observation) {
 			out = append(out, Observation{f.Kind, "cluster", 1, f.Reason, f.Action})
 		case RuleNodeFull, RuleBucket:
 			out = append(out, Observation{f.Kind, f.Node, 1, f.Reason, f.Action})
-		case RuleNodeLacks: // a node has one for each group
+		case RuleNodeLacks: // reported per group, but one alert per node is enough
 			if !slices.ContainsFunc(out, func(o Observation) bool { return o.Rule == f.Kind && o.Subject == f.Node }) {
 				out = append(out, Observation{f.Kind, f.Node, 1, f.Reason, f.Action})
 			}

@@ -7,14 +7,14 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// Rule is one thing that is watched.
+// Rule defines a condition that raises an alert.
 type Rule struct {
 	Name  string
 	Level string // "warning" or "error"
 	Limit float64
-	Clear float64 // at or below it an alert that fires may end
+	Clear float64 // a firing alert can resolve at or below this value
 	Unit  string
-	For   time.Duration // it has to last before it fires
+	For   time.Duration // how long the value must exceed Limit before the alert fires
 	About string
 
 	// Alias is a second name under which the rule's alerts reach receivers and metrics, and by which they can be silenced.
@@ -45,10 +45,11 @@ const (
 	RuleHealth        = "health"
 )
 
-// clearFraction is how far below its limit a value has to fall, so that it does not swing about it.
+// clearFraction is the fraction of its limit to which a value must fall to resolve an alert. The gap prevents flapping.
 const clearFraction = 0.9
 
-// defaults are the rules without configuration. Limits of 0 are for states: any value above is wrong.
+// defaults are the rules before configuration. Rules with a limit of 0 watch a condition: any positive value is a
+// fault.
 var defaults = []Rule{
 	{RuleLag, "warning", 300, 0, "seconds", 30 * time.Second, "age of the oldest write that is not committed, against the recovery point objective (rpo) if one is set", ""},
 	{RuleLogBudget, "warning", 0.8, 0, "of the log", 30 * time.Second, "how full the write log is", ""},
@@ -73,7 +74,8 @@ var defaults = []Rule{
 	{RuleHealth, "warning", 0, 0, "", time.Minute, "the state is not ok, and no other rule says why", ""},
 }
 
-// Rules returns the rules as configured; rpo, if any, is the limit of the lag that no configuration names.
+// Rules returns the default rules with the configuration applied. A positive rpo is the limit of RuleLag, unless the
+// configuration sets one.
 func Rules(c config.Alerts, rpo time.Duration) ([]Rule, error) {
 	for name := range c.Rules {
 		if err := name.Check(); err != nil {

@@ -7,36 +7,36 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// How a rise is told from what a volume always does.
+// Thresholds that distinguish a sudden rise in scrambled data from a volume's normal behavior.
 const (
 	riseWindow   = 5 * time.Minute
-	riseFraction = 0.3 // of what was changed in the window
-	riseTimes    = 4   // the most that an earlier window of the last day had
+	riseFraction = 0.3 // minimum scrambled fraction of the bytes changed in the window
+	riseTimes    = 4   // minimum multiple of the highest earlier window of the last day
 	riseDays     = 24 * time.Hour
 )
 
-// Sample is what a volume had come to when one of its points was committed.
+// Sample holds the cumulative counters of a volume when one of its recovery points was committed.
 type Sample struct {
 	At        time.Time
 	Point     uint64 // end of the newest committed point
-	Scrambled uint64 // bytes of content that could be compressed and was overwritten by what can not, since the start
-	Changed   uint64 // bytes that changed in all, since the start
+	Scrambled uint64 // bytes of compressible content overwritten with incompressible content, since the start
+	Changed   uint64 // total bytes changed since the start
 }
 
-// Rise is what was scrambled of a volume within a window.
+// Rise is the amount of a volume's data that was scrambled within one window.
 type Rise struct {
 	Scrambled uint64 // bytes
 	Changed   uint64 // bytes
-	Usual     uint64 // the most of an earlier window, bytes
-	Before    Sample // the last one before it began
+	Usual     uint64 // maximum of the earlier windows, in bytes
+	Before    Sample // the last sample before the rise began
 }
 
-// sudden reports whether it is much of what is written, and much more than ever.
+// sudden reports whether the scrambled bytes are a large part of all changes and far above the usual maximum.
 func (r Rise) sudden() bool {
 	return float64(r.Scrambled) >= riseFraction*float64(r.Changed) && r.Scrambled >= riseTimes*r.Usual
 }
 
-// bytes is the value that the rule looks at.
+// bytes returns the value for RuleScrambled: the scrambled bytes if the rise is sudden, and otherwise 0.
 func (r Rise) bytes() float64 {
 	if !r.sudden() {
 		return 0
@@ -55,10 +55,10 @@ func (r Rise) action(volume string) string {
 		volume, r.Before.Point, volume, volume, r.Before.Point)
 }
 
-// History keeps the samples of one volume. It belongs to one goroutine.
+// History keeps the samples of one volume. It is not safe for concurrent use.
 type History struct {
-	recent []Sample // of riseWindow and the one before, oldest first
-	usual  []peak   // the most of each past window
+	recent []Sample // the samples within riseWindow and one before it, oldest first
+	usual  []peak   // scrambled bytes of each past window
 }
 
 type peak struct {
@@ -66,11 +66,11 @@ type peak struct {
 	bytes uint64
 }
 
-// Add takes the next sample, and returns what rose within the window that it ends. Samples that tell nothing new are
-// left out, but for their time.
+// Add records a sample and returns the rise within the window that ends with it. Samples without newly scrambled bytes
+// at the start of the window only advance Rise.Before.
 func (h *History) Add(s Sample) Rise {
 	if n := len(h.recent); n > 0 && s.Scrambled < h.recent[n-1].Scrambled {
-		h.recent, h.usual = nil, nil // it counts anew
+		h.recent, h.usual = nil, nil // the counters were reset
 	}
 	h.recent = append(h.recent, s)
 	for len(h.recent) > 1 && s.At.Sub(h.recent[1].At) >= riseWindow {
@@ -89,7 +89,7 @@ func (h *History) Add(s Sample) Rise {
 	return r
 }
 
-// remember adds bytes to the window of the past that at lies in.
+// remember adds bytes to the past window that contains at, and drops windows older than riseDays.
 func (h *History) remember(now, at time.Time, bytes uint64) {
 	start := at.Truncate(riseWindow)
 	if n := len(h.usual); n > 0 && h.usual[n-1].at.Equal(start) {

@@ -13,16 +13,16 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// How hard a message is tried.
+// Limits for delivering a message.
 const (
-	sendTimeout  = 20 * time.Second // one try
-	sendTries    = 12               // within about six minutes: longer than a receiver takes to restart
+	sendTimeout  = 20 * time.Second // per attempt
+	sendTries    = 12               // spans about six minutes, longer than a receiver takes to restart
 	sendDelayMin = time.Second
 	sendDelayMax = time.Minute
-	queueMax     = 64 // messages that wait for one receiver, that under way among them
+	queueMax     = 64 // messages queued per receiver, including the one being sent
 )
 
-// Receivers returns those that are configured.
+// Receivers returns the configured webhooks and mail servers.
 func Receivers(c config.Alerts) (out []Receiver) {
 	for _, w := range c.Webhooks {
 		out = append(out, &webhook{w})
@@ -33,31 +33,31 @@ func Receivers(c config.Alerts) (out []Receiver) {
 	return out
 }
 
-// Sender brings messages to receivers, each in order, in a goroutine for each receiver. Safe for concurrent use.
+// Sender delivers messages in order, with one goroutine per receiver. It is safe for concurrent use.
 //
-// A message waits until it was taken, refused or given up; Waiting lists those for whoever keeps them over a restart, so
-// that each is sent at least once.
+// A message stays queued until it is delivered, is rejected or runs out of retries. The caller can persist the result
+// of Waiting across a restart, so that each message is sent at least once.
 type Sender struct {
 	log     *slog.Logger
-	changed func() // called when a message waits no more, without a lock
+	changed func() // called without a lock after a message has left its queue
 	pause   func(ctx context.Context, d time.Duration)
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	lines   []*line
 }
 
-// line is what waits for one receiver.
+// line is the message queue of one receiver.
 type line struct {
 	to   Receiver
-	more chan struct{} // holds one token after something began to wait
+	more chan struct{} // holds one token after a message was queued
 
 	mu      sync.Mutex
-	waiting []Message // in order; the first is under way
-	last    error     // of the latest try; nil: it was delivered, or there was none
+	waiting []Message // in order; the first is being sent
+	last    error     // error of the latest attempt; nil after success or before any attempt
 }
 
-// NewSender starts a goroutine for each receiver; Close ends them. It calls changed, in these goroutines, whenever
-// Waiting has become shorter.
+// NewSender starts a goroutine for each receiver, and Close stops them. These goroutines call changed whenever they
+// have removed a message from a queue.
 func NewSender(to []Receiver, changed func(), log *slog.Logger) *Sender {
 	return newSender(to, changed, log, pause)
 }
@@ -84,13 +84,13 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// Close ends what is under way; Waiting says what was not sent.
+// Close cancels the deliveries in progress. Waiting then lists the unsent messages.
 func (s *Sender) Close() {
 	s.cancel()
 	s.wg.Wait()
 }
 
-// Send queues m for all receivers. One for which queueMax wait loses the oldest that is not under way.
+// Send queues m for all receivers. A full queue drops its oldest message, other than the one being sent.
 func (s *Sender) Send(m Message) {
 	for _, l := range s.lines {
 		s.queue(l, m)
@@ -111,7 +111,7 @@ func (s *Sender) queue(l *line, m Message) {
 	}
 }
 
-// Waiting lists what waits, by receiver, in the order of the configuration.
+// Waiting returns the nonempty queues, in the order of the receivers in the configuration.
 func (s *Sender) Waiting() (out []Queue) {
 	for _, l := range s.lines {
 		l.mu.Lock()
@@ -123,7 +123,7 @@ func (s *Sender) Waiting() (out []Queue) {
 	return out
 }
 
-// Resume queues what waited before a restart. What waited for a receiver that is not configured any more is dropped.
+// Resume queues the messages that were waiting before a restart. It drops those whose receiver is no longer configured.
 func (s *Sender) Resume(waited []Queue) {
 	for _, l := range s.lines {
 		i := slices.IndexFunc(waited, func(q Queue) bool { return q.Receiver == l.to.Name() })
@@ -133,7 +133,7 @@ func (s *Sender) Resume(waited []Queue) {
 		for _, m := range waited[i].Messages {
 			s.queue(l, m)
 		}
-		waited = slices.Delete(slices.Clone(waited), i, i+1) // the next of the same name has a queue of its own
+		waited = slices.Delete(slices.Clone(waited), i, i+1) // another receiver of the same name has its own queue
 	}
 }
 
@@ -151,7 +151,7 @@ func (s *Sender) run(ctx context.Context, l *line) {
 		}
 		err := s.try(ctx, l, m)
 		if err != nil && ctx.Err() != nil {
-			return // it still waits
+			return // the message stays queued
 		}
 		if err != nil {
 			s.log.Error("an alert was not sent", "to", l.to.Name(), "rule", m.Rule, "subject", m.Subject, "error", err)
@@ -176,7 +176,7 @@ func (l *line) done() {
 	l.waiting = slices.Delete(l.waiting, 0, 1)
 }
 
-// try sends one message, sendTries times at most.
+// try sends one message, with at most sendTries attempts.
 func (s *Sender) try(ctx context.Context, l *line, m Message) error {
 	delay := sendDelayMin
 	for n := 1; ; n++ {
@@ -201,13 +201,13 @@ func once(ctx context.Context, to Receiver, m Message) error {
 	return to.Send(ctx, m)
 }
 
-// Outcome is how one receiver took the latest message.
+// Outcome is the result of a delivery attempt to one receiver.
 type Outcome struct {
 	Receiver string
 	Err      error
 }
 
-// Outcomes lists the receivers.
+// Outcomes returns the result of the latest attempt for each receiver.
 func (s *Sender) Outcomes() (out []Outcome) {
 	for _, l := range s.lines {
 		l.mu.Lock()
@@ -217,7 +217,7 @@ func (s *Sender) Outcomes() (out []Outcome) {
 	return out
 }
 
-// Test sends m to each receiver once, at the same time, and returns when all have answered.
+// Test sends m to all receivers concurrently, without retries, and waits for the results.
 func (s *Sender) Test(ctx context.Context, m Message) []Outcome {
 	out := make([]Outcome, len(s.lines))
 	var wg sync.WaitGroup

@@ -19,10 +19,11 @@ const (
 	reasonMax   = 200 // bytes
 )
 
-// ErrSilence says that a silence can not be.
+// ErrSilence means that a silence is invalid.
 var ErrSilence = errors.New("silence not valid")
 
-// Silence keeps receivers from being told of alerts for a while. Events, lists and metrics show them all the same.
+// Silence suppresses notifications for matching alerts for a while. The alerts still appear in events, lists and
+// metrics.
 type Silence struct {
 	ID      string    `json:"id"`
 	Rule    string    `json:"rule,omitempty"`    // empty: every rule
@@ -37,7 +38,7 @@ func (s *Silence) covers(a *Alert) bool {
 	return (s.Rule == "" || s.Rule == a.Rule.Name || s.Rule == a.Rule.Alias) && (s.Subject == "" || s.Subject == a.Subject)
 }
 
-// Silence begins a silence; the caller gives everything but the ID. ErrSilence.
+// Silence adds a silence and assigns its ID. The caller sets all other fields. An invalid silence yields ErrSilence.
 func (e *Engine) Silence(s Silence) (Silence, error) {
 	e.endSilences(s.Made)
 	_, known := e.rules[s.Rule]
@@ -64,7 +65,7 @@ func (e *Engine) ruleNames() (out []string) {
 	return out
 }
 
-// EndSilence ends a silence before its time; errkind.NotFound.
+// EndSilence ends a silence early. It returns errkind.NotFound for an unknown ID.
 func (e *Engine) EndSilence(id string) error {
 	n := len(e.silences)
 	e.silences = slices.DeleteFunc(e.silences, func(s Silence) bool { return s.ID == id })
@@ -74,7 +75,7 @@ func (e *Engine) EndSilence(id string) error {
 	return nil
 }
 
-// Silences lists those that last.
+// Silences lists the silences that have not expired.
 func (e *Engine) Silences(now time.Time) []Silence {
 	e.endSilences(now)
 	return slices.Clone(e.silences)
@@ -95,9 +96,9 @@ func (e *Engine) SilencedUntil(now time.Time, a *Alert) (until time.Time) {
 	return until
 }
 
-// Tell returns what receivers are to be told after a step whose changes are given: of alerts that fire and no silence
-// covers, once each, and that those of which they were told are over. An alert that still fires when its silence ends is told
-// then.
+// Tell returns the changes to send to receivers, given the result of Step. It returns each firing alert once, when no
+// silence covers it, and a resolution only if the firing was sent. An alert that outlasts its silence is sent when the
+// silence ends.
 func (e *Engine) Tell(now time.Time, changes []Change) (out []Change) {
 	for _, c := range changes {
 		if c.Status == StatusResolved && c.Alert.Told {

@@ -9,15 +9,16 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// unseen says that a rule can not judge a subject now; without a subject, none. An alert of it neither begins nor ends.
+// unseen returns an observation that marks a rule's value as unknown for a subject, or for all subjects if subject is
+// empty. Such an observation neither fires nor resolves an alert.
 func unseen(rule, subject string) Observation {
 	return Observation{Rule: rule, Subject: subject, Value: math.NaN()}
 }
 
-// needCluster are the rules that rest on the cluster's answer.
+// needCluster lists the rules that cannot be evaluated without a response from the cluster.
 var needCluster = []string{RuleConflict, RuleDiskFailed, RuleNodeDown, RuleMajority, RuleNodeFull, RuleBucket, RuleQuota, RuleLockRoom, RuleGatewaySilent}
 
-// lookAtProviders sees whether the standby site answers.
+// lookAtProviders returns the observations for an outage in which no provider node is reachable.
 func lookAtProviders(st *api.Status) (out []Observation) {
 	if st.Outage == nil {
 		return nil
@@ -30,15 +31,15 @@ func lookAtProviders(st *api.Status) (out []Observation) {
 			out = append(out, Observation{RuleProviders, g.Name, 1, st.Outage.Text() + "; " + g.ExposureText(), api.OutageAction})
 		}
 	}
-	if n := len(out) - len(needCluster); n > 1 { // one link, one alert
+	if n := len(out) - len(needCluster); n > 1 { // the groups share one link, so raise one alert
 		return append(out[:len(needCluster)], Observation{RuleProviders, allGroups, 1,
 			fmt.Sprintf("%s; %d groups send nothing", st.Outage.Text(), n), api.OutageAction})
 	}
 	return out
 }
 
-// lookAtGateways sees, at a provider, whether the source sites are heard. Several that are all silent make one alert, since the
-// fault is then likely to be on this side.
+// lookAtGateways observes, at a provider, whether the gateways are in contact. If there are several and all are
+// unreachable, it raises a single alert, because the fault is then probably at the provider's site.
 func lookAtGateways(groups []api.Group) (out []Observation) {
 	var texts []string
 	missed := make(map[string]bool)
@@ -49,7 +50,7 @@ func lookAtGateways(groups []api.Group) (out []Observation) {
 		}
 		gateways[g.Gateway.Name], allSilent = true, allSilent && g.Gateway.State == api.GatewaySilent
 		if g.GatewayMissed() && missed[g.Gateway.Name] {
-			continue // one gateway, one alert
+			continue // one alert per gateway
 		} else if g.GatewayMissed() {
 			missed[g.Gateway.Name] = true
 			texts = append(texts, g.ContactText())
@@ -69,12 +70,13 @@ func lookAtGateways(groups []api.Group) (out []Observation) {
 }
 
 const (
-	allGateways   = "all" // subject of the alert for all of them
+	allGateways   = "all" // subject of the combined alert
 	allGroups     = "all groups"
-	gatewaysNamed = 5 // in its text
+	gatewaysNamed = 5 // maximum number of gateways in the combined alert's text
 )
 
-// lookAtHealth sees a state other than ok that no other rule tells of, so that none goes untold and none is told twice.
+// lookAtHealth observes a degraded or failed state that no other rule explains, so that each problem is reported
+// exactly once.
 func lookAtHealth(st *api.Status, others []Observation) Observation {
 	const subject = "system"
 	h := st.Health
@@ -88,7 +90,7 @@ func lookAtHealth(st *api.Status, others []Observation) Observation {
 	return Observation{RuleHealth, subject, 1, h.State + ": " + h.Reason, h.Action}
 }
 
-// toldOf reports whether one of the observations may be the reason of a state.
+// toldOf reports whether one of the other observations may already explain the degraded state h.
 func toldOf(h api.Health, others []Observation) bool {
 	return h.State == api.HealthDegraded && slices.ContainsFunc(defaults, func(r Rule) bool {
 		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }

@@ -9,26 +9,27 @@ import (
 // stateVersion is the version of State; docs/format-admin.md describes it.
 const stateVersion = 1
 
-// State is what is kept of an Engine over restarts: what fires, what is over, and silences. What has not lasted long
-// enough to fire is not kept, since nobody knows how it was meanwhile.
+// State is the part of an Engine that survives a restart: firing alerts, resolved alerts and silences. Alerts that have
+// not fired yet are not saved, because their values during the downtime are unknown.
 type State struct {
 	Version  int        `json:"version"`
 	Firing   []SavedOne `json:"firing"`
 	Ended    []SavedOne `json:"ended"`
 	Silences []Silence  `json:"silences"`
-	// Mismatch is what was found to differ between the two sides and not found equal since, by what it is of.
+	// Mismatch holds, by subject, the differences between gateway and provider that no later check has cleared.
 	Mismatch map[string]string `json:"mismatch"`
-	// Waiting is what receivers were not told yet; see Sender.Waiting.
+	// Waiting holds the messages that are not yet delivered; see Sender.Waiting.
 	Waiting []Queue `json:"waiting,omitempty"`
 }
 
-// Queue is what waits for one receiver. Receivers of one name have a Queue each, in the order of the configuration.
+// Queue holds the undelivered messages of one receiver. Receivers with the same name have one Queue each, in the order
+// of the configuration.
 type Queue struct {
 	Receiver string    `json:"receiver"`
 	Messages []Message `json:"messages"`
 }
 
-// SavedOne is an alert of a State.
+// SavedOne is the stored form of an Alert.
 type SavedOne struct {
 	Rule    string    `json:"rule"`
 	Subject string    `json:"subject"`
@@ -45,9 +46,9 @@ func saved(a *Alert) SavedOne {
 	return SavedOne{a.Rule.Name, a.Subject, a.Since, a.Fired, a.Ended, a.Told, a.Value, a.Text, a.Action}
 }
 
-// State returns what is to be kept.
+// State returns the engine's state for saving.
 func (e *Engine) State() State {
-	s := State{Version: stateVersion, Silences: slices.Clone(e.silences)} // which the engine changes in place
+	s := State{Version: stateVersion, Silences: slices.Clone(e.silences)} // cloned because the engine modifies it in place
 	for _, a := range e.Alerts() {
 		if a.Firing() {
 			s.Firing = append(s.Firing, saved(&a))
@@ -59,8 +60,8 @@ func (e *Engine) State() State {
 	return s
 }
 
-// Restore takes what State returned before a restart, into an Engine that has taken no step. Alerts of rules that are not
-// watched any more are forgotten.
+// Restore loads a saved State. It must be called before the first Step. It drops alerts whose rules are no longer
+// enabled.
 func (e *Engine) Restore(s State) error {
 	if s.Version != stateVersion {
 		return fmt.Errorf("state of alerts has version %d, want %d", s.Version, stateVersion)

@@ -17,14 +17,14 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// Receiver brings messages somewhere. Send may be called again after an error; it gives up with ctx.
+// Receiver is a destination for messages. Send may be retried after an error, and returns when ctx ends.
 type Receiver interface {
-	// Name says where to, without anything secret.
+	// Name identifies the destination without revealing secrets.
 	Name() string
 	Send(ctx context.Context, m Message) error
 }
 
-// errFinal marks what trying again can not mend.
+// errFinal marks a permanent failure, which is not retried.
 var errFinal = errors.New("refused")
 
 type webhook struct {
@@ -33,7 +33,7 @@ type webhook struct {
 
 var _ Receiver = (*webhook)(nil)
 
-// Name implements Receiver: scheme and host; paths and queries of webhooks are often secrets.
+// Name implements Receiver. It shows only scheme and host, because a webhook's path and query often contain secrets.
 func (w *webhook) Name() string {
 	u, err := url.Parse(w.conf.URL)
 	if err != nil {
@@ -42,7 +42,7 @@ func (w *webhook) Name() string {
 	return "webhook " + u.Scheme + "://" + u.Host
 }
 
-// Send implements Receiver. Files are read anew each time, so that they can be replaced.
+// Send implements Receiver. It reads the token and CA files on every call, so that they can be replaced at run time.
 func (w *webhook) Send(ctx context.Context, m Message) error {
 	b, err := json.Marshal(m)
 	if err != nil {
@@ -70,11 +70,11 @@ func (w *webhook) Send(ctx context.Context, m Message) error {
 		return fmt.Errorf("%s: %w", w.Name(), withoutURL(err))
 	}
 	defer resp.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16)) // the answer does not matter
+	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16)) // the response body is ignored
 	return w.judge(resp.StatusCode)
 }
 
-// httpClient follows no redirect: what it sends holds secrets.
+// httpClient returns a client that does not follow redirects, because its requests contain secrets.
 func httpClient(conf *tls.Config) *http.Client {
 	return &http.Client{
 		Transport:     &http.Transport{TLSClientConfig: conf, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
@@ -82,7 +82,7 @@ func httpClient(conf *tls.Config) *http.Client {
 	}
 }
 
-// judge tells a refusal from what may be different next time.
+// judge converts an HTTP status to nil, a retryable error or errFinal.
 func (w *webhook) judge(status int) error {
 	switch {
 	case status >= 200 && status < 300:
@@ -93,7 +93,7 @@ func (w *webhook) judge(status int) error {
 	return fmt.Errorf("%w: %s: it answered %d", errFinal, w.Name(), status)
 }
 
-// withoutURL drops the address, which may hold a secret.
+// withoutURL removes the URL, which may contain a secret, from err.
 func withoutURL(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {
@@ -102,7 +102,7 @@ func withoutURL(err error) error {
 	return err
 }
 
-// trust returns the TLS configuration of a client that trusts the system's authorities and those of a file.
+// trust returns a TLS client configuration that trusts the system's CAs and those in file, if one is given.
 func trust(file string) (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if file == "" {
