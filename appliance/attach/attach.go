@@ -16,30 +16,30 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// ErrArgument says that something can not be attached as asked.
+// ErrArgument means that an option or argument is invalid.
 var ErrArgument = errors.New("can not be attached so")
 
-// ErrTLS says that the frontend wants TLS, which the kernel does not speak.
+// ErrTLS means that the NBD server requires TLS, which the kernel's client does not support.
 var ErrTLS = client.ErrTLSRequired
 
-// ErrBusy says that a device is in use on this machine.
+// ErrBusy means that a device is in use on this host.
 var ErrBusy = errors.New("the device is in use")
 
-// Options say what is attached, and how.
+// Options specify the export to attach and how to connect to it.
 type Options struct {
 	Network, Address string // of the NBD server: "tcp" or "unix"
 	Export           string // VOLUME or VOLUME@POINT
 	Device           string // /dev/nbdN, or "auto" for one that is free
 
-	Connections int           // 1 to 16; a server that can not have several gets one
-	Timeout     time.Duration // for a request on one connection, then it goes to another; whole seconds
-	Reconnect   time.Duration // that requests wait for a new connection when none is left, before they fail; whole seconds
+	Connections int           // 1 to 16; a server without multi-connection support gets one
+	Timeout     time.Duration // until a request is retried on another connection; whole seconds
+	Reconnect   time.Duration // how long requests wait for a connection before failing; whole seconds
 }
 
 // ConnectionsMax bounds Options.Connections.
 const ConnectionsMax = 16
 
-// Device is a volume that is a block device.
+// Device describes a volume that is attached as a block device.
 type Device struct {
 	Path        string `json:"device"`
 	Size        int64  `json:"size"`
@@ -74,7 +74,7 @@ func Index(device string) (int, error) {
 
 func path(index int) string { return "/dev/nbd" + strconv.Itoa(index) }
 
-// Attach makes a block device of an export. It stays until Detach, also when this process ends.
+// Attach attaches an export as a block device. The device remains until Detach, even after this process exits.
 func Attach(ctx context.Context, opt Options) (Device, error) {
 	index, err := opt.check()
 	if err != nil {
@@ -101,10 +101,10 @@ func Attach(ctx context.Context, opt Options) (Device, error) {
 	return Device{path(index), info.Size, info.Flags&client.FlagReadOnly != 0, len(sockets)}, nil
 }
 
-// blockSize is the sector size of the device: what the server asks for, at least 512 bytes.
+// blockSize returns the device's sector size: the server's minimum block size, clamped to between 512 and 4096 bytes.
 func blockSize(info client.Info) int { return int(min(max(info.BlockMin, 512), 4096)) }
 
-// dial makes the connections.
+// dial opens o.Connections connections, or one if the server does not support several.
 func (o *Options) dial(ctx context.Context) (sockets []*os.File, info client.Info, err error) {
 	for n := 1; len(sockets) < n; {
 		var f *os.File
@@ -125,7 +125,7 @@ func (o *Options) dialOne(ctx context.Context) (*os.File, client.Info, error) {
 	if err != nil {
 		return nil, info, err
 	}
-	defer conn.Close() // the file is a copy
+	defer conn.Close() // File duplicates the descriptor
 	f, ok := conn.(interface{ File() (*os.File, error) })
 	if !ok {
 		return nil, info, fmt.Errorf("%w: a %T has no descriptor", ErrArgument, conn)
@@ -140,8 +140,8 @@ func closeFiles(list []*os.File) {
 	}
 }
 
-// Detach ends a device after what was written to it is on stable storage. A device that is mounted, or open in another
-// way that keeps it for itself, is ErrBusy, unless force is set.
+// Detach flushes a device to stable storage and disconnects it. If the device is mounted or otherwise opened
+// exclusively, Detach returns ErrBusy, unless force is set.
 func Detach(device string, force bool) error {
 	index, err := Index(device)
 	if err != nil {
@@ -162,7 +162,7 @@ func Detach(device string, force bool) error {
 	return err
 }
 
-// writeBack writes what the page cache holds of a device.
+// writeBack flushes the device's page cache. With force, it ignores errors.
 func writeBack(device string, force bool) error {
 	f, err := os.OpenFile(device, os.O_RDONLY|unix.O_EXCL, 0)
 	if errors.Is(err, unix.EBUSY) {

@@ -1,9 +1,9 @@
-// Package attach makes volumes block devices of the Linux kernel of this machine, through its NBD client.
+// Package attach attaches volumes as local block devices through the Linux kernel's NBD client.
 //
-// The handshake is done here, and the sockets are then given to the kernel (generic netlink family "nbd", Linux 4.12 and
-// later, linux/nbd-netlink.h), which sends the requests itself: no process of ours is in the data path. A connection
-// that breaks is told by the kernel to those who listen; Watch makes a new one and gives it to the device, whose
-// requests wait for it.
+// The package performs the NBD handshake and passes the sockets to the kernel (generic netlink family "nbd", Linux 4.12
+// and later, linux/nbd-netlink.h). The kernel sends the requests itself, so the attaching process is not in the data
+// path. When a connection breaks, the kernel sends a netlink notification. Watch then opens a new connection and passes
+// it to the device, whose requests wait in the meantime.
 //
-// The kernel's client has no TLS. Nothing here works around that: a frontend that requires TLS is refused by name.
+// The kernel's client does not support TLS, and there is no workaround here: a server that requires TLS yields ErrTLS.
 package attach

@@ -33,10 +33,10 @@ const (
 	sockFD   = 1
 )
 
-// ErrNoKernel says that the kernel has no NBD client, or not one that can be steered by netlink.
+// ErrNoKernel means that the kernel has no NBD client with a netlink interface.
 var ErrNoKernel = errors.New("this kernel has no NBD client")
 
-// kernel talks to the NBD client of the kernel. It is not for concurrent use.
+// kernel is a netlink connection to the kernel's NBD client. It is not safe for concurrent use.
 type kernel struct {
 	conn   *genetlink.Conn
 	family genetlink.Family
@@ -59,17 +59,18 @@ func openKernel() (*kernel, error) {
 
 func (k *kernel) close() { _ = k.conn.Close() }
 
-// device is what the kernel is told of a volume.
+// device holds the parameters with which the kernel creates a block device.
 type device struct {
 	index       int // -1: any that is free
 	size        int64
 	blockSize   int
 	serverFlags uint16
 	timeout     time.Duration // of a request on one connection
-	deadConn    time.Duration // that requests wait for a new connection when there is none
+	deadConn    time.Duration // how long requests wait for a new connection when none is left
 }
 
-// connect makes a block device of sockets and returns its number. The kernel takes the sockets; the caller closes its own.
+// connect creates a block device on sockets and returns its index. The kernel keeps its own references to the sockets,
+// so the caller still closes them.
 func (k *kernel) connect(d device, sockets []*os.File) (int, error) {
 	e := netlink.NewAttributeEncoder()
 	if d.index >= 0 {
@@ -81,7 +82,7 @@ func (k *kernel) connect(d device, sockets []*os.File) (int, error) {
 	e.Uint64(attrTimeout, uint64(d.timeout/time.Second))
 	e.Uint64(attrDeadConn, uint64(d.deadConn/time.Second))
 	e.Nested(attrSockets, nest(sockets))
-	reply, err := k.call(cmdConnect, e, netlink.Request) // the answer is the acknowledgement
+	reply, err := k.call(cmdConnect, e, netlink.Request) // the reply serves as the acknowledgement
 	if err != nil {
 		return 0, err
 	}
@@ -93,7 +94,7 @@ func (k *kernel) connect(d device, sockets []*os.File) (int, error) {
 	return 0, errors.New("the kernel does not say which device it has made")
 }
 
-// reconfigure gives device index a new connection in the place of a broken one.
+// reconfigure replaces a broken connection of the given device with socket.
 func (k *kernel) reconfigure(index int, socket *os.File) error {
 	e := netlink.NewAttributeEncoder()
 	e.Uint32(attrIndex, uint32(index))
@@ -102,7 +103,7 @@ func (k *kernel) reconfigure(index int, socket *os.File) error {
 	return err
 }
 
-// disconnect ends device index.
+// disconnect detaches the given device.
 func (k *kernel) disconnect(index int) error {
 	e := netlink.NewAttributeEncoder()
 	e.Uint32(attrIndex, uint32(index))
@@ -151,10 +152,10 @@ func indexOf(m genetlink.Message) (int, bool) {
 	return index, found && d.Err() == nil
 }
 
-// lookAfter is how long nothing is heard before the device is looked at.
+// lookAfter is how long nextDead waits for a notification before it checks that the device still exists.
 const lookAfter = 5 * time.Second
 
-// listen subscribes to what the kernel tells of connections that break.
+// listen subscribes to the kernel's notifications of broken connections.
 func (k *kernel) listen() error {
 	for _, g := range k.family.Groups {
 		if g.Name == groupName {
@@ -164,7 +165,7 @@ func (k *kernel) listen() error {
 	return fmt.Errorf("%w: it does not tell of connections that break", ErrNoKernel)
 }
 
-// nextDead waits until a connection of device index breaks, or the device is no more: os.ErrNotExist.
+// nextDead waits until a connection of the given device breaks. It returns os.ErrNotExist if the device was detached.
 func (k *kernel) nextDead(index int) error {
 	for {
 		if err := k.conn.SetReadDeadline(time.Now().Add(lookAfter)); err != nil {
@@ -172,7 +173,7 @@ func (k *kernel) nextDead(index int) error {
 		}
 		messages, _, err := k.conn.Receive()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			if gone(index) { // the kernel does not tell of that
+			if gone(index) { // the kernel sends no notification for a detach
 				return os.ErrNotExist
 			}
 			continue

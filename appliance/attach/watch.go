@@ -11,17 +11,16 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Pauses between attempts to connect again.
+// Bounds of the backoff between attempts to reconnect.
 const (
 	pauseMin = 250 * time.Millisecond
 	pauseMax = 5 * time.Second
 )
 
-// Watch makes a new connection for each one of a device that breaks, until ctx ends or the device is no more. It is
-// made before the device is attached, so that no break is missed.
+// Watch replaces the broken connections of a device. Create it before attaching the device, so that no break is missed.
 type Watch struct{ k *kernel }
 
-// NewWatch subscribes to what the kernel tells.
+// NewWatch returns a Watch that is subscribed to the kernel's notifications.
 func NewWatch() (*Watch, error) {
 	k, err := openKernel()
 	if err != nil {
@@ -34,8 +33,8 @@ func NewWatch() (*Watch, error) {
 	return &Watch{k}, nil
 }
 
-// Keep keeps the device of an export connected. It returns nil when ctx has ended or the device was detached, and closes
-// the watch.
+// Keep reconnects d whenever a connection breaks. It returns nil when ctx ends or the device is detached. It closes the
+// watch.
 func (w *Watch) Keep(ctx context.Context, d Device, opt Options, log *slog.Logger) error {
 	index, err := Index(d.Path)
 	if err != nil {
@@ -65,7 +64,7 @@ func (w *Watch) Keep(ctx context.Context, d Device, opt Options, log *slog.Logge
 	}
 }
 
-// replace connects until it has worked.
+// replace gives the device a new connection. It retries until it succeeds, ctx ends or the device is detached.
 func replace(ctx context.Context, index int, opt Options, log *slog.Logger) error {
 	k, err := openKernel()
 	if err != nil {
@@ -91,7 +90,7 @@ func replace(ctx context.Context, index int, opt Options, log *slog.Logger) erro
 	}
 }
 
-// gone reports whether nothing is attached at a device: the kernel shows the process that attached it, or nothing.
+// gone reports whether a device is detached. Its pid file in sysfs exists only while it is attached.
 func gone(index int) bool {
 	_, err := os.Stat(fmt.Sprintf("/sys/block/nbd%d/pid", index))
 	return errors.Is(err, os.ErrNotExist)
