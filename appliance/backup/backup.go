@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// What a caller may have to tell apart.
+// Errors that callers may need to distinguish.
 var (
 	ErrDamaged = errors.New("backup is damaged")
 	ErrInUse   = errors.New("data folder holds a configuration")
@@ -25,14 +25,14 @@ var (
 const (
 	version     = 1
 	contentName = "weir-backup.json"
-	fileMax     = 16 << 20 // bytes of one file
+	fileMax     = 16 << 20 // maximum size of one file, in bytes
 	filesMax    = 1 << 14
 )
 
-// parts of a data folder that are configuration: files, and folders with all below them.
+// parts lists the files and directory trees in a data directory that hold configuration.
 var parts = []string{"gateway.json", "group-records", "access", "admin", certsPart, "hooks", "nbd-tls", "web"}
 
-// content is the first file of a backup.
+// content is the manifest, which is the first file of a backup.
 type content struct {
 	Version int       `json:"version"`
 	Made    time.Time `json:"made"`
@@ -40,16 +40,17 @@ type content struct {
 }
 
 type entry struct {
-	Name string      `json:"name"` // below the data folder, with slashes
+	Name string      `json:"name"` // slash-separated path relative to the data directory
 	Mode fs.FileMode `json:"mode"`
 	Sum  string      `json:"sha256"`
 	data []byte
 }
 
-// certsPart is the part of a data folder that may lie elsewhere.
+// certsPart is the only part that may be stored outside the data directory.
 const certsPart = "certs"
 
-// Save writes a backup of the configuration in dir, whose certificates lie in certs; "": in dir too. It may be made while the daemon runs: each file is replaced as a whole.
+// Save writes a backup of the configuration in dir. It reads the certificates from certs, or from dir if certs is
+// empty. It is safe to call while the daemon runs, because the daemon replaces each file atomically.
 func Save(w io.Writer, dir, certs string, now time.Time) error {
 	c := content{Version: version, Made: now.UTC()}
 	for _, p := range parts {
@@ -76,7 +77,7 @@ func Save(w io.Writer, dir, certs string, now time.Time) error {
 	return c.write(w)
 }
 
-// add adds the file name, which is below root, the place of a part.
+// add adds the file name to the backup. The file is below root, which is the location of part.
 func (c *content) add(part, root, name string) error {
 	st, err := os.Stat(name)
 	if err != nil {
@@ -115,8 +116,8 @@ func (c *content) write(w io.Writer) error {
 	return t.Close()
 }
 
-// Load writes the configuration of a backup into dir, which must hold none, and returns the names of its files. All of it is
-// read and checked before the first file is written; all of it is on stable storage on return.
+// Load restores a backup into dir, which must not contain a configuration, and returns the names of the restored files.
+// It verifies the whole backup before it writes the first file. All files are on stable storage on return.
 func Load(r io.Reader, dir string) ([]string, error) {
 	c, err := read(r)
 	if err != nil {

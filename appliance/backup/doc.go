@@ -1,7 +1,9 @@
-// Package backup keeps the configuration of a data folder apart from the data: who the gateway or node is, its certificates,
-// users, access rules and hooks. With it a machine that is installed anew is the same one to the others; what it had comes
-// back by replication (weir group restore, or a node that joins anew).
+// Package backup saves and restores the configuration in a data directory, without the volume data. The configuration
+// is the identity of the gateway or node, its certificates, users, access rules and hooks. With a backup, a reinstalled
+// gateway or node keeps its identity in the cluster. Its data comes back by replication (weir group restore, or
+// rejoining the node).
 //
-// A backup is a tar archive. Its first file, weir-backup.json, names the version of the format and lists the others with their
-// SHA-256, so that one which was cut off or changed is refused before anything is written. It holds private keys and secrets.
+// A backup is a tar archive. Its first file, weir-backup.json, gives the format version and lists the other files with
+// their SHA-256, so that a truncated or modified backup is rejected before anything is written. A backup contains
+// private keys and secrets.
 package backup
