@@ -1,3 +1,4 @@
-// Package bandwidth is the limit of a group's link and its schedule: rules of a time of day, days and a rate, of which the
-// first that fits holds, by the clock of a named time zone.
+// Package bandwidth parses and evaluates the schedule that limits the bandwidth of a group's link. A schedule is a list
+// of rules, each with a time range, weekdays and a rate. The first rule that matches the time in the schedule's time
+// zone applies.
 package bandwidth

@@ -9,19 +9,20 @@ import (
 	_ "time/tzdata" // machines without zone files know the zones too
 )
 
-// ErrSchedule says that a text is no schedule.
+// ErrSchedule means that a schedule or rate is invalid.
 var ErrSchedule = errors.New("no schedule of a bandwidth limit")
 
 // Unlimited is the rate of a link without a limit.
 const Unlimited Rate = 0
 
-// RateMin is the smallest limit: below it what one write of a connection takes is longer than a peer's patience.
+// RateMin is the lowest allowed limit. At a lower rate, a single write to a connection would outlast the peer's
+// timeout.
 const RateMin Rate = 512_000
 
 // Rate is in bits per second.
 type Rate int64
 
-// String returns the rate as ParseRate reads it.
+// String formats the rate in the syntax that ParseRate accepts.
 func (r Rate) String() string {
 	switch {
 	case r == Unlimited:
@@ -36,7 +37,7 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%dbit", int64(r))
 }
 
-// ParseRate reads 20Mbit, 1.5Gbit, 800kbit, each with or without /s, or unlimited.
+// ParseRate parses a rate such as 20Mbit, 1.5Gbit or 800kbit, with an optional "/s", or the word "unlimited".
 func ParseRate(s string) (Rate, error) {
 	low := strings.TrimSuffix(strings.ToLower(s), "/s")
 	if low == "unlimited" {
@@ -62,23 +63,23 @@ func ParseRate(s string) (Rate, error) {
 	return 0, fmt.Errorf("%w: %q is no rate such as 20Mbit, 1.5Gbit, 800kbit or unlimited", ErrSchedule, s)
 }
 
-// rule holds a rate for a time of some days.
+// rule sets a rate for a time range on certain weekdays.
 type rule struct {
-	from, to int // minutes of the day; to may be below from, then it ends on the next day
+	from, to int // minutes since midnight; if to is less than from, the range ends on the next day
 	days     [7]bool
 	rate     Rate
 }
 
-// Schedule says which limit holds when. The zero value has none.
+// Schedule gives the bandwidth limit for any time. The zero value is always unlimited.
 type Schedule struct {
 	text  string
 	zone  *time.Location
 	rules []rule
 }
 
-// Parse reads rules separated by semicolons, each of an optional time of day, optional days and a rate, of which the first
-// that fits holds; what none fits is unlimited. "else" before the last one's rate may be written. zone is the name of a time
-// zone (IANA), "" that of the machine.
+// Parse parses rules separated by semicolons. Each rule has an optional time range, optional weekdays and a rate. The
+// first matching rule applies, and without a match the link is unlimited. The last rule may start with "else". zone is
+// an IANA time zone name, or "" for the local zone. For example:
 //
 //	08:00-18:00 mon-fri 20Mbit; 22:00-06:00 unlimited; else 100Mbit
 func Parse(text, zone string) (*Schedule, error) {
@@ -150,7 +151,7 @@ func parseTimes(from, to string) (a, b int, err error) {
 	return a, b, err
 }
 
-// minute reads HH:MM, 24:00 included.
+// minute parses HH:MM, up to and including 24:00, as minutes since midnight.
 func minute(s string) (int, error) {
 	h, m, ok := strings.Cut(s, ":")
 	hour, err1 := strconv.ParseUint(h, 10, 8)
@@ -164,7 +165,7 @@ func minute(s string) (int, error) {
 
 var dayNames = [7]string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
-// parseDays reads mon-fri, sat,sun or mon,wed-fri; a range may go over the end of the week.
+// parseDays parses weekdays such as "mon-fri", "sat,sun" or "mon,wed-fri". A range may wrap around the end of the week.
 func parseDays(s string) (days [7]bool, err error) {
 	for part := range strings.SplitSeq(s, ",") {
 		first, last, ok := strings.Cut(part, "-")
@@ -191,7 +192,8 @@ func dayOf(s string) int {
 	return -1
 }
 
-// fits reports whether the rule holds at minute m of day d. A time over midnight belongs to the day on which it begins.
+// fits reports whether the rule matches minute m of day d. A range across midnight belongs to the day on which it
+// starts.
 func (r rule) fits(d time.Weekday, m int) bool {
 	if r.from < r.to {
 		return r.days[d] && r.from <= m && m < r.to
@@ -199,7 +201,7 @@ func (r rule) fits(d time.Weekday, m int) bool {
 	return r.days[d] && m >= r.from || r.days[(d+6)%7] && m < r.to
 }
 
-// At returns the limit at a moment.
+// At returns the limit at time t.
 func (s *Schedule) At(t time.Time) Rate {
 	if s == nil || s.zone == nil {
 		return Unlimited
@@ -213,7 +215,7 @@ func (s *Schedule) At(t time.Time) Rate {
 	return Unlimited
 }
 
-// Next returns when the limit that holds at t changes; zero if it does not within eight days.
+// Next returns the first time after t at which the limit changes, or the zero time if there is none within eight days.
 func (s *Schedule) Next(t time.Time) time.Time {
 	now := s.At(t)
 	for m := t.Truncate(time.Minute).Add(time.Minute); m.Before(t.Add(8 * 24 * time.Hour)); m = m.Add(time.Minute) {
@@ -232,7 +234,7 @@ func (s *Schedule) String() string {
 	return s.text
 }
 
-// Zone returns the name of the time zone, with that of the machine resolved as far as it can be told.
+// Zone returns the name of the time zone. For the local zone, it gives the abbreviation and UTC offset at t.
 func (s *Schedule) Zone(t time.Time) string {
 	if s == nil || s.zone == nil {
 		return ""
