@@ -23,7 +23,7 @@ const (
 
 	authorityYears = 10
 	leafDays       = 2 * 365
-	clockSkew      = time.Hour // a certificate is valid this long before it was made
+	clockSkew      = time.Hour // certificates are backdated by this much
 )
 
 // Authority signs the certificates of one cluster. Safe for concurrent use.
@@ -33,12 +33,13 @@ type Authority struct {
 	key     *ecdsa.PrivateKey
 }
 
-// NewAuthority makes the authority of a new cluster in folder dir, which must not hold one already.
+// NewAuthority creates the certificate authority (CA) of a new cluster in dir, which must not already contain one.
 func NewAuthority(dir string, now time.Time) (*Authority, error) {
 	return NewAuthorityOf(ident.ClusterID{UUID: ident.NewUUID()}, dir, now)
 }
 
-// NewAuthorityOf makes another authority for a cluster whose own is lost. Certificates of the lost one are worth nothing to it.
+// NewAuthorityOf creates a CA for the given cluster, for example to replace a lost one. Certificates from an earlier CA
+// are not valid under it.
 func NewAuthorityOf(cluster ident.ClusterID, dir string, now time.Time) (*Authority, error) {
 	cert, key, err := makeAuthority(dir, "Weir cluster "+cluster.String(), []*url.URL{{Scheme: "weir", Host: cluster.String()}}, now)
 	if err != nil {
@@ -47,7 +48,7 @@ func NewAuthorityOf(cluster ident.ClusterID, dir string, now time.Time) (*Author
 	return &Authority{cluster, cert, key}, nil
 }
 
-// makeAuthority makes a certificate that others can be signed with, and its key, in folder dir.
+// makeAuthority creates a self-signed CA certificate and its key in dir.
 func makeAuthority(dir, name string, uris []*url.URL, now time.Time) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -111,7 +112,7 @@ func clusterOf(ca *x509.Certificate) (ident.ClusterID, error) {
 	return ident.ClusterID{}, fmt.Errorf("%w: authority without weir://CLUSTER", ErrIdentity)
 }
 
-// Issue makes a key and a certificate for a role and name into folder dir, which must not hold one already.
+// Issue creates a key and a certificate for role and name in dir, which must not already contain them.
 func (a *Authority) Issue(dir string, role Role, name string, now time.Time) (Identity, error) {
 	id := Identity{a.Cluster, role, name}
 	if err := id.valid(); err != nil {
@@ -132,8 +133,8 @@ func (a *Authority) Issue(dir string, role Role, name string, now time.Time) (Id
 	return id, writeIdentity(dir, key, cert, a.cert)
 }
 
-// Sign issues a certificate for the public key of the PKCS #10 request csr, whatever else that asks for. It returns DER.
-// Safe for concurrent use.
+// Sign issues a DER certificate for the public key in the PKCS #10 request csr. It ignores the names and extensions
+// that csr requests. It is safe for concurrent use.
 func (a *Authority) Sign(csr []byte, role, name string) ([]byte, error) {
 	id := Identity{a.Cluster, Role(role), name}
 	if err := id.valid(); err != nil {

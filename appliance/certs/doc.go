@@ -1,11 +1,11 @@
-// Package certs makes and reads the certificates by which the parts of Weir know each other: one authority for a
-// cluster, and one certificate for each provider node, gateway and operator.
+// Package certs creates and loads the certificates with which the parts of Weir authenticate each other. A cluster has
+// one certificate authority (CA), and each provider node, gateway and operator has one certificate.
 //
 // An identity is a URI in the certificate: weir://CLUSTER/node/NAME, weir://CLUSTER/gateway/NAME or
-// weir://CLUSTER/operator/NAME, CLUSTER being the cluster's UUID. Nodes also carry the DNS name that ServerName
-// returns, which no other role gets: so ordinary TLS verification against it proves that the peer is a provider node
-// of this cluster, whatever address it was reached at, and a stolen gateway certificate can not pose as a provider.
+// weir://CLUSTER/operator/NAME, where CLUSTER is the cluster's UUID. Only node certificates also carry the DNS name
+// that ServerName returns. Ordinary TLS verification of that name therefore proves that the peer is a provider node of
+// this cluster, at any address, and a stolen gateway certificate cannot be used to impersonate a provider.
 //
-// A folder holds one identity: ca.crt, node.crt and node.key. The authority's folder holds ca.crt and ca.key; only
-// issuing certificates needs it. Keys are ECDSA P-256 in PKCS #8, files of keys have mode 0600.
+// A directory holds one identity: ca.crt, node.crt and node.key. The CA's directory holds ca.crt and ca.key, and is
+// needed only to issue certificates. Keys are ECDSA P-256 in PKCS #8, and key files have mode 0600.
 package certs

@@ -17,10 +17,10 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// membersFile lists where the members of the cluster answer, one HOST:PORT in each line.
+// membersFile lists the addresses of the cluster's members, one HOST:PORT per line.
 const membersFile = "members"
 
-// Found makes folder dir that of the first node of a new cluster: its authority, with the key, and its own identity.
+// Found sets up dir for the first node of a new cluster. It creates the CA, including its key, and the node's identity.
 func Found(dir, name string, now time.Time) (Identity, error) {
 	return FoundAgain(ident.ClusterID{UUID: ident.NewUUID()}, dir, name, now)
 }
@@ -37,8 +37,8 @@ func FoundAgain(cluster ident.ClusterID, dir, name string, now time.Time) (Ident
 	return a.Issue(dir, Node, name, now)
 }
 
-// PrepareKey returns the key of the machine whose certificate will be in folder dir, and makes it when it is not there
-// yet: who asks for a certificate again must have the same key. ErrExist when the certificate is there already.
+// PrepareKey returns the private key in dir, and creates it if needed. It reuses an existing key, because a repeated
+// certificate request must use the same key. It returns os.ErrExist if dir already contains a certificate.
 func PrepareKey(dir string) (*ecdsa.PrivateKey, error) {
 	if _, err := os.Stat(filepath.Join(dir, certFile)); err == nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, certFile), os.ErrExist)
@@ -57,16 +57,16 @@ func PrepareKey(dir string) (*ecdsa.PrivateKey, error) {
 	return key, writeKey(path, key)
 }
 
-// Enrolled is what a cluster has answered to a machine that it admits.
+// Enrolled is the cluster's response to a successful request to join.
 type Enrolled struct {
-	Certificate []byte   // of the machine, DER
-	Authority   []byte   // its certificate, DER
-	Key         []byte   // of the authority, PKCS #8; empty for all but nodes
+	Certificate []byte   // the new member's certificate, DER
+	Authority   []byte   // the CA certificate, DER
+	Key         []byte   // the CA's key, PKCS #8; only nodes receive it
 	Members     []string // HOST:PORT
 }
 
-// Adopt writes what a cluster has answered into the folder of PrepareKey. The certificate comes last: with it the folder
-// is whole.
+// Adopt stores the cluster's response in the directory that PrepareKey set up. It writes the certificate last, because
+// that file marks the directory as complete.
 func Adopt(dir string, e Enrolled) (Identity, error) {
 	ca, err := x509.ParseCertificate(e.Authority)
 	if err != nil {
@@ -95,7 +95,7 @@ func Adopt(dir string, e Enrolled) (Identity, error) {
 	return id, writeCert(filepath.Join(dir, certFile), cert)
 }
 
-// keepSame takes it that a file of the same authority was there already.
+// keepSame returns err, unless err is os.ErrExist and the existing CA certificate in dir equals ca.
 func keepSame(err error, dir string, ca *x509.Certificate) error {
 	if !errors.Is(err, os.ErrExist) {
 		return err
@@ -107,8 +107,8 @@ func keepSame(err error, dir string, ca *x509.Certificate) error {
 	return err
 }
 
-// SaveMembers writes where the members of the cluster answer; durable on return. A crash leaves the old list or the new one:
-// without any the machine would not find its cluster again.
+// SaveMembers durably stores the addresses of the cluster's members. It replaces the file atomically, because without
+// the list the gateway or node could not find its cluster after a crash.
 func SaveMembers(dir string, members []string) error {
 	path := filepath.Join(dir, membersFile)
 	return durable.ReplaceWith(path, durable.ForAll, func(w io.Writer) error {
@@ -117,7 +117,7 @@ func SaveMembers(dir string, members []string) error {
 	})
 }
 
-// Members reads what SaveMembers wrote; nothing when the folder was not made by joining.
+// Members returns the addresses that SaveMembers stored. The list is empty if dir was not set up by joining a cluster.
 func Members(dir string) ([]string, error) {
 	b, err := os.ReadFile(filepath.Join(dir, membersFile))
 	if errors.Is(err, os.ErrNotExist) {

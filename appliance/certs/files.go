@@ -36,7 +36,7 @@ func writeCert(path string, c *x509.Certificate) error {
 	return writePEM(path, "CERTIFICATE", c.Raw, durable.ForAll)
 }
 
-// writePEM never replaces a file: a key that is overwritten by mistake can not be had again.
+// writePEM creates a PEM file. It never replaces a file, because an overwritten key cannot be recovered.
 func writePEM(path, kind string, der []byte, mode os.FileMode) error {
 	return durable.Create(path, mode, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Role is what the bearer of a certificate may do.
+// Role determines what the holder of a certificate may do.
 type Role string
 
 const (
@@ -20,10 +20,10 @@ const (
 	Operator Role = "operator" // may administer the cluster
 )
 
-// ErrIdentity says that a certificate does not name a part of Weir.
+// ErrIdentity means that a certificate has no valid Weir identity.
 var ErrIdentity = errors.New("certificate carries no weir identity")
 
-// Identity is who a certificate says its bearer is.
+// Identity identifies the holder of a certificate.
 type Identity struct {
 	Cluster ident.ClusterID
 	Role    Role
@@ -44,7 +44,7 @@ func (id Identity) valid() error {
 	return nil
 }
 
-// URI returns id as it stands in a certificate.
+// URI returns id in the form that certificates contain.
 func (id Identity) URI() *url.URL {
 	return &url.URL{Scheme: "weir", Host: id.Cluster.String(), Path: "/" + string(id.Role) + "/" + id.Name}
 }
@@ -56,7 +56,7 @@ func ServerName(cluster ident.ClusterID) string {
 	return "provider." + cluster.String() + ".weir.internal"
 }
 
-// IdentityOf reads the identity of c; ErrIdentity when it has none, or more than one.
+// IdentityOf returns the identity in c. It returns ErrIdentity unless c has exactly one.
 func IdentityOf(c *x509.Certificate) (Identity, error) {
 	var found []Identity
 	for _, u := range c.URIs {

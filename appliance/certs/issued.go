@@ -8,12 +8,13 @@ import (
 	"path/filepath"
 )
 
-// issuedFolder, in that of an authority, has copies of the certificates that were issued there by hand. The cluster node that
-// runs on the folder vouches for them, which a machine that has left with the same key can not.
+// issuedFolder is the subdirectory of a CA's directory with copies of the certificates that were issued there manually.
+// The node that uses this directory vouches for them. A node that has left the cluster cannot, although it has the same
+// CA key.
 const issuedFolder = "issued"
 
-// NoteIssued keeps a copy of the certificate in folder dir with the authority in folder ca. It is public, and readable for all
-// who get into ca: root may issue for a daemon that runs as another user.
+// NoteIssued copies the certificate in dir to the CA's directory ca. The copy is not secret and is readable by
+// everybody who can enter ca, because root may issue certificates for a daemon that runs as another user.
 func NoteIssued(ca, dir string) error {
 	cert, err := readCert(filepath.Join(dir, certFile))
 	if err != nil {
@@ -33,9 +34,9 @@ func NoteIssued(ca, dir string) error {
 	return os.Chmod(folder, 0o755)
 }
 
-// Issued returns what NoteIssued has kept in ca, as far as it can be read.
+// Issued returns the certificates that NoteIssued stored in ca. It skips unreadable files.
 func Issued(ca string) (list []*x509.Certificate) {
-	files, _ := os.ReadDir(filepath.Join(ca, issuedFolder)) // most authorities have none
+	files, _ := os.ReadDir(filepath.Join(ca, issuedFolder)) // the directory usually does not exist
 	for _, f := range files {
 		if cert, err := readCert(filepath.Join(ca, issuedFolder, f.Name())); err == nil {
 			list = append(list, cert)

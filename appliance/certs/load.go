@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// Loaded is one identity with what it takes to prove it.
+// Loaded is an identity together with its certificate, private key and CA certificate.
 type Loaded struct {
 	Identity Identity
-	NotAfter time.Time // as it was loaded
+	NotAfter time.Time // expiry at load time; renewals do not update it
 	dir      string
-	current  atomic.Pointer[tls.Certificate] // changes when it is renewed
+	current  atomic.Pointer[tls.Certificate] // replaced on renewal
 	config   *tls.Config
 	ca       *x509.Certificate
 }
@@ -26,7 +26,7 @@ type Loaded struct {
 // Authority returns the certificate of the authority, DER.
 func (l *Loaded) Authority() []byte { return l.ca.Raw }
 
-// Load reads the identity in folder dir and checks that it is signed by the authority beside it and valid now.
+// Load reads the identity in dir, and checks that the CA certificate in dir signed it and that it is valid at now.
 func Load(dir string, now time.Time) (*Loaded, error) {
 	l, err := Open(dir)
 	if err == nil {
@@ -38,7 +38,7 @@ func Load(dir string, now time.Time) (*Loaded, error) {
 	return l, nil
 }
 
-// Open is Load for a certificate that may have ended, or not begun.
+// Open is like Load, but accepts a certificate that has expired or is not yet valid.
 func Open(dir string) (*Loaded, error) {
 	ca, err := readCert(filepath.Join(dir, caFile))
 	if err != nil {
@@ -83,7 +83,7 @@ func missing(dir string, err error) error {
 	return err
 }
 
-// Valid returns why the cluster would not take the certificate at a time, with the way out.
+// Valid returns an error with advice if the certificate is not yet valid at now, or if it or the CA has expired.
 func (l *Loaded) Valid(now time.Time) error {
 	cert, file := l.leaf(), certFile
 	var advice string
@@ -101,14 +101,14 @@ func (l *Loaded) Valid(now time.Time) error {
 		cert.NotBefore.Format(time.DateTime), cert.NotAfter.Format(time.DateTime), now.UTC().Format(time.DateTime), advice)
 }
 
-// TLS returns a configuration for both ends of the provider port: as client it accepts only provider nodes of the
-// cluster, as server it asks for a certificate of the cluster. The caller owns it.
+// TLS returns a configuration for both ends of a connection to the provider port. As a client, it accepts only the
+// cluster's provider nodes. As a server, it requires a certificate from the cluster's CA. The caller owns the result.
 func (l *Loaded) TLS() *tls.Config { return l.config.Clone() }
 
-// At has configurations that TLS returns from here on hold certificates against the time that now tells.
+// At sets the clock against which configurations from later calls of TLS check certificates.
 func (l *Loaded) At(now func() time.Time) { l.config.Time = now }
 
-// Info is what a certificate says, for people.
+// Info describes a certificate for display.
 type Info struct {
 	File        string    `json:"file"`
 	Identity    string    `json:"identity"`
@@ -118,7 +118,7 @@ type Info struct {
 	Authority   bool      `json:"authority"`
 }
 
-// Show describes the certificate file at path, or those of the folder at path.
+// Show describes the certificate file at path, or all certificates in it if path is a directory.
 func Show(path string) ([]Info, error) {
 	st, err := os.Stat(path)
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Renew returns a certificate, DER, for the key and identity of old that ends two years from now, or with the authority. It begins
-// when old did: so a clock that is ahead makes none that is useless once the clock is right, and what was revoked by its time of
-// issue stays so.
+// Renew returns a DER certificate for the key and identity of old. It expires two years from now, or with the CA if
+// that is earlier. It keeps the NotBefore of old, for two reasons: a certificate renewed under a fast clock stays valid
+// once the clock is corrected, and a revocation by time of issue still applies.
 func (a *Authority) Renew(old *x509.Certificate, now time.Time) ([]byte, error) {
 	if err := old.CheckSignatureFrom(a.cert); err != nil {
 		return nil, fmt.Errorf("the certificate is not of this authority: %w", err)
@@ -36,7 +36,8 @@ func (a *Authority) Renew(old *x509.Certificate, now time.Time) ([]byte, error) 
 	return x509.CreateCertificate(rand.Reader, t, a.cert, old.PublicKey, a.key)
 }
 
-// RenewIn renews the certificate in folder dir, where its key need not be, and describes the new one. Durable on return.
+// RenewIn durably renews the certificate in dir and describes the new one. It does not need the certificate's private
+// key.
 func (a *Authority) RenewIn(dir string, now time.Time) (Info, error) {
 	path := filepath.Join(dir, certFile)
 	old, err := readCert(path)
@@ -59,7 +60,8 @@ func replaceCert(path string, der []byte) error {
 	})
 }
 
-// FollowRenewals has configurations that TLS returns from here on show the newest certificate that a Renewer has got.
+// FollowRenewals makes configurations from later calls of TLS present the newest certificate that a Renewer has
+// obtained.
 func (l *Loaded) FollowRenewals() {
 	l.config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return l.current.Load(), nil }
 	l.config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.current.Load(), nil }
@@ -67,7 +69,7 @@ func (l *Loaded) FollowRenewals() {
 
 func (l *Loaded) leaf() *x509.Certificate { return l.current.Load().Leaf }
 
-// use shows cert in all handshakes from now on, if it is a renewal of the present one.
+// use presents cert in all future handshakes. It fails unless cert is a renewal of the current certificate.
 func (l *Loaded) use(cert *x509.Certificate) error {
 	old := l.current.Load()
 	id, err := IdentityOf(cert)

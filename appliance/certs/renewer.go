@@ -14,25 +14,27 @@ import (
 )
 
 const (
-	renewBefore = leafDays / 2 * 24 * time.Hour // its end
-	lookEvery   = time.Second                   // at the clock, which may be set
-	// After a failure the wait doubles, up to these.
+	renewBefore = leafDays / 2 * 24 * time.Hour // remaining lifetime at which renewal starts
+	lookEvery   = time.Second                   // polls the clock, because it may be stepped
+	// The retry delay doubles up to these limits, for a valid and an expired certificate respectively.
 	retryValidMax = time.Hour
 	retryEndedMax = 10 * time.Second
 )
 
-// Renewer renews a certificate at half of its life. All fields are required. One call at a time.
+// Renewer renews a certificate halfway through its lifetime. All exported fields are required. It is not safe for
+// concurrent use.
 type Renewer struct {
 	Loaded       *Loaded
-	AuthorityDir string                                             // where this machine may have the authority's key
-	Ask          func(context.Context, *tls.Config) ([]byte, error) // has the cluster renew it; DER
+	AuthorityDir string                                             // directory that may contain the CA's key
+	Ask          func(context.Context, *tls.Config) ([]byte, error) // requests a renewal from the cluster; returns DER
 	Now          func() time.Time
-	Tell         func(end time.Time, err error) // of each renewal, and of the first failure in a row
+	Tell         func(end time.Time, err error) // reports each renewal, and the first of consecutive failures
 
 	failing bool
 }
 
-// Keep renews the certificate whenever that is due, until ctx ends. It also takes up one that was renewed in the folder.
+// Keep renews the certificate whenever renewal is due, until ctx ends. It also picks up a certificate that another
+// process has renewed on disk.
 func (r *Renewer) Keep(ctx context.Context) {
 	var tried time.Time
 	for wait := lookEvery; ; {
@@ -61,7 +63,7 @@ func (r *Renewer) reread() bool {
 	return true
 }
 
-// Renew tries once: with the authority's key where this machine has it, else at the cluster.
+// Renew makes one attempt to renew. It uses the CA's key if that is available locally, and otherwise asks the cluster.
 func (r *Renewer) Renew(ctx context.Context) {
 	if err := r.renew(ctx); ctx.Err() == nil {
 		r.tell(err)
@@ -96,7 +98,7 @@ func (r *Renewer) renew(ctx context.Context) error {
 	r.failing = false
 	path := filepath.Join(r.Loaded.dir, certFile)
 	if there, err := readCert(path); err == nil && string(there.RawSubjectPublicKeyInfo) != string(cert.RawSubjectPublicKeyInfo) {
-		return nil // one with a new key waits for the next start
+		return nil // keep the certificate with a new key, which the next start loads
 	}
 	if err := replaceCert(path, der); err != nil {
 		return fmt.Errorf("the new certificate is in use but not saved, so each start renews it again: %w", err)

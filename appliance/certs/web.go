@@ -24,15 +24,15 @@ const (
 	webRenewBefore = 30 * 24 * time.Hour
 )
 
-// signer signs the certificates of a port; nil: they sign themselves.
+// signer is the CA that signs a server certificate. A nil signer means that the certificate is self-signed.
 type signer struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// OpenNBD is OpenWeb for the NBD server, whose certificate is signed by an authority in the same folder: QEMU trusts no other
-// certificates than those of authorities, and clients need no other file when the certificate is made anew. One that an
-// earlier version has made, which clients may know, stays until its end.
+// OpenNBD is like OpenWeb, but for the NBD server, whose certificate is signed by a CA in the same directory. QEMU
+// trusts only CA certificates, and with a CA, clients need no new file after a renewal. An existing self-signed
+// certificate is kept until it is due for renewal, because clients may already trust it.
 func OpenNBD(dir string, names []string, now time.Time) (*Web, error) {
 	return openWeb(dir, names, now, func() (*signer, error) {
 		cert, err := readCert(filepath.Join(dir, caFile))
@@ -48,15 +48,15 @@ func OpenNBD(dir string, names []string, now time.Time) (*Web, error) {
 	})
 }
 
-// Web is the certificate of an admin port: people and commands trust it by its fingerprint, or by having the file.
+// Web is the server certificate of an admin port. Clients trust it by its fingerprint or by a copy of the file.
 type Web struct {
 	Certificate tls.Certificate
 	PEM         []byte
 	Fingerprint string // SHA-256 of the certificate, hexadecimal
 }
 
-// OpenWeb reads the certificate of the admin port in folder dir. It is made, for names (host names and addresses), when
-// there is none, and made anew when it is near its end. A person may put one of their own there.
+// OpenWeb loads the admin port's certificate from dir. If there is none, or the generated one is about to expire, it
+// generates one for names (host names and addresses). A certificate that an administrator put there is never replaced.
 func OpenWeb(dir string, names []string, now time.Time) (*Web, error) {
 	return openWeb(dir, names, now, func() (*signer, error) { return nil, nil })
 }
@@ -80,14 +80,14 @@ func openWeb(dir string, names []string, now time.Time, by func() (*signer, erro
 	return readWeb(dir)
 }
 
-// WebFiles returns the paths of certificate and key in a folder of OpenWeb.
+// WebFiles returns the paths of the certificate and the key that OpenWeb uses in dir.
 func WebFiles(dir string) (cert, key string) {
 	return filepath.Join(dir, webCertFile), filepath.Join(dir, webKeyFile)
 }
 
 const webSubject = "Weir admin"
 
-// ownMade reports whether c is one that makeWeb has made, which may be replaced.
+// ownMade reports whether makeWeb generated c. Only such a certificate may be replaced.
 func ownMade(c *x509.Certificate) bool { return c.Subject.CommonName == webSubject }
 
 func readWeb(dir string) (*Web, error) {
