@@ -11,22 +11,22 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Alerts is what people are told of, and how. Secrets are in files of their own.
+// Alerts configures the alert rules and their receivers. Secrets are kept in separate files.
 type Alerts struct {
 	Rules    map[RuleName]AlertRule `yaml:"rules"`
 	Webhooks []Webhook              `yaml:"webhooks"`
 	SMTP     []SMTP                 `yaml:"smtp"`
 }
 
-// RuleName is the name of a rule of alerts.
+// RuleName is the name of an alert rule.
 type RuleName string
 
-// RuleNames are those that there are; package alerts says what each watches.
+// RuleNames lists all alert rules. Package alerts defines them.
 var RuleNames = []RuleName{"lag", "log_budget", "read_only", "verify_mismatch", "disk_conflict", "node_down", "majority", "node_full", "bucket",
 	"node_lacks", "capacity", "quota", "lock_room", "certificate", "scrambled", "initiator_name",
 	"disk_failed", "provider_unreachable", "gateway_silent", "health"}
 
-// Check refuses a name that no rule has.
+// Check returns an error if no rule has this name.
 func (r RuleName) Check() error {
 	if !slices.Contains(RuleNames, r) {
 		return fmt.Errorf("alerts: rule %q is not known; there are %v", string(r), RuleNames)
@@ -34,7 +34,7 @@ func (r RuleName) Check() error {
 	return nil
 }
 
-// Set takes the text of a name.
+// Set sets r to s and checks that such a rule exists.
 func (r *RuleName) Set(s string) error {
 	*r = RuleName(s)
 	return r.Check()
@@ -48,7 +48,7 @@ var fractionRules = []RuleName{"log_budget", "capacity", "quota", "lock_room"}
 
 func (r RuleName) limitKey() string { return "alerts.rules." + string(r) + ".limit" }
 
-// checkFractions finds limits at which an alert would never fire, or never end.
+// checkFractions rejects limits outside 0 to 1, with which an alert would never fire or never resolve.
 func (a *Alerts) checkFractions() error {
 	var errs []error
 	for _, r := range fractionRules {
@@ -59,7 +59,7 @@ func (a *Alerts) checkFractions() error {
 	return all(errs...)
 }
 
-// AlertRule changes a rule; what is not named stays as it is.
+// AlertRule overrides the settings of a rule. Unset fields keep their defaults.
 type AlertRule struct {
 	Off   bool      `yaml:"off"`
 	Limit *float64  `yaml:"limit"`
@@ -70,7 +70,7 @@ type AlertRule struct {
 type Webhook struct {
 	URL       string `yaml:"url"`
 	TokenFile string `yaml:"token_file"` // sent as bearer token
-	CAFile    string `yaml:"ca_file"`    // PEM with authorities besides the system's
+	CAFile    string `yaml:"ca_file"`    // PEM file with CAs to trust in addition to the system's
 }
 
 // SMTP is a mail server that gets alerts.
@@ -82,11 +82,12 @@ type SMTP struct {
 	PasswordFile string   `yaml:"password_file"`
 	From         string   `yaml:"from"`
 	To           []string `yaml:"to"`
-	Hello        string   `yaml:"hello"` // the name that this machine greets with; default: its own
-	OAuth        OAuth    `yaml:"oauth"` // PasswordFile then holds the client's secret
+	Hello        string   `yaml:"hello"` // name for EHLO; default: the host name
+	OAuth        OAuth    `yaml:"oauth"` // if set, PasswordFile holds the client secret
 }
 
-// OAuth says where the tokens for a login come from (RFC 6749, section 4.4). The zero value: the login is by password.
+// OAuth configures how tokens for an SMTP login are obtained (RFC 6749, section 4.4). The zero value selects login by
+// password.
 type OAuth struct {
 	TokenURL string `yaml:"token_url"`
 	ClientID string `yaml:"client_id"`

@@ -16,21 +16,21 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// Off is the address of a listener that is not wanted.
+// Off is the address that disables a listener.
 const Off = "off"
 
-// Config is everything that can be set. The tag "for" lists the commands that use a field, where not all do; see Ineffective.
+// Config holds all settings. If only some commands use a field, its "for" tag lists them; see Ineffective.
 type Config struct {
-	Data  string `yaml:"data"`  // folder for everything that is kept
+	Data  string `yaml:"data"`  // directory for all persistent state
 	Name  string `yaml:"name"`  // of this gateway or node
-	Certs string `yaml:"certs"` // folder with ca.crt, node.crt, node.key
+	Certs string `yaml:"certs"` // directory with ca.crt, node.crt, node.key
 
-	Memory Size `yaml:"memory"` // that the process takes at most; 0: a quarter of the machine's
+	Memory Size `yaml:"memory"` // memory limit of the process; 0: a quarter of the system's memory
 
 	Admin    string `yaml:"admin"`     // HOST:PORT, port 0 for any, or "off"
-	AdminTLS string `yaml:"admin_tls"` // auto: outside loopback; on; off
+	AdminTLS string `yaml:"admin_tls"` // on, off, or auto: on except for loopback
 	Surface  `yaml:",inline"`
-	Hosts    []string `yaml:"hosts"` // names besides addresses under which the page may be asked for
+	Hosts    []string `yaml:"hosts"` // host names, besides IP addresses, accepted in requests for the web page
 
 	// Gateway.
 	NBD         string `yaml:"nbd" for:"gateway up"`
@@ -40,38 +40,38 @@ type Config struct {
 	Groups      []Group  `yaml:"groups" for:"gateway up"`
 	Volumes     []Volume `yaml:"volumes" for:"gateway up"`
 	Disks       []Disk   `yaml:"disks" for:"gateway up"`
-	Epoch       Duration `yaml:"epoch" for:"gateway up"`       // seal at least so often
-	EpochBytes  Size     `yaml:"epoch_bytes" for:"gateway up"` // seal after so much was written
+	Epoch       Duration `yaml:"epoch" for:"gateway up"`       // maximum duration of an epoch
+	EpochBytes  Size     `yaml:"epoch_bytes" for:"gateway up"` // bytes written after which an epoch is sealed
 	LogBudget   Size     `yaml:"log_budget" for:"gateway up"`
 	Replication Switch   `yaml:"replication" for:"gateway up"`
-	Writes      Writes   `yaml:"writes"` // when writes to volumes without a choice of their own are answered
+	Writes      Writes   `yaml:"writes"` // when writes are acknowledged, unless the volume overrides it
 
-	Sensitivity engine.Sensitivity `yaml:"sensitivity" for:"gateway up"` // of volumes that do not have their own
-	Model       string             `yaml:"model" for:"gateway up"`       // file of the model that decides about packaging; empty: the shipped one
-	IndexBytes  Size               `yaml:"index_bytes" for:"gateway up"` // memory that the index of earlier content may grow to; 0: 0.1 % of the volumes and 32 MiB, within Memory
-	Takeover    bool               `yaml:"takeover" for:"gateway up"`    // take the group from another gateway
+	Sensitivity engine.Sensitivity `yaml:"sensitivity" for:"gateway up"` // default for volumes without their own
+	Model       string             `yaml:"model" for:"gateway up"`       // file with the model that chooses the packaging; empty: the built-in model
+	IndexBytes  Size               `yaml:"index_bytes" for:"gateway up"` // memory limit of the deduplication index; 0: 0.1 % of the volumes plus 32 MiB, within Memory
+	Takeover    bool               `yaml:"takeover" for:"gateway up"`    // take over the group from another gateway
 
 	RPO    Duration `yaml:"rpo" for:"gateway up"` // recovery point objective of groups without their own; 0: none
-	Alerts Alerts   `yaml:"alerts"`               // who is told what is wrong
+	Alerts Alerts   `yaml:"alerts"`               // alert rules and receivers
 
-	Limit     string `yaml:"limit" for:"gateway up"`      // schedule of the link's limit (appliance/bandwidth); empty: none
-	LimitZone string `yaml:"limit_zone" for:"gateway up"` // its time zone; empty: the machine's
+	Limit     string `yaml:"limit" for:"gateway up"`      // bandwidth schedule of the link (appliance/bandwidth); empty: unlimited
+	LimitZone string `yaml:"limit_zone" for:"gateway up"` // time zone of Limit; empty: local
 
 	// Provider.
 	Listen    string `yaml:"listen" for:"provider up"`    // HOST:PORT of the provider port
-	Advertise string `yaml:"advertise" for:"provider up"` // HOST:PORT at which others reach it; as Listen when empty
-	Bootstrap bool   `yaml:"bootstrap" for:"provider up"` // begin a new cluster with this node
+	Advertise string `yaml:"advertise" for:"provider up"` // HOST:PORT at which others reach this node; empty: Listen
+	Bootstrap bool   `yaml:"bootstrap" for:"provider up"` // create a new cluster with this node
 	Join      string `yaml:"join" for:"provider"`         // HOST:PORT of a member
-	Replicas  int    `yaml:"replicas" for:"provider up"`  // replication factor of a cluster begun here; 0: the default
-	KeepLast  int    `yaml:"keep_last" for:"provider up"` // unnamed points kept of a new group; 0: the default, -1: all
+	Replicas  int    `yaml:"replicas" for:"provider up"`  // replication factor of a cluster created here; 0: the default
+	KeepLast  int    `yaml:"keep_last" for:"provider up"` // unnamed recovery points that a new group keeps; 0: the default, -1: all
 
-	ScrubEvery Duration `yaml:"scrub_every" for:"provider up"` // how long after a scrub the node begins one by itself; 0: never
+	ScrubEvery Duration `yaml:"scrub_every" for:"provider up"` // time between automatic scrubs; 0: never
 
 	Encryption Encryption `yaml:"encryption" for:"provider up"` // of packs at rest
-	Lending    string     `yaml:"lending"`                      // whose content is borrowed instead of sent: cluster, gateway or off
-	S3         S3         `yaml:"s3" for:"provider up"`         // where store packs end up
+	Lending    string     `yaml:"lending"`                      // scope of deduplication: cluster, gateway or off
+	S3         S3         `yaml:"s3" for:"provider up"`         // bucket for store packs
 
-	DiskPlaces []string `yaml:"disk_places" for:"provider up"` // folders, devices and NBD servers that may take disks; empty: any
+	DiskPlaces []string `yaml:"disk_places" for:"provider up"` // directories, devices and NBD servers allowed for standby disks; empty: any
 
 	ServeNBD   string `yaml:"serve_nbd" for:"provider"`   // HOST:PORT at which a provider serves its clones
 	ServeISCSI string `yaml:"serve_iscsi" for:"provider"` // the same over iSCSI
@@ -79,15 +79,15 @@ type Config struct {
 	source source
 }
 
-// Volume is a volume to open, or to make when there is none of the name.
+// Volume configures a volume, which is created if none of that name exists.
 type Volume struct {
 	Name      string `yaml:"name"`
-	Group     string `yaml:"group,omitempty"` // in which it is made; empty: main
+	Group     string `yaml:"group,omitempty"` // group in which to create it; empty: main
 	Size      Size   `yaml:"size"`
 	BlockSize int    `yaml:"block_size"`
 }
 
-// Disk is a destination disk to add when the volume does not have it yet.
+// Disk configures a standby disk, which is added if the volume does not have it yet.
 type Disk struct {
 	Volume string `yaml:"volume"`
 	Kind   string `yaml:"kind"`
@@ -96,7 +96,7 @@ type Disk struct {
 	Policy string `yaml:"policy"`
 }
 
-// Default returns the configuration before file and flags.
+// Default returns the configuration before the file and the flags are applied.
 func Default() Config {
 	return Config{
 		Admin: "127.0.0.1:8480", AdminTLS: "auto", NBD: "127.0.0.1:10809", ISCSI: "127.0.0.1:3260", Listen: "127.0.0.1:8481",
@@ -107,12 +107,12 @@ func Default() Config {
 	}
 }
 
-// DefaultBlockSize is the logical block of a volume that does not name one: what every client and guest boots from.
+// DefaultBlockSize is the default logical block size of a volume, in bytes. Every client and guest can boot from it.
 const DefaultBlockSize = 512
 
 var volumeName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}$`)
 
-// CheckVolumeName refuses names that do not fit export names, iSCSI names and file names alike.
+// CheckVolumeName accepts only names that are also valid in NBD export names, iSCSI names and file names.
 func CheckVolumeName(name string) error {
 	if !volumeName.MatchString(name) {
 		return fmt.Errorf("volume name %q: want 1 to 64 of a-z, 0-9, dot, dash and underscore, beginning with a letter or digit", name)
@@ -147,7 +147,7 @@ func ParseVolume(s string) (Volume, error) {
 	return v, v.check()
 }
 
-// UnmarshalYAML implements yaml.Unmarshaler: a volume is written with its keys, or in one word as for the flag.
+// UnmarshalYAML implements yaml.Unmarshaler. It accepts a mapping, or a string in the syntax of ParseVolume.
 func (v *Volume) UnmarshalYAML(n *yaml.Node) (err error) {
 	if n.Kind != yaml.ScalarNode {
 		type keys Volume
@@ -178,7 +178,7 @@ func (v *Volume) check() error {
 	return nil
 }
 
-// ParseDisk reads VOLUME:KIND:PLACE; the place may hold colons.
+// ParseDisk parses VOLUME:KIND:PLACE. PLACE may contain colons.
 func ParseDisk(s string) (Disk, error) {
 	part := strings.SplitN(s, ":", 3)
 	if len(part) != 3 {
@@ -194,7 +194,7 @@ var (
 	DiskPolicies = []string{"refuse", "resync", "overwrite"}
 )
 
-// UnmarshalYAML implements yaml.Unmarshaler: a disk is written with its keys, or in one word as for the flag.
+// UnmarshalYAML implements yaml.Unmarshaler. It accepts a mapping, or a string in the syntax of ParseDisk.
 func (d *Disk) UnmarshalYAML(n *yaml.Node) (err error) {
 	if n.Kind != yaml.ScalarNode {
 		type keys Disk
@@ -223,7 +223,7 @@ func (d *Disk) check() error {
 	return nil
 }
 
-// check looks at what every role needs.
+// check validates the settings that all roles share.
 func (c *Config) check() error {
 	var errs []error
 	for name, addr := range map[string]string{"admin": c.Admin, "listen": c.Listen,
@@ -270,7 +270,7 @@ func checkAddress(name, addr string) error {
 	return nil
 }
 
-// checkPort looks whether addr is HOST:PORT with a port that can be.
+// checkPort checks that addr is HOST:PORT with a valid port.
 func checkPort(addr string) error {
 	_, port, err := net.SplitHostPort(addr)
 	if err == nil {
@@ -279,12 +279,12 @@ func checkPort(addr string) error {
 	return err
 }
 
-// refuse is an error in the first of keys that the file has.
+// refuse returns an error that is located at the first of keys that the file contains.
 func (c *Config) refuse(text string, keys ...string) error {
 	return c.source.locate(in(errors.New(text), keys...), "", 0)
 }
 
-// CheckUp looks at a gateway with its own provider.
+// CheckUp validates the configuration for weir up, which runs a gateway with its own provider.
 func (c *Config) CheckUp() error {
 	if len(c.Providers) > 0 || c.Join != "" {
 		return c.refuse("weir up brings its own provider; use weir gateway --providers for another one", "providers", "join")
@@ -292,7 +292,7 @@ func (c *Config) CheckUp() error {
 	return c.check()
 }
 
-// CheckGateway looks at a gateway.
+// CheckGateway validates the configuration for a gateway.
 func (c *Config) CheckGateway() error {
 	if len(c.Providers) == 0 {
 		return errors.New("a gateway needs --providers, HOST:PORT of one provider node or more")
@@ -300,7 +300,7 @@ func (c *Config) CheckGateway() error {
 	return c.check()
 }
 
-// CheckProvider looks at a provider node.
+// CheckProvider validates the configuration for a provider node.
 func (c *Config) CheckProvider() error {
 	switch {
 	case c.Listen == Off || c.Listen == "":

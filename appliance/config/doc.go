@@ -1,3 +1,3 @@
-// Package config is what a person can set: the same fields by flags and by a YAML file (--config FILE), read strictly.
-// A key that is not known, a value of the wrong form and a contradiction are errors that name the line.
+// Package config defines the daemon's settings, which can be given as flags or in a YAML file (--config FILE). The file
+// is parsed strictly: unknown keys, malformed values and contradictory settings are errors that name the line.
 package config

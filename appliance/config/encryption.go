@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Encryption says how a provider encrypts its packs at rest. Off when neither a key file nor a command is set.
+// Encryption configures how a provider encrypts its packs at rest. It is off unless a key file or a command is set.
 type Encryption struct {
 	KeyFile  string          `yaml:"key_file"`  // wraps the data keys: 64 hexadecimal digits, or 32 bytes
-	Command  []string        `yaml:"command"`   // wraps and unwraps instead: program and arguments
-	Older    EncryptionOlder `yaml:"older"`     // what is being replaced
-	NewPacks Switch          `yaml:"new_packs"` // off: new packs are in the clear, old ones stay readable
+	Command  []string        `yaml:"command"`   // alternative to KeyFile: program and arguments that wrap and unwrap
+	Older    EncryptionOlder `yaml:"older"`     // previous wrapping keys, during a rotation
+	NewPacks Switch          `yaml:"new_packs"` // off: new packs are unencrypted, and old ones stay readable
 }
 
-// EncryptionOlder is what unwraps data keys that are to be wrapped anew.
+// EncryptionOlder lists the previous key files or command. They unwrap the data keys that are still to be rewrapped.
 type EncryptionOlder struct {
 	KeyFiles []string `yaml:"key_files"`
 	Command  []string `yaml:"command"`
@@ -31,7 +31,7 @@ func (e *Encryption) check() error {
 	return nil
 }
 
-// CheckKeys looks at what is needed to look after the keys of a provider.
+// CheckKeys validates the settings that are needed to manage a provider's keys.
 func (c *Config) CheckKeys() error {
 	if c.Data == "" {
 		return errors.New("no data folder: give --data DIR or data: in the file")

@@ -10,11 +10,11 @@ import (
 	"github.com/weirstor/weir/appliance/strict"
 )
 
-// fileBytesMax bounds a configuration file.
+// fileBytesMax is the maximum size of a configuration file.
 const fileBytesMax = 1 << 20
 
-// ReadFile lays the YAML file at path over c. Keys that are not known are errors with their line; so is a key given
-// twice. On error c is not changed.
+// ReadFile applies the settings in the YAML file at path to c. Unknown and duplicate keys are errors that name their
+// line. On error, c is unchanged.
 func (c *Config) ReadFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -36,7 +36,7 @@ func (c *Config) ReadFile(path string) error {
 	return nil
 }
 
-// read lays the YAML in b over c, and returns what stands where in it.
+// read applies the YAML in b to c, and returns the line and value of each entry by its key path.
 func (c *Config) read(b []byte) (map[string]entry, error) {
 	root, err := strict.Parse(b)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 
 var listIndex = regexp.MustCompile(`\.\d+`)
 
-// normalize rewrites a value that can mean only one thing into the form that its field reads. What it does not understand it
-// leaves to be refused.
+// normalize rewrites an unambiguous alternative spelling of a value into the form that its field parses. It leaves
+// other values for the decoder to reject.
 func normalize(path string, n *yaml.Node) {
 	if n.ShortTag() == "!!null" {
 		return
@@ -23,7 +23,7 @@ func normalize(path string, n *yaml.Node) {
 	switch listIndex.ReplaceAllString(path, "[]") {
 	case "volumes", "providers", "hosts":
 		toList(n, strings.Split(n.Value, ","))
-	case "disks", "alerts.smtp[].to": // a comma may be a part of a path or of a name
+	case "disks", "alerts.smtp[].to": // a path or a name may contain a comma
 		if !strings.Contains(n.Value, ",") {
 			toList(n, []string{n.Value})
 		}
@@ -54,7 +54,7 @@ func rewrite(n *yaml.Node, f func(string) string) {
 	}
 }
 
-// toList makes a list of a scalar.
+// toList replaces the scalar n with a sequence of items.
 func toList(n *yaml.Node, items []string) {
 	if n.Kind != yaml.ScalarNode {
 		return
@@ -65,7 +65,7 @@ func toList(n *yaml.Node, items []string) {
 	}
 }
 
-// toCommas makes a scalar of a list of scalars.
+// toCommas replaces a sequence of scalars with one comma-separated scalar.
 func toCommas(n *yaml.Node) {
 	if n.Kind != yaml.SequenceNode {
 		return
@@ -80,7 +80,7 @@ func toCommas(n *yaml.Node) {
 	*n = yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: strings.Join(items, ","), Line: n.Line}
 }
 
-// toWord reads "web: 20G", which is a mapping to YAML, as web:20G, unless web is one of keys.
+// toWord rewrites "web: 20G", which YAML parses as a mapping, to the scalar "web:20G", unless "web" is one of keys.
 func toWord(n *yaml.Node, keys ...string) {
 	if n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[1].Kind == yaml.ScalarNode && !slices.Contains(keys, n.Content[0].Value) {
 		*n = yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: n.Content[0].Value + ":" + n.Content[1].Value, Line: n.Line}
@@ -115,7 +115,8 @@ func inSeconds(s string) string {
 	return s
 }
 
-// asFraction reads 95% and 95 as 0.95. A number a little above 1 may be meant as a fraction that is never reached, and stays.
+// asFraction rewrites 95% and 95 to 0.95. It leaves a number between 1 and 10 unchanged, because that may be meant as a
+// fraction that is never reached.
 func asFraction(s string) string {
 	number, percent := strings.CutSuffix(s, "%")
 	if f, err := strconv.ParseFloat(strings.TrimSpace(number), 64); err == nil && (percent || f >= 10 && f <= 100) {

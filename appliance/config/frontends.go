@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// Frontends is how clients reach volumes, beside the addresses.
+// Frontends holds the NBD and iSCSI settings other than the listen addresses.
 type Frontends struct {
 	NBDTLS        string `yaml:"nbd_tls"`                        // off, allow or require
-	NBDTLSCert    string `yaml:"nbd_tls_cert"`                   // PEM file with the certificate of the frontend and what leads to its authority
+	NBDTLSCert    string `yaml:"nbd_tls_cert"`                   // PEM file with the server's certificate chain
 	NBDTLSKey     string `yaml:"nbd_tls_key"`                    // PEM file
-	NBDTLSClients string `yaml:"nbd_tls_clients"`                // PEM file with authorities; clients have to show a certificate of one of them
-	ISCSIPortals  string `yaml:"iscsi_portals" for:"gateway up"` // HOST:PORT,… that discovery tells instead of where the frontend listens
+	NBDTLSClients string `yaml:"nbd_tls_clients"`                // PEM file with CAs; clients must present a certificate from one of them
+	ISCSIPortals  string `yaml:"iscsi_portals" for:"gateway up"` // HOST:PORT,… that discovery advertises instead of the listen addresses
 }
 
 // TLSModes are the values of Frontends.NBDTLS.
 var TLSModes = []string{"off", "allow", "require"}
 
-// Listener is one place where a frontend listens.
+// Listener is an address on which a frontend listens.
 type Listener struct {
 	Network string // "tcp" or "unix"
 	Address string
@@ -79,7 +79,7 @@ func parseListener(s string) (Listener, error) {
 	return Listener{"tcp", s}, checkPort(s)
 }
 
-// checkFrontends looks at all that concerns the frontends.
+// checkFrontends validates the NBD and iSCSI settings.
 func (c *Config) checkFrontends() error {
 	var errs []error
 	for name, addr := range map[string]string{"nbd": c.NBD, "iscsi": c.ISCSI} {

@@ -14,10 +14,10 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// GroupsMax is how many groups a gateway has at most, main among them.
+// GroupsMax is the maximum number of groups on a gateway, including main.
 const GroupsMax = 256
 
-// Group is a group to make when there is none of the name, and its settings. What is zero is as for the gateway.
+// Group configures a group, which is created if none of that name exists. Zero fields use the gateway's settings.
 type Group struct {
 	Name    string   `yaml:"name"`
 	Volumes []Volume `yaml:"volumes"`
@@ -27,7 +27,7 @@ type Group struct {
 	Limit   string   `yaml:"limit"`
 }
 
-// UnmarshalYAML implements yaml.Unmarshaler: a group is written with its keys, or as its name.
+// UnmarshalYAML implements yaml.Unmarshaler. It accepts a mapping, or just the group's name.
 func (g *Group) UnmarshalYAML(n *yaml.Node) error {
 	if n.Kind == yaml.ScalarNode {
 		*g = Group{Name: n.Value}
@@ -37,7 +37,8 @@ func (g *Group) UnmarshalYAML(n *yaml.Node) error {
 	return n.Decode((*keys)(g))
 }
 
-// CheckGroupName refuses what is no name of a volume, or could be taken for a UUID or for a folder of a restore.
+// CheckGroupName applies the rules for volume names, and also rejects names that look like a UUID or like a directory
+// that a restore creates.
 func CheckGroupName(name string) error {
 	switch _, err := ident.ParseUUID(name); {
 	case !volumeName.MatchString(name):
@@ -50,7 +51,7 @@ func CheckGroupName(name string) error {
 	return nil
 }
 
-// Group returns the settings of a group; zero if it has none.
+// Group returns the settings of the named group, or the zero Group if it has none.
 func (c *Config) Group(name string) Group {
 	if i := slices.IndexFunc(c.Groups, func(g Group) bool { return g.Name == name }); i >= 0 {
 		return c.Groups[i]
@@ -58,7 +59,7 @@ func (c *Config) Group(name string) Group {
 	return Group{}
 }
 
-// GroupNames returns main and all groups that are named, also by a volume, sorted.
+// GroupNames returns the sorted names of main, the configured groups and the groups that volumes refer to.
 func (c *Config) GroupNames() []string {
 	names := []string{api.DefaultGroup}
 	for _, g := range c.Groups {
@@ -71,7 +72,7 @@ func (c *Config) GroupNames() []string {
 	return slices.Compact(names)
 }
 
-// AllVolumes returns the volumes of all groups, each with its group.
+// AllVolumes returns the volumes of all groups, with Volume.Group filled in.
 func (c *Config) AllVolumes() (all []Volume) {
 	for _, g := range append([]Group{{Name: api.DefaultGroup, Volumes: c.Volumes}}, c.Groups...) {
 		for _, v := range g.Volumes {
@@ -82,7 +83,7 @@ func (c *Config) AllVolumes() (all []Volume) {
 	return all
 }
 
-// checkGroups looks at the groups and at all volumes.
+// checkGroups validates all groups and volumes.
 func (c *Config) checkGroups() error {
 	volumes, groups := make(map[string]bool), make(map[string]bool)
 	errs := []error{checkVolumes(c.Volumes, "", volumes)}
@@ -99,7 +100,7 @@ func (c *Config) checkGroups() error {
 	return all(errs...)
 }
 
-// checkVolumes looks at the volumes that stand under a group, "" for none, and adds their names to seen.
+// checkVolumes validates the volumes listed under group ("" for the top level), and adds their names to seen.
 func checkVolumes(list []Volume, group string, seen map[string]bool) error {
 	var errs []error
 	for i := range list {

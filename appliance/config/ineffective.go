@@ -15,8 +15,9 @@ import (
 	"github.com/weirstor/weir/appliance/strict"
 )
 
-// Ineffective names, each with its line, the settings that would not do what they say under a command: up, gateway or provider.
-// Unlike what the Check methods find, they do not keep a daemon from running.
+// Ineffective returns an error that lists, with line numbers, the settings that would not have their intended effect
+// under command (up, gateway or provider). Unlike errors from the Check methods, these do not stop a daemon from
+// starting.
 func (c *Config) Ineffective(command string) error {
 	errs := []error{c.otherRoles(command), c.source.mistyped(), c.Alerts.checkFractions()}
 	if command != "provider" {
@@ -43,12 +44,12 @@ func (c *Config) Ineffective(command string) error {
 	return c.source.locate(all(errs...), "", 0)
 }
 
-// Listens reports whether the provider node of weir up has a port of its own, at which other machines can join it.
+// Listens reports whether the provider node of weir up has a fixed port at which other nodes can join.
 func (c *Config) Listens() bool {
 	return (c.source.given("listen") || c.Listen != Default().Listen) && c.Listen != Off && !strings.HasSuffix(c.Listen, ":0")
 }
 
-// otherRoles finds the keys of the file that the command does not use. Their defaults, and off, ask for nothing.
+// otherRoles reports settings that command does not use. It ignores those that are empty, off or at their default.
 func (c *Config) otherRoles(command string) error {
 	var errs []error
 	set, defaults := reflect.ValueOf(*c), reflect.ValueOf(Default())
@@ -66,7 +67,8 @@ func (c *Config) otherRoles(command string) error {
 	return all(errs...)
 }
 
-// mistyped finds what YAML reads otherwise than a person does.
+// mistyped reports entries that YAML interprets differently from what the author probably meant: addresses without a
+// value, and typographic quotes.
 func (s *source) mistyped() error {
 	var errs []error
 	for _, key := range s.keys() {
@@ -91,7 +93,7 @@ func (c *Config) checkLimit() error {
 	return nil
 }
 
-// checkAdvertised looks at the address that a node tells others.
+// checkAdvertised validates the address that a node advertises to others.
 func (c *Config) checkAdvertised() error {
 	if c.Advertise != "" {
 		return in(checkPeer("advertise", c.Advertise), "advertise")
@@ -111,7 +113,7 @@ func checkPortals(list string) error {
 	return nil
 }
 
-// checkPeer looks at an address that one machine calls another at.
+// checkPeer checks that addr is a HOST:PORT to which another computer can connect.
 func checkPeer(key, addr string) error {
 	if _, port, err := net.SplitHostPort(addr); err != nil || port == "" || Wildcard(addr) {
 		return fmt.Errorf("%s: %q is no address that another machine can call: want HOST:PORT", key, addr)

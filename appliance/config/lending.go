@@ -2,7 +2,8 @@ package config
 
 import "fmt"
 
-// checkLending looks at whose content may be borrowed. At a gateway anything but off leaves it to the provider.
+// checkLending validates the scope of deduplication. On a gateway, every value except off leaves the scope to the
+// provider.
 func checkLending(l string) error {
 	switch l {
 	case "", "cluster", "gateway", Off:

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// Places returns where this machine keeps disks.
+// Places returns the locations in which this node may keep standby disks.
 func (c *Config) Places() (disk.Places, error) {
 	p, err := disk.ParsePlaces(c.DiskPlaces)
 	if err != nil {

@@ -9,18 +9,19 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 )
 
-// S3 says in which bucket a provider keeps its store packs. Off while URL is empty. The keys of the account are never part
-// of the settings: they come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), from a file, or from the machine's role.
+// S3 configures the bucket in which a provider keeps its store packs. It is off if URL is empty. The access keys are
+// never part of the configuration. They come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), a file or
+// the instance's IAM role.
 type S3 struct {
 	URL          string   `yaml:"url"`           // http[s]://HOST[:PORT]/BUCKET[/PREFIX]
-	Region       string   `yaml:"region"`        // the one that the server names when empty
-	Credentials  string   `yaml:"credentials"`   // file with the keys, mode 0600; the environment when empty
-	Role         bool     `yaml:"role"`          // the keys are those of the machine's role; nobody is asked for them otherwise
-	RoleEndpoint string   `yaml:"role_endpoint"` // URL of the only server that is asked for them; those of AWS when empty
-	CAFile       string   `yaml:"ca_file"`       // certificates of the server's authority, PEM; those of the system when empty
-	Cache        Size     `yaml:"cache"`         // of local disk, for what was read from the bucket
-	LiftAfter    Duration `yaml:"lift_after"`    // content goes to the bucket after this time, or when a pack is full
-	LocalMax     Size     `yaml:"local_max"`     // content that may wait on this node for the bucket
+	Region       string   `yaml:"region"`        // empty: the region that the server reports
+	Credentials  string   `yaml:"credentials"`   // file with the keys, mode 0600; empty: the environment
+	Role         bool     `yaml:"role"`          // get the keys from the instance's role; otherwise no metadata service is contacted
+	RoleEndpoint string   `yaml:"role_endpoint"` // URL of the only server to ask for the role's keys; empty: the AWS endpoints
+	CAFile       string   `yaml:"ca_file"`       // PEM file with the server's CA; empty: the system's CAs
+	Cache        Size     `yaml:"cache"`         // local disk space for caching reads from the bucket
+	LiftAfter    Duration `yaml:"lift_after"`    // data is uploaded after this time, or when a pack is full
+	LocalMax     Size     `yaml:"local_max"`     // maximum data on this node that awaits upload
 }
 
 func defaultS3() S3 {

@@ -38,7 +38,8 @@ var unitSeconds = map[string]float64{
 	"w": 7 * 86400, "week": 7 * 86400, "weeks": 7 * 86400,
 }
 
-// partInSeconds writes a number with its unit as package time reads it. M is left to be refused: to many it is a month.
+// partInSeconds converts one number and unit to seconds for time.ParseDuration. It leaves the unit M to be rejected,
+// because many people would mean months.
 func partInSeconds(part string) string {
 	m := durationPart.FindStringSubmatch(part)
 	n, err := strconv.ParseFloat(m[1], 64)
@@ -89,7 +90,7 @@ func (s *Switch) Type() string { return "on|off" }
 // UnmarshalYAML implements yaml.Unmarshaler.
 func (s *Switch) UnmarshalYAML(n *yaml.Node) error { return scalar(n, s) }
 
-// scalar reads n as a flag is read, and names the line when it can not be.
+// scalar parses n like a flag value. An error names the line.
 func scalar(n *yaml.Node, v interface{ Set(string) error }) error {
 	if n.Kind != yaml.ScalarNode {
 		return fmt.Errorf("line %d: want one value", n.Line)

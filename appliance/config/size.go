@@ -22,7 +22,7 @@ var units = map[string]int64{
 	"P": 1 << 50, "PI": 1 << 50, "PIB": 1 << 50, "PB": 1e15,
 }
 
-// ParseSize reads a size; fractions are allowed where they make whole bytes.
+// ParseSize parses a size. A fraction is allowed if the result is a whole number of bytes.
 func ParseSize(s string) (Size, error) {
 	num := strings.TrimRight(strings.TrimSpace(s), "BKMGTPIbkmgtpi")
 	unit, known := units[strings.ToUpper(strings.TrimSpace(s)[len(num):])]

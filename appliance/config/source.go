@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// source remembers where settings were given, so that a refusal can name the line.
+// source records where each setting came from, so that an error can name its line.
 type source struct {
 	file    string
 	entries map[string]entry // by path, such as alerts.smtp.0.server
@@ -25,11 +25,11 @@ type source struct {
 type entry struct {
 	line  int
 	value string // of a scalar
-	empty bool   // nothing stands after the key
+	empty bool   // the key has no value
 }
 
-// walk calls visit with every value below n, its path and the line of its key. visit may change the value, and is then called
-// with its new parts.
+// walk calls visit for every value below n, with its path and the line of its key. If visit modifies the value, walk
+// descends into the modified value.
 func walk(n *yaml.Node, path string, visit func(path string, line int, value *yaml.Node)) {
 	for i, value := range n.Content {
 		name, line := strconv.Itoa(i), value.Line
@@ -46,7 +46,7 @@ func walk(n *yaml.Node, path string, visit func(path string, line int, value *ya
 	}
 }
 
-// pathBytesMax is more than the path of any setting takes. It bounds the work on a file that is nested without end.
+// pathBytesMax exceeds the length of every valid key path. It bounds the work on a very deeply nested file.
 const pathBytesMax = 128
 
 func below(path, key string) string { return strings.TrimPrefix(path+"."+key, ".") }
@@ -54,19 +54,20 @@ func below(path, key string) string { return strings.TrimPrefix(path+"."+key, ".
 // SetByFlag notes that a flag, not the file, has set the key with this path.
 func (c *Config) SetByFlag(key string) { c.source.flags = append(slices.Clip(c.source.flags), key) }
 
-// given reports whether the file or a flag has set a key, be it to its default.
+// given reports whether the file or a flag has set key, even if to its default.
 func (s *source) given(key string) bool {
 	e, ok := s.entries[key]
 	return ok && !e.empty || slices.Contains(s.flags, key)
 }
 
-// keyError is an error in the first of some keys that the file has. One inside another names keys below that one's.
+// keyError associates an error with the first of keys that the file contains. The keys of a nested keyError are
+// relative to the key of the outer one.
 type keyError struct {
 	error
 	keys []string
 }
 
-// in marks err, which may be nil, as one of keys.
+// in wraps err in a keyError. It returns nil if err is nil.
 func in(err error, keys ...string) error {
 	if err == nil {
 		return nil
@@ -74,10 +75,11 @@ func in(err error, keys ...string) error {
 	return keyError{err, keys}
 }
 
-// item is the path of an item of a list.
+// item returns the key path of item i of a list.
 func item(list string, i int) string { return below(list, strconv.Itoa(i)) }
 
-// locate puts file and line before each error in err. path and line are those of the key that holds them; "" and 0 at the top.
+// locate prefixes each error in err with its file and line. path and line belong to the enclosing key, and are "" and 0
+// at the top level.
 func (s *source) locate(err error, path string, line int) error {
 	switch e := err.(type) {
 	case nil:
@@ -110,12 +112,12 @@ func (s *source) at(line int, err error) error {
 	return fmt.Errorf("configuration %s: line %d: %w", s.file, line, err)
 }
 
-// findings are errors that each have a line of their own.
+// findings is a list of errors that locate handles individually.
 type findings []error
 
 func (f findings) Error() string { return errors.Join(f...).Error() }
 
-// all is errors.Join for errors that are still to be located.
+// all is like errors.Join, but keeps the errors separate for locate.
 func all(errs ...error) error {
 	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) == 0 {
 		return nil
@@ -123,10 +125,10 @@ func all(errs ...error) error {
 	return findings(errs)
 }
 
-// At puts the line of the key with this path, such as name or disks.0, before err, if the file has set it.
+// At prefixes err with the file and line of key, a path such as name or disks.0, if the file has set that key.
 func (c *Config) At(key string, err error) error { return c.source.locate(in(err, key), "", 0) }
 
-// Blame puts a line before an error of the start that is about a file or a port which that line names.
+// Blame prefixes a startup error about a file or a port with the configuration line that names that file or port.
 func (c *Config) Blame(err error) error {
 	var file *fs.PathError
 	var port *net.OpError
@@ -147,7 +149,7 @@ func (c *Config) Blame(err error) error {
 	return err
 }
 
-// keys lists the paths of the file by their lines.
+// keys returns the file's key paths in line order.
 func (s *source) keys() []string {
 	keys := slices.Sorted(maps.Keys(s.entries))
 	slices.SortStableFunc(keys, func(a, b string) int { return s.entries[a].line - s.entries[b].line })

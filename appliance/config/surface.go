@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// Surface is how others reach the admin port.
+// Surface holds the admin port's settings for certificates, single sign-on and reverse proxies.
 type Surface struct {
-	AdminTLSCert string `yaml:"admin_tls_cert"` // PEM file with the certificate of the admin port and what leads to its authority
+	AdminTLSCert string `yaml:"admin_tls_cert"` // PEM file with the admin port's certificate chain
 	AdminTLSKey  string `yaml:"admin_tls_key"`  // PEM file
-	OIDC         *OIDC  `yaml:"oidc"`           // provider of identities that people log in by; nil without
+	OIDC         *OIDC  `yaml:"oidc"`           // identity provider for single sign-on; nil: none
 
-	Proxies []string `yaml:"proxies"` // addresses and networks of reverse proxies before the admin port
+	Proxies []string `yaml:"proxies"` // addresses and networks of reverse proxies in front of the admin port
 }
 
 // ProxyNetworks returns Proxies as networks.
@@ -32,21 +32,21 @@ func (s *Surface) ProxyNetworks() ([]netip.Prefix, error) {
 	return out, nil
 }
 
-// OIDC is a provider of identities by OpenID Connect.
+// OIDC configures an OpenID Connect identity provider.
 type OIDC struct {
-	Name             string              `yaml:"name"`               // for people, on the login page
+	Name             string              `yaml:"name"`               // shown on the login page
 	Issuer           string              `yaml:"issuer"`             // URL
-	ClientID         string              `yaml:"client_id"`          // of Weir, at the provider
+	ClientID         string              `yaml:"client_id"`          // Weir's ID at the identity provider
 	ClientSecretFile string              `yaml:"client_secret_file"` // empty for a public client
-	RedirectURL      string              `yaml:"redirect_url"`       // URL of this system and /login/sso/callback; empty: as the browser names it
+	RedirectURL      string              `yaml:"redirect_url"`       // this system's URL plus /login/sso/callback; empty: derived from the request
 	Scopes           []string            `yaml:"scopes"`             // empty: openid, profile, email
 	NameClaim        string              `yaml:"name_claim"`         // empty: preferred_username
 	GroupsClaim      string              `yaml:"groups_claim"`       // empty: groups
-	CA               string              `yaml:"ca"`                 // PEM file with the authority of the provider; empty: those that the machine trusts
-	Roles            map[string][]string `yaml:"roles"`              // viewer, operator, admin: groups
+	CA               string              `yaml:"ca"`                 // PEM file with the identity provider's CA; empty: the system's CAs
+	Roles            map[string][]string `yaml:"roles"`              // groups by role: viewer, operator or admin
 }
 
-// checkSurface looks at all that concerns the admin port beside its address.
+// checkSurface validates the admin port's settings other than its address.
 func (c *Config) checkSurface() error {
 	_, err := c.ProxyNetworks()
 	errs := []error{in(err, "proxies")}
@@ -62,7 +62,7 @@ func (c *Config) checkSurface() error {
 	return all(errs...)
 }
 
-// check looks at what can be seen without asking the provider.
+// check validates the settings without contacting the identity provider.
 func (o *OIDC) check() error {
 	var errs []error
 	if o.Issuer == "" || o.ClientID == "" {

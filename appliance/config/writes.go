@@ -6,12 +6,12 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Writes says when a plain write of a host is answered.
+// Writes selects when a host's ordinary write is acknowledged.
 type Writes string
 
 const (
 	WritesStable Writes = "stable" // when it is on the gateway's stable storage
-	WritesCached Writes = "cached" // when the gateway's memory has it
+	WritesCached Writes = "cached" // when it is in the gateway's memory
 )
 
 func (w Writes) String() string { return string(w) }
