@@ -11,7 +11,8 @@ import (
 
 const accessTimeout = 10 * time.Second
 
-// access looks for volumes that everybody may attach from other machines. Only a daemon that runs knows its volumes.
+// access reports volumes that any remote host may attach. It needs a running daemon to list the volumes, and otherwise
+// checks only the listen addresses.
 func (r *report) access(ctx context.Context, c config.Config) {
 	if c.Data != "" && r.openVolumes(ctx, c.Data) == nil {
 		return

@@ -11,13 +11,13 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 )
 
-// bucketPatience bounds the look at the bucket.
+// bucketPatience is the timeout of the bucket check.
 const bucketPatience = 30 * time.Second
 
-// bucketSlow is the time of writing, reading and deleting a probe above which a bucket is called slow.
+// bucketSlow is the time to write, read and delete a probe object above which a bucket is reported as slow.
 const bucketSlow = 2 * time.Second
 
-// bucket writes, reads and deletes a small object in the bucket of the settings. It does so below a name of its own.
+// bucket writes, reads and deletes a small, uniquely named object in the configured bucket.
 func (r *report) bucket(ctx context.Context, cfg config.Config) {
 	if cfg.S3.URL == "" {
 		return

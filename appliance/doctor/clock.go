@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	clockFar    = 5 * time.Second // between two machines; the Date header has whole seconds
+	clockFar    = 5 * time.Second // tolerated offset from a peer; the Date header has whole seconds
 	peerTimeout = 5 * time.Second
 )
 
-// clock asks the kernel whether its time is kept by somebody (adjtimex(2)).
+// clock asks the kernel whether the system clock is synchronized (adjtimex(2)).
 func (r *report) clock() {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
@@ -31,12 +31,12 @@ func (r *report) clock() {
 	}
 }
 
-// peer compares the clock with that of an admin port, from the Date of its answer.
+// peer compares the local clock with the Date header from a peer's admin port.
 func (r *report) peer(ctx context.Context, base string) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	urls := []string{base}
-	if !strings.Contains(base, "://") { // an admin port speaks TLS, but not on loopback
+	if !strings.Contains(base, "://") { // an admin port uses TLS, except on loopback
 		urls = []string{"https://" + base, "http://" + base}
 	}
 	if _, err := url.Parse(urls[0]); err != nil {

@@ -22,10 +22,10 @@ const (
 	freeLeast    = 1 << 30
 	freeFraction = 0.1
 	certSoon     = 14 * 24 * time.Hour
-	syncBounds   = 5 * time.Second // of all syncs
+	syncBounds   = 5 * time.Second // time limit for all syncs together
 )
 
-// fileSystems are those that are known by their magic number (statfs(2)), with what is wrong with them for logs.
+// fileSystems maps magic numbers (statfs(2)) to known file systems and their drawbacks for the write log.
 var fileSystems = map[int64]struct{ name, level, why string }{
 	unix.EXT4_SUPER_MAGIC:      {"ext4", OK, ""},
 	unix.XFS_SUPER_MAGIC:       {"XFS", OK, ""},
@@ -36,7 +36,7 @@ var fileSystems = map[int64]struct{ name, level, why string }{
 	unix.FUSE_SUPER_MAGIC:      {"FUSE", Warning, "a flush is only as good as the program behind it"},
 }
 
-// existing is dir, or the nearest folder above it that is there.
+// existing returns dir or its nearest ancestor that exists.
 func existing(dir string) string {
 	for {
 		if _, err := os.Stat(dir); err == nil || dir == filepath.Dir(dir) {
@@ -86,7 +86,7 @@ func (r *report) space(dir string, free, size uint64) {
 	}
 }
 
-// rotates reports whether the disk beneath dir says that it does.
+// rotates reports whether sysfs marks the disk that holds dir as rotational.
 func rotates(dir string) bool {
 	var st unix.Stat_t
 	if unix.Stat(dir, &st) != nil {
@@ -96,7 +96,7 @@ func rotates(dir string) bool {
 	if err != nil {
 		return false
 	}
-	for _, p := range []string{at, filepath.Dir(at)} { // a partition's queue is its disk's
+	for _, p := range []string{at, filepath.Dir(at)} { // a partition uses the queue of its disk
 		if b, err := os.ReadFile(filepath.Join(p, "queue", "rotational")); err == nil {
 			return strings.TrimSpace(string(b)) == "1"
 		}
@@ -104,7 +104,7 @@ func rotates(dir string) bool {
 	return false
 }
 
-// syncSpeed is the median time of a 4 KiB write with fdatasync into a file that is zeroed before, as a log is.
+// syncSpeed returns the median time of a 4 KiB write plus fdatasync. The file is zeroed first, like the write log.
 func syncSpeed(ctx context.Context, dir string) (time.Duration, error) {
 	f, err := os.CreateTemp(dir, ".weir-doctor-")
 	if err != nil {
@@ -140,7 +140,7 @@ func syncSpeed(ctx context.Context, dir string) (time.Duration, error) {
 	return took[len(took)/2], nil
 }
 
-// certificates says which end soon.
+// certificates reports each certificate's validity, and warns of those that expire soon.
 func (r *report) certificates(c config.Config) {
 	dir := c.Certs
 	if dir == "" {

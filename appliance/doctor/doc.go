@@ -1,4 +1,5 @@
-// Package doctor looks at a machine before Weir runs on it, or when something is slow or strange: kernel, limits, ports,
-// clock, disk, certificates and permissions. Each finding says what was found, how bad it is, and what to do. It changes
-// nothing but a small file that it writes beside the data, to see how fast the disk syncs, and removes again.
+// Package doctor checks a computer before Weir runs on it, or when Weir is slow or misbehaves. It checks the kernel,
+// resource limits, ports, clock, disk, certificates and permissions. Each finding has a description, a severity and a
+// suggested action. The checks change nothing, apart from a temporary file that measures sync latency in the data
+// directory and a temporary object that tests the bucket.
 package doctor

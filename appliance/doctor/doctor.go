@@ -17,7 +17,7 @@ const (
 	Error   = "error"
 )
 
-// Finding is one thing that was looked at.
+// Finding is one result of a check.
 type Finding struct {
 	Check  string `json:"check"`
 	Level  string `json:"level"`
@@ -25,13 +25,14 @@ type Finding struct {
 	Action string `json:"action,omitempty"` // what to do about it
 }
 
-// Options say what to look at.
+// Options configure Examine.
 type Options struct {
-	Config config.Config // as the daemon has it; Data may be empty
+	Config config.Config // the daemon's configuration; Data may be empty
 	Peers  []string      // base URLs of admin ports whose clocks are compared
 }
 
-// Examine looks at everything. It returns findings in the order of the checks, the worst of each first.
+// Examine runs all checks. It returns the findings in the order of the checks, and within a check the most severe
+// first.
 func Examine(ctx context.Context, opt Options) []Finding {
 	var r report
 	r.kernel()
@@ -54,7 +55,7 @@ func Examine(ctx context.Context, opt Options) []Finding {
 	return r.sorted()
 }
 
-// Worst is the worst level of findings.
+// Worst returns the most severe level among the findings.
 func Worst(all []Finding) string {
 	worst := OK
 	for _, f := range all {

@@ -21,7 +21,8 @@ const (
 	filesLeast  = 4096
 )
 
-// kernel looks at its version: netlink attach with reconnect and reliable fdatasync errors came with 4.16.
+// kernel checks the kernel's version. Netlink attach with reconnect and reliable fdatasync errors need Linux 4.16, and
+// Weir is tested with 5.4 and later.
 func (r *report) kernel() {
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
@@ -68,7 +69,7 @@ func limit(n uint64) string {
 	return fmt.Sprint(n)
 }
 
-// modules are needed only where volumes are attached on this machine.
+// modules checks for the kernel modules that are needed only to attach volumes locally.
 func (r *report) modules() {
 	for _, m := range []struct{ name, what string }{{"nbd", "weir volume attach"}, {"iscsi_tcp", "open-iscsi"}} {
 		if _, err := os.Stat("/sys/module/" + m.name); err == nil {
@@ -79,7 +80,7 @@ func (r *report) modules() {
 	}
 }
 
-// ports says which of the addresses that the daemon wants are taken by somebody else.
+// ports reports which of the daemon's listen addresses another program is using.
 func (r *report) ports(c config.Config) {
 	running := make(map[string]bool)
 	if c.Data != "" {
@@ -118,7 +119,7 @@ func (r *report) port(name, addr string, ours bool) {
 	}
 }
 
-// permissions looks at who can read and write the data folder.
+// permissions checks the owner and mode of the data directory, and the modes of the secret files in it.
 func (r *report) permissions(dir string) {
 	st, err := os.Stat(dir)
 	if err != nil {
@@ -144,7 +145,7 @@ func (r *report) permissions(dir string) {
 	})
 }
 
-// secret reports whether a file of the data folder must stay with its user.
+// secret reports whether a file in the data directory must be accessible only to its owner.
 func secret(path string) bool {
 	name := filepath.Base(path)
 	return strings.HasSuffix(name, ".key") || name == "key" || name == "token" || name == "rules.json"
