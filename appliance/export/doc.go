@@ -1,4 +1,4 @@
-// Package export writes the content of a recovery point to a file or a pipe, and compares it, while it goes, with the state
-// hash that the point was committed with. It reads through a Source, which appliance's commands implement by calls to the
-// daemon.
+// Package export writes the content of a recovery point to a file or a pipe. While it writes, it computes the state
+// hash, and at the end compares it with the hash in the point's commit. It reads from a Source, which the commands
+// implement with calls to the daemon.
 package export

@@ -18,11 +18,11 @@ var ErrMismatch = errors.New("content does not have the state hash of the point"
 // Range is target.Range, for commands, which may not import package target.
 type Range = target.Range
 
-// Source is a volume at a point.
+// Source is a volume at a recovery point.
 type Source interface {
 	// Ranges lists the non-zero parts of the volume in [off, next), in address order.
 	Ranges(ctx context.Context, off int64) (list []Range, next int64, err error)
-	// Content streams n bytes from off on; the caller closes it.
+	// Content returns a stream of the n bytes at off. The caller closes it.
 	Content(ctx context.Context, off, n int64) (io.ReadCloser, error)
 }
 
@@ -30,7 +30,7 @@ type Source interface {
 type Volume struct {
 	ID    ident.VolumeID
 	Size  int64      // bytes
-	State leaf.State // in the commit of the point
+	State leaf.State // state hash from the recovery point's commit
 }
 
 // ParseVolume builds a Volume from the text form of its ID and state hash.
@@ -47,9 +47,9 @@ func ParseVolume(id string, size int64, state string) (Volume, error) {
 	return v, nil
 }
 
-// Sink takes the content in address order, without the blocks that are zero.
+// Sink receives the content in address order. Zero blocks are skipped.
 type Sink interface {
-	// WriteAt takes content; p is not kept.
+	// WriteAt writes p at off. It must not retain p.
 	WriteAt(p []byte, off int64) (int, error)
 	// Finish is called after all content has been written and verified. Everything is on stable storage on return.
 	Finish(size int64) error
@@ -94,7 +94,7 @@ type exporter struct {
 	copier extentcopy.Copier
 	stream io.Reader // the content of the current range
 	state  leaf.State
-	end    int64 // of the last range
+	end    int64 // end offset of the previous range
 }
 
 func (x *exporter) report(at int64) {

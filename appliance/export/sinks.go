@@ -14,13 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// File is a raw image that is sparse where the volume is zero. It appears under its name when it is complete.
+// File is a Sink that writes a sparse raw image. The file gets its final name only when it is complete.
 type File struct {
 	name string
 	f    *os.File
 }
 
-// NewFile begins an image called name; a file of that name is refused.
+// NewFile starts a raw image called name. It fails if that file exists.
 func NewFile(name string) (*File, error) {
 	if _, err := os.Lstat(name); err == nil {
 		return nil, fmt.Errorf("%s: %w", name, os.ErrExist)
@@ -43,8 +43,8 @@ func (s *File) Finish(size int64) error {
 	return publish(s.f.Name(), s.name)
 }
 
-// publish gives a complete file its name, unless there is one of that name by now; ErrExist then. Where renaming can not
-// promise that, as on some network file systems, a link does. Durable on return.
+// publish durably gives a complete file its final name, or returns os.ErrExist if that name has been taken. It falls
+// back to a hard link where RENAME_NOREPLACE is unsupported, as on some network file systems.
 func publish(temp, name string) error {
 	err := unix.Renameat2(unix.AT_FDCWD, temp, unix.AT_FDCWD, name, unix.RENAME_NOREPLACE)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) {
@@ -63,10 +63,10 @@ func (s *File) sync(size int64) error {
 	return s.f.Sync()
 }
 
-// Close removes what is not finished.
+// Close closes the file and removes it if it is unfinished.
 func (s *File) Close() error { return errors.Join(s.f.Close(), discard(s.f.Name())) }
 
-// discard removes a file that may have got its name already.
+// discard removes a temporary file, unless publish has already renamed it.
 func discard(temp string) error {
 	if err := os.Remove(temp); !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -74,17 +74,17 @@ func discard(temp string) error {
 	return nil
 }
 
-// QCOW2 is an image in QEMU's format: a raw one that qemu-img converts.
+// QCOW2 is a Sink that writes a raw image and then converts it to qcow2 with qemu-img.
 type QCOW2 struct {
 	*File
 	ctx  context.Context
 	tool string
 }
 
-// ErrNoTool says that qemu-img is not installed.
+// ErrNoTool means that qemu-img is not installed.
 var ErrNoTool = errors.New("qemu-img is not installed (Debian: qemu-utils)")
 
-// NewQCOW2 begins an image called name. The raw image that it is made from needs space beside it meanwhile.
+// NewQCOW2 starts a qcow2 image called name. The intermediate raw image needs space in the same directory.
 func NewQCOW2(ctx context.Context, name string) (*QCOW2, error) {
 	tool, err := exec.LookPath("qemu-img")
 	if err != nil {
@@ -103,7 +103,7 @@ func (s *QCOW2) Finish(size int64) (err error) {
 		return err
 	}
 	temp := s.f.Name() + ".qcow2"
-	// qemu-img would make a file that everybody may read
+	// Create the file first, because qemu-img would make it world-readable.
 	made, err := os.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -126,14 +126,14 @@ func (s *QCOW2) Finish(size int64) (err error) {
 	return publish(temp, s.name)
 }
 
-// Pipe writes the volume from its first byte to its last.
+// Pipe is a Sink that writes the whole volume sequentially, including its zeroes.
 type Pipe struct {
 	w  io.Writer
 	at int64
 }
 
-// NewPipe returns a sink that writes to w. Whoever reads it learns by the exit code of the command whether the content was
-// right.
+// NewPipe returns a sink that writes to w. The content is verified only at the end, so the consumer must check the
+// command's exit code.
 func NewPipe(w io.Writer) *Pipe { return &Pipe{w: w} }
 
 var zeroes [1 << 20]byte
