@@ -18,15 +18,17 @@ import (
 	"github.com/weirstor/weir/intercept/diskimage"
 )
 
-// besideDisks are the endings of what lies beside a disk in an archive: an appliance's description, sums, notes.
+// besideDisks lists the extensions of files that accompany a disk in an archive, such as descriptors, checksums and
+// notes.
 var besideDisks = []string{".ovf", ".mf", ".cert", ".nvram", ".txt", ".md", ".json", ".xml", ".yaml", ".yml", ".sha256", ".sha512", ".md5", ".asc", ".sig", ".vbox", ".vmx"}
 
 const (
-	noteBytesMax = 64 << 10 // of a file without an ending that is taken for a README or the like
-	namesMax     = 8        // of disks that an error lists
+	noteBytesMax = 64 << 10 // a smaller file without an extension is treated as a README or similar
+	namesMax     = 8        // maximum number of disks that an error lists
 )
 
-// Split takes ARCHIVE/NAME, which stands for one of the files in an archive, apart. Of any other path member is "".
+// Split splits a path of the form ARCHIVE/NAME into the archive and the name of a file in it. For any other path,
+// member is "".
 func Split(place string) (file, member string) {
 	for file = place; file != filepath.Dir(file); file = filepath.Dir(file) {
 		if st, err := os.Stat(file); err == nil {
@@ -39,7 +41,7 @@ func Split(place string) (file, member string) {
 	return place, ""
 }
 
-// choice finds the disk among the files of an archive: the one that is asked for, or the only one.
+// choice selects the disk among the files of an archive: the requested member, or else the only candidate.
 type choice struct {
 	archive, member string
 	found           []string
@@ -49,7 +51,7 @@ type choice struct {
 // memberName normalizes the name of a file in an archive.
 func memberName(name string) string { return path.Clean("/" + name)[1:] }
 
-// takes reports, by the name alone, whether a file may be the disk.
+// takes reports whether a file may be the disk, without reading its content, and records it as a candidate.
 func (c *choice) takes(name string, info fs.FileInfo) bool {
 	name = memberName(name)
 	ext := strings.ToLower(path.Ext(name))
@@ -64,7 +66,7 @@ func (c *choice) takes(name string, info fs.FileInfo) bool {
 	return true
 }
 
-// err says, when all files were seen, why there is not one disk.
+// err returns an error unless exactly one disk was found. Call it after all files have been seen.
 func (c *choice) err() error {
 	switch {
 	case len(c.found) == 0 && c.member != "":
@@ -178,7 +180,7 @@ func inTar(at section, c choice) (disk section, plain bool, err error) {
 	}
 }
 
-// tarDisk is the disk of a tar archive that is read from its beginning to its end.
+// tarDisk reads the disk from a tar archive that can only be read sequentially.
 type tarDisk struct {
 	choice
 	from io.Reader
@@ -210,8 +212,8 @@ func (d *tarDisk) Read(p []byte) (int, error) {
 	}
 }
 
-// zipFlagsKnown are the options of deflate, sizes after the content, and names in UTF-8 (APPNOTE.TXT, section 4.4.4). Of the others
-// three say that a file is encrypted.
+// zipFlagsKnown are the supported zip flags: the deflate options, sizes after the content, and UTF-8 names
+// (APPNOTE.TXT, section 4.4.4). Three of the other flags indicate encryption.
 const zipFlagsKnown = 0x2 | 0x4 | 0x8 | 0x800
 
 // inZip returns the content of the disk in a zip archive.

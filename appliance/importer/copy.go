@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	holeBytes  = 64 << 10 // the unit in which zeroes stay a hole
-	workers    = 8        // pieces on their way
-	askedBytes = 1 << 30  // range whose extents are asked for at once
+	holeBytes  = 64 << 10 // granularity at which zeroes are left as holes
+	workers    = 8        // pieces copied concurrently
+	askedBytes = 1 << 30  // length of the range in one Extents call
 	syncBytes  = 256 << 20
-	gapMin     = 64 << 10 // zeroes between two runs that are read when there are too many
-	runsMax    = 1 << 18  // 4 MiB of them
+	gapMin     = 64 << 10 // smallest gap threshold for merging runs when there are too many
+	runsMax    = 1 << 18  // limits the list of runs to 4 MiB
 )
 
-// Sink takes what is copied; what it is not given is zeroes. WriteAt may be called from several goroutines, the others from one.
+// Sink is the destination of Copy. Ranges that are not written must read as zeroes. WriteAt may be called concurrently,
+// and the other methods are called from one goroutine.
 type Sink interface {
 	// Room returns an error when n more bytes would not fit.
 	Room(n int64) error
@@ -26,16 +27,16 @@ type Sink interface {
 	Sync() error
 }
 
-// Copy brings the content of src to dst, which holds zeroes. report hears how many of the bytes that have to be read are
-// done; it is called by one goroutine at a time. Durable on return.
+// Copy copies src to dst, which must be all zeroes. The copy is durable on return. report receives the progress in
+// bytes that have to be read, and is never called concurrently.
 func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int64)) error {
 	runs, data, err := dataOf(ctx, src, runsMax)
 	if err != nil {
 		return err
 	}
-	if s, ok := src.(*spooledSource); ok { // it has taken the room already
+	if s, ok := src.(*spooledSource); ok { // the spool already occupies the space
 		s.spool.shrink()
-	} else if data < src.Size() { // the source knows of holes
+	} else if data < src.Size() { // the source reports holes
 		if err := dst.Room(data); err != nil {
 			return err
 		}
@@ -83,8 +84,8 @@ func newCopier(dst Sink, src Source, report func(done int64)) *extentcopy.Copier
 	return c
 }
 
-// dataOf returns what of a source may not be zero, in pieces that lie within a multiple of syncBytes each, and how many bytes
-// of it the source has told. Of more pieces than most, those with the least between them become one.
+// dataOf returns the ranges of src that may be nonzero, and the number of data bytes that src reported. No range
+// crosses a multiple of syncBytes. If there are more than most ranges, it merges those with the smallest gaps.
 func dataOf(ctx context.Context, src Source, most int) (runs []target.Range, data int64, err error) {
 	for off := int64(0); off < src.Size(); {
 		if err := ctx.Err(); err != nil {
@@ -108,7 +109,8 @@ func dataOf(ctx context.Context, src Source, most int) (runs []target.Range, dat
 	return runs, data, nil
 }
 
-// joined makes one of neighbours with less than gap between them, in place. None reaches over a multiple of syncBytes.
+// joined merges, in place, neighboring runs that are less than gap apart. It never merges across a multiple of
+// syncBytes.
 func joined(runs []target.Range, gap int64) []target.Range {
 	out := runs[:1]
 	for _, r := range runs[1:] {
@@ -121,7 +123,7 @@ func joined(runs []target.Range, gap int64) []target.Range {
 	return out
 }
 
-// appendRun adds [off, end), which lies beyond all runs.
+// appendRun appends [off, end), which must follow all runs, and splits it at multiples of syncBytes.
 func appendRun(runs []target.Range, off, end int64) []target.Range {
 	for off < end {
 		to := min(end, (off/syncBytes+1)*syncBytes)
@@ -135,7 +137,8 @@ func appendRun(runs []target.Range, off, end int64) []target.Range {
 	return runs
 }
 
-// batch is how many of the runs to copy before what was written is synced, syncBytes at least, and their length.
+// batch returns the number and total length of the runs to copy before the next sync. They cover at least syncBytes,
+// unless fewer bytes remain.
 func batch(runs []target.Range) (n int, bytes int64) {
 	for n < len(runs) && bytes < syncBytes {
 		bytes += runs[n].Len

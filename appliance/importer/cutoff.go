@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// uncut refuses an image whose tables name content beyond the end of its file, as a download or a copy that broke off leaves it. QEMU
-// reads zeroes there without a word.
+// uncut rejects a truncated image, whose tables point beyond the end of its file, as after an interrupted download or
+// copy. QEMU would silently read zeroes there.
 func uncut(ctx context.Context, at section, format string, info imageInfo) error {
 	file, err := at.forQEMU(format)
 	if err != nil || info.Specific.Data.File != "" {
@@ -31,7 +31,7 @@ func uncut(ctx context.Context, at section, format string, info imageInfo) error
 			short = path
 		}
 	})
-	if err == nil && short == "" && format == "qcow2" { // a table that is cut off names nothing
+	if err == nil && short == "" && format == "qcow2" { // map does not notice a truncated table
 		err = eachLine(ctx, []string{"check", "--force-share", "--", file}, func(line string) {
 			if strings.Contains(line, "exceeding the end of the file") {
 				short = at.path
@@ -44,7 +44,7 @@ func uncut(ctx context.Context, at section, format string, info imageInfo) error
 	return err
 }
 
-// endOf returns the file that has the byte at off of the disk, and where the image ends in it.
+// endOf returns the file that holds offset off of the disk, and the offset at which the image ends in that file.
 func (i imageInfo) endOf(at section, off int64) (path string, end int64) {
 	for _, e := range i.Specific.Data.Extents {
 		if off -= e.Size; off >= 0 {
@@ -54,14 +54,15 @@ func (i imageInfo) endOf(at section, off int64) (path string, end int64) {
 			if st.Mode().IsRegular() {
 				return e.File, st.Size()
 			}
-			return e.File, 1 << 62 // a device is not cut off
+			return e.File, 1 << 62 // a device cannot be truncated
 		}
 		break
 	}
 	return at.path, at.len
 }
 
-// eachLine hands over what qemu-img prints. Its exit code says nothing here: an image that it can not read fails when it is copied.
+// eachLine runs qemu-img and calls f for each line of output. It ignores the exit code, because an unreadable image
+// fails later during the copy.
 func eachLine(ctx context.Context, args []string, f func(string)) error {
 	c := exec.CommandContext(ctx, infoTool, args...)
 	out, err := c.StdoutPipe()
@@ -74,7 +75,7 @@ func eachLine(ctx context.Context, args []string, f func(string)) error {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		f(lines.Text())
 	}
-	_, _ = io.Copy(io.Discard, out) // after a line that is too long
+	_, _ = io.Copy(io.Discard, out) // the scanner stops at an overlong line
 	_ = c.Wait()
 	return context.Cause(ctx)
 }

@@ -1,5 +1,5 @@
-// Package importer reads the content of disks that lie elsewhere: behind an NBD URI, in a raw file or block device, or in an
-// image that qemu-nbd knows. A Source says what it holds and where; Copy brings it over with several requests at a time and
-// leaves out what is not there or zero; Trim makes holes of the free space of its file systems.
-// Where the copy goes, and what becomes of half of one, is the caller's.
+// Package importer reads external disks: NBD exports, raw files, block devices and the image formats that qemu-nbd
+// supports. A Source provides a disk's content and reports its holes. Copy copies a Source with concurrent requests and
+// skips holes and zeroes. Trim then discards the free space of the file systems on the copy. The caller provides the
+// destination and cleans up after a partial copy.
 package importer

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fileSource is the plain content of a disk in a file, or a block device, of this machine.
+// fileSource is a raw disk in a local file or block device.
 type fileSource struct {
 	f     *os.File
-	begin int64 // of the content in the file
+	begin int64 // offset of the disk within the file
 	size  int64
 }
 
@@ -78,7 +78,7 @@ func (s *fileSource) ReadAt(p []byte, off int64) error {
 	return fmt.Errorf("%s at %d: %d of %d bytes: %w", s.f.Name(), off, n, len(p), err)
 }
 
-// Extents asks for holes (lseek(2)); where there is no such thing everything is data.
+// Extents finds holes with lseek(2). If the file system cannot report holes, everything counts as data.
 func (s *fileSource) Extents(off, n int64) ([]Extent, error) {
 	off += s.begin
 	end := off + n

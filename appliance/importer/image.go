@@ -18,12 +18,12 @@ import (
 const (
 	imageTool = "qemu-nbd"
 
-	imagePoll  = 20 * time.Millisecond // between two attempts to reach the program
-	imageStart = time.Minute           // within which it has to serve
-	imageSaid  = 4 << 10               // bytes of what it says that an error tells
+	imagePoll  = 20 * time.Millisecond // delay between attempts to connect to qemu-nbd
+	imageStart = time.Minute           // timeout for qemu-nbd to start serving
+	imageSaid  = 4 << 10               // bytes of the tool's output to include in an error
 )
 
-// imageSource is an image that qemu-nbd reads for us, at a socket of its own.
+// imageSource reads an image through a qemu-nbd child process on a private Unix socket.
 type imageSource struct {
 	Source
 	dir   string
@@ -69,17 +69,18 @@ func openImage(ctx context.Context, at section, format string, stated int64) (So
 	return s, nil
 }
 
-// forQEMU names the image to QEMU's programs: as an object, in which a path is a path whatever is in it.
+// forQEMU returns the image's name for QEMU's tools. It uses the "json:" form, so that no character of the path has a
+// special meaning.
 func (s section) forQEMU(format string) (string, error) {
 	image := map[string]any{"driver": format, "file": s.file()}
-	if format == "vpc" { // else it is reckoned from cylinders for some makers, and the disk loses its end
+	if format == "vpc" { // otherwise QEMU uses the CHS geometry for some creators, which truncates the disk
 		image["force_size_calc"] = "current_size"
 	}
 	b, err := json.Marshal(image)
 	return "json:" + string(b), err
 }
 
-// file is what holds the image, to QEMU.
+// file returns QEMU's block options for the file, device or spool that holds the image.
 func (s section) file() map[string]any {
 	if s.spool != nil {
 		return map[string]any{"driver": "nbd", "server": map[string]any{"type": "unix", "path": s.socket}}
@@ -94,7 +95,7 @@ func (s section) file() map[string]any {
 	return file
 }
 
-// reach connects to the program when it serves. On an error the program has ended, or has been told to.
+// reach waits until qemu-nbd is serving and connects to it. After an error, the process has exited.
 func (s *imageSource) reach(ctx context.Context, place client.Place, said *bytes.Buffer) (Source, error) {
 	limit := time.NewTimer(imageStart)
 	defer limit.Stop()
@@ -126,7 +127,8 @@ func (s *imageSource) reach(ctx context.Context, place client.Place, said *bytes
 	}
 }
 
-// ReadAt blames the image: qemu-nbd hangs up when it can not read a part of it.
+// ReadAt reports a disconnect as a damaged image, because qemu-nbd closes the connection when it cannot read a part of
+// it.
 func (s *imageSource) ReadAt(p []byte, off int64) error {
 	err := s.Source.ReadAt(p, off)
 	if errors.Is(err, client.ErrDisconnected) && !errors.Is(err, ErrSilent) {
@@ -135,7 +137,7 @@ func (s *imageSource) ReadAt(p []byte, off int64) error {
 	return err
 }
 
-// Close ends the program.
+// Close stops qemu-nbd and removes its socket.
 func (s *imageSource) Close() error {
 	err := s.Source.Close()
 	s.kill()

@@ -11,28 +11,28 @@ import (
 )
 
 const (
-	nbdPatience = time.Minute            // without an answer, before a source is given up
-	nbdPause    = 500 * time.Millisecond // between two attempts to connect
-	requestMax  = 1 << 20                // bytes of one read
+	nbdPatience = time.Minute            // time without a response after which a source is abandoned
+	nbdPause    = 500 * time.Millisecond // delay between attempts to connect
+	requestMax  = 1 << 20                // maximum bytes per read request
 )
 
-// nbdSource is an export of an NBD server. A connection that breaks is made again.
+// nbdSource reads an export of an NBD server. It reconnects when the connection breaks.
 type nbdSource struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	place    client.Place
 	info     client.Info
-	patience time.Duration // nbdPatience
-	once     bool          // the server ends with the connection
+	patience time.Duration // normally nbdPatience
+	once     bool          // the server exits when the connection closes
 
 	mu struct {
 		sync.Mutex
 		c      *client.Client
-		number int       // of the connection
-		broke  time.Time // when there was none any more; zero: there is one
+		number int       // incremented for each new connection
+		broke  time.Time // when the connection was lost; zero while connected
 	}
 	joined  chan struct{}
-	renewal sync.Mutex // one connects at a time
+	renewal sync.Mutex // serializes reconnection
 }
 
 func openNBD(ctx context.Context, uri string) (Source, error) {
@@ -43,7 +43,7 @@ func openNBD(ctx context.Context, uri string) (Source, error) {
 	return openPlace(ctx, place, nbdPatience)
 }
 
-// openPlace gives up a server that does not answer for so long.
+// openPlace connects to an NBD export. patience is how long the server may fail to respond.
 func openPlace(ctx context.Context, place client.Place, patience time.Duration) (Source, error) {
 	c, err := dial(ctx, place, patience)
 	if err != nil {
@@ -55,7 +55,7 @@ func openPlace(ctx context.Context, place client.Place, patience time.Duration) 
 	s := &nbdSource{place: place, info: c.Info, patience: patience, joined: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	s.mu.c = c
-	go func() { // who waits for an answer is woken when ctx ends
+	go func() { // closing the client unblocks pending requests when ctx ends
 		defer close(s.joined)
 		<-s.ctx.Done()
 		s.mu.Lock()
@@ -65,7 +65,7 @@ func openPlace(ctx context.Context, place client.Place, patience time.Duration) 
 	return s, nil
 }
 
-// dial connects, within the time given.
+// dial connects to place, with patience as the timeout.
 func dial(ctx context.Context, place client.Place, patience time.Duration) (*client.Client, error) {
 	silent := fmt.Errorf("no answer for %s", patience)
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, silent)
@@ -94,7 +94,7 @@ func (s *nbdSource) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// Extents asks for base:allocation; from a server that has none everything is data.
+// Extents queries base:allocation. If the server does not support it, everything counts as data.
 func (s *nbdSource) Extents(off, n int64) ([]Extent, error) {
 	var told []client.Extent
 	err := s.do(func(c *client.Client) (err error) {
@@ -114,8 +114,8 @@ func (s *nbdSource) Extents(off, n int64) ([]Extent, error) {
 	return out, nil
 }
 
-// do calls f with a connection, and again with another one when that has ended. One on which f is not answered is ended too,
-// since it may be the link that is silent and not the server; that is tried once.
+// do calls f with the current connection, and reconnects and retries if the connection breaks. If f times out, do
+// retries once on a new connection, because the fault may be in the network and not in the server.
 func (s *nbdSource) do(f func(*client.Client) error) error {
 	for unanswered := 0; ; {
 		s.mu.Lock()
@@ -138,7 +138,8 @@ func (s *nbdSource) do(f func(*client.Client) error) error {
 	}
 }
 
-// renew makes a connection that takes the place of the one with that number; why is what ended it.
+// renew replaces the connection with the given number, unless another goroutine already has. why is the error that
+// broke it.
 func (s *nbdSource) renew(number int, why error) error {
 	s.renewal.Lock()
 	defer s.renewal.Unlock()
@@ -181,11 +182,11 @@ func (s *nbdSource) put(c *client.Client) {
 	s.mu.Unlock()
 	_ = old.Close()
 	if s.ctx.Err() != nil {
-		_ = c.Close() // nobody else will
+		_ = c.Close() // the cleanup goroutine may already have finished
 	}
 }
 
-// Close ends the connection and what waits for it.
+// Close closes the connection, which fails all pending requests.
 func (s *nbdSource) Close() error {
 	s.cancel()
 	<-s.joined

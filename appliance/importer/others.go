@@ -16,7 +16,7 @@ const (
 	infoTimeout = time.Minute
 )
 
-// imageInfo is what qemu-img tells of an image without opening the files that it names.
+// imageInfo is the output of qemu-img info, which does not open the files that the image refers to.
 type imageInfo struct {
 	Backing  string `json:"backing-filename"`
 	Specific struct {
@@ -30,7 +30,8 @@ type imageInfo struct {
 	} `json:"format-specific"`
 }
 
-// others are the files that the image at a place names. Extents beside a VMDK descriptor are parts of it.
+// others returns the external files that the image refers to. Extents in the same directory as a VMDK descriptor count
+// as part of the image.
 func (i imageInfo) others(at section) []string {
 	var out []string
 	for _, f := range []string{i.Backing, i.Specific.Data.File} {
@@ -46,7 +47,7 @@ func (i imageInfo) others(at section) []string {
 	return out
 }
 
-// isItself reports whether QEMU means the part of an archive that the image lies in.
+// isItself reports whether file is QEMU's name for s itself, when s is a part of an archive or a spool.
 func (s section) isItself(file string) bool {
 	if s.spool != nil {
 		return file == "nbd+unix://?socket="+s.socket
@@ -60,7 +61,7 @@ func (s section) isItself(file string) bool {
 	return err == nil && json.Unmarshal(b, &own) == nil && reflect.DeepEqual(named, own)
 }
 
-// inspect asks what files an image consists of.
+// inspect runs qemu-img info to find the files that make up an image.
 func inspect(ctx context.Context, at section, format string) (info imageInfo, err error) {
 	path := at.path
 	file, err := at.forQEMU(format)
@@ -85,7 +86,7 @@ func inspect(ctx context.Context, at section, format string) (info imageInfo, er
 	return info, nil
 }
 
-// saidBy is what a program said when it failed.
+// saidBy returns the end of a failed program's standard error, formatted as a suffix for an error message.
 func saidBy(err error) string {
 	if e, ok := err.(*exec.ExitError); ok && len(e.Stderr) > 0 {
 		return ": " + string(e.Stderr[max(0, len(e.Stderr)-imageSaid):])

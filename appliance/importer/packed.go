@@ -11,15 +11,15 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// packedSource is a plain disk in an archive that can only be read from its beginning to its end. It was read once to learn its size and
-// where it is zero; the copy is unpacked on the way, so that there need not be room for it elsewhere.
+// packedSource is a raw disk in an archive that can only be read sequentially. A first pass finds its size and its zero
+// ranges. The copy then unpacks it again as a stream, so no scratch space is needed.
 type packedSource struct {
 	open func() (io.ReadCloser, error)
 	size int64
-	runs []target.Range // that are not all zero
+	runs []target.Range // ranges that are not all zero
 	head []byte         // the first sector
 
-	r  io.ReadCloser // nil: it begins with the next read
+	r  io.ReadCloser // nil: the next read opens the stream
 	at int64
 }
 
@@ -43,7 +43,7 @@ func (o Options) openPacked(ctx context.Context, path string, found *diskimage.F
 	return s, nil
 }
 
-// unpackError blames the archive, unless the error says better.
+// unpackError wraps err in ErrSource, unless ctx has ended or err already identifies the cause.
 func unpackError(ctx context.Context, path string, err error) error {
 	switch {
 	case ctx.Err() != nil:
@@ -97,8 +97,8 @@ func (s *packedSource) survey(ctx context.Context) (*diskimage.Format, error) {
 	}
 }
 
-// fill reads until b is full or r ends, which is io.EOF. io.ReadFull would make the same of an archive that is cut off and of one that
-// ends inside of b.
+// fill reads until b is full or r returns an error, including io.EOF. Unlike io.ReadFull, it distinguishes a truncated
+// archive (io.ErrUnexpectedEOF) from one that ends normally within b.
 func fill(r io.Reader, b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
 		var m int
@@ -110,10 +110,10 @@ func fill(r io.Reader, b []byte) (n int, err error) {
 
 func (s *packedSource) Size() int64 { return s.size }
 
-// inOrder has Copy read one piece after the other.
+// inOrder makes Copy read sequentially.
 func (s *packedSource) inOrder() {}
 
-// ReadAt reads on to off. What lies before the last read is had by beginning anew.
+// ReadAt skips forward to off and reads. To read backwards, it unpacks the archive again from the start.
 func (s *packedSource) ReadAt(p []byte, off int64) error {
 	if s.r != nil && off < s.at {
 		if err := s.Close(); err != nil {

@@ -6,13 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sectors are the sizes of a sector that a source is known to have, in bytes; 0: nothing is known.
+// Sectors holds the known sector sizes of a source, in bytes. Zero means unknown.
 type Sectors struct {
-	Table  int // that its partition table was written for
-	Device int // that it tells as a block device or a VHDX
+	Table  int // size for which the partition table was written
+	Device int // size that the block device or VHDX reports
 }
 
-// Size is what a volume with the same content should have: partition tables count in sectors, so with others the partitions are not found.
+// Size returns the sector size for a volume with this content. Partition tables count in sectors, so with another size
+// the partitions would not be found.
 func (s Sectors) Size() int {
 	switch {
 	case s.Table != 0:
@@ -26,7 +27,7 @@ func (s Sectors) Size() int {
 // gptMagic begins the second sector of a disk with a GPT (UEFI specification, section 5.3.2).
 var gptMagic = []byte("EFI PART")
 
-// SectorsOf says what sectors src has.
+// SectorsOf detects the sector sizes of src.
 func SectorsOf(src Source) (s Sectors, err error) {
 	if spooled, ok := src.(*spooledSource); ok {
 		src = spooled.Source
@@ -47,7 +48,7 @@ func SectorsOf(src Source) (s Sectors, err error) {
 		if err := src.ReadAt(p, int64(n)); err != nil {
 			return s, err
 		}
-		// A table for the other size may be left from before: that of the device counts.
+		// A stale table for the other size may remain, so prefer the one that matches the device.
 		if bytes.HasPrefix(p, gptMagic) && (s.Table == 0 || n == s.Device) {
 			s.Table = n
 		}
@@ -55,7 +56,7 @@ func SectorsOf(src Source) (s Sectors, err error) {
 	return s, nil
 }
 
-// SectorsAt is SectorsOf of a raw image or block device of this machine, whoever else uses it.
+// SectorsAt is SectorsOf for a local raw image or block device. It works even if the file is in use.
 func SectorsAt(path string) (Sectors, error) {
 	f, err := openRegular(path)
 	if err != nil {

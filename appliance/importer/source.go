@@ -19,19 +19,19 @@ import (
 )
 
 var (
-	// ErrSource says that what was named can not be imported as it is.
+	// ErrSource means that the source cannot be imported in its current form.
 	ErrSource = errors.New("source can not be imported")
-	// ErrBusy says that somebody else uses the source.
+	// ErrBusy means that another program is using the source.
 	ErrBusy = errors.New("source is in use")
-	// ErrOthers says that an image takes content from files that it names.
+	// ErrOthers means that an image refers to other files, such as a backing file.
 	ErrOthers = errors.New("image names other files")
-	// ErrSilent says that the source was there, and answers no more.
+	// ErrSilent means that the source has stopped responding.
 	ErrSilent = errors.New("source does not answer")
-	// ErrTool says that a program is missing.
+	// ErrTool means that a required external program is missing.
 	ErrTool = errors.New("program is missing")
 )
 
-// Formats are the formats of images that can be asked for; "" finds out.
+// Formats lists the image formats that can be requested. "" selects automatic detection.
 var Formats = append([]string{""}, diskimage.Names()...)
 
 // Extent is a range of a source.
@@ -40,32 +40,35 @@ type Extent struct {
 	Zero bool  // it reads as zeroes
 }
 
-// Source is content that can be read at any place. ReadAt may be called from several goroutines, Extents from one.
+// Source is a disk with random access. ReadAt may be called concurrently, and Extents from only one goroutine.
 type Source interface {
 	// Size is in bytes and does not change.
 	Size() int64
-	// ReadAt fills p with the content at off, which lies inside the source with all of p.
+	// ReadAt fills p with the content at off. The whole range must lie within the source.
 	ReadAt(p []byte, off int64) error
-	// Extents says of the n bytes at off, or of their beginning, which are zeroes; at least one extent.
+	// Extents describes which of the n bytes at off are zero. It may cover only a prefix, but returns at least one
+	// extent.
 	Extents(off, n int64) ([]Extent, error)
 	Close() error
 }
 
-// Open opens place: an NBD URI, or the absolute path of an image, an archive with one, or a block device of this machine in the format given,
-// or found out with "". An image that names other files, such as a backing file, is refused unless others is set: who made the
-// image has chosen them. An archive may be read to its end first. It ends with ctx. ErrSource, ErrBusy, ErrTool.
+// Open opens place, which is an NBD URI or the absolute path of a local image, archive or block device. An empty format
+// is detected automatically. An image that refers to other files, such as a backing file, is rejected unless others is
+// set, because the image's author controls those paths. Open may read a whole archive before it returns. The Source is
+// usable until ctx ends. Errors include ErrSource, ErrBusy and ErrTool.
 func Open(ctx context.Context, place, format string, others bool) (Source, error) {
 	return Options{Format: format, Others: others}.Open(ctx, place)
 }
 
-// Options say how a source is opened.
+// Options control how a source is opened.
 type Options struct {
 	Format  string // as for Open
 	Others  bool   // as for Open
-	Scratch string // folder on the file system of the new volume, for an image that comes out of an archive; "": the temporary one
+	Scratch string // directory for an unpacked image, on the new volume's file system; "": os.TempDir
 }
 
-// Open is the function of that name. ARCHIVE/NAME stands for one of several disks in an archive.
+// Open is like the function Open, with options. A place of the form ARCHIVE/NAME selects one of several disks in an
+// archive.
 func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	format := o.Format
 	if !slices.Contains(Formats, format) {
@@ -117,7 +120,7 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	if format == "vhdx" && err == nil {
 		var v *vhdxSource
 		switch v, err = openVHDX(at); {
-		case errors.Is(err, diskimage.ErrLog): // QEMU sees whether it is empty, and else tells the command that replays it
+		case errors.Is(err, diskimage.ErrLog): // QEMU checks whether the log is empty, and otherwise prints how to replay it
 			err = nil
 		case err == nil && v.image.Sector != diskimage.Sector:
 			return v, nil
@@ -163,7 +166,7 @@ func textError(what string) error {
 	return fmt.Errorf("%w: %s is a short text, such as a descriptor or an error page, and not a disk; import the disk image itself", ErrSource, what)
 }
 
-// headerError says what to do about what an image says of itself.
+// headerError wraps an error about an image's header in ErrSource, and adds advice.
 func headerError(path string, err error) error {
 	advice := ""
 	switch {
@@ -177,13 +180,13 @@ func headerError(path string, err error) error {
 	return fmt.Errorf("%w: %s: %w%s", ErrSource, path, err, advice)
 }
 
-// section is where in a file of this machine a disk lies: all of it, or a part that an archive has as it is.
+// section is the location of a disk in a local file: the whole file, or an uncompressed member of an archive.
 type section struct {
 	path     string
 	off, len int64
 	whole    bool
 
-	spool  *spool // has the content instead of the file, which is the archive; nil: none
+	spool  *spool // if not nil, holds the unpacked content of the archive at path
 	socket string // at which the spool is served
 }
 
@@ -229,7 +232,7 @@ func (s section) ends() (head, tail []byte, err error) {
 	return head, tail, nil
 }
 
-// format tells the format; nil: it may be a plain disk.
+// format detects the format of s. It returns nil for content that may be a raw disk.
 func (s section) format() (*diskimage.Format, error) {
 	head, tail, err := s.ends()
 	if err != nil {
@@ -238,7 +241,7 @@ func (s section) format() (*diskimage.Format, error) {
 	return diskimage.Of(head, tail), nil
 }
 
-// flatPart is what VMware calls a part of a disk whose content is plain.
+// flatPart matches VMware's names for the raw extents of a split disk.
 var flatPart = regexp.MustCompile(`-f\d{3}\.vmdk$`)
 
 // stated returns the size that an image states for its disk, or 0 if it states none. It refuses a file that is only one part of a disk.
@@ -283,7 +286,7 @@ func partOf(path string) error {
 	return fmt.Errorf("%s is one part of a disk in several files; give the small file beside it that names them, without -s001, -f001, -delta or -sesparse in its name", path)
 }
 
-// openRegular opens a file or block device for reading; opening a pipe would wait.
+// openRegular opens a regular file or block device for reading. It uses O_NONBLOCK, because opening a FIFO would block.
 func openRegular(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {

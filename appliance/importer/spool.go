@@ -17,14 +17,15 @@ import (
 )
 
 const (
-	spoolChunk = 64 << 10  // bytes that are given back at once
-	spoolLag   = 512       // chunks that stay for a while when they were read: readers of compressed clusters read beyond them
-	spoolSpare = 256 << 20 // bytes of the file system that are left for what hosts write
+	spoolChunk = 64 << 10  // unit in which space is freed, in bytes
+	spoolLag   = 512       // chunks kept after being read, because reads of compressed clusters overlap
+	spoolSpare = 256 << 20 // bytes of free space to leave for the writes of hosts
 )
 
-// spool holds an image that came out of an archive, since an image is not read in the order in which it is unpacked. It is a file
-// without a name that shrinks while the volume grows, so that there need not be room for both. It is only a cache: when something is
-// asked for that was given back, all is unpacked again, and then kept. Safe for concurrent use.
+// spool holds an image that was unpacked from an archive, because reading an image needs random access. It is an
+// unlinked file that shrinks while the volume grows, so that there need not be space for both in full. It is only a
+// cache: a read of a freed chunk unpacks the whole image again, and after that nothing more is freed. It is safe for
+// concurrent use.
 type spool struct {
 	f      *os.File
 	size   int64
@@ -32,10 +33,10 @@ type spool struct {
 
 	mu      sync.Mutex
 	shrinks bool
-	tables  roaring64.Bitmap // chunks that were read before the copy began: they say where content is, and stay
-	read    roaring64.Bitmap // sectors that were read since
-	done    []uint64         // chunks of which all sectors were, oldest first
-	gone    roaring64.Bitmap // chunks that were given back
+	tables  roaring64.Bitmap // chunks read before the copy began; they hold metadata and are never freed
+	read    roaring64.Bitmap // sectors read since the copy began
+	done    []uint64         // completely read chunks that are not yet freed, oldest first
+	gone    roaring64.Bitmap // freed chunks
 }
 
 func newSpool(ctx context.Context, dir string, open func() (io.ReadCloser, error)) (*spool, error) {
@@ -81,7 +82,7 @@ func unpackInto(ctx context.Context, f *os.File, open func() (io.ReadCloser, err
 	return 0, context.Cause(ctx)
 }
 
-// shrink says that what is read from now on is content, which is read once.
+// shrink starts freeing chunks after they are read. Call it when the copy begins, which reads each chunk of data once.
 func (s *spool) shrink() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +112,7 @@ func (s *spool) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// giveBackLocked notes that bytes were read, and frees chunks that were read whole a while ago.
+// giveBackLocked records that [from, to) was read, and frees all but the newest spoolLag completely read chunks.
 func (s *spool) giveBackLocked(from, to uint64) {
 	const sectors = spoolChunk / diskimage.Sector
 	s.read.AddRange(from/diskimage.Sector, to/diskimage.Sector)
@@ -127,7 +128,7 @@ func (s *spool) giveBackLocked(from, to uint64) {
 	}
 	for ; len(s.done) > spoolLag; s.done = s.done[1:] {
 		s.gone.Add(s.done[0])
-		// A file system without holes keeps it; the copy sees whether there is room.
+		// A file system that cannot punch holes keeps the chunk. Copy checks the free space itself.
 		_ = unix.Fallocate(int(s.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(s.done[0])*spoolChunk, spoolChunk)
 	}
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// spooledSource is the disk of an image in a spool. QEMU's programs get the image by NBD, so that the spool sees what they have read.
+// spooledSource reads an image from a spool. QEMU's tools access the spool over NBD, so that it can track their reads.
 type spooledSource struct {
 	Source
 	spool   *spool
-	dir     string // of the socket; only this user may enter it
+	dir     string // contains the socket; accessible only to this user
 	server  *nbd.Server
 	serving sync.WaitGroup
 }
@@ -43,7 +43,7 @@ func (o Options) openSpooled(ctx context.Context, path string, format *diskimage
 	if err != nil {
 		return nil, err
 	}
-	s.serving.Go(func() { _ = s.server.Serve(l) }) // its clients tell when it fails
+	s.serving.Go(func() { _ = s.server.Serve(l) }) // a failure shows up in the clients
 	if s.Source, err = o.openFormat(ctx, at, format); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (s *spooledSource) release() error {
 	return errors.Join(err, s.spool.f.Close(), os.RemoveAll(s.dir))
 }
 
-// spoolExport is a spool as a read-only device, and the only export of a server.
+// spoolExport serves a spool as the single, read-only export of an NBD server.
 type spoolExport struct{ s *spool }
 
 func (e spoolExport) Export(string) (target.Device, nbd.ExportInfo, error) {

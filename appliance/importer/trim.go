@@ -13,7 +13,7 @@ import (
 type Copied interface {
 	fs.View
 	Size() int64
-	// Discard makes zeroes of a range, which take no room.
+	// Discard zeroes a range and frees its space.
 	Discard(target.Range) error
 }
 

@@ -17,13 +17,13 @@ import (
 	"github.com/weirstor/weir/intercept/diskimage"
 )
 
-// layersMax is how many archives may lie around each other: a compressed disk in a compressed OVA has three.
+// layersMax limits the nesting of archives and compression. A compressed disk in a compressed OVA has three layers.
 const layersMax = 4
 
-// stream is what comes out of archives.
+// stream is the unpacked content of nested archives.
 type stream struct {
 	io.Reader
-	ends []func() // of the layers, the outermost first
+	ends []func() // cleanup functions of the layers, outermost first
 }
 
 func (s *stream) Close() error {
@@ -40,7 +40,7 @@ func unpack(ctx context.Context, at section, found *diskimage.Format, c choice) 
 	if err != nil {
 		return nil, err
 	}
-	s := &stream{Reader: f, ends: []func(){func() { _ = f.Close() }}} // it is only read
+	s := &stream{Reader: f, ends: []func(){func() { _ = f.Close() }}} // the file is read-only
 	if found.Name == diskimage.Zip {
 		s.Reader, err = inZip(f, c)
 		c.member = ""
@@ -95,7 +95,7 @@ func (s *stream) peel(ctx context.Context, c *choice) (bool, error) {
 	return true, nil
 }
 
-// peelXZ has xz do it, which comes with Debian.
+// peelXZ decompresses the stream with the external xz program, which Debian includes.
 func (s *stream) peelXZ(ctx context.Context) error {
 	tool, err := exec.LookPath("xz")
 	if err != nil {
@@ -117,7 +117,7 @@ func (s *stream) peelXZ(ctx context.Context) error {
 	return nil
 }
 
-// program is what a program prints. Its end counts as one only when the program says so.
+// program reads the output of a child process. It returns io.EOF only if the process exited successfully.
 type program struct {
 	io.Reader
 	wait  func() error

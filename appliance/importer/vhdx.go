@@ -29,7 +29,7 @@ func (s *vhdxSource) Size() int64 { return s.image.Size }
 
 func (s *vhdxSource) Close() error { return s.file.Close() }
 
-// rest is how many of n bytes at off lie in one block.
+// rest returns how many of the n bytes at off lie in the block that contains off.
 func (s *vhdxSource) rest(off, n int64) int64 { return min(n, s.image.Block-off%s.image.Block) }
 
 func (s *vhdxSource) ReadAt(p []byte, off int64) error {
