@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec/deflate"
 )
 
-// words are what text is made of; made when it is first needed, since each start of the program would pay for it.
+// words is the vocabulary of generated text. It is built lazily to keep the program's startup fast.
 var words = sync.OnceValue(func() (w []string) {
 	rnd := rand.New(rand.NewPCG(7, 7))
 	for range 3000 {
@@ -24,7 +24,7 @@ var words = sync.OnceValue(func() (w []string) {
 	return w
 })
 
-// phrases are what lines of text are made of.
+// phrases are the building blocks of generated lines of text.
 var phrases = sync.OnceValue(func() (p []string) {
 	words := words()
 	rnd := rand.New(rand.NewPCG(8, 8))
@@ -39,7 +39,7 @@ var phrases = sync.OnceValue(func() (p []string) {
 	return p
 })
 
-// text is n bytes of something like source code: lines that resemble earlier ones.
+// text returns n bytes that resemble source code, with lines that partly repeat earlier ones.
 func text(rnd *rand.Rand, n int) []byte {
 	phrases := phrases()
 	b := make([]byte, 0, n+512)
@@ -62,7 +62,7 @@ func text(rnd *rand.Rand, n int) []byte {
 	return b[:n]
 }
 
-// logLines is about n bytes of a log.
+// logLines returns about n bytes of log lines.
 func logLines(rnd *rand.Rand, n int) (b []byte) {
 	for i := 0; len(b) < n; i++ {
 		b = fmt.Appendf(b, "2026-11-22T15:%02d:%02d.%03d INFO request id=%d path=/api/v1/items/%d status=%d dur=%dus\n", i/60%60,
@@ -71,7 +71,7 @@ func logLines(rnd *rand.Rand, n int) (b []byte) {
 	return b
 }
 
-// noise is n bytes that nothing compresses.
+// noise returns n incompressible bytes.
 func noise(rnd *rand.Rand, n int) []byte {
 	b := make([]byte, n+8)
 	for i := 0; i < n; i += 8 {
@@ -80,7 +80,7 @@ func noise(rnd *rand.Rand, n int) []byte {
 	return b[:n]
 }
 
-// page is a database page of 8 KiB: a header, line pointers, and tuples at the end.
+// page returns an 8 KiB database page with a header, line pointers, and tuples at the end.
 func page(rnd *rand.Rand, number int) []byte {
 	b := make([]byte, 8192)
 	binary.LittleEndian.PutUint64(b, uint64(number)*7919)
@@ -96,7 +96,7 @@ func page(rnd *rand.Rand, number int) []byte {
 	return b
 }
 
-// program is n bytes of something like machine code: few instructions, many addresses.
+// program returns n bytes that resemble machine code, with few distinct instructions and many addresses.
 func program(rnd *rand.Rand, n int) []byte {
 	b := make([]byte, 0, n+16)
 	for len(b) < n {
@@ -108,7 +108,7 @@ func program(rnd *rand.Rand, n int) []byte {
 	return b[:n]
 }
 
-// object is content as a zlib stream, as git keeps it.
+// object compresses content into a zlib stream, as git stores its objects.
 func object(c *deflate.Compressor, content []byte) []byte {
 	b := c.Append([]byte{0x78, 0x9c}, content, 6)
 	return binary.BigEndian.AppendUint32(b, adler32.Checksum(content))

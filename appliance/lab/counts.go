@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// Counts lists what is not zero.
+// Counts converts the nonzero entries of c to their API form.
 func Counts(c *codec.EncodingCounts) (out []api.ChunkCount) {
 	for class := range c {
 		for e, n := range c[class] {

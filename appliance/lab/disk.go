@@ -8,7 +8,7 @@ import (
 
 const blockBytes = 4096
 
-// disk is a volume in memory, with what was written since the last epoch.
+// disk is an in-memory volume that tracks the blocks written in the current epoch.
 type disk struct {
 	old, new []byte
 	dirty    []bool // by block
@@ -57,7 +57,7 @@ func (d *disk) next() {
 	clear(d.dirty)
 }
 
-// memory is a codec.View of bytes.
+// memory is a codec.View of a byte slice.
 type memory []byte
 
 // ReadAt implements codec.View.

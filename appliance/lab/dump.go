@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// DumpKind is a format of which a file can be printed.
+// DumpKind is a file format that weir dump can print.
 type DumpKind struct {
 	Name, About string
 	Dump        func(w io.Writer, path string) error

@@ -11,36 +11,36 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// Row is what one way to decide costs on the workloads that the model was not learned from.
+// Row is the cost of one decision strategy on workloads that were not used for training.
 type Row struct {
 	Name        string             `json:"name"`
 	Sensitivity engine.Sensitivity `json:"sensitivity"`
 	Kind        string             `json:"kind" enum:"oracle,model,rule,single"`
 	Host        int64              `json:"host_bytes"`
 	Wire        int64              `json:"wire_bytes"`
-	Raw         int64              `json:"raw_bytes"`   // of these, what nothing compresses
+	Raw         int64              `json:"raw_bytes"`   // incompressible part of Wire
 	Work        time.Duration      `json:"work_ns"`     // processor time of one core
-	OverOracle  float64            `json:"over_oracle"` // bytes, as a share of the oracle's
-	OverRest    float64            `json:"over_rest"`   // the same of the bytes that something can be done about: all but the oracle's raw ones
-	OfOracle    float64            `json:"of_oracle"`   // processor time, as a share of the oracle's
+	OverOracle  float64            `json:"over_oracle"` // wire bytes in excess of the oracle's, as a fraction of the oracle's
+	OverRest    float64            `json:"over_rest"`   // like OverOracle, but without the oracle's incompressible bytes
+	OfOracle    float64            `json:"of_oracle"`   // processor time, as a fraction of the oracle's
 }
 
-// Evaluation compares a model with trying everything and with rules that always give the same answer.
+// Evaluation compares a model with an oracle that tries every option, and with fixed rules that always choose the same.
 type Evaluation struct {
 	Model  string              `json:"model"`
 	Rows   []Row               `json:"rows"`
-	Scenes map[string][2]int64 `json:"scenes"` // wire bytes of oracle and model at balanced
+	Scenes map[string][2]int64 `json:"scenes"` // wire bytes of the oracle and of the model at Balanced
 	order  []string
 	Seeds  int `json:"seeds"`
 	Rounds int `json:"rounds"`
 }
 
-// Evaluate judges m on generated volumes that Generated does not make.
+// Evaluate evaluates m on generated volumes whose seeds differ from those that Generated uses for training.
 func Evaluate(ctx context.Context, m *engine.Model, seeds, rounds int, report func(done, total int)) (*Evaluation, error) {
 	e := &Evaluation{Model: m.Name, Scenes: make(map[string][2]int64), Seeds: seeds, Rounds: rounds}
 	rows := e.plan(m)
 	all := make([]judged, len(rows))
-	for t := range judgeTimes { // of all rows in turn: a busy moment must not fall on one of them alone
+	for t := range judgeTimes { // interleaved, so that a load spike does not distort only one row
 		for i, r := range rows {
 			if report != nil {
 				report(t*len(rows)+i, judgeTimes*len(rows))
@@ -73,7 +73,7 @@ type planned struct {
 	opt codec.Options
 }
 
-// plan lists what is compared; the oracle is first.
+// plan lists the strategies to compare, starting with the oracle.
 func (e *Evaluation) plan(m *engine.Model) (list []planned) {
 	list = append(list, planned{Row{Name: "oracle: everything tried", Kind: "oracle"}, codec.Options{Model: m, TryAll: true}})
 	for _, s := range []engine.Sensitivity{engine.Fast, engine.Balanced, engine.Thorough} {
@@ -92,7 +92,7 @@ func (e *Evaluation) plan(m *engine.Model) (list []planned) {
 	return list
 }
 
-// note sums what each scene cost the oracle and the model at balanced.
+// note adds wire to the scene's total, if r is the oracle or the model at Balanced.
 func (e *Evaluation) note(scene string, r Row, wire int64) {
 	at := 0
 	switch {
@@ -109,7 +109,8 @@ func (e *Evaluation) note(scene string, r Row, wire int64) {
 	e.Scenes[scene] = v
 }
 
-// BestRule is the rule with the fewest bytes that takes no more processor time than limit; false if none does.
+// BestRule returns the fixed rule with the fewest wire bytes among those within the processor time limit, or false if
+// there is none.
 func (e *Evaluation) BestRule(limit time.Duration) (best Row, ok bool) {
 	for _, r := range e.Rows {
 		if (r.Kind == "rule" || r.Kind == "single") && r.Work <= limit && (!ok || r.Wire < best.Wire) {
@@ -119,7 +120,8 @@ func (e *Evaluation) BestRule(limit time.Duration) (best Row, ok bool) {
 	return best, ok
 }
 
-// CheapestRule is the rule that takes the least processor time of those with at most so many bytes; false if none has.
+// CheapestRule returns the fixed rule with the least processor time among those that send at most wire bytes, or false
+// if there is none.
 func (e *Evaluation) CheapestRule(wire int64) (best Row, ok bool) {
 	for _, r := range e.Rows {
 		if (r.Kind == "rule" || r.Kind == "single") && r.Wire <= wire && (!ok || r.Work < best.Work) {

@@ -14,22 +14,22 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// cost is what packaging took.
+// cost is the cost of packaging one epoch.
 type cost struct {
 	host, wire int64
-	raw        int64         // of wire: what nothing compresses
-	work       time.Duration // of one core
+	raw        int64         // incompressible part of wire
+	work       time.Duration // processor time of one core
 }
 
-// everything is all scenes, and an epoch of several.
+// everything returns all scenes, plus one that mixes several in an epoch.
 func everything() []scene {
 	return append(scenes[:len(scenes):len(scenes)], scene{mixed, playMixed})
 }
 
-// play plays so many rounds of the scenes of list on a volume made from seed, one epoch each, and packages them. seen gets the
-// cost of each.
+// play runs the scenes in list for the given number of rounds, on a volume generated from seed. It packages each scene
+// as one epoch and passes the cost to seen.
 func play(ctx context.Context, seed uint64, list []scene, rounds int, opt codec.Options, seen func(scene string, c cost)) error {
-	runtime.LockOSThread() // so that the thread's processor time is ours
+	runtime.LockOSThread() // so that threadTime measures only this goroutine
 	defer runtime.UnlockOSThread()
 	s := newStage(seed)
 	e := codec.NewEncoder(opt)
@@ -62,16 +62,16 @@ func play(ctx context.Context, seed uint64, list []scene, rounds int, opt codec.
 	return nil
 }
 
-// judgeTimes is how often the same is played to learn how long it takes: the least counts, since a busy machine only adds.
+// judgeTimes is how often each workload is timed. The minimum counts, because other load can only add time.
 const judgeTimes = 2
 
-// judged is what each scene of one way to decide cost, in the order in which they were played.
+// judged holds the cost of each scene under one strategy, in the order of execution.
 type judged struct {
 	names []string
 	costs []cost
 }
 
-// play plays everything once more.
+// play runs all scenes once more and keeps the lowest processor time of each.
 func (j *judged) play(ctx context.Context, seeds, rounds int, opt codec.Options) error {
 	n := 0
 	for seed := range seeds {

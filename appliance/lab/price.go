@@ -14,23 +14,23 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// Price is what one way of sending costs.
+// Price is the cost of one transfer method.
 type Price struct {
 	Way   string        `json:"way"`
 	Bytes int64         `json:"bytes"`
-	Work  time.Duration `json:"work_ns,omitempty"` // of one core; 0: not measured
+	Work  time.Duration `json:"work_ns,omitempty"` // processor time of one core; 0: not measured
 	Note  string        `json:"note,omitempty"`
 }
 
-// Prices is a workload under several ways of sending.
+// Prices holds the cost of one workload under several transfer methods.
 type Prices struct {
-	Changed    int64            `json:"changed_bytes"` // leaf blocks of 4 KiB whose content is another one
+	Changed    int64            `json:"changed_bytes"` // bytes in the 4 KiB leaf blocks whose content changed
 	FileSystem string           `json:"file_system,omitempty"`
 	Rows       []Price          `json:"rows"`
-	Classes    []api.ChunkCount `json:"classes,omitempty"` // at balanced, by class and encoding
+	Classes    []api.ChunkCount `json:"classes,omitempty"` // at Balanced, by class and encoding
 }
 
-// fixed adds the rows of whole blocks.
+// fixed adds the rows for sending whole fixed-size blocks.
 func (p *Prices) fixed(list []codec.FixedCost) {
 	for _, f := range list {
 		name := fmt.Sprintf("blocks of %d KiB", f.BlockBytes>>10)
@@ -38,9 +38,10 @@ func (p *Prices) fixed(list []codec.FixedCost) {
 	}
 }
 
-// Images prices the difference between two images of a volume, files or devices: as whole blocks, by our packaging at
-// each sensitivity, each of which has seen all of the old image, and by zstd --patch-from, if zstd is installed. All that
-// counts is what travels; images are only read. The model is that of a file, or the shipped one.
+// Images estimates the cost of transferring the difference between two images of a volume, which may be files or
+// devices. It compares whole blocks, Weir's packaging at each sensitivity with the whole old image indexed, and zstd
+// --patch-from if zstd is installed. Only transferred bytes count, and the images are not modified. model is the path
+// of a model file, or "" for the built-in model.
 func Images(ctx context.Context, old, new, model string) (*Prices, error) {
 	m, err := modelOf(model)
 	if err != nil {
@@ -78,7 +79,7 @@ func Images(ctx context.Context, old, new, model string) (*Prices, error) {
 	return p, nil
 }
 
-// patchFrom is what zstd makes of the new image with all of the old one at hand.
+// patchFrom measures zstd's compression of the new image with the old image as its dictionary.
 func patchFrom(ctx context.Context, old, new string) Price {
 	p := Price{Way: "zstd -9 --long=31 --patch-from"}
 	if _, err := exec.LookPath("zstd"); err != nil {
@@ -96,7 +97,7 @@ func patchFrom(ctx context.Context, old, new string) Price {
 	return p
 }
 
-// counter counts what is written.
+// counter is an io.Writer that only counts bytes.
 type counter int64
 
 func (c *counter) Write(p []byte) (int, error) {
@@ -104,7 +105,7 @@ func (c *counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// image is a codec.View of a file; beyond its end are zeroes.
+// image is a codec.View of a file. Reads beyond the end return zeroes.
 type image struct{ f *os.File }
 
 // ReadAt implements codec.View.
@@ -117,7 +118,7 @@ func (i image) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// openImage opens a file or a block device and tells its size.
+// openImage opens a file or block device and returns its size.
 func openImage(path string) (*os.File, int64, error) {
 	f, err := os.Open(path)
 	if err != nil {

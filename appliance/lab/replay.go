@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// readTraces reads trace files, one after the other.
+// readTraces reads trace files and concatenates them.
 func readTraces(paths []string) (*trace.Trace, error) {
 	all := &trace.Trace{Complete: true}
 	for _, path := range paths {
@@ -29,20 +29,20 @@ func readTraces(paths []string) (*trace.Trace, error) {
 	return all, nil
 }
 
-// Replayed is recorded work under other decisions.
+// Replayed holds the cost of a recorded workload under alternative strategies.
 type Replayed struct {
 	Prices
 	Epochs   int     `json:"epochs"`
-	Runs     []Price `json:"runs"`    // where copies are looked for: literals and tokens before they share a stream
-	Columns  []Price `json:"columns"` // how columns are compressed
+	Runs     []Price `json:"runs"`    // cost by match search strategy: literals and tokens before they share a stream
+	Columns  []Price `json:"columns"` // cost by compression strategy for columns
 	Dropped  int64   `json:"dropped"`
-	Complete bool    `json:"complete"` // false: a trace was cut off
+	Complete bool    `json:"complete"` // false if a trace was truncated
 }
 
-// Replay prices traces: as whole blocks, as it was sent, and what each decision would have cost by other rules. Traces
-// hold no content, so that zstd --patch-from can not be had; Images has it.
+// Replay computes the cost of traces as whole blocks, as actually sent, and under other strategies for each decision.
+// Traces contain no data, so only Images can compare with zstd --patch-from.
 //
-// The model is that of a file, or the shipped one when model is empty.
+// model is the path of a model file, or "" for the built-in model.
 func Replay(model string, paths []string) (*Replayed, error) {
 	m, err := modelOf(model)
 	if err != nil {
@@ -76,7 +76,7 @@ func Replay(model string, paths []string) (*Replayed, error) {
 	return r, nil
 }
 
-// priceAnswers sums what samples cost the oracle, the model, and each fixed answer.
+// priceAnswers sums the cost of the samples for the oracle, the model and each fixed answer.
 func priceAnswers(q *engine.Question, samples []engine.Sample, answer func(engine.Sensitivity, []float32) int) (rows []Price) {
 	rows = append(rows, Price{Way: "fewest bytes of all"})
 	for s := range engine.NumSensitivities {
@@ -108,7 +108,7 @@ func (p *Price) add(bytes, work int64) {
 	p.Work += time.Duration(work)
 }
 
-// modelOf loads a model, the shipped one when path is empty.
+// modelOf loads the model at path, or returns the built-in one if path is empty.
 func modelOf(path string) (*engine.Model, error) {
 	if path == "" {
 		return engine.Shipped(), nil

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec/deflate"
 )
 
-// The parts of a generated volume, bytes.
+// The layout of a generated volume, in bytes.
 const (
 	inodesAt   = 1 << 20  // records of 256 bytes
 	journalAt  = 2 << 20  // copies of other blocks
@@ -19,11 +19,11 @@ const (
 	objectsAt  = 30 << 20 // deflate streams
 	freeAt     = 34 << 20
 	diskBytes  = 64 << 20
-	fileBytes  = 64 << 10 // room of a file
+	fileBytes  = 64 << 10 // space reserved per file
 	objectRoom = 32 << 10
 )
 
-// stage is a generated volume and what its scenes go on with.
+// stage is a generated volume, with the state that its scenes share.
 type stage struct {
 	*disk
 	rnd     *rand.Rand
@@ -33,7 +33,7 @@ type stage struct {
 	deflate *deflate.Compressor
 }
 
-// newStage returns a filled volume; the epoch is the first one.
+// newStage returns a volume with initial content, at the start of its first epoch.
 func newStage(seed uint64) *stage {
 	s := &stage{disk: newDisk(diskBytes), rnd: rand.New(rand.NewPCG(seed, 1)), free: freeAt, deflate: deflate.NewCompressor()}
 	for at := inodesAt; at < journalAt; at += 256 {
@@ -53,7 +53,7 @@ func newStage(seed uint64) *stage {
 		copy(s.new[at:], object(s.deflate, text(s.rnd, 4096+s.rnd.IntN(40000))))
 	}
 	s.journal, s.log = journalAt, s.room(2<<20)
-	for at := freeAt + 8<<20; at < diskBytes; at += 1 << 20 { // what deleted files left
+	for at := freeAt + 8<<20; at < diskBytes; at += 1 << 20 { // remains of deleted files
 		switch s.rnd.IntN(4) {
 		case 0:
 			copy(s.new[at:], text(s.rnd, 1<<20))
@@ -66,7 +66,8 @@ func newStage(seed uint64) *stage {
 	return s
 }
 
-// room takes n bytes of what is free, which begins anew at its end.
+// room allocates n bytes, rounded up to whole blocks, and returns their offset. It wraps around at the end of the
+// volume.
 func (s *stage) room(n int) int {
 	n = (n + blockBytes - 1) / blockBytes * blockBytes
 	if s.free+n > len(s.new) {
@@ -77,7 +78,7 @@ func (s *stage) room(n int) int {
 	return at
 }
 
-// record writes a copy of a block into the journal, after a descriptor now and then.
+// record copies a block to the journal, sometimes preceded by a descriptor block.
 func (s *stage) record(block int) {
 	if s.journal+2*blockBytes > textAt {
 		s.journal = journalAt
@@ -90,13 +91,13 @@ func (s *stage) record(block int) {
 	s.journal += blockBytes
 }
 
-// scene is one kind of work.
+// scene is one kind of generated workload.
 type scene struct {
 	name string
 	play func(s *stage, rnd *rand.Rand)
 }
 
-// scenes are the kinds of work, in the order in which the evaluation shows them.
+// scenes lists the workloads in the order in which the evaluation shows them.
 var scenes = []scene{
 	{"touch", func(s *stage, rnd *rand.Rand) {
 		for range 40 + rnd.IntN(200) {
@@ -163,7 +164,7 @@ var scenes = []scene{
 			n := 200 + rnd.IntN(9000)
 			file := text(rnd, n)
 			if from := textAt + rnd.IntN((pagesAt-textAt)/fileBytes)*fileBytes; rnd.IntN(3) > 0 {
-				file = s.new[from : from+n] // as it was before
+				file = s.new[from : from+n] // an unchanged copy of an existing file
 			}
 			s.write(s.room(n), append(file[:n:n], make([]byte, (blockBytes-n%blockBytes)%blockBytes)...))
 		}

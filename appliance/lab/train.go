@@ -9,14 +9,14 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// The recipe of the shipped model.
+// The training parameters of the built-in model.
 const (
-	TrainSeeds  = 6   // volumes that it learns from
-	TrainRounds = 2   // of all scenes on each
-	judgeSeed   = 100 // first seed of the volumes that it is judged by
+	TrainSeeds  = 6   // number of training volumes
+	TrainRounds = 2   // rounds of all scenes per volume
+	judgeSeed   = 100 // first seed of the evaluation volumes
 )
 
-// Samples collects what an Encoder records.
+// Samples collects the training samples that an Encoder records.
 type Samples struct {
 	Runs, Columns []engine.Sample
 }
@@ -31,11 +31,11 @@ func (s *Samples) ColumnSample(x *engine.Column, out *[engine.NumSqueeze]engine.
 	s.Columns = append(s.Columns, engine.Sample{Features: append([]float32(nil), x[:]...), Outcomes: append([]engine.Outcome(nil), out[:]...)})
 }
 
-// Generated returns samples of generated workloads: volumes from seeds 1 to seeds. The same arguments give the same
-// samples. report, if not nil, is told how far it is.
+// Generated returns training samples from the volumes generated with seeds 1 to seeds. The result is deterministic. If
+// report is not nil, it receives the progress.
 //
-// What runs brought lately is a feature, and depends on the answers. So half of the volumes are packaged with every
-// search, and half by what the first half taught.
+// One feature is the gain of recent runs, which depends on earlier decisions. So the first half of the volumes is
+// packaged with every search, and the second half with a model trained on the first.
 func Generated(ctx context.Context, seeds, rounds int, report func(done, total int)) (*Samples, error) {
 	s := &Samples{}
 	model := engine.Fixed(engine.SearchInner, engine.SqueezeNormal)
@@ -54,15 +54,16 @@ func Generated(ctx context.Context, seeds, rounds int, report func(done, total i
 	return s, nil
 }
 
-// TrainOptions say what a model is learned from and judged by.
+// TrainOptions select the data for training and evaluation.
 type TrainOptions struct {
-	Traces        []string // files; none: generated workloads
+	Traces        []string // trace files; if empty, workloads are generated
 	Seeds, Rounds int      // of generated workloads
-	JudgeSeeds    int      // 0: not judged
+	JudgeSeeds    int      // number of evaluation volumes; 0: no evaluation
 	Report        func(api.Progress)
 }
 
-// Train learns a model, or takes that of a file ("shipped": the embedded one), and judges it.
+// Train trains a model and evaluates it. If judged is not empty, Train skips the training and loads that model file, or
+// the built-in model for "shipped".
 func Train(ctx context.Context, o TrainOptions, judged string) (*engine.Model, *Evaluation, error) {
 	m, err := o.model(ctx, judged)
 	if err != nil || o.JudgeSeeds == 0 {
