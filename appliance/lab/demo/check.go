@@ -12,10 +12,10 @@ import (
 	"github.com/weirstor/weir/target/iscsi/initiator"
 )
 
-const readBytes = 256 << 10 // of one iSCSI read
+const readBytes = 256 << 10 // size of one iSCSI read
 
-// check reads the volume through iSCSI and the disk from its file, and compares both with what was written; then it lets
-// the system compare both sides by its own hashes.
+// check reads the volume through iSCSI and the standby disk from its file, and compares both with the written data. It
+// then runs the system's own hash comparison of gateway and provider.
 func (d *demo) check(ctx context.Context) error {
 	d.say("")
 	if err := d.nbd.Close(); err != nil { // a volume has one writer at a time

@@ -26,12 +26,12 @@ var fixture []byte
 // volume is the name of the demonstration's volume.
 const volume = "demo"
 
-// Options of the demonstration. The zero Options are good ones, without the rounds of small updates.
+// Options configure the demonstration. The zero value is valid, and skips the rounds of small updates.
 type Options struct {
-	Folder  string    // kept at the end; empty: a temporary folder, removed
+	Folder  string    // directory to use and keep; empty: a temporary one that is removed
 	Rounds  int       // rounds of small updates after the recorded steps
-	Out     io.Writer // what is going on, for people; nil: nothing
-	Log     io.Writer // logs of the parts, when Verbose
+	Out     io.Writer // progress messages; nil: none
+	Log     io.Writer // component logs, if Verbose is set
 	Verbose bool
 	Hold    bool // stay up at the end until ctx ends
 }
@@ -41,12 +41,13 @@ type demo struct {
 	opt    Options
 	system *appliance.System
 	nbd    *client.Client
-	truth  []byte // what the volume must hold
+	truth  []byte // expected content of the volume
 	disk   string
 	report Report
 }
 
-// Run runs the demonstration. The error is api.ErrDiffers when anything is not what was written.
+// Run runs the demonstration. It returns api.ErrDiffers if the volume or the standby disk differs from the written
+// data.
 func Run(ctx context.Context, opt Options) (Report, error) {
 	if opt.Out == nil {
 		opt.Out = io.Discard
@@ -99,7 +100,7 @@ func (d *demo) run(ctx context.Context, dir string) (err error) {
 	return nil
 }
 
-// start starts gateway and provider with one volume and one disk.
+// start starts a gateway and a provider with one volume and one standby disk.
 func (d *demo) start(ctx context.Context, dir string, size int64) error {
 	d.truth = make([]byte, size)
 	d.disk = filepath.Join(dir, "disk.img")

@@ -1,6 +1,6 @@
-// Package demo shows the main job of Weir to a newcomer, and proves it: everything runs in one process on loopback, a
-// real file system and everyday work on it is written through NBD (package trace holds it), the volume is read through
-// iSCSI, and the disk that follows is compared with what was written, byte by byte.
+// Package demo demonstrates and verifies replication for a new user. Everything runs in one process on loopback. The
+// demo replays a recorded workload on a real file system (see package trace) through NBD. It then reads the volume
+// through iSCSI, and compares both the volume and the standby disk with the written data, byte by byte.
 //
-// What was written is kept in memory as the truth, so that neither side is asked to vouch for itself.
+// The reference copy of the written data is kept in memory, so the check trusts neither the gateway nor the provider.
 package demo

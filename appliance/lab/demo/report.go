@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Report is what the demonstration has found.
+// Report holds the results of the demonstration.
 type Report struct {
 	Equal            bool             `json:"equal"`
 	Steps            []Step           `json:"steps"`
@@ -28,7 +28,7 @@ type Report struct {
 	wireSeen uint64
 }
 
-// Step is one step of the work.
+// Step holds the measurements of one step of the workload.
 type Step struct {
 	Name           string  `json:"name"`
 	Writes         int     `json:"writes"`
@@ -49,7 +49,7 @@ func (r *Report) newWire(s api.Status) uint64 {
 	return n
 }
 
-// finish sums up.
+// finish computes the totals.
 func (r *Report) finish(s api.Status, took time.Duration) {
 	for _, st := range r.Steps {
 		r.HostBytes += st.HostBytes
@@ -65,7 +65,7 @@ func (r *Report) finish(s api.Status, took time.Duration) {
 	r.Seconds = took.Seconds()
 }
 
-// Print writes the summary for people.
+// Print writes a human-readable summary.
 func (r Report) Print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(w, "\nCLASS\tSENT AS\tCHUNKS\tCHANGED\tON THE WIRE\n")

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	inFlight     = 16  // writes at a time, as a kernel keeps them
+	inFlight     = 16  // concurrent writes, as a kernel would issue them
 	updateWrites = 200 // blocks that one round of small updates touches
 	updateBytes  = 8   // bytes that change in each
 	block        = 4096
@@ -26,7 +26,7 @@ type write struct {
 	data []byte
 }
 
-// replay writes the recorded steps, waits after each until the disk has followed, and notes what it cost.
+// replay writes the recorded steps. After each, it waits for the standby disk to catch up and records the cost.
 func (d *demo) replay(ctx context.Context, r *trace.Reader) error {
 	d.say("\n%-22s %12s %12s %8s", "recorded step", "host wrote", "on the wire", "ratio")
 	name := ""
@@ -52,7 +52,7 @@ func (d *demo) replay(ctx context.Context, r *trace.Reader) error {
 	}
 }
 
-// update changes a few bytes in many blocks, as a database does: real writes of whole blocks, little of each new.
+// update changes a few bytes in many blocks and writes those blocks in full, as a database does.
 func (d *demo) update(ctx context.Context) error {
 	if d.opt.Rounds == 0 {
 		return nil
@@ -92,7 +92,7 @@ func (d *demo) round(rng *rand.Rand, used []int64) []write {
 	return batch
 }
 
-// step writes batch, waits until the disk has followed, and notes what it cost.
+// step writes batch, waits for the standby disk to catch up and records the cost.
 func (d *demo) step(ctx context.Context, name string, batch []write) error {
 	if name == "" {
 		return nil
@@ -107,7 +107,7 @@ func (d *demo) step(ctx context.Context, name string, batch []write) error {
 	return d.follow(ctx, s)
 }
 
-// follow waits until the disk has followed what a step wrote, and notes the step.
+// follow waits until the standby disk has applied the writes of s, and adds s to the report.
 func (d *demo) follow(ctx context.Context, s Step) error {
 	w, err := d.system.Wait(ctx, volume, func(api.Progress) {})
 	if err != nil {
