@@ -27,7 +27,7 @@ func main() {
 	}
 }
 
-// run writes to out what turns a device of zeroes into each image in turn.
+// run writes a trace to out, whose steps turn a zeroed device into each of the images in turn.
 func run(out string, steps []string) error {
 	f, err := os.Create(out)
 	if err != nil {
@@ -66,7 +66,7 @@ func run(out string, steps []string) error {
 	return errors.Join(err, f.Close())
 }
 
-// step writes the blocks that differ, neighbours together, and returns their bytes.
+// step records the blocks that differ, merging adjacent ones, and returns their total size.
 func step(w *trace.Writer, name string, old, now []byte) (int, error) {
 	if err := w.Step(name); err != nil {
 		return 0, err
