@@ -20,14 +20,14 @@ const (
 	recordHeader = 13 // bytes
 )
 
-// ErrFormat says that a stream is not a trace.
+// ErrFormat means that a stream is not a valid trace.
 var ErrFormat = errors.New("not a trace")
 
-// Record is one write, or, when Step is not empty, the begin of a step.
+// Record is one write or, if Step is not empty, the start of a step.
 type Record struct {
 	Step string
 	Off  int64  // bytes
-	Data []byte // valid until the next call
+	Data []byte // valid until the next call of Next
 }
 
 // Writer makes a trace. It is not safe for concurrent use.
@@ -65,7 +65,7 @@ func (w *Writer) record(kind byte, off int64, p []byte) error {
 	return err
 }
 
-// Close ends the trace; it does not close the writer below.
+// Close finishes the trace. It does not close the underlying writer.
 func (w *Writer) Close() error { return w.z.Close() }
 
 // Reader reads a trace. It is not safe for concurrent use.
@@ -76,7 +76,7 @@ type Reader struct {
 	buf  []byte
 }
 
-// NewReader begins to read a trace. Close it.
+// NewReader reads the header of a trace. The caller must close the Reader.
 func NewReader(r io.Reader) (*Reader, error) {
 	z, err := zstd.NewReader(r, zstd.WithDecoderMaxWindow(windowBytes), zstd.WithDecoderConcurrency(1))
 	if err != nil {
