@@ -1,7 +1,8 @@
-// Package plan answers "what if": recorded work, with the sizes that packaging really made of it, over links of other
-// speeds. Simulate is a pure function.
+// Package plan simulates the lag of a recorded workload on links of different speeds, using the packaged sizes that
+// were measured in the recording. Simulate is a pure function.
 //
-// The model: epoch i holds what was written in the i-th interval, is sealed at its end, and is sent when the link is free;
-// it is committed when its last byte has arrived. Its lag is the age of its oldest write then. Epochs are not merged, as they
-// would be in a gateway that is behind; so for links that are too slow the figures are those of the worst case.
+// In the simulation, epoch i holds the writes of the i-th interval. It is sealed at the end of that interval, sent when
+// the link is free, and committed when its last byte has arrived. Its lag is the age of its oldest write at that
+// moment. A real gateway merges epochs when it is behind, but the simulation does not, so the figures for a link that
+// is too slow are a worst case.
 package plan

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/classify/trace"
 )
 
-// ErrLink says that the speed of a link can not be read.
+// ErrLink means that a link speed cannot be parsed.
 var ErrLink = errors.New("not a speed")
 
 // File simulates the epochs of a trace file over each link.

@@ -33,29 +33,29 @@ func ParseLink(s string) (Link, error) {
 	return 0, fmt.Errorf("link %q: want a speed such as 10mbit, 1.5gbit or 800kbit", s)
 }
 
-// Options say what is asked.
+// Options are the parameters of a simulation.
 type Options struct {
-	Interval  time.Duration // between two seals, as it was when the trace was recorded
+	Interval  time.Duration // duration of an epoch when the trace was recorded
 	Objective time.Duration // recovery point objective; 0: none
-	RoundTrip time.Duration // of the link: each epoch is answered once
+	RoundTrip time.Duration // round-trip time of the link, added once per epoch
 }
 
-// Answer is what one link would do.
+// Answer is the result of the simulation for one link.
 type Answer struct {
 	Name      string  `json:"link"`
 	P50       float64 `json:"lag_p50_seconds"`
 	P95       float64 `json:"lag_p95_seconds"`
 	Max       float64 `json:"lag_max_seconds"`
 	Met       bool    `json:"objective_met"` // no lag was longer than the objective, or there is none
-	Busy      float64 `json:"busy"`          // share of the time that the link carried something, 0 to 1
-	Left      float64 `json:"left_seconds"`  // what it still had to send when the trace ended
+	Busy      float64 `json:"busy"`          // fraction of the time that the link was in use, 0 to 1
+	Left      float64 `json:"left_seconds"`  // time needed to send the backlog at the end of the trace
 	Wire      int64   `json:"wire_bytes"`
-	Host      int64   `json:"host_bytes"` // whole leaf blocks that hosts wrote
-	Saved     float64 `json:"saved"`      // share of the host bytes that is not sent
+	Host      int64   `json:"host_bytes"` // bytes that hosts wrote, counted in whole leaf blocks
+	Saved     float64 `json:"saved"`      // fraction of the host bytes that is not sent
 	BlocksMax float64 `json:"blocks_lag_max_seconds"`
 }
 
-// Simulate says what a link would have done with the epochs.
+// Simulate computes the lag and utilization of sending the epochs over link.
 func Simulate(epochs []trace.Epoch, name string, link Link, opt Options) (Answer, error) {
 	if len(epochs) == 0 {
 		return Answer{}, errors.New("the trace holds no epoch")
