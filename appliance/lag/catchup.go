@@ -1,15 +1,17 @@
 package lag
 
-// What catchUp says in place of a time.
+// Special results of catchUp.
 const (
 	notKnown = 0
 	never    = -1
 )
 
-// alike is by what factor an epoch may be smaller than the next one and still tell its rate: small ones are mostly round trips.
+// alike is the largest factor by which the previous epoch may be smaller than the current one and still predict its
+// rate. The time of a small epoch is dominated by round trips.
 const alike = 8
 
-// catchUp is how many seconds it takes until the lag is gone; 0: not known yet, -1: never at present rates.
+// catchUp estimates the seconds until the group has caught up. It returns notKnown without enough data, and never if
+// the group cannot catch up at the current rates.
 func (f *Facts) catchUp() float64 {
 	if f.unreachable() || f.quorumLost() {
 		return never
@@ -25,18 +27,19 @@ func (f *Facts) catchUp() float64 {
 	return left / (rate - f.Dirtying)
 }
 
-// pace is how many bytes of hosts get through in a second, 0 if nothing tells, and how many of the epoch under way have.
+// pace returns the replication rate in host bytes per second (0 if unknown), and the host bytes of the current epoch
+// that have been transferred.
 func (f *Facts) pace() (rate, done float64) {
 	u, last := &f.Stages.UnderWay, &f.Stages.Last
 	if u.LinkRate > 0 && u.Carried < u.Made {
-		worth := float64(u.HostBytes) * u.Packaged / float64(u.Made) // of a byte on the link, in bytes of hosts
+		worth := float64(u.HostBytes) * u.Packaged / float64(u.Made) // host bytes per byte on the link
 		return u.LinkRate * worth, float64(u.Carried) * worth
 	}
 	if last.Times.Busy() <= 0 || last.HostBytes < u.HostBytes/alike {
 		return 0, 0
 	}
 	rate = float64(last.HostBytes) / last.Times.Busy().Seconds()
-	if done = rate * u.For.Seconds(); done > float64(u.HostBytes) { // it would be through by now
+	if done = rate * u.For.Seconds(); done > float64(u.HostBytes) { // at that rate the epoch would be finished
 		return 0, 0
 	}
 	return rate, done

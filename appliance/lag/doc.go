@@ -1,8 +1,8 @@
-// Package lag says in words why a group is behind. Explain is a pure function of what was measured (Facts), so that each
-// answer can be tested; package replicate/stages does the measuring.
+// Package lag explains why a group's replication is behind. Explain is a pure function of the measurements (Facts), so
+// every explanation can be tested. Package replicate/stages takes the measurements.
 //
-// How the bottleneck is found: a group whose lag is what sealing and one epoch on its way explain is not behind; then
-// hosts are the slowest part (source), which is as it should be. A group that is behind is held up by the stage that took
-// most of the time of the last minute, waiting for hosts left out. A stage that is under way and has not been answered yet
-// counts with what is known of it: whether providers answer, and whether bytes wait in the kernel for the link.
+// A group is not behind if sealing and transferring one epoch account for its lag. The bottleneck is then the hosts
+// ("source"), which is the healthy state. For a group that is behind, the bottleneck is the stage that took the most
+// time in the last minute, excluding time spent waiting for hosts. The time of an unfinished transfer is assigned to a
+// stage according to whether the provider responds and whether the kernel still has bytes queued for the link.
 package lag

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// bottlenecks are the stages that can hold a group up, by the name that the API has for it.
+// bottlenecks lists the stages that can delay a group, with their names in the API.
 var bottlenecks = []struct {
 	stage stages.Stage
 	name  string
@@ -17,7 +17,7 @@ var bottlenecks = []struct {
 	{stages.ProviderDisk, api.LagProviderDisk}, {stages.Quorum, api.LagQuorum},
 }
 
-// Explain says how far a group is behind, what holds it up and what to do.
+// Explain reports a group's lag, its bottleneck and a suggested action.
 func Explain(f Facts) api.Lag {
 	t := f.times()
 	out := api.Lag{
@@ -37,7 +37,7 @@ func Explain(f Facts) api.Lag {
 	return out
 }
 
-// bottleneck names what bounds how fast the group can follow.
+// bottleneck returns the API name of the stage that limits the group's replication rate.
 func (f *Facts) bottleneck(t stages.Times) string {
 	switch {
 	case !f.Shipping:
@@ -53,7 +53,7 @@ func (f *Facts) bottleneck(t stages.Times) string {
 	case !f.lags():
 		return api.LagSource
 	case f.Stages.Stage == stages.Sending && f.Stages.For > 2*slack && f.Stages.UnderWay.OnLink():
-		return api.LagLink // whatever held up the epochs before
+		return api.LagLink // regardless of what delayed earlier epochs
 	}
 	name, most := api.LagSource, time.Duration(0)
 	for _, b := range bottlenecks {
@@ -64,7 +64,7 @@ func (f *Facts) bottleneck(t stages.Times) string {
 	return name
 }
 
-// describe lists the stages with what of hosts' bytes each could carry alone.
+// describe lists each stage with its share of the time, and the host bytes per second that it could handle alone.
 func describe(t stages.Times, hostBytes int64) []api.LagStage {
 	all := t.Sum().Seconds()
 	var out []api.LagStage

@@ -11,61 +11,62 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// Facts is what is known of a group at one moment.
+// Facts holds the measurements of one group at one moment.
 type Facts struct {
 	Now       time.Time
 	Group     string
 	Shipping  bool            // replication is on
 	State     replicate.State // of the shipper
-	Reason    string          // why, when it does not follow
-	Damage    error           // on the gateway, that keeps an epoch from being packaged
+	Reason    string          // why the shipper is not replicating, if it is not
+	Damage    error           // damage on the gateway that prevents packaging an epoch
 	Lag       time.Duration   // age of the oldest write that is not committed
-	Interval  time.Duration   // between two seals
+	Interval  time.Duration   // duration of an epoch
 	Objective time.Duration   // recovery point objective; 0: none
 
-	Waiting  int64   // bytes of hosts that are not committed
-	Overflow bool    // more wait, which have left the log
+	Waiting  int64   // host bytes that are not yet committed
+	Overflow bool    // further uncommitted writes have overflowed from the log
 	Dirtying float64 // bytes per second that hosts write
-	Draining float64 // bytes per second of that which are committed
+	Draining float64 // host bytes per second that are committed
 
 	Stages  stages.Reading
-	Trouble rpc.Trouble // why calls are tried again
-	Queued  int64       // bytes that the kernel holds for the link
+	Trouble rpc.Trouble // why calls are being retried
+	Queued  int64       // bytes in the kernel's send queue
 
-	Nodes, Reachable int // provider nodes, and those that answer; 0 and 0: not known
+	Nodes, Reachable int // total and reachable provider nodes; both 0: unknown
 
-	Refused error              // why the provider takes in no points; nil: it does
+	Refused error              // why the provider refuses recovery points; nil if it accepts them
 	Faults  []api.ClusterFault // of the provider nodes
 }
 
-// slack is what a lag may have beyond two intervals before a group counts as behind: a commit takes its time too.
+// slack is the time allowed for a commit. A group is behind when its lag exceeds two intervals plus slack.
 const slack = time.Second
 
-// lags reports whether the lag is longer than sealing and one epoch on its way explain.
+// lags reports whether the lag is longer than it takes to seal and transfer one epoch.
 func (f *Facts) lags() bool { return f.Lag > 2*f.Interval+slack }
 
-// quorumLost reports whether too few nodes answer to agree on anything.
+// quorumLost reports whether too few nodes are reachable to form a quorum.
 func (f *Facts) quorumLost() bool {
 	return f.Trouble.Err != nil && f.Trouble.Quorum || f.Nodes > 0 && f.Reachable > 0 && f.Reachable <= f.Nodes/2
 }
 
-// noRoom reports whether points wait for room at the provider: on the disks of its nodes, or in the group's quota.
+// noRoom reports whether replication is waiting for space on the nodes' disks or in the group's quota.
 func (f *Facts) noRoom() bool {
 	refused := errors.Is(f.Refused, rpc.ErrFull) || errors.Is(f.Refused, rpc.ErrQuota)
-	return refused && f.Trouble.Err == nil || 2*len(f.faults(api.FaultNodeFull)) > f.Nodes // full nodes elect no leader either
+	return refused && f.Trouble.Err == nil || 2*len(f.faults(api.FaultNodeFull)) > f.Nodes // a full majority cannot elect a leader either
 }
 
-// faults are those of one kind.
+// faults returns the cluster faults of the given kind.
 func (f *Facts) faults(kind string) []api.ClusterFault {
 	return slices.DeleteFunc(slices.Clone(f.Faults), func(x api.ClusterFault) bool { return x.Kind != kind })
 }
 
-// unreachable reports whether no provider is reached.
+// unreachable reports whether no provider node can be reached.
 func (f *Facts) unreachable() bool {
 	return !f.quorumLost() && (f.Trouble.Err != nil || f.State == replicate.Connecting)
 }
 
-// times returns the times of the window, with what is under way given to the stage that it looks like.
+// times returns the time per stage in the window, and assigns the time of an unfinished transfer to its most likely
+// stage.
 func (f *Facts) times() stages.Times {
 	t := f.Stages.Recent.Times
 	open := t[stages.Sending]
@@ -76,9 +77,9 @@ func (f *Facts) times() stages.Times {
 	case f.unreachable(), f.Queued > 0, f.Stages.UnderWay.OnLink():
 		t[stages.Link] += open
 	case open > 0 && f.Stages.Epochs > 0 && t[stages.ProviderDisk] < t[stages.Link]:
-		t[stages.Link] += open // as its predecessors
+		t[stages.Link] += open // like the previous epochs
 	default:
-		t[stages.ProviderDisk] += open // it has everything, and does not answer
+		t[stages.ProviderDisk] += open // the provider has all the data but has not replied
 	}
 	return t
 }

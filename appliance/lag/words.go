@@ -14,10 +14,10 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// starved is the fraction of a processor below which packaging is held up by something else than its own work.
+// starved is the processor utilization below which packaging counts as waiting for the disk or for a processor.
 const starved = 0.6
 
-// words says what the bottleneck is, with its figures, and what to do about it.
+// words returns a description of the bottleneck, with figures, and a suggested action.
 func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string) {
 	switch bottleneck {
 	case api.LagOff:
@@ -46,7 +46,7 @@ func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string)
 	return f.quorum(t)
 }
 
-// keepsUp is the reason of a group that is not behind.
+// keepsUp returns the description for a group that is not behind.
 func (f *Facts) keepsUp(t stages.Times) string {
 	if f.Lag <= 0 {
 		return "it is not behind: everything that hosts wrote is committed"
@@ -129,7 +129,7 @@ func (f *Facts) quorum(t stages.Times) (reason, action string) {
 	return reason, action
 }
 
-// rates says how fast hosts write and how fast that is committed.
+// rates returns a sentence with the write rate and the commit rate, or "" if the group is idle.
 func (f *Facts) rates() string {
 	if f.Dirtying < 1 && f.Draining < 1 {
 		return ""
