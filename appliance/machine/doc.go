@@ -1,8 +1,9 @@
-// Package machine is Weir as a machine of its own: the bootable image, and the code that runs only in it. No daemon depends on it.
+// Package machine holds Weir's bootable appliance image and the code that runs only in that image. No daemon depends on
+// it.
 //
-//	image      builds disk, ISO, OVA and update
-//	firstboot  sets the machine up from a seed
-//	welcome    sets it up from a page
-//	console    its screen and serial port
-//	slots      the versions on its boot partition: update, trial, the way back
+//	image      builds the disk image, ISO, OVA and update file
+//	firstboot  configures the appliance from a cloud-init seed
+//	welcome    configures it from a web page
+//	console    the menu on its screen and serial port
+//	slots      the versions on its boot partition: update, trial boot and rollback
 package machine
