@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
-// setUp asks what the appliance shall be.
+// setUp asks for the initial settings, applies them and starts the roles.
 func (c *Console) setUp(ctx context.Context) error {
 	if c.Machine.Unset() == "" {
 		return fmt.Errorf("%w: attach a seed with another instance-id to replace its settings, or use n for the network", firstboot.ErrIsSetUp)
@@ -49,7 +49,7 @@ func (c *Console) setUp(ctx context.Context) error {
 	return errors.Join(c.Run(ctx, "systemctl", "stop", "weir-welcome.service"), c.Machine.Start(ctx, roles))
 }
 
-// askNetwork returns nil for DHCP.
+// askNetwork asks for a static network configuration. It returns nil for DHCP.
 func (c *Console) askNetwork() (*firstboot.Network, error) {
 	address, err := c.ask("Address, such as 10.0.0.5/24; empty for DHCP: ")
 	if err != nil || address == "" {
@@ -75,7 +75,7 @@ func (c *Console) network(ctx context.Context) error {
 	return nil
 }
 
-// update installs the version of an attached update file, and starts it.
+// update installs an attached update file and reboots into the new version.
 func (c *Console) update(ctx context.Context) error {
 	c.say("installing, this takes a minute")
 	var agreed slots.Agreed
@@ -107,7 +107,8 @@ func (c *Console) install(ctx context.Context, agreed slots.Agreed) (m slots.Man
 	return m, errors.Join(err, r.Close())
 }
 
-// insists says why an update file was refused, and whether a person wants it all the same: who does types the word. Else the error is why.
+// insists shows why an update file was refused, and reports whether the user overrides that by typing word. Any other
+// input returns why as the error.
 func (c *Console) insists(why error, danger, word string) (bool, error) {
 	c.say("%v", why)
 	line, err := c.ask(danger + " Type " + word + " to install it all the same: ")

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
-// Machine is what the console sets up.
+// Machine is the appliance that the console configures.
 type Machine interface {
 	Unset() string
 	Disks() []firstboot.Disk
@@ -21,7 +21,7 @@ type Machine interface {
 	Start(ctx context.Context, roles []string) error
 }
 
-// Versions are those of the boot partition.
+// Versions manages the versions on the boot partition.
 type Versions interface {
 	Env() (slots.Env, error)
 	Running() string
@@ -35,23 +35,23 @@ var (
 	_ Versions = (*slots.Boot)(nil)
 )
 
-// Console talks to one person. It is not safe for concurrent use.
+// Console is an interactive text menu for one user. It is not safe for concurrent use.
 type Console struct {
 	In       io.Reader
 	Out      io.Writer
 	Machine  Machine
 	Versions Versions
-	Status   func() []string                                 // lines about name, addresses and services
-	Update   func() (io.ReadCloser, error)                   // the update file of an attached disk
+	Status   func() []string                                 // returns lines about name, addresses and services
+	Update   func() (io.ReadCloser, error)                   // opens the update file on an attached disk
 	Run      func(ctx context.Context, args ...string) error // runs a program
 
 	lines *bufio.Scanner
 }
 
-// lineBytesMax bounds what is read as a line.
+// lineBytesMax is the maximum length of an input line.
 const lineBytesMax = 64 << 10
 
-// action is one thing that a person may do.
+// action is one entry of the menu.
 type action struct {
 	key, text string
 	do        func(*Console, context.Context) error
@@ -66,7 +66,7 @@ var actions = []action{
 	{"p", "power off", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "poweroff") }},
 }
 
-// Serve shows the state and does what it is told until In ends, which is io.EOF.
+// Serve shows the state and runs the user's commands. It returns io.EOF when In ends.
 func (c *Console) Serve(ctx context.Context) error {
 	c.lines = bufio.NewScanner(c.In)
 	c.lines.Buffer(nil, lineBytesMax)
@@ -99,7 +99,7 @@ func (c *Console) Serve(ctx context.Context) error {
 
 func (c *Console) say(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }
 
-// ask returns a line, without space around it.
+// ask prints prompt and returns the next input line, trimmed.
 func (c *Console) ask(prompt string) (string, error) {
 	fmt.Fprint(c.Out, prompt)
 	if !c.lines.Scan() {
@@ -111,7 +111,7 @@ func (c *Console) ask(prompt string) (string, error) {
 	return strings.TrimSpace(c.lines.Text()), nil
 }
 
-// agree asks for the word yes.
+// agree asks a question and reports whether the answer is "yes".
 func (c *Console) agree(format string, args ...any) (bool, error) {
 	line, err := c.ask(fmt.Sprintf(format, args...) + " [yes/no] ")
 	return line == "yes", err

@@ -1,4 +1,4 @@
-// Package console is what a person sees and may do at the screen, or the serial port, of an appliance: its addresses, its state, the
-// first set-up, the network, updates and the way back. Who has the console has the machine: it asks for no password, as the
-// hypervisor does.
+// Package console implements the text menu on an appliance's screen and serial port. It shows the addresses and state,
+// and offers initial setup, network settings, updates and rollback. It asks for no password, because access to the
+// console already gives full control and the hypervisor authenticates that access.
 package console
