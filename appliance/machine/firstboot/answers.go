@@ -7,15 +7,16 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// DefaultRoles are the roles that a person is offered: gateway and provider in one, reached by everybody.
+// DefaultRoles is the configuration suggested during setup: gateway and provider in one process, listening on all
+// addresses.
 const DefaultRoles = `up:
   nbd: 0.0.0.0:10809
   iscsi: 0.0.0.0:3260
   admin: 0.0.0.0:8480
 `
 
-// Answers are what a person says at the console or in a form. Address, Gateway and DNS are empty for DHCP; Roles is the
-// configuration of each role, as a seed has it.
+// Answers holds the input from the console or the setup form. Address, Gateway and DNS are empty for DHCP. Roles is the
+// YAML configuration of each role, as in a seed.
 type Answers struct {
 	Hostname, Address, Gateway string
 	DNS                        []string
@@ -23,7 +24,7 @@ type Answers struct {
 	Roles                      string
 }
 
-// FromAnswers makes settings of answers, and checks them.
+// FromAnswers converts answers to Settings and validates them.
 func FromAnswers(a Answers) (Settings, error) {
 	s := Settings{Instance: "by hand", Hostname: strings.TrimSpace(a.Hostname), FormatDataDisk: a.Format}
 	if err := yaml.Unmarshal([]byte(a.Roles), &s.Roles); err != nil {
@@ -33,7 +34,7 @@ func FromAnswers(a Answers) (Settings, error) {
 	return s, s.check()
 }
 
-// NetworkOf makes network settings of answers; nil, which is DHCP, when there is no address.
+// NetworkOf returns a static network configuration, or nil for DHCP if address is empty.
 func NetworkOf(address, gateway string, dns []string) *Network {
 	if strings.TrimSpace(address) == "" {
 		return nil

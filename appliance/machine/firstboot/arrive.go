@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// poll is how often the disks are looked at while they come.
+// poll is the interval between checks for new disks.
 const poll = 100 * time.Millisecond
 
-// arrive waits until the data disk with this UUID is there, or, when none is known, a seed or a data disk; at most m.Wait: drivers
-// find disks in their own time.
+// arrive waits, for at most m.Wait, until the data disk with UUID id appears. If id is empty, any seed or data disk
+// will do. The wait is needed because drivers detect disks asynchronously.
 func (m *Machine) arrive(ctx context.Context, id string) error {
 	for end := time.Now().Add(m.Wait); time.Now().Before(end); {
 		if len(m.dataDisks(id)) > 0 || id == "" && len(m.labelled(seedLabels...)) > 0 {
@@ -24,7 +24,8 @@ func (m *Machine) arrive(ctx context.Context, id string) error {
 	return nil
 }
 
-// awaitDisks waits until no disk has come or gone for m.Quiet. Which one is the only empty one can not be told before.
+// awaitDisks waits until the set of disks has been stable for m.Quiet. Before that, it is not known whether an empty
+// disk is the only one.
 func (m *Machine) awaitDisks(ctx context.Context) error {
 	known := m.disks()
 	for since := time.Now(); time.Since(since) < m.Quiet; {
@@ -38,7 +39,7 @@ func (m *Machine) awaitDisks(ctx context.Context) error {
 	return nil
 }
 
-// disks names the disks that are there.
+// disks returns the names of all current block devices as one string, for comparison.
 func (m *Machine) disks() string {
 	names, _ := os.ReadDir(filepath.Join(m.Sys, "block"))
 	out := ""

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// unsetPath is there as long as nobody has said what the appliance shall be, and says why that is so.
+	// unsetPath is a file that exists while the appliance is unconfigured, and contains the reason.
 	unsetPath = "run/weir/unset"
 	lockPath  = "run/weir/lock"
 )
 
-// ErrIsSetUp says that an appliance has its settings already.
+// ErrIsSetUp means that the appliance is already configured.
 var ErrIsSetUp = errors.New("the appliance is set up already")
 
-// SetupOrAsk is Setup; an appliance that nobody has told what to be, that lacks a disk for it, or whose settings can not be put into
-// force, gets an address by DHCP, so that it can be asked by browser or at its console. The roles are none then, and the error is
-// one that asking does not mend.
+// SetupOrAsk calls Setup. If that fails, for example because the settings are missing or invalid or there is no data
+// disk, it enables DHCP, so that the appliance can be configured from a browser or the console. It then returns no
+// roles, and an error only for a failure that interactive setup cannot fix.
 func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	roles, err := m.Setup(ctx)
 	if err == nil || ctx.Err() != nil {
@@ -39,14 +39,15 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	return nil, errors.Join(err, asks)
 }
 
-// Unset says why the appliance is not set up; "" when it is.
+// Unset returns the reason why the appliance is unconfigured, or "" if it is configured.
 func (m *Machine) Unset() string {
 	b, _ := os.ReadFile(filepath.Join(m.Root, unsetPath))
 	return string(b)
 }
 
-// Configure sets an appliance up that is not, as Setup does with a seed. The roles that it returns have to be started. What fails or
-// is cut off at any of its steps can be done again: the settings are kept only when they could be put into force.
+// Configure applies s to an unconfigured appliance, as Setup does with a seed. The caller must start the returned
+// roles. Configure can be repeated after a failure or an interruption at any step, because it saves the settings only
+// after it has applied them.
 func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	unlock, err := m.lock()
 	if err != nil {
@@ -64,7 +65,7 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	}
 	k, err := m.kept()
 	switch {
-	case errors.Is(err, ErrSeed): // they make no sense, and are why somebody is asked; they stay beside the new ones
+	case errors.Is(err, ErrSeed): // the saved settings are invalid; keep them under another name
 		m.Say("%v", err)
 		err = m.setAside()
 	case k != nil && !k.same(&s):
@@ -85,7 +86,8 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	return s.roles(), os.Remove(filepath.Join(m.Root, unsetPath))
 }
 
-// takeDisk mounts the data disk, unless it is. A person may have an empty disk formatted when that of before is gone for good.
+// takeDisk mounts the data disk if it is not mounted yet. If no data disk is attached, it ignores the remembered one,
+// so that the user can replace a lost disk by formatting an empty one.
 func (m *Machine) takeDisk(ctx context.Context, format bool) error {
 	if m.mounted() != "" {
 		return nil
@@ -100,7 +102,7 @@ func (m *Machine) takeDisk(ctx context.Context, format bool) error {
 	return m.mountData(ctx, id, format)
 }
 
-// Readdress replaces the network settings of an appliance that is set up; nil is DHCP.
+// Readdress replaces the network settings of a configured appliance. A nil n selects DHCP.
 func (m *Machine) Readdress(ctx context.Context, n *Network) error {
 	unlock, err := m.lock()
 	if err != nil {
@@ -124,7 +126,7 @@ func (m *Machine) Readdress(ctx context.Context, n *Network) error {
 	return errors.Join(m.network(n, s.NTP), m.Run(ctx, "networkctl", "reload"))
 }
 
-// Start puts new settings into force: the network's, and the services of the roles.
+// Start reloads the network configuration and starts the services of the roles.
 func (m *Machine) Start(ctx context.Context, roles []string) error {
 	err := m.Run(ctx, "networkctl", "reload")
 	for _, role := range roles {
@@ -135,7 +137,7 @@ func (m *Machine) Start(ctx context.Context, roles []string) error {
 
 func (s *Settings) roles() []string { return slices.Sorted(maps.Keys(s.Roles)) }
 
-// lock lets one browser or console at a time change settings.
+// lock prevents concurrent changes of the settings from the browser and the console, and returns the unlock function.
 func (m *Machine) lock() (func(), error) {
 	path := filepath.Join(m.Root, lockPath)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -151,13 +153,13 @@ func (m *Machine) lock() (func(), error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// Disk is one that the machine has.
+// Disk describes a disk as a candidate for the data disk.
 type Disk struct {
 	Name   string `json:"name"`
-	Reason string `json:"reason,omitempty"` // why it is not taken; "" when it is empty
+	Reason string `json:"reason,omitempty"` // why it cannot be formatted; "" if it is empty
 }
 
-// Disks tells of all disks whether they could be the data disk.
+// Disks lists all disks, each with the reason why it cannot become the data disk, if any.
 func (m *Machine) Disks() []Disk {
 	names, _ := os.ReadDir(filepath.Join(m.Sys, "block"))
 	var out []Disk

@@ -9,15 +9,15 @@ import (
 	"strings"
 )
 
-// Memory remembers on the system disk which data disk belongs to it. A server whose disk is attached here can give it any label,
-// but does not know what is remembered.
+// Memory stores the UUID of the data disk on the system disk. The label is not enough: a protected machine whose disk
+// is attached here can write any label to that disk, but does not know the stored UUID.
 type Memory interface {
-	// DataDisk is the UUID of the data disk; "" before there is one.
+	// DataDisk returns the UUID of the data disk, or "" if none is stored.
 	DataDisk() (string, error)
 	SetDataDisk(ctx context.Context, id string) error
 }
 
-// remembered is the UUID of the data disk; "" on a system disk that has not had one.
+// remembered returns the stored UUID of the data disk, or "" if there is none.
 func (m *Machine) remembered() string {
 	if m.Memory == nil {
 		return ""
@@ -29,7 +29,7 @@ func (m *Machine) remembered() string {
 	return id
 }
 
-// remember keeps the UUID of the data disk that is mounted.
+// remember stores the UUID of the mounted data disk.
 func (m *Machine) remember(ctx context.Context) error {
 	id := extID(m.mounted())
 	if m.Memory == nil || id == "" || id == m.remembered() {
@@ -38,15 +38,15 @@ func (m *Machine) remember(ctx context.Context) error {
 	return m.Memory.SetDataDisk(ctx, id)
 }
 
-// dataDisks are the disks labelled as data disk that are whole, and, if one is remembered, are that one.
+// dataDisks returns the completely formatted disks with the data label. If id is not empty, their UUID must match it.
 func (m *Machine) dataDisks(id string) []string {
 	return slices.DeleteFunc(m.labelled(dataLabel), func(dev string) bool {
 		return half(dev) || id != "" && extID(dev) != id
 	})
 }
 
-// mountData mounts the data disk. Without one it formats the only empty disk, if format agrees and no other one is
-// remembered, which id is the UUID of.
+// mountData mounts the data disk. id is the remembered UUID, if any. If no data disk is attached or remembered and
+// format is set, it first formats the only empty disk.
 func (m *Machine) mountData(ctx context.Context, id string, format bool) error {
 	found := m.dataDisks(id)
 	switch {
@@ -67,7 +67,7 @@ func (m *Machine) mountData(ctx context.Context, id string, format bool) error {
 	return m.Run(ctx, "mount", "-o", "noatime", found[0], m.data())
 }
 
-// mounted is the device of the data disk; "" when none is mounted.
+// mounted returns the device of the mounted data disk, or "" if none is mounted.
 func (m *Machine) mounted() string {
 	b, _ := os.ReadFile(filepath.Join(m.Root, "proc/self/mounts"))
 	dev := ""
@@ -79,7 +79,7 @@ func (m *Machine) mounted() string {
 	return dev
 }
 
-// formatted makes a data disk of the empty one.
+// formatted formats the only empty disk as the data disk, if agreed is set, and returns its device.
 func (m *Machine) formatted(ctx context.Context, agreed bool) (string, error) {
 	dev, err := m.emptyDisk()
 	if err != nil {

@@ -13,17 +13,17 @@ import (
 
 const (
 	dataLabel = "weir-data"
-	// edgeBytes at both ends of a disk must be zeroes before it counts as empty: partition tables, file systems, RAID and LVM
-	// leave their marks there.
+	// edgeBytes is the length at each end of a disk that must be zero for the disk to count as empty. Partition tables,
+	// file systems, RAID and LVM put their signatures there.
 	edgeBytes = 4 << 20
-	// diskBytesMin is the smallest disk that is taken.
+	// diskBytesMin is the minimum size of a data disk.
 	diskBytesMin = 256 << 20
 )
 
-// ErrNoDisk says that there is no disk for data.
+// ErrNoDisk means that no usable data disk was found.
 var ErrNoDisk = errors.New("no data disk")
 
-// emptyDisk returns the only disk that nothing is on.
+// emptyDisk returns the only empty disk. It returns ErrNoDisk if there is none or more than one.
 func (m *Machine) emptyDisk() (string, error) {
 	names, err := os.ReadDir(filepath.Join(m.Sys, "block"))
 	if err != nil {
@@ -46,7 +46,7 @@ func (m *Machine) emptyDisk() (string, error) {
 	return "", fmt.Errorf("%w: %s are all empty, and it is not known which one to take: attach one only", ErrNoDisk, strings.Join(found, ", "))
 }
 
-// taken says why a disk is not empty; "" when it is.
+// taken returns the reason why a disk cannot be formatted, or "" if it is empty.
 func (m *Machine) taken(name string) string {
 	at := filepath.Join(m.Sys, "block", name)
 	if ro, _ := os.ReadFile(filepath.Join(at, "ro")); strings.TrimSpace(string(ro)) != "0" {
@@ -68,12 +68,12 @@ func (m *Machine) taken(name string) string {
 	}
 	defer f.Close()
 	if half(dev) {
-		return "" // nothing was ever kept on it
+		return "" // its formatting was interrupted, so it holds no data
 	}
 	return edges(f)
 }
 
-// edges says what speaks against a disk being empty.
+// edges checks that a disk is large enough and zero at both ends. It returns the reason if not, and otherwise "".
 func edges(f *os.File) string {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {

@@ -1,13 +1,13 @@
-// Package firstboot sets an appliance up without hands: it reads a NoCloud seed, takes the data disk, and leaves the
-// configuration of the roles where their services find it.
+// Package firstboot configures an appliance unattended. It reads a NoCloud seed, mounts the data disk, and writes the
+// configuration of each role to where its service expects it.
 //
-// The root file system of the appliance forgets everything at power-off. What lasts is on the data disk, an ext4 labelled
-// weir-data below /var/lib/weir; so the settings of a seed are kept in SETTINGS there and applied again at each start,
-// whether the seed is still there or not. A seed is taken once: it names its instance, and the settings on the data disk
-// remember of which instance they are.
+// The appliance's root file system is reset at every boot. Persistent state is on the data disk, an ext4 file system
+// labelled weir-data and mounted at /var/lib/weir. The settings from a seed are therefore saved there and applied again
+// at every boot, even if the seed is gone. A seed is imported only once: the saved settings record its instance ID.
 //
-//	seed       a file system labelled cidata or CIDATA with the files user-data and meta-data (cloud-init, datasource
-//	           NoCloud). Of user-data the keys hostname and weir are read, of meta-data instance-id and local-hostname.
-//	data disk  the one that is labelled; else, if the seed agrees to it, the only disk that is empty: without partitions, not
-//	           in use, and all zeroes at both ends.
+//	seed       a file system labelled cidata or CIDATA with the files user-data and meta-data (cloud-init's
+//	           NoCloud datasource). The keys hostname and weir are read from user-data, and instance-id and
+//	           local-hostname from meta-data.
+//	data disk  the disk with the label; otherwise, if the seed allows formatting, the only empty disk. An empty
+//	           disk has no partitions, is not in use, and is all zeroes at both ends.
 package firstboot

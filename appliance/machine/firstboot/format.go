@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// tailBytes at the end of a data disk do not belong to its file system. The first of them are halfMark while it is made.
+	// tailBytes is the space at the end of a data disk that lies outside its file system. During formatting, it starts
+	// with halfMark.
 	tailBytes = 1 << 20
 	halfMark  = "weir: this disk was being formatted, and holds nothing yet\n"
 )
 
-// format makes the file system of the data disk. What is cut off by a loss of power is known by the mark at the end of the disk,
-// and can be done again: a file system with the label is one that was finished. On stable storage on return.
+// format durably creates the data disk's file system. It marks the end of the disk until it has finished, so that a run
+// interrupted by a power failure can be detected and repeated. A labelled file system without the mark is complete.
 func (m *Machine) format(ctx context.Context, dev string) error {
 	f, err := os.OpenFile(dev, os.O_RDWR, 0)
 	if err != nil {
@@ -40,14 +41,14 @@ func (m *Machine) format(ctx context.Context, dev string) error {
 	return mark(f, at, string(make([]byte, len(halfMark))))
 }
 
-// mark writes text at a place of a disk; on stable storage on return.
+// mark writes text at the given offset of a disk and syncs it.
 func mark(f *os.File, at int64, text string) error {
 	_, err := f.WriteAt([]byte(text), at)
 	return errors.Join(err, f.Sync())
 }
 
-// half says whether the formatting of a disk was cut off. A mark inside a file system is content of one of its files: early
-// versions gave the whole disk to it.
+// half reports whether the formatting of a disk was interrupted. It ignores a mark that lies inside the file system,
+// where it is file content. That can happen on disks from early versions, whose file system fills the whole disk.
 func half(dev string) bool {
 	f, err := os.Open(dev)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// labelled returns the devices of the file systems with one of the labels. It reads the disks itself: at this time of the start
-// udev has not looked at them yet.
+// labelled returns the devices whose file system has one of the labels. It reads the labels itself, because udev has
+// not probed the disks this early in the boot.
 func (m *Machine) labelled(labels ...string) []string {
 	var out []string
 	names, _ := os.ReadDir(filepath.Join(m.Sys, "class/block"))
@@ -27,7 +27,8 @@ func (m *Machine) labelled(labels ...string) []string {
 	return out
 }
 
-// explicit says whether somebody attaches a device to be read, and no server writes to it: a CD, a removable disk, a read-only one.
+// explicit reports whether dev is a CD, a removable disk or a read-only disk. Such a device was attached deliberately
+// to be read, and no protected machine writes to it.
 func (m *Machine) explicit(dev string) bool {
 	name := filepath.Base(dev)
 	if strings.HasPrefix(name, "sr") {
@@ -35,7 +36,7 @@ func (m *Machine) explicit(dev string) bool {
 	}
 	at := []string{filepath.Join(m.Sys, "block", name)}
 	if whole, _ := filepath.Glob(filepath.Join(m.Sys, "block", "*", name)); len(whole) > 0 {
-		at = append(at, filepath.Dir(whole[0])) // a partition says of itself only whether it is read-only
+		at = append(at, filepath.Dir(whole[0])) // a partition has only the ro attribute, so check its disk too
 	}
 	for _, dir := range at {
 		for _, what := range []string{"ro", "removable"} {
@@ -47,7 +48,8 @@ func (m *Machine) explicit(dev string) bool {
 	return false
 }
 
-// isDisk says whether a block device is, or is on, something that a person would call a disk, or a CD.
+// isDisk reports whether a block device is a disk, a CD or a partition of one, as opposed to a virtual device or a
+// floppy.
 func isDisk(name string) bool {
 	for _, p := range []string{"loop", "ram", "zram", "fd", "nbd", "dm-", "md"} {
 		if strings.HasPrefix(name, p) {
@@ -81,7 +83,7 @@ func extLabel(r io.ReaderAt) string {
 	return string(name)
 }
 
-// extID reads s_uuid of the same superblock; "" if there is none, or the file system was never finished.
+// extID returns s_uuid from the ext superblock of dev, or "" if there is no readable superblock.
 func extID(dev string) string {
 	f, err := os.Open(dev)
 	if err != nil {
@@ -96,8 +98,8 @@ func extID(dev string) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
 }
 
-// extBytes is the size of an ext4 file system by the same superblock (s_log_block_size, s_blocks_count_lo and _hi, of which the last
-// counts with INCOMPAT_64BIT only); 0 if there is none.
+// extBytes returns the size of an ext4 file system, or 0 if there is none. It uses the superblock's s_log_block_size,
+// s_blocks_count_lo and, with INCOMPAT_64BIT, s_blocks_count_hi.
 func extBytes(r io.ReaderAt) uint64 {
 	var b [1024]byte
 	if _, err := r.ReadAt(b[:], 1024); err != nil || binary.LittleEndian.Uint16(b[0x38:]) != 0xEF53 {
@@ -119,8 +121,8 @@ func isoLabel(r io.ReaderAt) string {
 	return strings.TrimRight(string(b[40:72]), " ")
 }
 
-// fatLabel reads the label of a FAT file system: the entry for it in the root folder, which systems that change a label keep, else
-// the one of the boot sector (Microsoft FAT specification, 3.2, 3.3, 6.1).
+// fatLabel reads the label of a FAT file system. It prefers the entry in the root directory, which relabelling updates,
+// to the field in the boot sector (Microsoft FAT specification, 3.2, 3.3, 6.1).
 func fatLabel(r io.ReaderAt) string {
 	var b [512]byte
 	if _, err := r.ReadAt(b[:], 0); err != nil || b[510] != 0x55 || b[511] != 0xAA {
@@ -149,7 +151,7 @@ func fatLabel(r io.ReaderAt) string {
 	return strings.TrimRight(label, " ")
 }
 
-// folderLabel looks for the volume's label among the entries of a root folder of size bytes.
+// folderLabel finds the volume label among the entries of a FAT root directory of size bytes.
 func folderLabel(r io.ReaderAt, at, size int64) string {
 	const attributes, volume, long = 11, 0x08, 0x0f
 	p := make([]byte, min(max(size, 0), 64<<10))

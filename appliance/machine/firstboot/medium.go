@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// UpdateFile opens the attached disk that is an update file: of those signed with one of keys the newest, or if there is none, the only
-// other one. So nothing that a server writes to its disk is in the way, not even an old file with a good signature.
+// UpdateFile opens the attached disk that contains an update file. It chooses the newest one signed with one of keys
+// or, if there is none, the only untrusted one. So a protected machine cannot block an update by writing an update file
+// to its own disk, even an old one with a valid signature.
 func (m *Machine) UpdateFile(keys []slots.PublicKey) (*os.File, error) {
 	names, err := os.ReadDir(filepath.Join(m.Sys, "block"))
 	if err != nil {
@@ -26,7 +27,7 @@ func (m *Machine) UpdateFile(keys []slots.PublicKey) (*os.File, error) {
 		dev := filepath.Join(m.Dev, n.Name())
 		update, err := peek(dev)
 		switch {
-		case err != nil: // a disk with something else, or a CD drive without a CD
+		case err != nil: // other content, or an empty CD drive
 		case update.Verify(keys) != nil:
 			others = append(others, dev)
 		case signed == "" || slots.Older(version, update.Version):
@@ -49,6 +50,6 @@ func peek(dev string) (slots.Manifest, error) {
 	if err != nil {
 		return slots.Manifest{}, err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // the file is read-only
 	return slots.Peek(f)
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// backupBytesMax bounds a backup on a seed: it is kept in memory until there is a data disk.
+// backupBytesMax limits the size of a backup on a seed, which is held in memory until the data disk is mounted.
 const backupBytesMax = 64 << 20
 
-// readBackups reads the backups of roles beside user-data: up.tar, gateway.tar or provider.tar.
+// readBackups reads the configuration backups next to user-data: up.tar, gateway.tar or provider.tar.
 func readBackups(dir string) (map[string][]byte, error) {
 	found := map[string][]byte{}
 	for _, role := range Roles {
@@ -33,8 +33,8 @@ func readBackups(dir string) (map[string][]byte, error) {
 	return found, nil
 }
 
-// restore puts the configuration of roles into their data folders. A folder that holds something is left alone. Each is there as a
-// whole or not at all, also when it is cut off.
+// restore unpacks each role's backup into that role's data directory, unless the directory already has content. Each
+// directory appears atomically, even if restore is interrupted.
 func (m *Machine) restore(backups map[string][]byte) error {
 	for _, role := range slices.Sorted(maps.Keys(backups)) {
 		to := filepath.Join(m.data(), role)
@@ -62,7 +62,7 @@ func (m *Machine) restore(backups map[string][]byte) error {
 	return nil
 }
 
-// ownAll gives a folder and all below it to the user of the roles.
+// ownAll recursively changes the owner of dir to the user that runs the roles.
 func (m *Machine) ownAll(dir string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {

@@ -16,29 +16,29 @@ import (
 	"github.com/weirstor/weir/appliance/strict"
 )
 
-// ErrSeed says that a seed, or what was kept of it, makes no sense.
+// ErrSeed means that a seed or the saved settings are invalid.
 var ErrSeed = errors.New("settings of the appliance")
 
-// Roles are what an appliance can be; up is both in one process.
+// Roles lists the roles that an appliance can run. "up" is gateway and provider in one process.
 var Roles = []string{"up", "gateway", "provider"}
 
-// Settings are what an appliance is set up with.
+// Settings is the configuration of an appliance.
 type Settings struct {
-	Instance       string               `yaml:"instance"` // of the seed that they come from
+	Instance       string               `yaml:"instance"` // instance ID of the seed that they came from
 	Hostname       string               `yaml:"hostname,omitempty"`
-	FormatDataDisk bool                 `yaml:"format_data_disk,omitempty"` // agrees to format a disk that is empty
+	FormatDataDisk bool                 `yaml:"format_data_disk,omitempty"` // allows formatting an empty disk
 	Network        *Network             `yaml:"network,omitempty"`          // nil: DHCP
-	NTP            []string             `yaml:"ntp,omitempty"`              // time servers beside those that DHCP names
+	NTP            []string             `yaml:"ntp,omitempty"`              // time servers in addition to those from DHCP
 	Roles          map[string]yaml.Node `yaml:"roles"`                      // configuration of each role that runs here
 	Files          map[string]string    `yaml:"files,omitempty"`            // content by path below /etc/weir, such as certificates
-	UpdateKeys     []string             `yaml:"update_keys,omitempty"`      // public keys of those who may sign updates
+	UpdateKeys     []string             `yaml:"update_keys,omitempty"`      // public keys trusted to sign updates
 
-	backups map[string][]byte // of a role's configuration, by role, as they lay on the seed; they are not kept
+	backups map[string][]byte // configuration backups from the seed, by role; not saved
 }
 
-// Network is a static address.
+// Network is a static network configuration.
 type Network struct {
-	Address string   `yaml:"address"` // with the length of its prefix
+	Address string   `yaml:"address"` // in CIDR notation
 	Gateway string   `yaml:"gateway,omitempty"`
 	DNS     []string `yaml:"dns,omitempty"`
 }
@@ -46,8 +46,8 @@ type Network struct {
 // seedBytesMax bounds each file of a seed.
 const seedBytesMax = 4 << 20
 
-// ParseSeed reads the two files of a seed. Keys beside hostname and weir are those of others; below weir an unknown one is an
-// error.
+// ParseSeed parses the two files of a seed. It ignores top-level keys in user-data other than hostname and weir, which
+// belong to other software. An unknown key below weir is an error.
 func ParseSeed(userData, metaData []byte) (Settings, error) {
 	var meta struct {
 		Instance string `yaml:"instance-id"`
@@ -104,7 +104,7 @@ func Parse(b []byte) (Settings, error) {
 	return s, s.check()
 }
 
-// Encode returns the settings as they are kept.
+// Encode returns the settings in their stored form.
 func (s *Settings) Encode() ([]byte, error) { return yaml.Marshal(s) }
 
 var hostname = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,62}[a-zA-Z0-9])?$`)
@@ -148,7 +148,7 @@ func (s *Settings) check() error {
 	return nil
 }
 
-// same says whether two settings are kept as the same bytes.
+// same reports whether two settings have the same encoding.
 func (s *Settings) same(other *Settings) bool {
 	a, aerr := s.Encode()
 	b, berr := other.Encode()
@@ -171,7 +171,8 @@ func (n *Network) check() error {
 	return nil
 }
 
-// unit is the network's configuration for systemd-networkd (systemd.network(5)), with time servers.
+// unit returns the configuration for systemd-networkd (systemd.network(5)), including the time servers. A nil n selects
+// DHCP.
 func (n *Network) unit(ntp []string) string {
 	var b strings.Builder
 	b.WriteString("[Match]\nType=ether\n\n[Network]\n")
@@ -179,7 +180,7 @@ func (n *Network) unit(ntp []string) string {
 		fmt.Fprintf(&b, "NTP=%s\n", server)
 	}
 	if n == nil {
-		b.WriteString("DHCP=yes\n\n[DHCPv4]\nClientIdentifier=mac\n") // the machine's ID is another one at each start
+		b.WriteString("DHCP=yes\n\n[DHCPv4]\nClientIdentifier=mac\n") // the machine ID changes at every boot
 		return b.String()
 	}
 	fmt.Fprintf(&b, "Address=%s\n", n.Address)

@@ -18,39 +18,39 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Machine is where an appliance is set up. The paths are /, /dev and /sys but in tests.
+// Machine is the appliance being configured. Root, Dev and Sys are /, /dev and /sys, except in tests.
 type Machine struct {
 	Root, Dev, Sys string
 	Run            func(ctx context.Context, args ...string) error // runs a program
-	Own            func(path string) error                         // gives a file to the user of the roles
-	Say            func(format string, args ...any)                // tells who looks at the console
-	Memory         Memory                                          // nil: every start is as the first
-	Wait, Quiet    time.Duration                                   // for a disk with a label; for no disk to come or go any more
+	Own            func(path string) error                         // changes a file's owner to the user that runs the roles
+	Say            func(format string, args ...any)                // prints a message on the console
+	Memory         Memory                                          // nil: every boot is treated as the first
+	Wait, Quiet    time.Duration                                   // timeout for a labelled disk; time for which the disks must be stable
 }
 
 // UpdateKeysName is the file below /etc/weir with the public keys that the settings trust to sign updates.
 const UpdateKeysName = "update-keys"
 
-// settingsPath is where settings are kept, below the data disk.
+// settingsPath is the path of the saved settings on the data disk.
 const settingsPath = "appliance/settings.yaml"
 
-// seedLabels are those of cloud-init's NoCloud.
+// seedLabels are the file system labels of cloud-init's NoCloud datasource.
 var seedLabels = []string{"cidata", "CIDATA"}
 
 func (m *Machine) data() string           { return filepath.Join(m.Root, "var/lib/weir") }
 func (m *Machine) etc(name string) string { return filepath.Join(m.Root, "etc/weir", name) }
 
-// Setup brings the appliance to the state that its settings describe, and returns the roles that are to be started. It is called at
-// every start, and goes on where one before was cut off. Without a seed and without settings it is ErrNoSettings.
+// Setup applies the appliance's settings and returns the roles to start. It runs at every boot and resumes an
+// interrupted setup. Without a seed or saved settings, it returns ErrNoSettings.
 //
-// An appliance that is as new takes a seed from any disk. Later a server that is followed may have made one on a disk of its own, and
-// it is taken only from a medium that no server writes to.
+// A new appliance accepts a seed from any disk. Later, a protected machine could forge a seed on its own disk, so Setup
+// then accepts a seed only from a medium that such a machine cannot write to.
 func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	id := m.remembered()
 	if err := m.arrive(ctx, id); err != nil {
 		return nil, err
 	}
-	if id == "" { // a second disk with a label, or a second empty one, may come yet
+	if id == "" { // a second labelled or empty disk may still appear
 		if err := m.awaitDisks(ctx); err != nil {
 			return nil, err
 		}
@@ -80,13 +80,14 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	if s, err = m.enforce(ctx, s, seed); err != nil {
 		return nil, err
 	}
-	if err := m.remember(ctx); err != nil { // no reason to keep the roles from their data
+	if err := m.remember(ctx); err != nil { // not a reason to keep the roles from starting
 		m.Say("which data disk belongs to this system disk is not remembered, and tried again at the next start: %v", err)
 	}
 	return s.roles(), nil
 }
 
-// enforce applies the settings of the seed if it is of another instance, else those that are kept, and returns them.
+// enforce applies and returns the seed's settings if its instance ID is new. Otherwise, or if that fails, it uses the
+// saved settings.
 func (m *Machine) enforce(ctx context.Context, kept, seed *Settings) (*Settings, error) {
 	if seed != nil && (kept == nil || kept.Instance != seed.Instance) {
 		m.Say("settings of instance %q are taken from the seed", seed.Instance)
@@ -108,10 +109,11 @@ func (m *Machine) enforce(ctx context.Context, kept, seed *Settings) (*Settings,
 	return kept, m.apply(ctx, kept)
 }
 
-// ErrNoSettings says that nobody has told the appliance what to be.
+// ErrNoSettings means that there is neither a seed nor saved settings.
 var ErrNoSettings = errors.New("the appliance is not set up: attach a seed (a file system labelled CIDATA with user-data and meta-data), or say it here or by browser")
 
-// readSeed reads the seed, if one is attached: from any disk, or only from a medium that somebody attaches to be read.
+// readSeed reads the attached seed, or returns nil if there is none. Unless anyDisk is set, it accepts only the media
+// for which explicit is true.
 func (m *Machine) readSeed(ctx context.Context, anyDisk bool) (*Settings, error) {
 	var found, others []string
 	for _, dev := range m.labelled(seedLabels...) {
@@ -159,13 +161,13 @@ func (m *Machine) parseSeed(ctx context.Context, dev string) (*Settings, error) 
 	return &s, nil
 }
 
-// readSmall reads a file of the seed: a medium that somebody has attached shall not take the memory of the machine.
+// readSmall reads a file of at most bytesMax bytes, so that an attached medium cannot exhaust the memory.
 func readSmall(path string, bytesMax int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // the file is read-only
 	b, err := io.ReadAll(io.LimitReader(f, bytesMax+1))
 	if err == nil && int64(len(b)) > bytesMax {
 		err = fmt.Errorf("%s is larger than %d bytes", filepath.Base(path), bytesMax)
@@ -173,7 +175,7 @@ func readSmall(path string, bytesMax int64) ([]byte, error) {
 	return b, err
 }
 
-// kept returns the settings of the data disk, nil if it has none.
+// kept returns the settings saved on the data disk, or nil if there are none.
 func (m *Machine) kept() (*Settings, error) {
 	b, err := os.ReadFile(filepath.Join(m.data(), settingsPath))
 	if errors.Is(err, os.ErrNotExist) {
@@ -186,7 +188,7 @@ func (m *Machine) kept() (*Settings, error) {
 	return &s, err
 }
 
-// keep replaces the settings of the data disk; on stable storage on return.
+// keep durably replaces the settings on the data disk.
 func (m *Machine) keep(s *Settings) error {
 	b, err := s.Encode()
 	if err != nil {
@@ -199,13 +201,14 @@ func (m *Machine) keep(s *Settings) error {
 	return errors.Join(durable.Replace(path, b), durable.SyncFolder(m.data()))
 }
 
-// setAside keeps settings that make no sense under another name, in the place of those that were kept so before.
+// setAside renames invalid saved settings, replacing any that were set aside earlier.
 func (m *Machine) setAside() error {
 	path := filepath.Join(m.data(), settingsPath)
 	return durable.Rename(path, path+".unreadable")
 }
 
-// apply leaves the settings where programs look for them. All of it is gone after a power-off, and done again then.
+// apply writes the settings to the files that the services read. These files do not survive a reboot, so apply runs at
+// every boot.
 func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	name := s.Hostname
 	if name == "" {
@@ -243,7 +246,7 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	return m.Own(m.data())
 }
 
-// withdraw takes the configuration of all roles away, so that none starts with what is not whole, or of settings before.
+// withdraw removes the configuration files of all roles, so that no role starts with incomplete or outdated settings.
 func (m *Machine) withdraw() error {
 	var err error
 	for _, role := range Roles {
@@ -254,10 +257,10 @@ func (m *Machine) withdraw() error {
 	return err
 }
 
-// trust leaves the public keys of updates where the console looks for them.
+// trust writes the public keys for updates to the file that the console reads.
 func (m *Machine) trust(keys []string) error {
 	path := m.etc(UpdateKeysName)
-	if len(keys) == 0 { // those of settings that could not be put into force may be there
+	if len(keys) == 0 { // remove keys left by settings that failed to apply
 		if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
@@ -266,7 +269,7 @@ func (m *Machine) trust(keys []string) error {
 	return os.WriteFile(path, []byte(strings.Join(keys, "\n")+"\n"), 0o644)
 }
 
-// network leaves the network's settings where systemd-networkd looks for them.
+// network writes the configuration file for systemd-networkd.
 func (m *Machine) network(n *Network, ntp []string) error {
 	path := filepath.Join(m.Root, "etc/systemd/network/10-weir.network")
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -292,7 +295,7 @@ func (m *Machine) config(name string, b []byte) error {
 	return m.Own(path)
 }
 
-// RunProgram runs a program; what it prints is part of the error.
+// RunProgram runs a program. If the program fails, the error includes its output.
 func RunProgram(ctx context.Context, args ...string) error {
 	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
 	if err != nil {
