@@ -19,7 +19,7 @@ const (
 	typeLayer    = "application/vnd.oci.image.layer.v1.tar+gzip"
 )
 
-// user runs the binary in a container: nobody in particular, without rights.
+// user is the unprivileged user and group ID that runs the binary in a container.
 const user = 65532
 
 type descriptor struct {
@@ -35,13 +35,13 @@ type platform struct {
 	OS           string `json:"os"`
 }
 
-// layout is an OCI image layout that is being made (image-layout.md).
+// layout writes an OCI image layout (image-layout.md) to a tar archive.
 type layout struct {
 	tar  *tar.Writer
 	time time.Time
 }
 
-// oci writes an image with the binary alone, as an archive of its layout.
+// oci writes an image that contains only the binary, as a tar archive of its layout.
 func (in *inputs) oci() (err error) {
 	layer, diff, err := in.layer()
 	if err != nil {
@@ -118,7 +118,7 @@ func (l *layout) file(name string, b []byte) error {
 	return err
 }
 
-// layer is the only layer, compressed, and the digest of what it is before that.
+// layer returns the image's only layer, compressed, and the digest of its uncompressed form.
 func (in *inputs) layer() (compressed []byte, diff string, err error) {
 	binary, err := os.ReadFile(in.binary)
 	if err != nil {

@@ -68,7 +68,7 @@ func packageOf(kind, name, version, locator string) software {
 		Refs: []external{{"PACKAGE-MANAGER", "purl", locator}}}
 }
 
-// sbom writes the list.
+// sbom writes the software bill of materials.
 func (in *inputs) sbom() error {
 	packages, err := in.modules()
 	if err != nil {
@@ -100,7 +100,7 @@ func (in *inputs) sbom() error {
 	return os.WriteFile(in.out, append(b, '\n'), 0o644)
 }
 
-// modules are what the binary was built of.
+// modules returns the Go modules from which the binary was built.
 func (in *inputs) modules() ([]software, error) {
 	info, err := buildinfo.ReadFile(in.binary)
 	if err != nil {
@@ -119,7 +119,7 @@ func (in *inputs) modules() ([]software, error) {
 	return out, nil
 }
 
-// debian are the packages of the root file system.
+// debian returns the Debian packages in the root file system.
 func (in *inputs) debian() ([]software, error) {
 	if in.packages == "" {
 		return nil, nil
