@@ -12,14 +12,15 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrOlder says that an update file holds a version older than one that has come up already. A person may install it all the same.
+// ErrOlder means that an update is older than a version that has already booted successfully. Agreed.Older overrides
+// it.
 var ErrOlder = errors.New("the update file is older than what this appliance has run already")
 
 // Boot is the boot partition of an appliance. Its methods must not be called concurrently.
 type Boot struct {
 	Dir     string                                          // where it is mounted, read-only
 	Cmdline string                                          // the kernel's command line
-	Keys    func() ([]PublicKey, error)                     // that updates may be signed with, as of now; nil: none
+	Keys    func() ([]PublicKey, error)                     // returns the keys currently trusted to sign updates; nil: none
 	Run     func(ctx context.Context, args ...string) error // runs a program
 }
 
@@ -34,13 +35,13 @@ func (b *Boot) option(name string) (v string, found bool) {
 	return "", false
 }
 
-// Running is the version that runs.
+// Running returns the running version.
 func (b *Boot) Running() string {
 	v, _ := b.option("weir.version")
 	return v
 }
 
-// OnTrial says whether the version that runs is still on trial.
+// OnTrial reports whether the running version was booted on trial.
 func (b *Boot) OnTrial() bool {
 	_, found := b.option("weir.trial")
 	return found
@@ -54,7 +55,7 @@ func (b *Boot) writable(ctx context.Context, do func() error) error {
 	return errors.Join(do(), durable.SyncFolder(b.folder("")), b.Run(context.WithoutCancel(ctx), "mount", "-o", "remount,ro", b.Dir))
 }
 
-// change overwrites boot.env with what do makes of it.
+// change reads boot.env, lets do modify it, and writes it back.
 func (b *Boot) change(ctx context.Context, do func(*Env) error) error {
 	e, err := b.Env()
 	if err != nil {
@@ -66,7 +67,8 @@ func (b *Boot) change(ctx context.Context, do func(*Env) error) error {
 	return b.writable(ctx, func() error { return b.setEnv(e) })
 }
 
-// Confirm makes the version that runs the current one: it has come up. The one before is the one to go back to.
+// Confirm records that the running version has booted successfully, and makes it the current one. The former current
+// version becomes the rollback target.
 func (b *Boot) Confirm(ctx context.Context) error {
 	return b.change(ctx, func(e *Env) error {
 		now := b.Running()
@@ -78,7 +80,7 @@ func (b *Boot) Confirm(ctx context.Context) error {
 	})
 }
 
-// Back makes the version before the current one, and returns its name; it runs after the next start.
+// Back swaps the current and the previous version, and returns the version that the next boot will run.
 func (b *Boot) Back(ctx context.Context) (string, error) {
 	to := ""
 	err := b.change(ctx, func(e *Env) error {
@@ -97,7 +99,7 @@ func (b *Boot) Back(ctx context.Context) (string, error) {
 	return to, err
 }
 
-// trusted are the keys that updates may be signed with.
+// trusted returns the keys that are trusted to sign updates.
 func (b *Boot) trusted() ([]PublicKey, error) {
 	if b.Keys == nil {
 		return nil, nil
@@ -105,13 +107,13 @@ func (b *Boot) trusted() ([]PublicKey, error) {
 	return b.Keys()
 }
 
-// DataDisk is the UUID of the data disk that belongs to this system disk; "" before there is one.
+// DataDisk returns the UUID of the data disk that belongs to this system disk, or "" if none is stored.
 func (b *Boot) DataDisk() (string, error) {
 	e, err := b.Env()
 	return e.Data, err
 }
 
-// SetDataDisk remembers the UUID of the data disk; on stable storage on return.
+// SetDataDisk durably stores the UUID of the data disk.
 func (b *Boot) SetDataDisk(ctx context.Context, id string) error {
 	return b.change(ctx, func(e *Env) error {
 		e.Data = id

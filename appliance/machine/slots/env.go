@@ -11,18 +11,18 @@ import (
 const (
 	envBytes = 1024
 	envHead  = "# GRUB Environment Block\n"
-	// envUsedMax is the first sector, which is written at once.
+	// envUsedMax confines the variables to the first sector, which is written atomically.
 	envUsedMax = 512
 )
 
-// Env is what boot.env says.
+// Env holds the variables in boot.env.
 type Env struct {
 	Current, Next, Previous string // versions; "" is none
-	Data                    string // UUID of the data disk; "" is none. GRUB keeps it, early versions forget it in an update
-	Floor                   string // the newest version that has come up here, at least Current. Kept as Data is
+	Data                    string // UUID of the data disk, or ""; GRUB preserves it, but early versions drop it in an update
+	Floor                   string // newest version that has booted successfully, at least Current; preserved like Data
 }
 
-// version is what a version may be called: it is the name of a folder, and a word of GRUB's.
+// version matches valid version names. A name must be usable as a directory name and as a word in GRUB's configuration.
 var version = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z.+~-]{0,63}$`)
 
 func parseEnv(b []byte) (Env, error) {
@@ -55,7 +55,7 @@ func parseEnv(b []byte) (Env, error) {
 	if e.Current == "" {
 		return e, fmt.Errorf("boot.env: it names no current version")
 	}
-	e.Floor = newest(e.Floor, e.Current) // the image comes without, and early versions do not note it
+	e.Floor = newest(e.Floor, e.Current) // a fresh image has no floor, and early versions do not record it
 	return e, nil
 }
 
@@ -81,7 +81,7 @@ func (b *Boot) Env() (Env, error) {
 	return parseEnv(p)
 }
 
-// setEnv overwrites boot.env; on stable storage on return. The partition must be writable.
+// setEnv overwrites boot.env and syncs it. The partition must be writable.
 func (b *Boot) setEnv(e Env) error {
 	p, err := e.encode()
 	if err != nil {

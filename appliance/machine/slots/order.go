@@ -2,8 +2,8 @@ package slots
 
 import "strings"
 
-// Older says whether version a comes before b, in the order that Debian packages have (deb-version(5)): numbers count as numbers, a ~
-// sorts before everything, even the end. So 1.2~rc1 comes before 1.2, and 1.9 before 1.10.
+// Older reports whether version a precedes b in Debian's version order (deb-version(5)). Digits compare numerically,
+// and ~ sorts before everything, even the end of the string. So 1.2~rc1 precedes 1.2, and 1.9 precedes 1.10.
 func Older(a, b string) bool {
 	upstreamA, revisionA := revision(a)
 	upstreamB, revisionB := revision(b)
@@ -21,7 +21,7 @@ func newest(a, b string) string {
 	return a
 }
 
-// revision cuts a version at its last hyphen.
+// revision splits a version at its last hyphen.
 func revision(v string) (upstream, revision string) {
 	if i := strings.LastIndexByte(v, '-'); i >= 0 {
 		return v[:i], v[i+1:]
@@ -29,14 +29,15 @@ func revision(v string) (upstream, revision string) {
 	return v, ""
 }
 
-// compare is negative, 0 or positive as a comes before b, is as b, or comes after it: texts and numbers take turns.
+// compare returns a negative number, 0 or a positive number if a sorts before, equal to or after b. It compares
+// alternating runs of non-digits and digits.
 func compare(a, b string) int {
 	for a != "" || b != "" {
 		for a != "" && !digit(a[0]) || b != "" && !digit(b[0]) {
 			if c := weight(a) - weight(b); c != 0 {
 				return c
 			}
-			a, b = a[1:], b[1:] // neither is at its end, nor at a number: these weigh differently from all else
+			a, b = a[1:], b[1:] // both are nonempty non-digits here, because only the end and digits have weight 0
 		}
 		var x, y string
 		x, a = number(a)
@@ -53,7 +54,8 @@ func compare(a, b string) int {
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
 
-// weight orders the first character of v within a text: ~, the text's end, letters, all others.
+// weight returns the sort weight of the first character of v. The order is ~, the end or a digit, letters, everything
+// else.
 func weight(v string) int {
 	switch {
 	case v == "" || digit(v[0]):
@@ -66,7 +68,7 @@ func weight(v string) int {
 	return int(v[0]) + 256
 }
 
-// number cuts the number that v begins with off, without zeroes before it.
+// number splits off the leading digits of v and strips their leading zeroes.
 func number(v string) (digits, rest string) {
 	end := 0
 	for end < len(v) && digit(v[end]) {

@@ -16,8 +16,9 @@ import (
 
 const pemType = "PRIVATE KEY"
 
-// NewKey makes a key to sign update files with, and writes its private half to path, which must not exist: PKCS #8 in PEM
-// (RFC 8410), readable by its owner alone, on stable storage on return. `openssl genpkey -algorithm ed25519` makes the same.
+// NewKey generates a key pair for signing update files. It durably writes the private key to path, which must not
+// exist, as PKCS #8 in PEM (RFC 8410) that only the owner can read. `openssl genpkey -algorithm ed25519` produces the
+// same format.
 func NewKey(path string) (PublicKey, error) {
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -30,7 +31,7 @@ func NewKey(path string) (PublicKey, error) {
 	return PublicKey{public}, durable.Create(path, durable.OwnerOnly, pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: der}))
 }
 
-// PublicOf returns the public half of the private key in a file.
+// PublicOf returns the public key for the private key in the file at path.
 func PublicOf(path string) (PublicKey, error) {
 	private, err := privateKey(path)
 	if err != nil {
@@ -59,8 +60,8 @@ func privateKey(path string) (ed25519.PrivateKey, error) {
 	return private, nil
 }
 
-// Sign signs the update file at path with the private key in another file. The file is replaced as a whole, on stable storage
-// on return; the same file and key make the same bytes.
+// Sign signs the update file at path with the private key at keyPath. It replaces the file atomically and durably. The
+// output is deterministic.
 func Sign(path, keyPath string) (Manifest, error) {
 	key, err := privateKey(keyPath)
 	if err != nil {
@@ -70,7 +71,7 @@ func Sign(path, keyPath string) (Manifest, error) {
 	if err != nil {
 		return Manifest{}, err
 	}
-	defer func() { _ = in.Close() }() // it was only read
+	defer func() { _ = in.Close() }() // the file is read-only
 	var m Manifest
 	err = durable.ReplaceWith(path, durable.ForAll, func(out io.Writer) (err error) {
 		m, err = resign(out, in, key)

@@ -13,19 +13,19 @@ import (
 )
 
 var (
-	// ErrUnsigned says that nobody whom this appliance trusts has signed an update file. A person may install it all the same.
+	// ErrUnsigned means that no trusted key has signed an update file. Agreed.Unsigned overrides it.
 	ErrUnsigned = errors.New("the update file is not signed by a key that this appliance trusts")
-	// ErrKey says that a key is none.
+	// ErrKey means that a key is malformed.
 	ErrKey = errors.New("key of updates")
 )
 
-// keyHead begins a public key in text.
+// keyHead is the prefix of a public key's text form.
 const keyHead = "ed25519:"
 
-// PublicKey is a key that update files are signed with (RFC 8032, Ed25519).
+// PublicKey is an Ed25519 key (RFC 8032) that verifies the signatures of update files.
 type PublicKey struct{ key ed25519.PublicKey }
 
-// ParseKey reads a public key: ed25519: and 32 bytes in base64.
+// ParseKey parses a public key, which is "ed25519:" followed by 32 bytes in base64.
 func ParseKey(text string) (PublicKey, error) {
 	coded, found := strings.CutPrefix(text, keyHead)
 	b, err := base64.StdEncoding.DecodeString(coded)
@@ -35,7 +35,7 @@ func ParseKey(text string) (PublicKey, error) {
 	return PublicKey{b}, nil
 }
 
-// ParseKeys reads public keys, one a line; empty lines and those that begin with # are left out.
+// ParseKeys parses one public key per line. It skips empty lines and lines that start with #.
 func ParseKeys(text string) ([]PublicKey, error) {
 	var out []PublicKey
 	for line := range strings.Lines(text) {
@@ -52,23 +52,23 @@ func ParseKeys(text string) ([]PublicKey, error) {
 	return out, nil
 }
 
-// String is what ParseKey reads.
+// String returns the key in the form that ParseKey accepts.
 func (k PublicKey) String() string { return keyHead + base64.StdEncoding.EncodeToString(k.key) }
 
-// Name is what a signature calls its key: the first 8 bytes of its SHA-256, in hexadecimal.
+// Name returns the key ID used in signatures: the first 8 bytes of the key's SHA-256, in hexadecimal.
 func (k PublicKey) Name() string {
 	sum := sha256.Sum256(k.key)
 	return hex.EncodeToString(sum[:8])
 }
 
-// Signature is that of a manifest.
+// Signature is the signature of a Manifest.
 type Signature struct {
 	Key   string `json:"key"`     // name of the public key
-	Bytes []byte `json:"ed25519"` // 64
+	Bytes []byte `json:"ed25519"` // 64 bytes
 }
 
-// statement is what is signed: the version and the digest of each of its parts, in a form of its own, so that it does not
-// depend on how the manifest is written, nor can be mistaken for something else that a key has signed.
+// statement returns the bytes that are signed: the version and the digest of each part. It has its own format, so that
+// it does not depend on the manifest's JSON encoding and cannot be confused with other data signed by the same key.
 func (m *Manifest) statement() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "weir appliance update\nformat %d\nversion %s\n", m.Format, m.Version)
@@ -84,8 +84,8 @@ func (m *Manifest) sign(key ed25519.PrivateKey) {
 	m.Signature = &Signature{Key: public.Name(), Bytes: ed25519.Sign(key, m.statement())}
 }
 
-// Verify says whether one of keys has signed what the manifest says; ErrUnsigned if none has. A signature that names one of keys
-// and is not of it is ErrUpdate: the file is damaged, or somebody has changed it.
+// Verify checks that one of keys has signed the manifest, and returns ErrUnsigned if none has. If the signature names
+// one of keys but is invalid, the file is damaged or was tampered with, and Verify returns ErrUpdate.
 func (m *Manifest) Verify(keys []PublicKey) error {
 	if m.Signature == nil {
 		return fmt.Errorf("%w: it has no signature%s", ErrUnsigned, known(keys))

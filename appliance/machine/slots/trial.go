@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Trial waits until all units are up for a while, and confirms the version that runs. If they are not within the time that is
-// left, it says which one is not: the caller starts the machine anew then, with the version before.
+// Trial confirms the running version once all units have been active for looks consecutive checks, at the interval
+// every. If ctx ends first, the error names any unit that is not active. The caller then reboots, which returns to the
+// old version.
 func (b *Boot) Trial(ctx context.Context, units []string, looks int, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()

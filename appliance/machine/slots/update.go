@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrUpdate says that an update file is none, or is damaged.
+// ErrUpdate means that an update file is invalid or damaged.
 var ErrUpdate = errors.New("update file")
 
 // ManifestName is the first entry of an update file.
@@ -29,15 +29,15 @@ const (
 	manifestBytesMax = 64 << 10
 )
 
-// parts are the files of a version, each with the most bytes it may have.
+// parts maps the files of a version to their maximum sizes in bytes.
 var parts = map[string]int64{"vmlinuz": 128 << 20, "initrd": 256 << 20, "root.squashfs": 2 << 30, "entry.cfg": 4096}
 
-// Manifest says what an update file holds.
+// Manifest describes the content of an update file.
 type Manifest struct {
 	Format    int             `json:"format"`
 	Version   string          `json:"version"`
 	Files     map[string]Part `json:"files"`
-	Signature *Signature      `json:"signature,omitempty"` // of all else; early versions do not look at it
+	Signature *Signature      `json:"signature,omitempty"` // covers all other fields; early versions ignore it
 }
 
 // Part is a file of a version.
@@ -80,22 +80,22 @@ func readManifest(t *tar.Reader) (Manifest, *tar.Header, error) {
 	return m, h, m.check()
 }
 
-// Peek returns what the update file r holds, without looking at its parts.
+// Peek returns the manifest of the update file r, without reading or verifying its parts.
 func Peek(r io.Reader) (Manifest, error) {
 	m, _, err := readManifest(tar.NewReader(r))
 	return m, err
 }
 
-// Agreed is what a person has agreed to have installed.
+// Agreed lists the safety checks that the user has chosen to override.
 type Agreed struct {
-	Unsigned bool // a file that no trusted key has signed
-	Older    bool // a version older than one that has come up here: it may bring back a fault that was mended since
+	Unsigned bool // allow a file that no trusted key has signed
+	Older    bool // allow a downgrade, which may bring back a bug that has since been fixed
 }
 
-// Install puts the version of an update file beside the current one, and has it started on trial at the next start. All other
-// versions go. A file that none of b.Keys has signed is ErrUnsigned, and one with a version older than the newest that has come up
-// here is ErrOlder, unless somebody has agreed; nothing of it is written then. On stable storage, and read back, on return; on error
-// the current version starts as before.
+// Install installs an update next to the current version and schedules a trial of it for the next boot. It removes all
+// other versions. Unless agreed overrides the check, it writes nothing and returns ErrUnsigned if none of b.Keys has
+// signed the file, or ErrOlder if the version is older than Env.Floor. On success, the new version has been synced and
+// read back. After an error, the current version still boots.
 func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Agreed) (Manifest, error) {
 	t := tar.NewReader(r)
 	m, _, err := readManifest(t)
@@ -138,7 +138,7 @@ func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Agreed) (Manifes
 	})
 }
 
-// onlyKeep removes all versions but those named.
+// onlyKeep removes all versions except the named ones.
 func (b *Boot) onlyKeep(names ...string) error {
 	list, err := os.ReadDir(b.folder(""))
 	if err != nil {
@@ -159,7 +159,7 @@ func (b *Boot) onlyKeep(names ...string) error {
 	return nil
 }
 
-// unpack writes the parts, and reads them back.
+// unpack writes the parts of a version and verifies them by reading them back.
 func (b *Boot) unpack(ctx context.Context, t *tar.Reader, m Manifest) error {
 	part := b.folder(m.Version + ".new")
 	if err := os.Mkdir(part, 0o755); err != nil {
@@ -196,7 +196,7 @@ func (b *Boot) unpack(ctx context.Context, t *tar.Reader, m Manifest) error {
 	return durable.Rename(part, b.folder(m.Version))
 }
 
-// write makes a file, and forgets what of it is in memory, so that reading it asks the disk.
+// write creates and syncs a file, and drops it from the page cache so that verify reads from the disk.
 func write(path string, r io.Reader) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if err != nil {
