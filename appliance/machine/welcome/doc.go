@@ -1,9 +1,9 @@
-// Package welcome is the page of an appliance that nobody has set up yet. It is served over TLS at the port of the later admin
-// page, with a certificate made for it; its address, with the token that opens it, and the certificate's fingerprint stand on the
-// appliance's console. It ends when the appliance is set up.
+// Package welcome serves the setup page of an unconfigured appliance. It uses TLS with a generated certificate, on the
+// port that the admin page will use later. The appliance's console shows the page's URL, including its access token,
+// and the certificate's fingerprint. The server stops when the appliance is configured.
 //
-//	GET  /                    the form; with ?token=TOKEN
-//	POST /                    the form, filled in
-//	GET  /api/v1/appliance    state and disks, as JSON; Authorization: Bearer TOKEN
-//	POST /api/v1/appliance    sets the appliance up; the body is what a seed's user-data is
+//	GET  /                    shows the form; requires ?token=TOKEN
+//	POST /                    submits the form
+//	GET  /api/v1/appliance    returns state and disks as JSON; requires Authorization: Bearer TOKEN
+//	POST /api/v1/appliance    configures the appliance; the body has the format of a seed's user-data
 package welcome

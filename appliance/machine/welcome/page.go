@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/appliance/machine/firstboot"
 )
 
-// view is what the page shows.
+// view is the data for the page's template.
 type view struct {
 	Token, Reason, Error string
 	Disks                any

@@ -15,12 +15,13 @@ import (
 
 const (
 	headerTimeout = 10 * time.Second
-	requestTime   = 5 * time.Minute // formatting a large disk takes its time
+	requestTime   = 5 * time.Minute // formatting a large disk is slow
 	closeTime     = 10 * time.Second
 )
 
-// Serve serves the page at address until the appliance has been set up, and returns the roles to be started then, none when ctx ends
-// before; the port is free again. The certificate is made in dir for the addresses of the machine. Links says where the page is: one line each.
+// Serve serves the setup page at address until the appliance is configured, and returns the roles to start. If ctx ends
+// first, it returns no roles. The port is free on return. Serve creates a certificate for the appliance's addresses in
+// dir, and calls links with the lines to display: the page's URLs and the certificate's fingerprint.
 func Serve(ctx context.Context, sys System, address, dir string, addresses func() []string, links func([]string) error) ([]string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -53,7 +54,7 @@ func Serve(ctx context.Context, sys System, address, dir string, addresses func(
 	}()
 	var roles []string
 	select {
-	case <-ctx.Done(): // somebody sets it up at the console
+	case <-ctx.Done(): // the appliance was configured at the console
 	case err := <-failed:
 		return nil, err
 	case roles = <-s.Done():
@@ -61,7 +62,7 @@ func Serve(ctx context.Context, sys System, address, dir string, addresses func(
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
 	defer cancel()
 	if h.Shutdown(end) != nil {
-		_ = h.Close() // a browser holds its connection: the role needs the port
+		_ = h.Close() // a browser is keeping a connection open, and the role needs the port
 	}
 	<-failed
 	return roles, nil

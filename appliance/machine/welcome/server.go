@@ -15,23 +15,23 @@ import (
 	"github.com/weirstor/weir/appliance/machine/firstboot"
 )
 
-// bodyBytesMax bounds what a request may bring: a seed's user-data.
+// bodyBytesMax limits a request body to the maximum size of a seed's user-data.
 const bodyBytesMax = 4 << 20
 
-// System is the machine that is set up.
+// System is the appliance being configured.
 type System interface {
-	// Unset says why it is not set up; "" when it is.
+	// Unset returns the reason why the appliance is unconfigured, or "" if it is configured.
 	Unset() string
 	Disks() []firstboot.Disk
-	// Configure sets it up, and returns the roles to be started.
+	// Configure applies the settings and returns the roles to start.
 	Configure(ctx context.Context, s firstboot.Settings) ([]string, error)
 }
 
 var _ System = (*firstboot.Machine)(nil)
 
-// Server answers the requests. Safe for concurrent use.
+// Server serves the setup page and API. It is safe for concurrent use.
 type Server struct {
-	Token string // that opens it
+	Token string // access token that every request must present
 	sys   System
 	done  chan []string
 	once  sync.Once
@@ -42,10 +42,10 @@ func New(sys System) *Server {
 	return &Server{Token: rand.Text(), sys: sys, done: make(chan []string, 1)}
 }
 
-// Done gives the roles to be started, once, when the appliance has been set up.
+// Done returns a channel that delivers the roles to start, once, when the appliance has been configured.
 func (s *Server) Done() <-chan []string { return s.done }
 
-// Handler returns what serves the requests.
+// Handler returns the HTTP handler for the page and the API.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", s.form)
@@ -55,7 +55,7 @@ func (s *Server) Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'")
-		h.Set("Referrer-Policy", "no-referrer") // the token is part of the address
+		h.Set("Referrer-Policy", "no-referrer") // the URL contains the token
 		h.Set("Cache-Control", "no-store")
 		h.Set("X-Content-Type-Options", "nosniff")
 		r.Body = http.MaxBytesReader(w, r.Body, bodyBytesMax)
@@ -86,10 +86,10 @@ func (s *Server) show(w http.ResponseWriter, status int, v view) {
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write(b.Bytes()) // a browser that is gone does not want it
+	_, _ = w.Write(b.Bytes()) // an error means that the browser has disconnected
 }
 
-// filled takes the form.
+// filled handles a submitted form.
 func (s *Server) filled(w http.ResponseWriter, r *http.Request) {
 	if err := r.ParseForm(); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -112,8 +112,8 @@ func (s *Server) filled(w http.ResponseWriter, r *http.Request) {
 	s.end(roles)
 }
 
-// configure sets the machine up unless err says that there is nothing to do it with. What has begun is not given up when the
-// browser goes away.
+// configure applies settings, unless err, the error from parsing them, is not nil. It continues even if the client
+// disconnects.
 func (s *Server) configure(ctx context.Context, settings firstboot.Settings, err error) ([]string, error) {
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func statusOf(err error) int {
 	return http.StatusInternalServerError
 }
 
-// asked reports whether a request to the API shows the token; it answers those that do not.
+// asked reports whether an API request has the right token. If not, it responds with status 401.
 func (s *Server) asked(w http.ResponseWriter, r *http.Request) bool {
 	token, found := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if found && s.knows(token) {
@@ -172,5 +172,5 @@ func (s *Server) settings(w http.ResponseWriter, r *http.Request) {
 func answer(w http.ResponseWriter, status int, v map[string]any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // one who is gone does not want it
+	_ = json.NewEncoder(w).Encode(v) // an error means that the client has disconnected
 }
