@@ -1,3 +1,3 @@
-// Package nodehealth says what is wrong with the nodes of a provider cluster, and what to do about it. Status, alerts, pages and
-// refusals take their words from here; docs/guide/node-failures.md follows each advice.
+// Package nodehealth describes the faults of a provider cluster's nodes and how to fix them. Status output, alerts, web
+// pages and errors all use these texts. docs/guide/node-failures.md explains each suggested action.
 package nodehealth

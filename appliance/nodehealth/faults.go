@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Faults lists what is wrong with a cluster as one of its nodes describes it, the worst first.
+// Faults derives a cluster's faults from one node's status reply, the most severe first.
 func Faults(st *rpc.StatusReply) []api.ClusterFault {
 	var full, buckets, down, lacks []api.ClusterFault
 	majority, lost := Majority(st)
@@ -29,7 +29,7 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 		}
 		for _, s := range n.GetShortfalls() {
 			f := shortfall(name, s)
-			if !slices.ContainsFunc(lacks, func(o api.ClusterFault) bool { return o.Reason == f.Reason }) { // all tell of lost points
+			if !slices.ContainsFunc(lacks, func(o api.ClusterFault) bool { return o.Reason == f.Reason }) { // every node reports the same lost points
 				lacks = append(lacks, f)
 			}
 		}
@@ -44,7 +44,8 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 	return slices.Concat(down, full, buckets, lacks)
 }
 
-// Majority reports whether too few voters answer to agree on anything, the removal of the others included.
+// Majority reports whether the cluster has lost its quorum, and describes that fault. Without a quorum, the cluster
+// cannot even remove the unreachable nodes.
 func Majority(st *rpc.StatusReply) (fault api.ClusterFault, lost bool) {
 	var silent []string
 	voters := 0
@@ -69,7 +70,7 @@ func Majority(st *rpc.StatusReply) (fault api.ClusterFault, lost bool) {
 			st.GetNode())}, true
 }
 
-// Removed is the health of a process whose node is no member of its cluster any more.
+// Removed returns the health of a process whose node was removed from its cluster.
 func Removed(role api.Role, node string) api.Health {
 	reason := "node " + node + " was removed from its cluster: it gets no points, and what it holds is out of date"
 	if role == api.RoleAll {

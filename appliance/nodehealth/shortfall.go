@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// shortfall tells the worst of what a node lacks of a group.
+// shortfall describes the most severe way in which a node lacks recovery points of a group.
 func shortfall(node string, s *rpc.Shortfall) api.ClusterFault {
 	f := api.ClusterFault{Kind: api.FaultNodeLacks, Node: node}
 	of := func(points uint64) string {
