@@ -12,9 +12,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Decode lays the one YAML document in b over the struct that v points to; an empty document changes nothing. A key that v
-// does not have, a key given twice and a value of the wrong form are errors that name their line; of keys and forms all are
-// told at once. After an error v may be changed in part.
+// Decode decodes the single YAML document in b into the struct that v points to. Fields that the document omits keep
+// their values. Unknown keys, duplicate keys and malformed values are errors that name their line. All unknown keys and
+// type mismatches are reported together. After an error, v may be partly modified.
 func Decode(b []byte, v any) error {
 	root, err := Parse(b)
 	if err != nil {
@@ -23,7 +23,7 @@ func Decode(b []byte, v any) error {
 	return DecodeNode(root, v)
 }
 
-// DecodeNode is Decode for what Parse has returned.
+// DecodeNode is like Decode, for a node that Parse returned.
 func DecodeNode(root *yaml.Node, v any) error {
 	if err := check(root, v); err != nil {
 		return err
@@ -41,7 +41,8 @@ func Parse(b []byte) (*yaml.Node, error) {
 	if cause := pasted(lines); cause != nil || strings.Contains(err.Error(), "line ") {
 		return nil, errors.Join(cause, err)
 	}
-	// The library names no line for the first one, for bad encodings and for unknown anchors: find the line that brings the error.
+	// The library gives no line number for errors on the first line, bad encodings and unknown anchors. Bisect to find
+	// the line that causes the error.
 	before := sort.Search(len(lines), func(i int) bool {
 		_, e := parse(bytes.Join(lines[:i+1], nil))
 		return e != nil && e.Error() == err.Error()
@@ -49,7 +50,7 @@ func Parse(b []byte) (*yaml.Node, error) {
 	return nil, fmt.Errorf("line %d: %w", before+1, err)
 }
 
-// pasted finds what comes along with text that is copied from a web page, and is no YAML.
+// pasted detects leftovers of copying from a web page: Markdown fences and no-break spaces.
 func pasted(lines [][]byte) error {
 	for i, line := range lines {
 		if bytes.HasPrefix(line, []byte("```")) {
@@ -81,7 +82,7 @@ func parse(b []byte) (*yaml.Node, error) {
 	}
 }
 
-// plain returns what the library says of values without its heading.
+// plain returns the individual errors of a yaml.TypeError without its heading.
 func plain(err error) error {
 	var t *yaml.TypeError
 	if !errors.As(err, &t) {
@@ -94,7 +95,7 @@ func plain(err error) error {
 	return errors.Join(errs...)
 }
 
-// misfit is an error at a place of the file.
+// misfit returns an error prefixed with the line of n.
 func misfit(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("line %d: %s", n.Line, fmt.Sprintf(format, args...))
 }

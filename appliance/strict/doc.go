@@ -1,4 +1,4 @@
-// Package strict reads settings from YAML, and says of everything that does not fit where it is, what was expected and
-// which key was probably meant, in the words of the file instead of those of the program. A setting that was misspelt
-// and silently ignored would be found on the day it is needed.
+// Package strict decodes YAML settings strictly. Each error gives the line, the expected form and, for an unknown key,
+// the key that was probably meant. Errors use the file's terms and not Go type names. Without this strictness, a
+// misspelled setting would be ignored silently until the day it is needed.
 package strict

@@ -18,14 +18,15 @@ var (
 	unmarshaler = reflect.TypeFor[yaml.Unmarshaler]()
 )
 
-// check holds n against the type that v points to.
+// check validates n against the type that v points to.
 func check(n *yaml.Node, v any) error {
 	var f former
 	f.value(n, reflect.TypeOf(v).Elem(), "the file")
 	return errors.Join(f.errs...)
 }
 
-// former collects what does not fit. Types end its way down, also where a file refers to itself.
+// former collects mismatches between a document and a Go type. The type bounds its recursion, even if the document has
+// cyclic aliases.
 type former struct {
 	errs []error
 }
@@ -34,7 +35,7 @@ func (f *former) want(n *yaml.Node, name, what string) {
 	f.errs = append(f.errs, misfit(n, "%s: want %s", name, what))
 }
 
-// value holds n, the value of the key name, against t.
+// value validates n, the value of the key name, against t.
 func (f *former) value(n *yaml.Node, t reflect.Type, name string) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -46,7 +47,7 @@ func (f *former) value(n *yaml.Node, t reflect.Type, name string) {
 		return
 	}
 	if reflect.PointerTo(t).Implements(unmarshaler) && (n.Kind == yaml.ScalarNode || t.Kind() != reflect.Struct) {
-		return // says itself what it wants
+		return // the type's UnmarshalYAML validates the value
 	}
 	switch t.Kind() {
 	case reflect.Struct:
@@ -66,7 +67,7 @@ func (f *former) value(n *yaml.Node, t reflect.Type, name string) {
 	}
 }
 
-// fields holds the keys of n against those of the struct t.
+// fields validates the keys and values of n against the fields of the struct t.
 func (f *former) fields(n *yaml.Node, t reflect.Type, name string) {
 	known := make(map[string]reflect.Type)
 	Keys(t, func(key string, field reflect.StructField) { known[key] = field.Type })
@@ -78,7 +79,7 @@ func (f *former) fields(n *yaml.Node, t reflect.Type, name string) {
 		key := n.Content[i]
 		if t, ok := known[key.Value]; ok {
 			f.value(n.Content[i+1], t, key.Value)
-		} else if key.Value != "<<" { // merges what an alias names
+		} else if key.Value != "<<" { // "<<" is YAML's merge key
 			f.errs = append(f.errs, misfit(key, "%q is not known here%s", key.Value, meant(key.Value, known)))
 		}
 	}
@@ -114,7 +115,7 @@ func (f *former) scalar(n *yaml.Node, t reflect.Type, name string) {
 	}
 }
 
-// retype makes the number or the switch that is wanted of a string that spells one, such as "50" or yes.
+// retype converts a string such as "50" or yes to a number or Boolean, if the field has that kind.
 func retype(n *yaml.Node, want reflect.Kind) {
 	if n.ShortTag() != "!!str" {
 		return
@@ -128,7 +129,7 @@ func retype(n *yaml.Node, want reflect.Kind) {
 	}
 }
 
-// Bool reads on, true and yes, or off, false and no, in any case.
+// Bool parses on, true, yes, off, false and no, ignoring case.
 func Bool(s string) (on, ok bool) {
 	switch strings.ToLower(s) {
 	case "on", "true", "yes":
@@ -139,7 +140,7 @@ func Bool(s string) (on, ok bool) {
 	return false, false
 }
 
-// Keys calls each with every key that a file may give for the struct t, and its field, in the order of the fields.
+// Keys calls each with every YAML key of the struct t and its field, in field order.
 func Keys(t reflect.Type, each func(key string, field reflect.StructField)) {
 	for i := range t.NumField() {
 		field := t.Field(i)
@@ -154,13 +155,13 @@ func Keys(t reflect.Type, each func(key string, field reflect.StructField)) {
 }
 
 const (
-	fewKeys     = 8 // so many can be listed in an error
-	alikePrefix = 3 // characters at the beginning that make a key the one that was meant
+	fewKeys     = 8 // maximum number of keys that an error lists
+	alikePrefix = 3 // minimum common prefix for suggesting a key
 )
 
-// meant says which key was probably meant by one that is not known.
+// meant returns the suffix for an error about an unknown key: the most similar known key, or a list of known keys.
 func meant(key string, known map[string]reflect.Type) string {
-	key = strings.ReplaceAll(strings.ToLower(key), "-", "_") // as flags have it
+	key = strings.ReplaceAll(strings.ToLower(key), "-", "_") // flags use dashes where keys use underscores
 	best, alike := "", alikePrefix-1
 	for _, k := range names(known) {
 		if n := common(k, key); n > alike || n == alike && best != "" && len(k) < len(best) {
@@ -173,7 +174,7 @@ func meant(key string, known map[string]reflect.Type) string {
 	return "; there is " + some(known)
 }
 
-// common is how many bytes a and b begin with alike.
+// common returns the length of the common prefix of a and b.
 func common(a, b string) int {
 	n := 0
 	for n < min(len(a), len(b)) && a[n] == b[n] {
@@ -182,7 +183,7 @@ func common(a, b string) int {
 	return n
 }
 
-// some lists the keys that there are, or the first of many.
+// some lists the first fewKeys known keys in sorted order.
 func some(known map[string]reflect.Type) string {
 	list := names(known)
 	if len(list) > fewKeys {
