@@ -17,7 +17,7 @@ type File struct {
 	Content []byte
 }
 
-// JSON is a File with v, indented.
+// JSON returns a File that contains v as indented JSON.
 func JSON(name string, v any) (File, error) {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -26,7 +26,7 @@ func JSON(name string, v any) (File, error) {
 	return File{name, append(b, '\n')}, nil
 }
 
-// Goroutines is a File with what every goroutine of this process is at.
+// Goroutines returns a File with the stack traces of all goroutines in this process.
 func Goroutines() (File, error) {
 	var b bytes.Buffer
 	if err := pprof.Lookup("goroutine").WriteTo(&b, 1); err != nil {
@@ -35,7 +35,7 @@ func Goroutines() (File, error) {
 	return File{"goroutines.txt", b.Bytes()}, nil
 }
 
-// Write writes files below a folder as tar, compressed with gzip.
+// Write writes files as a gzip-compressed tar archive, under the directory named folder.
 func Write(w io.Writer, folder string, at time.Time, files []File) error {
 	z := gzip.NewWriter(w)
 	t := tar.NewWriter(z)

@@ -1,4 +1,5 @@
-// Package support puts what somebody needs who helps from afar into one archive: state, configuration, events, metrics,
-// goroutines, versions and findings about the machine. It holds names of volumes, hosts and files of configuration; it holds
-// no secret: Redact leaves out what may be one, and the files that secrets are in are not read.
+// Package support builds the support bundle, an archive for remote troubleshooting. It contains the status,
+// configuration, events, metrics, goroutine stacks, versions and the doctor's findings. It includes the names of
+// volumes, hosts and configuration files, but no secrets: Redact removes possible secrets, and files that hold secrets
+// are never read.
 package support

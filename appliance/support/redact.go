@@ -8,11 +8,11 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// hidden stands for what was left out.
+// hidden replaces redacted text.
 const hidden = "(left out)"
 
-// Redact returns a copy of c without what may be a secret: paths and queries of webhooks, passwords in addresses, and the
-// arguments of commands. Names of files that hold secrets stay.
+// Redact returns a copy of c without possible secrets: the paths and queries of webhooks, passwords in URLs, and the
+// arguments of commands. It keeps the names of files that hold secrets.
 func Redact(c config.Config) config.Config {
 	c.Alerts.Webhooks = slices.Clone(c.Alerts.Webhooks)
 	for i := range c.Alerts.Webhooks {
@@ -48,7 +48,7 @@ var (
 	bearer   = regexp.MustCompile(`(?i)\b(bearer|basic) +[^\s"]+`)
 )
 
-// Text leaves out what looks like a secret in what is written for people: users and passwords in addresses, tokens.
+// Text redacts apparent secrets in free text: tokens, and user names and passwords in URLs.
 func Text(b []byte) []byte {
 	b = userInfo.ReplaceAll(b, []byte("${1}"+hidden+"@"))
 	b = ownToken.ReplaceAll(b, []byte(hidden))
