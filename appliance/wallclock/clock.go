@@ -9,15 +9,16 @@ import (
 	"time"
 )
 
-// Variable is the environment variable that names the file which sets the clock wrong.
+// Variable is the environment variable that names the file with the clock offset for tests.
 const Variable = "WEIR_TEST_CLOCK"
 
-// readEvery is how old what was read from the file may be.
+// readEvery is how long the offset from the file is cached.
 const readEvery = 20 * time.Millisecond
 
-// Clock tells the time; nil is the machine's clock as it is. All methods are safe for concurrent use.
+// Clock is the wall clock with an optional offset for tests. A nil Clock is the system clock. It is safe for concurrent
+// use.
 type Clock struct {
-	file string // that says how far the clock is off; "": it is right
+	file string // file that contains the offset; "": no offset
 	log  *slog.Logger
 
 	mu   sync.Mutex
@@ -25,7 +26,7 @@ type Clock struct {
 	read time.Time // when off was read
 }
 
-// FromEnvironment returns the machine's clock, set wrong if the environment says so.
+// FromEnvironment returns the system clock, shifted by the offset in the file that Variable names, if it is set.
 func FromEnvironment(log *slog.Logger) (*Clock, error) { return open(os.Getenv(Variable), log) }
 
 func open(file string, log *slog.Logger) (*Clock, error) {
@@ -42,10 +43,10 @@ func open(file string, log *slog.Logger) (*Clock, error) {
 	return c, nil
 }
 
-// Shifted reports whether the clock can be wrong by order.
+// Shifted reports whether the clock has an offset file.
 func (c *Clock) Shifted() bool { return c != nil && c.file != "" }
 
-// Now returns the time. Unless the clock is Shifted it is that of time.Now, with its monotonic reading.
+// Now returns the current time. Unless the clock is Shifted, the result is time.Now with its monotonic reading.
 func (c *Clock) Now() time.Time {
 	now := time.Now()
 	if !c.Shifted() {
