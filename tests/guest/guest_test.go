@@ -44,6 +44,7 @@ func TestArchive(t *testing.T) {
 	}
 }
 
+//weir:full-only
 func TestBoot(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.xfs", "sqlite3", "busybox")
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)

@@ -46,6 +46,9 @@ func (j *job) logPath() string {
 	return filepath.Join(logDir, fmt.Sprintf("%s.%s.%d.log", strings.ReplaceAll(j.pkg.Path, "/", "."), j.name, j.seed))
 }
 
+// marker returns an environment entry that identifies the processes of this job on the machine.
+func (j *job) marker() string { return fmt.Sprintf("WEIR_TEST_JOB=%d %s %d", os.Getpid(), j, j.seed) }
+
 // repeatCommand returns the shell command that runs this job alone.
 func (j *job) repeatCommand() string {
 	command := "go run ./tests/runner"
@@ -131,7 +134,7 @@ func (j *job) command() (*exec.Cmd, error) {
 	}
 	cmd := exec.Command("nice", append(args, j.flags...)...)
 	cmd.Dir = j.pkg.Path
-	cmd.Env = append(cmd.Environ(), fmt.Sprintf("%s=%d", testenv.SeedVariable, j.seed), fmt.Sprintf("RAPID_SEED=%d", j.seed))
+	cmd.Env = append(cmd.Environ(), j.marker(), fmt.Sprintf("%s=%d", testenv.SeedVariable, j.seed), fmt.Sprintf("RAPID_SEED=%d", j.seed))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.WaitDelay = time.Second // A process that outlives the test may hold its output open.
 	return cmd, nil
@@ -149,11 +152,11 @@ func (j *job) supervise(ctx context.Context, pid int, progress <-chan struct{}, 
 			_ = syscall.Kill(-pid, syscall.SIGKILL) // Usually the process group is empty.
 			return "", err
 		case <-timer.C:
-			stacks = dumpAndKill(processesOf(pid))
+			stacks = dumpAndKill(processesOf(pid, j.marker()))
 			<-exited
 			return stacks, fmt.Errorf("%w for %v", errHung, j.hangLimit)
 		case <-ctx.Done():
-			signalAll(processesOf(pid), syscall.SIGKILL)
+			signalAll(processesOf(pid, j.marker()), syscall.SIGKILL)
 			<-exited
 			return "", ctx.Err()
 		}

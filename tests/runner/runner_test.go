@@ -54,8 +54,8 @@ func blockInTest() { time.Sleep(time.Hour) }
 //go:noinline
 func blockInChild() { time.Sleep(time.Hour) }
 
-// startChildren starts two Go programs, one that logs to a file and one that logs to a pipe, and a program that is not
-// written in Go.
+// startChildren starts two Go programs, one that logs to a file and one that logs to a pipe, and a detached program that
+// is not written in Go.
 func startChildren(t *testing.T) {
 	log, err := os.Create("child.log")
 	if err != nil {
@@ -73,7 +73,7 @@ func startChildren(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := exec.Command("sleep", "3600").Start(); err != nil {
+	if err := exec.Command("setsid", "--fork", "sleep", "3600").Run(); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -24,22 +24,28 @@ type process int
 func (p process) path(name string) string { return fmt.Sprintf("/proc/%d/%s", p, name) }
 
 // stat returns fields of /proc/PID/stat. The state is empty if the process is gone.
-func (p process) stat() (state string, parent, session process) {
+func (p process) stat() (state string, parent process) {
 	text, _ := os.ReadFile(p.path("stat"))
-	var group process
-	_, _ = fmt.Sscan(string(text[bytes.LastIndexByte(text, ')')+1:]), &state, &parent, &group, &session)
-	return state, parent, session
+	_, _ = fmt.Sscan(string(text[bytes.LastIndexByte(text, ')')+1:]), &state, &parent)
+	return state, parent
+}
+
+// hasVariable reports whether the process was started with an entry NAME=VALUE in its environment.
+func (p process) hasVariable(entry string) bool {
+	text, _ := os.ReadFile(p.path("environ"))
+	return slices.Contains(strings.Split(string(text), "\x00"), entry)
 }
 
 func (p process) alive() bool {
-	state, _, _ := p.stat()
+	state, _ := p.stat()
 	return state != "" && state != "Z"
 }
 
-// processesOf returns a session leader, followed by the members of its session and by all their descendants.
-func processesOf(leader int) []process {
+// processesOf returns the process of a test, followed by the processes that have inherited its marker and by all their
+// descendants. The marker finds servers that have detached from their parent, as PostgreSQL does.
+func processesOf(test int, marker string) []process {
 	entries, _ := os.ReadDir("/proc")
-	found := []process{process(leader)}
+	found := []process{process(test)}
 	for before := 0; before < len(found); {
 		before = len(found)
 		for _, entry := range entries {
@@ -47,7 +53,7 @@ func processesOf(leader int) []process {
 			if err != nil || slices.Contains(found, process(pid)) {
 				continue
 			}
-			if _, parent, session := process(pid).stat(); session == found[0] || slices.Contains(found, parent) {
+			if _, parent := process(pid).stat(); slices.Contains(found, parent) || process(pid).hasVariable(marker) {
 				found = append(found, process(pid))
 			}
 		}

@@ -40,6 +40,8 @@ var arrayVersions = []string{"0.90", "1.0", "1.1", "1.2"}
 const arrayBytes = 8<<20 + 136<<10
 
 // TestArrayMembers has Linux make mirrors with each place that MD's metadata may have: the files are found on both members.
+//
+//weir:full-only
 func TestArrayMembers(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "mdadm", "mke2fs", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

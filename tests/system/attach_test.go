@@ -23,6 +23,8 @@ var attachScript string
 
 // weir volume attach gives a volume to a Linux kernel, which works on it; its connections break in the middle of the
 // work, and nothing is lost. A frontend that requires TLS is refused by name, a mounted device is not detached.
+//
+//weir:full-only
 func TestVolumeAttach(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "mkfs.ext4", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

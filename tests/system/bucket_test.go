@@ -34,6 +34,8 @@ func bucketSettings(t *testing.T, s *buckettest.Server) string {
 // are given the bucket one after the other, one loses its disk, the bucket goes away and comes back. No host sees an
 // error, what was written is there, a snapshot reads back equal, nothing of the nodes' own content is left, and no key is
 // in any log or support bundle.
+//
+//weir:full-only
 func TestBucket(t *testing.T) {
 	s := buckettest.StartServer(t)
 	ctx := testContext(t, 8*time.Minute)

@@ -82,6 +82,8 @@ func readExport(t *testing.T, d *harness.Daemon, name string) []byte {
 // Another program takes all the space of the disk under a node, again and again, so that what the node keeps back goes too.
 // Hosts notice nothing, the gateway is told why it is behind, the same process answers and shows its points, and goes on
 // when there is space, after a kill -9 on the full disk too.
+//
+//weir:full-only
 func TestFullDiskOfProvider(t *testing.T) {
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 8*time.Minute)

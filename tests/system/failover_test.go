@@ -94,6 +94,8 @@ func (c *counter) end() error {
 
 // TestTestFailover lets a guest boot on writable clones of all volumes of a group, as they were at one moment, while the volumes
 // are written to and disks follow them. Nothing of what the guest does reaches them, and nothing is left of the clones.
+//
+//weir:full-only
 func TestTestFailover(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "mkfs.ext4", "e2fsck", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

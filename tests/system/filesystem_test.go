@@ -19,6 +19,8 @@ import (
 
 // A real file system with a real workload over NBD ends on the disk as it was: the bytes, the file system's own check,
 // and every file.
+//
+//weir:full-only
 func TestFileSystemOverNBD(t *testing.T) {
 	testenv.Need(t, "nbdfuse", "mkfs.ext4", "e2fsck", "sqlite3", "git", "pgbench")
 	testenv.NeedRoot(t, "mount file systems")
@@ -74,6 +76,7 @@ func runWorkload(t *testing.T, ctx context.Context, uri string) map[string]strin
 		if runErr != nil {
 			break
 		}
+		testenv.Progress(t, "step %s", step)
 		runErr = w.Run(ctx, step)
 	}
 	if err := w.Stop(ctx); err != nil {

@@ -38,6 +38,8 @@ type goingOn struct {
 
 // The gateway's machine loses its power under hosts that go on, over NBD and over iSCSI. When it is back they flush, which
 // succeeds, and all that was ever answered is there, though it was not flushed before (G1).
+//
+//weir:full-only
 func TestHostGoesOn(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "busybox", "mkfs.ext4")
 	ctx := testContext(t, 5*time.Minute+time.Duration(*goesOnRounds)*2*time.Minute)

@@ -16,6 +16,8 @@ var initiatorScript string
 
 // The Linux initiator works through the iSCSI frontend without and with CHAP, one-way and mutual, with both digests, and
 // over connections that are cut in the middle of writes. It loses nothing, and nothing of a cut session comes late.
+//
+//weir:full-only
 func TestLinuxInitiator(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

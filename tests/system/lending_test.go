@@ -55,6 +55,8 @@ func wireBytes(t *testing.T, ctx context.Context, d *harness.Daemon) (n float64)
 // Two servers with the same system, on file systems of different sizes, begin to replicate through gateways of their own to one
 // provider. The first sends its content, the second little more than what it has for itself; so it is when both get the same
 // update. Disks of the second are what its volume is, and with lending off everything is sent.
+//
+//weir:full-only
 func TestSecondServer(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "e2fsck")
 	ctx := testContext(t, 5*time.Minute)

@@ -14,6 +14,8 @@ import (
 
 // libvirt starts a machine with the disk that is printed, and a write of that machine waits for a gateway that is restarted. It is the
 // libvirt of the next Debian release, which knows <reconnect>, with its driver for QEMU inside virsh: no daemon is needed.
+//
+//weir:full-only
 func TestPrintedDiskOfLibvirt(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "unshare")
 	testenv.NeedRoot(t, "mount file systems")

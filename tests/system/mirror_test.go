@@ -28,6 +28,8 @@ var mirrorRecipe = guest.Recipe{
 
 // TestMirrorsLocalDisk lets the helper script bring the local disks of a guest onto volumes, under a file system that is written
 // to all the time; the guest then runs on the volumes alone, and the disks that follow hold its file systems.
+//
+//weir:full-only
 func TestMirrorsLocalDisk(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "dmsetup", "lvm", "mkfs.ext4", "e2fsck", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

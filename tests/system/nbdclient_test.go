@@ -17,6 +17,8 @@ var nbdClientScript string
 
 // The NBD client of the Linux kernel works over one connection and over four at a time, and loses nothing; it takes a
 // read-only export as one.
+//
+//weir:full-only
 func TestLinuxNBDClient(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "nbd-client", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

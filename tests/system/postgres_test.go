@@ -47,6 +47,8 @@ func postgresImage(t *testing.T, ctx context.Context) string {
 // TestPostgresMoves cuts over a server whose database, PostgreSQL on a volume over iSCSI, is under load: it was imported as an
 // image, and runs on from the promoted disk. There it finds every transaction that the source was told is committed, its sums
 // agree, and its own check of tables and indexes finds nothing.
+//
+//weir:full-only
 func TestPostgresMoves(t *testing.T) {
 	ctx := testContext(t, 15*time.Minute)
 	image := postgresGuest(t, ctx)
@@ -80,6 +82,8 @@ func TestPostgresMoves(t *testing.T) {
 
 // TestPostgresReturns cuts a server with a database over, has it go on at another gateway, on the promoted disk, and brings it back
 // while it works there: it finds each transaction of both places.
+//
+//weir:full-only
 func TestPostgresReturns(t *testing.T) {
 	ctx := testContext(t, 15*time.Minute)
 	image := postgresGuest(t, ctx)

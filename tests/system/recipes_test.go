@@ -78,6 +78,8 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 
 // The Linux kernel attaches volumes by the commands that are printed, over NBD, and over iSCSI without CHAP, with CHAP one way
 // and both ways, and a point. The guest reaches this machine at 10.0.2.2.
+//
+//weir:full-only
 func TestPrintedCommandsOfLinux(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

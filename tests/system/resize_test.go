@@ -25,6 +25,8 @@ const (
 
 // Volumes grow while a Linux kernel has them. Over iSCSI it is told at its next command (SBC-3, section 4.2.3) and sees
 // the new size when it looks; over NBD, which has no word for it, when it attaches anew. Both can write to the new end.
+//
+//weir:full-only
 func TestLinuxSeesResize(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

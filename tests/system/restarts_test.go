@@ -27,6 +27,8 @@ var restartVolumes = []string{"k", "i", "q"}
 
 // An orderly restart of the gateway costs no client an error: Linux over NBD and iSCSI, and QEMU over NBD, work on while it is
 // started anew again and again, and the first two check each block that they read.
+//
+//weir:full-only
 func TestRestartsUnderLoad(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "qemu-img", "iscsid", "busybox")
 	ctx := testContext(t, 10*time.Minute+time.Duration(*restarts)*time.Minute)

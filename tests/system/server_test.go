@@ -32,6 +32,8 @@ exec chroot /mnt /usr/bin/sqlite3 /db 'pragma integrity_check; select count(*) |
 
 // TestServerMoves cuts a running server over: a guest with a system of its own and a database under load on a volume. The guest
 // that runs from the promoted disk finds the database whole, with every transaction that the source was told is committed.
+//
+//weir:full-only
 func TestServerMoves(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "nbd-client", "mkfs.ext4", "sqlite3", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

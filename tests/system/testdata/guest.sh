@@ -19,12 +19,14 @@ grep -q 'write back' /sys/block/sda/queue/write_cache
 grep -q 'write back' /sys/block/nbd0/queue/write_cache
 [ "$(cat /sys/block/sda/queue/discard_max_bytes)" != 0 ]
 
+echo attached
 mkfs.ext4 -q /dev/sda
 mkfs.xfs -q /dev/nbd0
 mkdir /mnt/ext4 /mnt/xfs
 mount -t ext4 -o discard /dev/sda /mnt/ext4
 mount -t xfs -o discard /dev/nbd0 /mnt/xfs
 for m in /mnt/ext4 /mnt/xfs; do
+	echo "writing $m"
 	cp -r /usr/sbin $m/sbin
 	sqlite3 $m/t.db "pragma journal_mode=wal; create table t(id integer primary key,a,b);
 		with recursive c(x) as (select 1 union all select x+1 from c where x<5000)
