@@ -34,7 +34,8 @@ func build(ctx context.Context, jobs []*job) error {
 		// The go command does not link a binary again if the existing file is up to date.
 		cmd := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-w", "-o", b.dir+"/")
 		if b.race {
-			cmd.Args = append(cmd.Args, "-race")
+			// The race detector needs cgo. The tag keeps Pebble on the product's zstd, and saves compiling the C library.
+			cmd.Args = append(cmd.Args, "-race", "-tags=pebblegozstd")
 			cmd.Env = append(os.Environ(), "CGO_ENABLED=1")
 		}
 		cmd.Args = append(cmd.Args, b.packages...)

@@ -142,6 +142,7 @@ func (j *job) command() (*exec.Cmd, error) {
 
 // supervise returns when the test's process has exited. If the test hung, it also returns the stacks of its processes.
 func (j *job) supervise(ctx context.Context, pid int, progress <-chan struct{}, exited <-chan error) (stacks string, err error) {
+	defer func() { _ = syscall.Kill(-pid, syscall.SIGKILL) }() // Usually the process group is empty by then.
 	timer := time.NewTimer(j.hangLimit)
 	defer timer.Stop()
 	for {
@@ -149,7 +150,6 @@ func (j *job) supervise(ctx context.Context, pid int, progress <-chan struct{}, 
 		case <-progress:
 			timer.Reset(j.hangLimit)
 		case err := <-exited:
-			_ = syscall.Kill(-pid, syscall.SIGKILL) // Usually the process group is empty.
 			return "", err
 		case <-timer.C:
 			stacks = dumpAndKill(processesOf(pid, j.marker()))
