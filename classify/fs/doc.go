@@ -1,8 +1,8 @@
-// Package fs says what a file system on a volume is to the rest of Weir: where its structures lie, which inodes it has,
-// which bytes of the volume each of them holds, and what its directories call them.
+// Package fs defines how the rest of Weir sees a file system on a volume: the locations of its metadata, its inodes, the
+// bytes of the volume that each inode owns, and the names in its directories.
 //
-// The packages below it read single kinds: fs/ext4, fs/xfs, fs/ntfs; fs/layout finds them behind partition tables and
-// volume managers. All of them only read, and all of them treat what they read as hostile: geometry is held to the
-// size of the volume, every walk has a bound, a structure that makes no sense is left out. So knowledge may be
-// missing, never wrong enough to harm: what is derived from it are hints and reports.
+// The subpackages ext4, xfs and ntfs implement these interfaces, and layout finds file systems inside partitions and
+// volume managers. They never write, and they treat their input as untrusted: geometry is checked against the size of the
+// volume, every walk is bounded, and invalid structures are skipped. Their results can therefore be incomplete, and serve
+// as hints and for reports.
 package fs

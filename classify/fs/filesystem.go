@@ -7,39 +7,39 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// FileSystem is a file system found on a View. Offsets are those of the View it was opened on. Methods read the View
-// when they are called, so they show the state that it shows then; they may be called from several goroutines if the
-// View's ReadAt may. Errors are those of the View: what makes no sense is left out without one.
+// FileSystem is a file system found on a View. Offsets are relative to that View. Each call reads the View's current
+// content, and the methods are safe for concurrent use if the View's ReadAt is. Errors come only from the View; invalid
+// structures are skipped without an error.
 type FileSystem interface {
 	Locator
-	// Kind is "ext4", "xfs" or "ntfs".
+	// Kind returns "ext4", "xfs" or "ntfs".
 	Kind() string
-	// Size is the number of bytes that it covers, from the start of its View.
+	// Size returns the number of bytes that the file system covers, from the start of its View.
 	Size() int64
 	// BackupInPlace reports whether the last copy of the superblock or boot sector is where the file system's geometry says. If it is not,
 	// the View may hold only some pieces of the file system. It returns true for a file system that keeps no copy.
 	BackupInPlace() (bool, error)
-	// Regions reports where structures lie. A later report lies over an earlier one. fuel bounds the reads by which
-	// directories and trees are found; what is beyond it is taken for data.
+	// Regions calls add for each range of the file system with its kind. A later call overrides an earlier one where they
+	// overlap. fuel limits the reads spent on finding directories and trees; those not reached are reported as Data.
 	Regions(fuel *Fuel, add func(off, n int64, kind Region)) error
-	// Inodes calls visit for each inode in use, in the order of their numbers, until it returns false. The Inode is
-	// the callee's to keep; its runs come in the order of the file.
+	// Inodes calls visit for each inode in use, in order of inode number, until visit returns false. visit may retain the
+	// Inode. Its runs are sorted by file offset.
 	Inodes(visit func(*Inode) bool) error
-	// Inode returns one inode as Inodes does; nil if it is not in use.
+	// Inode returns the inode with the given number, or nil if it is not in use.
 	Inode(number uint64) (*Inode, error)
-	// Root is the number of the root directory.
+	// Root returns the inode number of the root directory.
 	Root() uint64
-	// Reserved reports whether an inode is part of the file system itself rather than somebody's file.
+	// Reserved reports whether an inode is internal to the file system rather than a user's file.
 	Reserved(number uint64) bool
-	// ReadDir calls visit for each name in a directory, itself and its parent excluded, until it returns false. The
-	// name is valid during the call only.
+	// ReadDir calls visit for each entry of a directory except "." and "..", until visit returns false. The name is valid
+	// only during the call.
 	ReadDir(dir *Inode, visit func(name []byte, child uint64) bool) error
 }
 
-// Type is what kind of thing an inode is.
+// Type is the file type of an inode.
 type Type uint8
 
-// The types that matter to a report; devices, sockets and pipes are Other.
+// The file types that reports distinguish. Devices, sockets and pipes are Other.
 const (
 	Other Type = iota
 	File
@@ -59,28 +59,28 @@ func (t Type) String() string {
 // Inode is one file, directory or other object.
 type Inode struct {
 	Number     uint64
-	Generation uint64 // differs when the number was given to a new object
+	Generation uint64 // changes when the inode number is reused
 	Type       Type
 	Size       int64
 	Links      uint32
 	Modified   time.Time
-	Record     target.Range   // where the inode itself lies
-	Digest     uint64         // xxh3 of its record, to tell whether anything in it changed
-	Runs       []Run          // its content
-	Nodes      []target.Range // blocks that say where its content is
-	Inline     []byte         // content that lies within the record
-	Partial    bool           // some of Runs is missing: too many, or damaged
-	Opaque     string         // why what lies at Runs is not what a reader of the file gets: "compressed", …; "" if it is
-	Unwritten  int64          // so many bytes at the end read as zeroes, whatever lies there
+	Record     target.Range   // location of the on-disk inode
+	Digest     uint64         // xxh3 hash of the on-disk inode, to detect changes
+	Runs       []Run          // locations of the content
+	Nodes      []target.Range // extent tree blocks and indirect blocks
+	Inline     []byte         // content that is stored inside the inode
+	Partial    bool           // Runs is incomplete, because the file is damaged or has too many runs
+	Opaque     string         // why the bytes at Runs are not the content, such as "compressed"; "" if they are
+	Unwritten  int64          // number of bytes at the end that read as zeroes, regardless of the data on disk
 
-	Extra        []target.Range // its places besides Record, Runs and Nodes: extended attributes, named streams, indexes, lists of attributes
-	ExtraPartial bool           // some of Extra is missing, which says nothing of the content
+	Extra        []target.Range // other storage: extended attributes, named streams, indexes, attribute lists
+	ExtraPartial bool           // Extra is incomplete; this does not affect the content
 }
 
-// MaxRuns bounds the runs that one inode is read with; a file with more is marked Partial.
+// MaxRuns is the maximum number of runs read for one inode. A file with more is marked Partial.
 const MaxRuns = 1 << 20
 
-// UUID is how people write the 16 bytes that b begins with.
+// UUID formats the first 16 bytes of b in the standard text form of a UUID.
 func UUID(b []byte) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
 }

@@ -1,12 +1,13 @@
 package fs
 
-// Fuel bounds the work of one walk over a file system, in blocks read, so that structures that point at each other end.
+// Fuel is a budget of block reads for one walk over a file system. It ensures that the walk ends even if the structures
+// form a cycle.
 type Fuel struct{ left int64 }
 
-// NewFuel allows n reads.
+// NewFuel returns a budget of n reads.
 func NewFuel(n int64) *Fuel { return &Fuel{n} }
 
-// Use takes n reads and reports whether they were still allowed.
+// Use deducts n reads and reports whether they were within the budget.
 func (f *Fuel) Use(n int64) bool {
 	f.left -= n
 	return f.left >= 0

@@ -2,26 +2,28 @@ package fs
 
 import "context"
 
-// NotUnmounted is the usual answer of FreeMatters.
+// NotUnmounted is the most common reason that FreeMatters returns.
 const NotUnmounted = "it was not unmounted cleanly"
 
-// Locator is the part of a FileSystem that searches by offset. File systems have no map from blocks to files, but most put a file's
-// content near its inode, and that near the inode of its directory.
+// Locator is the part of a FileSystem that searches by offset. File systems have no map from blocks to files, but most
+// put a file's content near its inode, and the inode near that of its directory.
 type Locator interface {
-	// Tables returns where inodes in use may lie.
+	// Tables returns the ranges that can contain inodes in use.
 	Tables() (Ranges, error)
-	// InodesAt is Inodes for those only whose records the ranges touch.
+	// InodesAt is like Inodes, but visits only the inodes whose records overlap the ranges.
 	InodesAt(in Ranges, visit func(*Inode)) error
-	// InodesNear is Inodes for those only whose content is most likely to lie at off, the likelier ones first.
+	// InodesNear is like Inodes, but visits only the likely owners of the block at off, the most likely first.
 	InodesNear(off int64, visit func(*Inode) bool) error
-	// Free returns at least those parts of the ranges that the file system lists as free, if its lists are understood.
+	// Free returns the parts of the ranges that the file system lists as free, and possibly free space outside them. It
+	// returns nothing if the format of the free lists is not supported.
 	Free(in Ranges) (Ranges, error)
-	// FreeMatters says for people why what Free returns may hold something that is needed, as in a mounted file system, whose lists are
-	// older than its data; "" if it holds nothing.
+	// FreeMatters explains to the user why the space that Free returns may still hold needed data. For example, the free
+	// lists of a mounted file system lag behind its data. It returns "" if the free space holds nothing needed.
 	FreeMatters() (why string, err error)
-	// Audit reports whether Inodes can be trusted to show all that has a place in free: the lists of free blocks and inodes agree with their
-	// counts and with the records, and no record that Inodes may pass over points into free. It is for a file system whose FreeMatters is "".
+	// Audit reports whether Inodes can be trusted to reveal every use of the ranges in free. It checks that the lists of
+	// free blocks and inodes match their counters and the inode records, and that no record that Inodes may skip points
+	// into free. Call it only if FreeMatters returns "".
 	Audit(ctx context.Context, free Ranges) (sound bool, err error)
-	// Parent returns the number of the directory that an inode says it is in; 0 if it does not say.
+	// Parent returns the inode number of the parent directory that ino records, or 0 if it records none.
 	Parent(ino *Inode) (uint64, error)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Ranges is a set of bytes: ranges that are sorted, not empty, and do not touch.
+// Ranges is a set of bytes, stored as sorted, non-empty ranges that neither overlap nor adjoin.
 type Ranges []target.Range
 
 // Union returns the bytes that are in any of the lists.
@@ -26,7 +26,7 @@ func Union(lists ...[]target.Range) Ranges {
 	return out
 }
 
-// Places returns where runs lie.
+// Places returns the ranges that the runs occupy on disk.
 func Places(runs []Run) (out []target.Range) {
 	for _, r := range runs {
 		out = append(out, target.Range{Off: r.Off, Len: r.Len})
@@ -34,12 +34,12 @@ func Places(runs []Run) (out []target.Range) {
 	return out
 }
 
-// Touches reports whether the set has a byte of any of the ranges.
+// Touches reports whether the set overlaps any of the ranges.
 func (s Ranges) Touches(ranges ...target.Range) bool {
 	return slices.ContainsFunc(ranges, func(r target.Range) bool { return len(s.Within(r.Off, r.Len)) > 0 })
 }
 
-// Within returns what the set has of n bytes at off.
+// Within returns the intersection of the set with the n bytes at off.
 func (s Ranges) Within(off, n int64) (out Ranges) {
 	i := sort.Search(len(s), func(i int) bool { return s[i].End() > off })
 	for ; n > 0 && i < len(s) && s[i].Off < off+n; i++ {
@@ -63,7 +63,8 @@ func (s Ranges) Without(other Ranges) (out Ranges) {
 	return out
 }
 
-// Units returns the numbers of the units that the set touches, of count units of size bytes in a row from off on.
+// Units returns the indexes of the elements that the set overlaps in an array that starts at off and has count elements
+// of size bytes.
 func (s Ranges) Units(off, size, count int64) Ranges {
 	out := s.Within(off, size*count)
 	for i, r := range out {
@@ -73,7 +74,8 @@ func (s Ranges) Units(off, size, count int64) Ranges {
 	return Union(out)
 }
 
-// ClearBits returns the units whose bits are 0, of units of size bytes from off on. The lowest bit of a byte comes first.
+// ClearBits returns the byte ranges whose bits are 0 in an allocation bitmap. Bit i stands for the size bytes at
+// off+i*size, and the lowest bit of a byte comes first.
 func ClearBits(bitmap []byte, off, size int64) (out Ranges) {
 	for i := range int64(8 * len(bitmap)) {
 		if bitmap[i/8]>>(i%8)&1 != 0 {

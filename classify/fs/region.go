@@ -2,21 +2,21 @@ package fs
 
 import "fmt"
 
-// Region is the kind of a range of a volume, as far as its file system is known. It fits in four bits.
+// Region says what a file system or volume manager stores in a range of a volume. It fits in four bits.
 type Region uint8
 
 const (
-	Unknown        Region = iota // nothing is known of the range
+	Unknown        Region = iota // nothing is known about the range
 	PartitionTable               // MBR, GPT header or GPT entries
 	Superblock                   // file-system superblock or boot sector, or a copy of it
 	GroupDesc                    // ext4 group descriptors and the blocks reserved for more of them; XFS AG headers; RAID and LVM metadata
-	BlockBitmap                  // which blocks are free: bitmaps, or XFS's trees of free space and reference counts
-	InodeBitmap                  // which inodes are free: bitmaps, or XFS's trees of inodes
+	BlockBitmap                  // free-block bitmaps, or XFS's free space and reference count trees
+	InodeBitmap                  // free-inode bitmaps, or XFS's inode trees
 	InodeTable                   // inodes; NTFS file records
 	Journal
 	Directory
-	Data       // within a known file system and none of the others: file content
-	ExtentTree // blocks that say where the content of a file is
+	Data       // file content: any other range of a known file system
+	ExtentTree // blocks that map a file's content
 )
 
 // NumRegions is the number of region kinds; every Region is below it.

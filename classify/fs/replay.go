@@ -1,10 +1,10 @@
 package fs
 
-// Replay tells what a journal brings to its file system.
+// Replay describes the result of replaying a file system's journal in memory.
 type Replay struct {
-	Blocks int    // of the journal, sectors with XFS, that lie over the file system
-	Over   Ranges // where they lie
-	// Cut says why some of what the journal holds is not there, for people: "its journal is on another device". The file system is shown as
-	// it was before that. "" when all is there.
+	Blocks int    // number of blocks (sectors for XFS) that the journal replaces
+	Over   Ranges // locations of those blocks
+	// Cut explains to the user why the replay is incomplete, such as "its journal is on another device". The file system
+	// is then shown without the remaining transactions. Cut is "" if the replay is complete.
 	Cut string
 }

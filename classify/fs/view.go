@@ -6,6 +6,6 @@ type View interface {
 	ReadAt(p []byte, off int64) error
 }
 
-// Run says that Len bytes of a file from File on lie at Off of the volume. Unwritten extents are no runs: they read as
-// zeroes, whatever lies there.
+// Run is an extent of a file: the Len bytes at file offset File are stored at offset Off of the volume. Unwritten extents
+// have no Run, because they read as zeroes regardless of the data on disk.
 type Run struct{ File, Off, Len int64 }
