@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// Audit implements fs.Locator. Inodes believes the descriptors and the bitmaps of inodes; e2fsck believes the records, and finds files
-// that these hide.
+// Audit implements fs.Locator. Inodes trusts the group descriptors and inode bitmaps, but e2fsck trusts the inode records
+// and can recover files that damaged descriptors or bitmaps hide.
 func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
 	t := f.newTables(fs.NewFuel(2*int64(f.blocks)), nil)
 	err := f.visitGroups(func(g uint64, d group) error {
@@ -27,7 +27,7 @@ func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
 	return err == nil, err
 }
 
-// audit holds the bitmaps of group g to the counts of its descriptor, and the one of inodes to their records.
+// audit checks the bitmaps of group g against the counters in its descriptor, and the inode bitmap against the records.
 func (t *tables) audit(g uint64, d group) (bool, error) {
 	if !t.inTree(d.blockBitmap) || !t.inTree(d.inodeBitmap) || !t.inTree(d.inodeTable) || d.inodeTable+t.inodeTableBlocks() > t.blocks {
 		return false, nil
@@ -48,8 +48,8 @@ func (t *tables) audit(g uint64, d group) (bool, error) {
 	return t.auditRecords(g, d)
 }
 
-// auditRecords reports whether no file is free by t.bitmap, and no record is empty that is in use by it. One without links may be in use:
-// a frozen file system keeps deleted files that are open.
+// auditRecords reports whether t.bitmap marks every file as in use and every empty, unreserved record as free. An inode
+// without links may be in use, because a frozen file system keeps deleted files that are still open.
 func (t *tables) auditRecords(g uint64, d group) (bool, error) {
 	per, reserved := uint64(int64(len(t.table))/t.inodeSize), max(firstInode, uint64(le32(t.sb[:], 0x54)))
 	for first := uint64(0); first < d.used; first += per {

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// maxDirBytes bounds what is read of one directory.
+// maxDirBytes limits the bytes read from one directory.
 const maxDirBytes = 256 << 20
 
 // ReadDir implements fs.FileSystem ("Directory Entries"). The inner blocks of a hashed directory look like unused
@@ -34,7 +34,7 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 	return nil
 }
 
-// entries visits the entries of one block; false means that visit wants no more.
+// entries visits the entries of one block. It returns false if visit does.
 func (f *FileSystem) entries(b []byte, visit func(name []byte, child uint64) bool) bool {
 	for len(b) >= 8 {
 		length, name := int(le16(b, 4)), int(b[6])

@@ -10,18 +10,18 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Bounds of what is read of one file system.
+// Limits for reading one file system.
 const (
 	maxGroups   = 1 << 20
-	maxExtDepth = 5    // of an extent tree: no file has a deeper one
+	maxExtDepth = 5    // maximum depth of a valid extent tree
 	maxNodes    = 4096 // tree or indirect blocks of the journal
 	step        = 64 << 10
 )
 
-// Inode numbers with a meaning, "Special inodes".
+// Reserved inode numbers ("Special inodes").
 const (
 	rootInode   = 2
-	resizeInode = 7 // the blocks reserved for group descriptors; its block map is not that of a file
+	resizeInode = 7 // owns the reserved group descriptor blocks; its block map is not that of a file
 	firstInode  = 11
 )
 
@@ -31,16 +31,15 @@ const (
 	compatOrphanFile     = 0x1000
 	compatResizeInode    = 0x10
 	incompatFiletype     = 0x2
-	incompatRecover      = 0x4 // the journal holds what is not in its place yet
+	incompatRecover      = 0x4 // the journal must be replayed
 	incompatMetaBG       = 0x10
 	incompat64Bit        = 0x80
 	roCompatSparseSuper  = 0x1
 	roCompatGroupCsum    = 0x10
 	roCompatMetadataCsum = 0x400
 
-	// incompatKnown are the features with which files are where this package looks for them. To those named above come
-	// extents, multi-mount protection, flexible groups, values of attributes in inodes, seeds of checksums, large directories, data in
-	// inodes, encryption and folded case.
+	// incompatKnown are the incompatible features that this package can read. Besides those named above, they are extent,
+	// mmp, flex_bg, ea_inode, metadata_csum_seed, large_dir, inline_data, encrypt and casefold.
 	incompatKnown = incompatFiletype | incompatRecover | incompatMetaBG | incompat64Bit |
 		0x40 | 0x100 | 0x200 | 0x400 | 0x2000 | 0x4000 | 0x8000 | 0x10000 | 0x20000
 )
@@ -66,7 +65,7 @@ type FileSystem struct {
 	metaBG         bool
 	sparse         bool
 	sparse2        bool
-	filetype       bool // directory entries tell the type, so that a name's length has one byte
+	filetype       bool // directory entries store the file type, so the name length is one byte
 	recover        bool // the journal has to be replayed
 	unused         bool // group descriptors count the inodes that were never used
 }
@@ -91,7 +90,7 @@ func Open(r fs.View, size int64) (*FileSystem, error) {
 // Kind implements fs.FileSystem; ext2 and ext3 are "ext4" too.
 func (f *FileSystem) Kind() string { return "ext4" }
 
-// Identity returns the UUID and the name that people gave the file system.
+// Identity returns the file system's UUID and label.
 func (f *FileSystem) Identity() (uuid, name string) {
 	return fs.UUID(f.sb[0x68:]), string(bytes.TrimRight(f.sb[0x78:0x88], "\x00"))
 }
@@ -118,13 +117,13 @@ func (f *FileSystem) BackupInPlace() (bool, error) {
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return rootInode }
 
-// Reserved implements fs.FileSystem: inodes 1 to 10, the root excepted, and the journal and the list of orphans wherever they are.
+// Reserved implements fs.FileSystem. Inodes 1 to 10 except the root are reserved, as are the journal and the orphan file.
 func (f *FileSystem) Reserved(number uint64) bool {
 	return number < firstInode && number != rootInode || number == f.journalInode ||
 		le32(f.sb[:], 0x5c)&compatOrphanFile != 0 && number == uint64(le32(f.sb[:], 0x280))
 }
 
-// parse fills the geometry and reports whether it makes sense.
+// parse reads the geometry from the superblock and reports whether it is valid and supported.
 func (f *FileSystem) parse(sb []byte) bool {
 	if le16(sb, 0x38) != 0xef53 || le32(sb, 0x18) > 6 {
 		return false
@@ -158,7 +157,7 @@ func (f *FileSystem) parse(sb []byte) bool {
 	return incompat&^incompatKnown == 0 && f.sound()
 }
 
-// sound holds the geometry to the partition: so it bounds every later loop and allocation.
+// sound checks the geometry against the size of the device, which bounds every later loop and allocation.
 func (f *FileSystem) sound() bool {
 	room := uint64(f.size / f.block)
 	switch {
@@ -177,10 +176,10 @@ func (f *FileSystem) sound() bool {
 	return true
 }
 
-// inTree reports whether a block can hold a structure that a pointer leads to.
+// inTree reports whether block is a valid target for a block pointer.
 func (f *FileSystem) inTree(block uint64) bool { return block > f.firstData && block < f.blocks }
 
-// span is n blocks from block number first as bytes, cut to the file system; its Len is 0 if there are none.
+// span returns the byte range of n blocks starting at first, clipped to the file system. The range can be empty.
 func (f *FileSystem) span(first, n uint64) target.Range {
 	if first >= f.blocks || n == 0 {
 		return target.Range{}

@@ -8,14 +8,14 @@ const (
 	groupBlocksUninit = 0x2
 )
 
-// group is what a group descriptor says.
+// group is a parsed block group descriptor.
 type group struct {
 	blockBitmap uint64
 	inodeBitmap uint64
 	inodeTable  uint64
-	used        uint64 // inodes from the first of the group that may be in use
-	untouched   bool   // no file has a block here, and the bitmap of blocks was never written
-	noInodes    bool   // the bitmap of inodes was never written
+	used        uint64 // only this many inodes at the start of the group can be in use
+	untouched   bool   // no file has a block here, and the block bitmap is uninitialized
+	noInodes    bool   // the inode bitmap is uninitialized
 	freeBlocks  uint64
 	freeInodes  uint64
 }
@@ -81,7 +81,8 @@ func (f *FileSystem) descCount(d []byte, lo, hi int) uint64 {
 // descPerBlock is the number of group descriptors in a block, the size of a meta block group.
 func (f *FileSystem) descPerBlock() uint64 { return uint64(f.block / f.descSize) }
 
-// readDescs reads descriptors from group g on into buf and returns how many; it stays within one meta block group.
+// readDescs reads descriptors into buf, starting at group g, and returns their number. It stays within one meta block
+// group.
 func (f *FileSystem) readDescs(g uint64, buf []byte) (uint64, error) {
 	n := min(uint64(len(buf))/uint64(f.descSize), f.groups-g)
 	per := f.descPerBlock()
@@ -98,9 +99,9 @@ func (f *FileSystem) readDescs(g uint64, buf []byte) (uint64, error) {
 	return n, nil
 }
 
-// metaDescBlock is the block that holds the descriptors of a meta block group, in its group g.
+// metaDescBlock returns the block in group g that holds the descriptors of g's meta block group.
 func (f *FileSystem) metaDescBlock(g uint64) uint64 {
-	at := max(f.groupStart(g), uint64(1024/f.block)) // with clusters the first group begins before the block of the superblock
+	at := max(f.groupStart(g), uint64(1024/f.block)) // with bigalloc, the first group can start before the superblock's block
 	if f.hasSuper(g) {
 		at++
 	}

@@ -7,8 +7,8 @@ const (
 	xattrSystem = 7 // index of the name prefix "system."
 )
 
-// inlineRest is what of a small file's content lies after the 60 bytes of i_block: the value of the attribute
-// system.data within the inode ("Inline Data", "Extended Attributes"). It is nil if there is none.
+// inlineRest returns the inline content that follows the 60 bytes of i_block, or nil if there is none. It is the value of
+// the attribute system.data inside the inode ("Inline Data", "Extended Attributes").
 func inlineRest(raw []byte) []byte {
 	if len(raw) < 132 {
 		return nil

@@ -18,11 +18,12 @@ const (
 	flagEAInode    = 0x200000
 	flagInlineData = 0x10000000
 
-	// flagsKnown leave the content where the inode says: all but compressed blocks (0x200), the three of snapshots, and the highest.
+	// flagsKnown are the flags that do not change how the content is stored: all except compressed blocks (0x200), the
+	// three snapshot flags and the highest bit.
 	flagsKnown = 0x72fffdff
 )
 
-// Inodes implements fs.FileSystem. Inodes that a bitmap says are free are left out.
+// Inodes implements fs.FileSystem. It skips inodes that the bitmap marks as free.
 func (f *FileSystem) Inodes(visit func(*fs.Inode) bool) error {
 	return f.visitInodes(visit, fs.NewFuel(int64(f.blocks)), false)
 }
@@ -33,15 +34,14 @@ func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 	return ino, err
 }
 
-// visitInodes reads the tables of inodes; with nodesOnly content is looked up only for directories, and for files as
-// far as their tree blocks are concerned.
+// visitInodes reads the inode tables. With nodesOnly, it fills Runs only for directories; other inodes get only Nodes.
 func (f *FileSystem) visitInodes(visit func(*fs.Inode) bool, fuel *fs.Fuel, nodesOnly bool) error {
 	t := f.newTables(fuel, visit)
 	t.nodesOnly = nodesOnly
 	return t.all()
 }
 
-// errEnough ends a walk that wants no more.
+// errEnough ends a walk early.
 var errEnough = errors.New("enough")
 
 // tables walks the inode tables.
@@ -50,7 +50,7 @@ type tables struct {
 	fuel          *fs.Fuel
 	nodesOnly     bool
 	visit         func(*fs.Inode) bool
-	only          fs.Ranges // records that these do not touch are passed over
+	only          fs.Ranges // records outside these ranges are skipped
 	table, bitmap []byte
 }
 
@@ -89,7 +89,7 @@ func (t *tables) group(g uint64, d group) error {
 	return nil
 }
 
-// part visits n inodes of group g from the one with index first.
+// part visits n inodes of group g, starting at index first.
 func (t *tables) part(g uint64, d group, first, n uint64) error {
 	if !t.fuel.Use(1 + int64(n)*t.inodeSize/t.block) {
 		return errEnough
@@ -181,7 +181,7 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	return ino, nil
 }
 
-// attributeBlock is i_file_acl: the block of the extended attributes that have no room in the inode, or 0.
+// attributeBlock returns i_file_acl, the block for extended attributes that do not fit in the inode, or 0.
 func (f *FileSystem) attributeBlock(raw []byte) uint64 {
 	block := uint64(le32(raw, 0x68))
 	if le32(f.sb[:], 0x60)&incompat64Bit != 0 {
@@ -190,7 +190,7 @@ func (f *FileSystem) attributeBlock(raw []byte) uint64 {
 	return block
 }
 
-// modified is the time of the last change of content, to nanoseconds where the inode has room for them.
+// modified returns the inode's mtime, with nanoseconds if the inode is large enough to store them.
 func modified(raw []byte) time.Time {
 	sec, nsec := int64(int32(le32(raw, 0x10))), int64(0)
 	if len(raw) >= 0x8c && le16(raw, 0x80) >= 0x0c {
@@ -201,7 +201,8 @@ func modified(raw []byte) time.Time {
 	return time.Unix(sec, nsec)
 }
 
-// journalFile is the inode of the journal, or nil. Its blocks may be known from the superblock alone.
+// journalFile returns the journal's inode, or nil. If the inode maps no blocks, it uses the backup of the block map in
+// the superblock.
 func (f *FileSystem) journalFile(fuel *fs.Fuel) (*fs.Inode, error) {
 	if f.journalInode == 0 {
 		return nil, nil

@@ -22,21 +22,21 @@ const (
 	jbdIncompat64Bit  = 0x2
 	jbdIncompatCsumV2 = 0x8
 	jbdIncompatCsumV3 = 0x10
-	// jbdIncompatKnown: to those come revoked blocks and commits that do not wait. Fast commits, 0x20, are records of another kind
-	// after the transactions.
+	// jbdIncompatKnown are the supported features: those above, revoke records and asynchronous commits. Fast commits
+	// (0x20) are not supported; they add records of another format after the transactions.
 	jbdIncompatKnown = 0x1 | jbdIncompat64Bit | 0x4 | jbdIncompatCsumV2 | jbdIncompatCsumV3
 
-	tagEscaped = 0x1 // the first four bytes were the magic number and are kept as zeroes
+	tagEscaped = 0x1 // the block starts with the magic number, which the journal stores as zeroes
 	tagSameID  = 0x2 // no UUID follows
 	tagLast    = 0x8
 
 	maxJournalBytes = 4 << 30
 )
 
-// Replayed returns r as a mount would show it: blocks that committed transactions of the journal hold, and that are not
-// in their place yet, lie over it. How many is told too, and whether there is a journal that can not be read. Without a journal, or with an empty one, it is r
-// itself. Descriptor checksums are not looked at: a transaction counts when its commit block is there, and the walk ends
-// at the first block that is out of sequence, as in recovery.
+// Replayed returns a View of the file system as a mount would see it, with the journal's committed transactions overlaid
+// in memory. The Replay lists the replaced blocks or explains why the journal cannot be read. If the journal is missing
+// or empty, the View is the original one. Descriptor checksums are not verified: a transaction counts if its commit block
+// exists, and the scan ends at the first block that is out of sequence, as in kernel recovery.
 func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	ino, err := f.journalFile(fs.NewFuel(maxNodes))
 	if err != nil || ino == nil {
@@ -65,7 +65,7 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	return newOverlay(f, j.newest), fs.Replay{Blocks: len(over), Over: fs.Union(over)}, nil
 }
 
-// unreplayed says that the journal can not be replayed, and why, if it would have to be.
+// unreplayed returns the result for an unreadable journal. It gives the reason only if the file system needs recovery.
 func (f *FileSystem) unreplayed(why string) fs.Replay {
 	if !f.recover {
 		return fs.Replay{}
@@ -73,7 +73,7 @@ func (f *FileSystem) unreplayed(why string) fs.Replay {
 	return fs.Replay{Cut: why}
 }
 
-// journaled is where the journal holds the newest content of a block.
+// journaled locates the newest copy of a block in the journal.
 type journaled struct {
 	off      int64
 	sequence uint32
@@ -85,16 +85,16 @@ type journal struct {
 	f        *FileSystem
 	runs     []fs.Run
 	incompat uint32
-	first    uint64 // block of the journal at which the ring begins
-	end      uint64 // and ends
+	first    uint64 // first journal block of the ring
+	end      uint64 // block after the last one of the ring
 	start    uint64 // block of the oldest transaction
 	sequence uint32 // of the oldest transaction
-	empty    bool   // it was left in order: everything is in its place
+	empty    bool   // the journal is clean and has nothing to replay
 
 	newest map[uint64]journaled
 }
 
-// open reads the journal's superblock; false means that there is nothing that can be replayed.
+// open reads the journal's superblock and reports whether the journal can be replayed.
 func (j *journal) open() (bool, error) {
 	b, err := j.read(0)
 	if err != nil || b == nil {
@@ -114,7 +114,7 @@ func (j *journal) open() (bool, error) {
 	return ok, nil
 }
 
-// scan follows the ring from the oldest transaction to the first block that does not belong.
+// scan follows the ring from the oldest transaction to the first block that is invalid or out of sequence.
 func (j *journal) scan() error {
 	at, sequence := j.start, j.sequence
 	pending := map[uint64]journaled{}
@@ -145,7 +145,7 @@ func (j *journal) scan() error {
 	return nil
 }
 
-// descriptor notes the blocks that follow a descriptor block and returns how many there are.
+// descriptor adds the data blocks that follow a descriptor block to pending, and returns their number.
 func (j *journal) descriptor(b []byte, data uint64, sequence uint32, pending map[uint64]journaled) uint64 {
 	limit := len(b)
 	if j.incompat&(jbdIncompatCsumV2|jbdIncompatCsumV3) != 0 {
@@ -219,8 +219,8 @@ func (j *journal) revokes(b []byte, to []uint64) []uint64 {
 	return to
 }
 
-// commit makes a transaction's blocks count. What it revokes was logged by itself or before; a later transaction may
-// log the block again.
+// commit applies a transaction to j.newest. A revoke record cancels the copies of a block from this transaction and
+// earlier ones; a later transaction may log the block again.
 func (j *journal) commit(sequence uint32, pending map[uint64]journaled, revokes []uint64) {
 	maps.Copy(j.newest, pending)
 	for _, block := range revokes {
@@ -234,7 +234,7 @@ func (j *journal) after(at, n uint64) uint64 {
 	return j.first + (at-j.first+n)%(j.end-j.first)
 }
 
-// offset is where block n of the journal lies.
+// offset returns the file system offset of journal block n.
 func (j *journal) offset(n uint64) (int64, bool) {
 	at := int64(n) * j.f.block
 	i, found := slices.BinarySearchFunc(j.runs, at, func(r fs.Run, at int64) int {

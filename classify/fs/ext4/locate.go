@@ -8,10 +8,11 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// flexGroups is how many block groups allocate together unless mke2fs is told otherwise ("Flexible Block Groups").
+// flexGroups is mke2fs's default number of block groups in a flex group ("Flexible Block Groups").
 const flexGroups = 16
 
-// InodesNear implements fs.Locator: those of the flexible group of off, then those of the one before, which overflows into it.
+// InodesNear implements fs.Locator. It visits the inodes of the flex group that contains off, and then those of the
+// previous flex group, whose files can overflow into it.
 func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 	t := f.newTables(fs.NewFuel(int64(f.blocks)), visit)
 	own := off / f.block / int64(f.blocksPerGroup) / flexGroups * flexGroups
@@ -32,7 +33,8 @@ func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 	return nil
 }
 
-// Parent implements fs.Locator. ".." is the second entry; a directory within its inode begins with that number ("Inline Directories").
+// Parent implements fs.Locator. ".." is the second entry of a directory. An inline directory instead starts with the
+// parent's inode number ("Inline Directories").
 func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 	if dir.Type != fs.Dir {
 		return 0, nil
@@ -72,7 +74,7 @@ func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
 	return t.all()
 }
 
-// clustered reports whether a bit of the block bitmaps stands for more than a block.
+// clustered reports whether one bit of the block bitmap covers several blocks (bigalloc).
 func (f *FileSystem) clustered() bool {
 	return le32(f.sb[:], 0x1c) != le32(f.sb[:], 0x18) || f.blocksPerGroup > 8*uint64(f.block)
 }
@@ -102,7 +104,7 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 
 // FreeMatters implements fs.Locator. A frozen file system, as in a snapshot, has the same s_state as an unmounted one.
 func (f *FileSystem) FreeMatters() (string, error) {
-	const unmounted = 1 // and without errors
+	const unmounted = 1 // s_state: cleanly unmounted and without errors
 	if f.recover || le16(f.sb[:], 0x3a) != unmounted {
 		return fs.NotUnmounted, nil
 	}

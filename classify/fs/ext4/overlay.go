@@ -6,12 +6,12 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// overlay is a View with blocks of the journal in their places.
+// overlay is a View in which journaled blocks replace the blocks on disk.
 type overlay struct {
 	r      fs.View
 	block  int64
 	newest map[uint64]journaled
-	groups map[uint64]bool // numbers of 64 blocks that hold a journaled one, so that most reads need not look block by block
+	groups map[uint64]bool // the 64-block ranges that contain a journaled block, so that reads can skip the others
 }
 
 func newOverlay(f *FileSystem, newest map[uint64]journaled) *overlay {

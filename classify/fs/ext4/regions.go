@@ -2,7 +2,7 @@ package ext4
 
 import "github.com/weirstor/weir/classify/fs"
 
-// regions reports where structures lie.
+// regions reports the locations of a file system's metadata to add.
 type regions struct {
 	*FileSystem
 	add func(off, n int64, kind fs.Region)
@@ -24,14 +24,14 @@ func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Regio
 	return r.directories(fuel)
 }
 
-// blocks reports n blocks from block number first.
+// report passes n blocks, starting at block first, to r.add.
 func (r regions) report(first, n uint64, kind fs.Region) {
 	if s := r.span(first, n); s.Len > 0 {
 		r.add(s.Off, s.Len, kind)
 	}
 }
 
-// head reports superblock copy and descriptor blocks of group g.
+// head reports the superblock copy and the descriptor blocks of group g.
 func (r regions) head(g uint64) {
 	at, super := r.groupStart(g), r.hasSuper(g)
 	if super {
@@ -56,7 +56,7 @@ func (r regions) head(g uint64) {
 	}
 }
 
-// tables reports bitmaps and inode tables, one kind after the other, so that neighbours (flex_bg) become one range.
+// tables reports the bitmaps and inode tables one kind at a time, so that adjacent ones (flex_bg) merge into one range.
 func (r regions) tables() error {
 	var bitmaps, inodeMaps, inodeTables []uint64
 	err := r.visitGroups(func(_ uint64, d group) error {
@@ -94,7 +94,7 @@ func (r regions) journal() error {
 	return nil
 }
 
-// directories reports the blocks of directories and of extent trees, as far as the fuel goes.
+// directories reports directory blocks and extent tree blocks until the fuel runs out.
 func (r regions) directories(fuel *fs.Fuel) error {
 	return r.visitInodes(func(ino *fs.Inode) bool {
 		if ino.Number != r.journalInode {

@@ -13,7 +13,7 @@ type walk struct {
 	f          *FileSystem
 	ino        *fs.Inode
 	fuel       *fs.Fuel
-	skipLeaves bool // do not report content that the inode itself points to: only tree blocks are wanted
+	skipLeaves bool // collect only Nodes, not Runs
 }
 
 // file fills Runs and Nodes from the 60 bytes of i_block.
@@ -44,7 +44,7 @@ func (w *walk) run(file, block, n uint64) {
 	w.ino.Runs = append(runs, r)
 }
 
-// extents walks an extent tree node ("Extent Tree"). Depth only falls, fuel only falls.
+// extents walks an extent tree node ("Extent Tree"). The recursion ends because depth and fuel decrease at each level.
 func (w *walk) extents(node []byte, depth int) error {
 	if node == nil {
 		return nil
@@ -72,7 +72,7 @@ func (w *walk) extents(node []byte, depth int) error {
 	return nil
 }
 
-// extent notes a leaf entry; lengths above 32768 say that the extent was not written yet.
+// extent records a leaf entry. A length above 32768 marks an unwritten extent, which is skipped except in the journal.
 func (w *walk) extent(e []byte) {
 	n, file := uint64(le16(e, 4)), uint64(le32(e, 0))
 	block := uint64(le16(e, 6))<<32 | uint64(le32(e, 8))
@@ -107,7 +107,7 @@ func (w *walk) blockMap(iblock []byte) error {
 	return nil
 }
 
-// indirect walks the block map below block, which begins at block number file of the content.
+// indirect walks the block map below block. file is the first logical block of the file that it maps.
 func (w *walk) indirect(block, file uint64, level int) error {
 	if block == 0 {
 		return nil
@@ -132,7 +132,8 @@ func (w *walk) indirect(block, file uint64, level int) error {
 	return nil
 }
 
-// node notes and reads a tree block; it returns nothing when the block is out of bounds or enough was read.
+// node records and reads a tree block. If the block is out of bounds or the fuel has run out, it marks the inode as
+// partial and returns nil.
 func (w *walk) node(block uint64) ([]byte, error) {
 	if !w.f.inTree(block) {
 		w.ino.Partial = true
