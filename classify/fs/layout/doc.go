@@ -1,3 +1,3 @@
-// Package layout finds the file systems on a volume: on the whole of it, in partitions of a GPT or MBR, in LVM2 logical
-// volumes that are linear on this one physical volume, and on a member of an MD array that holds its data unstriped.
+// Package layout finds the file systems on a volume. It looks at the whole volume, in GPT and MBR partitions, in linear
+// LVM2 logical volumes that lie entirely on one physical volume, and in members of MD arrays that are not striped.
 package layout

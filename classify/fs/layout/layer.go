@@ -7,11 +7,11 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// segment says that n bytes of an inner device from in on lie at out of the volume.
+// segment maps the n bytes at offset in of an inner device to offset out of the volume.
 type segment struct{ in, n, out int64 }
 
-// layer is a device that lies, in pieces, on the volume: a partition, a logical volume. Segments are sorted by in and do
-// not overlap; what none covers reads as zeroes.
+// layer is a device, such as a partition or a logical volume, that is stored in segments of the volume. The segments are
+// sorted by inner offset and do not overlap. Gaps between them read as zeroes.
 type layer struct {
 	r    fs.View // the volume
 	segs []segment
@@ -19,7 +19,7 @@ type layer struct {
 	doubt string
 }
 
-// whole is the layer of n bytes at off of the volume.
+// whole returns a layer that consists of the n bytes at offset off of the volume.
 func whole(r fs.View, off, n int64) *layer { return &layer{r: r, segs: []segment{{0, n, off}}} }
 
 // within returns the device that consists of the given segments of l. It keeps at most maxSegments pieces.
@@ -51,8 +51,8 @@ func (l *layer) size() int64 {
 	return last.in + last.n
 }
 
-// each calls f for the pieces of n bytes at the inner offset off, with the inner offset and the volume's, until it returns
-// false.
+// each maps the n bytes at inner offset off to the volume. It calls f with the inner offset, volume offset and length of
+// each piece, until f returns false.
 func (l *layer) each(off, n int64, f func(in, out, n int64) bool) {
 	i, _ := slices.BinarySearchFunc(l.segs, off, func(s segment, off int64) int {
 		if s.in+s.n <= off {

@@ -11,15 +11,16 @@ import (
 	"github.com/weirstor/weir/classify/fs/xfs"
 )
 
-// Bounds of layers, which may be made to hold themselves: how deep they may lie in each other (array, partition, logical
-// volume, partition), how many are looked at, and of how many pieces one is. What lies beyond is not known.
+// These limits stop the search in layers that are crafted to contain themselves. They bound the nesting depth (array,
+// partition, logical volume, partition), the number of layers examined, and the segments of one layer. Anything beyond
+// them is ignored.
 const (
 	maxDepth    = 4
 	maxLayers   = 1024
 	maxSegments = 1 << 16
 )
 
-// Layout is what was found on a volume.
+// Layout lists the file systems and other content found on a volume.
 type Layout struct {
 	Systems    []Found
 	Unread     []Unread // filled by Survey, and by Find with replay
@@ -27,21 +28,22 @@ type Layout struct {
 	add        func(off, n int64, kind fs.Region)
 	replay     bool
 	listUnread bool
-	layers     int   // looked at so far
-	text       int64 // bytes of LVM's metadata that were read
+	layers     int   // number of layers examined so far
+	text       int64 // bytes of LVM metadata read so far
 }
 
-// Found is a file system and where it lies.
+// Found is a file system together with its location on the volume.
 type Found struct {
 	fs.FileSystem
-	Label    string    // "" on the whole volume, else the way to it: "partition 2", "partition 3: lvm vg0/root"
-	Replayed fs.Replay // what its journal brought
-	View     fs.View   // the file system as a mount would show it, by its own offsets
+	Label    string    // location, such as "partition 2" or "partition 3: lvm vg0/root"; "" for the whole volume
+	Replayed fs.Replay // result of the journal replay
+	View     fs.View   // content as a mount would see it, addressed by file system offsets
 	on       *layer
 	beside   bool // its volume group has logical volumes that are not linear
 }
 
-// OnVolume calls f for the pieces of n bytes at off of the file system: the offset there and that on the volume.
+// OnVolume maps the n bytes at offset off of the file system to the volume. It calls f with the file system offset,
+// volume offset and length of each piece.
 func (s Found) OnVolume(off, n int64, f func(in, out, n int64)) {
 	s.on.each(off, n, func(in, out, n int64) bool {
 		f(in, out, n)
@@ -49,7 +51,7 @@ func (s Found) OnVolume(off, n int64, f func(in, out, n int64)) {
 	})
 }
 
-// Regions reports, in offsets of the volume, where structures of the file system lie.
+// Regions is like fs.FileSystem.Regions, but reports volume offsets.
 func (s Found) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
 	return s.FileSystem.Regions(fuel, func(off, n int64, kind fs.Region) {
 		s.OnVolume(off, n, func(_, out, n int64) { add(out, n, kind) })
@@ -81,10 +83,10 @@ func (l *Layout) find(r fs.View, size int64) (*Layout, error) {
 	return l, nil
 }
 
-// Name says for people what was found: "ext4", "gpt: ext4, xfs", "" for nothing.
+// Name summarizes the layout for the user, such as "ext4" or "gpt: ext4, xfs". It returns "" if nothing was found.
 func (l *Layout) Name() string { return strings.Join(l.names, ", ") }
 
-// look searches one device: a file system, else an array member, a physical volume or a partition table.
+// look searches one device for a file system, an array member, a physical volume or a partition table, in that order.
 func (l *Layout) look(on *layer, label string, depth int) error {
 	if depth >= maxDepth || l.layers == maxLayers {
 		return nil
@@ -162,7 +164,7 @@ func openNTFS(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Replay, error) 
 	return orNil(f), r, fs.Replay{}, err
 }
 
-// orNil keeps a nil pointer from becoming an interface that is not nil.
+// orNil converts f to the interface type, so that a nil pointer becomes a nil interface.
 func orNil[T any, P interface {
 	*T
 	fs.FileSystem
@@ -194,7 +196,7 @@ func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	return true, nil
 }
 
-// prefix names the container of all that was found since before.
+// prefix puts the container's name in front of the names from index before onward, or appends it if there are none.
 func (l *Layout) prefix(container string, before int) {
 	if before == len(l.names) {
 		l.names = append(l.names, container)
@@ -203,7 +205,7 @@ func (l *Layout) prefix(container string, before int) {
 	l.names[before] = container + ": " + l.names[before]
 }
 
-// report notes a structure that lies on a layer.
+// report passes a metadata range of a layer to l.add, in volume offsets.
 func (l *Layout) report(on *layer, off, n int64, kind fs.Region) {
 	if off < 0 || n <= 0 {
 		return

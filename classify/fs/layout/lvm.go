@@ -8,17 +8,17 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Bounds of LVM2's structures: the label lies in one of the first four sectors; a metadata area is not larger than this
-// by default configuration, and text beyond it is not read.
+// Limits for reading LVM2 structures. The label is in one of the first four sectors. With the default configuration, a
+// metadata area is no larger than maxLVMText, and longer text is not read.
 const (
 	lvmLabelSectors = 4
 	maxLVMText      = 4 << 20
-	maxLVMTexts     = 4 * maxLVMText // of all physical volumes together
+	maxLVMTexts     = 4 * maxLVMText // total for all physical volumes
 	maxLVMSegments  = 1 << 14
 )
 
-// physical looks into the logical volumes of an LVM2 physical volume, as far as they are linear and lie on it alone.
-// Source: LVM2, lib/format_text/layout.h (struct pv_header, mda_header, raw_locn) and lib/label/label.h.
+// physical searches the logical volumes that are linear and lie entirely on this LVM2 physical volume. Source: LVM2,
+// lib/format_text/layout.h (struct pv_header, mda_header, raw_locn) and lib/label/label.h.
 func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 	pv, err := findPV(on)
 	if err != nil || pv == nil {
@@ -45,13 +45,13 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 	return true, nil
 }
 
-// lvmPV is what the label of a physical volume says.
+// lvmPV is the parsed label of a physical volume.
 type lvmPV struct {
 	uuid string // 32 characters, without the dashes of the text form
 	mdas []target.Range
 }
 
-// findPV returns nil if there is no label.
+// findPV reads the label of a physical volume. It returns nil if there is none.
 func findPV(on *layer) (*lvmPV, error) {
 	var head [lvmLabelSectors * 512]byte
 	if err := on.ReadAt(head[:], 0); err != nil {
@@ -66,7 +66,7 @@ func findPV(on *layer) (*lvmPV, error) {
 	return nil, nil
 }
 
-// parsePV reads the pv_header that a label sector leads to: UUID, device size, data areas, metadata areas.
+// parsePV parses the pv_header that a label sector points to: UUID, device size, data areas and metadata areas.
 func parsePV(sector []byte) *lvmPV {
 	at := int(binary.LittleEndian.Uint32(sector[20:]))
 	if at < 32 || at+40 > len(sector) {
@@ -86,7 +86,7 @@ func parsePV(sector []byte) *lvmPV {
 	return pv
 }
 
-// metadata returns the text of the first metadata area that has one, and reports all areas.
+// metadata returns the text of the first metadata area that has any, and reports all areas as regions.
 func (l *Layout) metadata(on *layer, pv *lvmPV) ([]byte, error) {
 	l.report(on, 0, lvmLabelSectors*512, fs.GroupDesc)
 	for _, a := range pv.mdas {
@@ -104,7 +104,7 @@ func (l *Layout) metadata(on *layer, pv *lvmPV) ([]byte, error) {
 	return nil, nil
 }
 
-// readMDA reads the newest text of a metadata area: a ring after a header of one sector.
+// readMDA reads the newest text of a metadata area, which is a one-sector header followed by a ring buffer.
 func readMDA(on *layer, area target.Range) ([]byte, error) {
 	var h [512]byte
 	if area.Len <= 512 || area.Off+area.Len > on.size() {

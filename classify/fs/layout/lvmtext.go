@@ -8,13 +8,13 @@ import (
 
 // lvmVG is a volume group as one of its physical volumes sees it.
 type lvmVG struct {
-	others   []string // visible logical volumes that are not among volumes
+	others   []string // visible logical volumes that cannot be read
 	name     string
 	extent   int64 // bytes
-	peStart  int64 // bytes at which the first physical extent begins
+	peStart  int64 // byte offset of the first physical extent
 	self     string
 	volumes  []lvmLV
-	segments int // seen so far
+	segments int // number of segments parsed so far
 }
 
 // lvmLV is a logical volume all of whose segments are linear and lie on this physical volume.
@@ -23,9 +23,9 @@ type lvmLV struct {
 	segs []lvmSegment
 }
 
-type lvmSegment struct{ in, n, out int64 } // extents
+type lvmSegment struct{ in, n, out int64 } // in units of extents
 
-// segmentsOf returns the segments in bytes of the physical volume.
+// segmentsOf converts the segments of lv from extents to byte offsets on the physical volume.
 func (vg *lvmVG) segmentsOf(lv lvmLV) []segment {
 	var out []segment
 	for _, s := range lv.segs {
@@ -34,8 +34,8 @@ func (vg *lvmVG) segmentsOf(lv lvmLV) []segment {
 	return out
 }
 
-// parseVG reads a group's text metadata. A logical volume that is not wholly on the physical volume with this UUID, or
-// not linear, is left out; text that makes no sense yields an empty group.
+// parseVG parses the text metadata of a volume group. The result's volumes are the linear logical volumes that lie
+// entirely on the physical volume with this UUID. Invalid text yields an empty group.
 func parseVG(text []byte, uuid string) *lvmVG {
 	root := parseLVM(string(text))
 	vg := &lvmVG{}
@@ -62,8 +62,8 @@ func parseVG(text []byte, uuid string) *lvmVG {
 	return vg
 }
 
-// addLV adds a logical volume if it is plain. One that is not visible is a part of another: the data of a thin pool, or what lies under a
-// cache, whose newest blocks are elsewhere.
+// addLV adds a visible logical volume to vg.volumes if it is linear, and otherwise to vg.others. A hidden one is skipped
+// because it is part of another: the data of a thin pool, or the origin of a cache that holds newer blocks.
 func (vg *lvmVG) addLV(n *lvmNode) {
 	if status := n.lists["status"]; status != nil && !slices.Contains(status, "VISIBLE") {
 		return
@@ -75,7 +75,7 @@ func (vg *lvmVG) addLV(n *lvmNode) {
 	}
 }
 
-// lvmStatusKnown are the words of a logical volume's status that leave its content where its segments say.
+// lvmStatusKnown lists the status flags with which a logical volume's segments still describe its content.
 var lvmStatusKnown = []string{"READ", "WRITE", "WRITE_LOCKED", "VISIBLE", "FIXED_MINOR"}
 
 func (vg *lvmVG) linear(n *lvmNode) (lvmLV, bool) {
@@ -117,7 +117,7 @@ func (n *lvmNode) section(name string) *lvmNode {
 
 func (n *lvmNode) text(key string) string { return n.values[key] }
 
-// number returns -1 for what is not a number.
+// number returns the value of key, or -1 if it is not a number.
 func (n *lvmNode) number(key string) int64 {
 	v, err := strconv.ParseInt(n.values[key], 10, 64)
 	if err != nil {
@@ -129,19 +129,19 @@ func (n *lvmNode) number(key string) int64 {
 // maxLVMDepth bounds nested sections.
 const maxLVMDepth = 16
 
-// parseLVM reads as much of a text as makes sense.
+// parseLVM parses LVM's text format, as far as the text is valid.
 func parseLVM(text string) *lvmNode {
 	t := &lvmTokens{text: text}
 	return t.section("", 0)
 }
 
-// lvmTokens splits the text: words, quoted strings, and the signs { } [ ] = ,
+// lvmTokens splits the text into words, quoted strings and the punctuation { } [ ] = ,
 type lvmTokens struct {
 	text string
 	at   int
 }
 
-// next returns the next token, "" at the end. A quoted string comes without quotes and is told by quoted.
+// next returns the next token, or "" at the end. For a quoted string, it removes the quotes and sets quoted.
 func (t *lvmTokens) next() (token string, quoted bool) {
 	t.skip()
 	if t.at >= len(t.text) {
@@ -159,13 +159,13 @@ func (t *lvmTokens) next() (token string, quoted bool) {
 		t.at++
 	}
 	if t.at == start {
-		t.at = len(t.text) // a byte that belongs nowhere ends the text
+		t.at = len(t.text) // an unexpected byte ends the text
 		return "", false
 	}
 	return t.text[start:t.at], false
 }
 
-// skip passes white space and comments.
+// skip advances past white space and comments.
 func (t *lvmTokens) skip() {
 	for t.at < len(t.text) {
 		switch c := t.text[t.at]; {

@@ -10,12 +10,12 @@ import (
 // mdMagic begins a superblock of the version 1 formats of Linux MD (include/uapi/linux/raid/md_p.h, struct mdp_superblock_1).
 const mdMagic = 0xa92b4efc
 
-// mdFeaturesKnown leave all data of a member in its place: a bitmap, use by a cluster. One that is rebuilt or reshaped, or has bad
-// blocks, lacks some.
+// mdFeaturesKnown are the features that leave a member's data complete and in place: a bitmap and clustering. A member
+// that is being rebuilt or reshaped, or has bad blocks, lacks some data.
 const mdFeaturesKnown = 0x1 | 0x100
 
-// array looks after the superblock of an MD array whose members hold the data unstriped: RAID 1, or linear with one
-// member. A striped member tells nothing by itself.
+// array searches the data area of an MD array member that holds the data unstriped: RAID 1, or linear with one member. A
+// striped member cannot be read on its own.
 func (l *Layout) array(on *layer, label string, depth int) (bool, error) {
 	size := on.size()
 	for _, at := range []int64{4096, 0, (size/512 - 16) &^ 7 * 512} { // version 1.2, 1.1, 1.0
@@ -39,7 +39,8 @@ func (l *Layout) array(on *layer, label string, depth int) (bool, error) {
 	return false, nil
 }
 
-// parseMD returns where the data of a member lies, in bytes, if it lies there unstriped.
+// parseMD returns the byte range of a member's data. ok is false unless the superblock is valid and the data is complete
+// and unstriped.
 func parseMD(sb []byte, at, size int64) (off, n int64, ok bool) {
 	le := binary.LittleEndian
 	if le.Uint32(sb) != mdMagic || le.Uint32(sb[4:]) != 1 || le.Uint64(sb[144:])*512 != uint64(at) {

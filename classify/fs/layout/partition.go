@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// Bounds of what is read of a partition table.
+// Limits for reading a partition table.
 const (
 	maxPartitions  = 128
 	maxGPTEntries  = 1024
@@ -18,7 +18,7 @@ const (
 // partition is a byte range of the device that the table is on.
 type partition struct {
 	off, len    int64
-	number      int    // as the kernel counts them
+	number      int    // partition number, as Linux assigns it
 	kind        string // the partition type, from mbrType or gptType
 	badChecksum bool   // the GPT's entries do not match their CRC
 }

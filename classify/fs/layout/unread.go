@@ -2,21 +2,21 @@ package layout
 
 import "cmp"
 
-// Unread is what was recognised on a volume, and whose files are not read.
+// Unread describes content that was recognized on a volume but whose files cannot be read.
 type Unread struct {
 	Kind  string // "fat", "btrfs", "swap", "luks", …
-	Label string // as of Found
-	Why   string // for people, where others of its kind are read; else ""
+	Label string // location, as in Found.Label
+	Why   string // reason for the user; "" if this kind is never read
 }
 
-// MayBeRoot reports whether a machine could have its root file system there.
+// MayBeRoot reports whether the content could hold a machine's root file system.
 func (u Unread) MayBeRoot() bool {
 	return u.Kind != "fat" && u.Kind != "exfat" && u.Kind != "swap" && u.Kind != "iso9660"
 }
 
 const notUnderstood = "it is larger than its place, damaged, or has features that are not known"
 
-// signature is how a device tells what fills it.
+// signature is a magic string at a fixed offset that identifies the content of a device.
 type signature struct {
 	off              int64
 	magic, kind, why string
@@ -31,7 +31,7 @@ func (s signature) on(l *layer) (bool, error) {
 	return string(b) == s.magic, err
 }
 
-// signatures are looked for on a device on which nothing can be read; the first that fits counts.
+// signatures identify the content of a device that cannot be opened. The first match wins.
 var signatures = []signature{
 	{0, "LUKS\xba\xbe", "luks", ""},
 	{3, "-FVE-FS-", "bitlocker", ""},
@@ -46,7 +46,7 @@ var signatures = []signature{
 	{32<<10 + 1, "CD001", "iso9660", ""},
 	{0, "XFSB", "xfs", notUnderstood},
 	{3, "NTFS    ", "ntfs", notUnderstood},
-	{1024 + 0x38, "\x53\xef\x01\x00", "ext4", notUnderstood}, // with its usual state: two bytes alone are often chance
+	{1024 + 0x38, "\x53\xef\x01\x00", "ext4", notUnderstood}, // magic and usual state: two bytes often match by chance
 	{4096, "\xfc\x4e\x2b\xa9", "md", "it is not a whole member of a mirror"},
 	{0, "\xfc\x4e\x2b\xa9", "md", "it is not a whole member of a mirror"},
 }

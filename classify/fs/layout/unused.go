@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	unusedMin  = 64 << 10 // bytes in a row; less is not worth a hole
-	askedBytes = 16 << 30 // whose free space is asked for at once
+	unusedMin  = 64 << 10 // shortest free range, in bytes, that is worth a hole
+	askedBytes = 16 << 30 // size of the range passed to one call of Free
 )
 
 // Unused returns up to fs.MaxRuns ranges of the volume that the file system lists as free and that can be zeroed without loss.
@@ -53,8 +53,8 @@ func (s Found) doubt() (string, error) {
 	return "", nil
 }
 
-// listedFree returns the free space in offsets of the file system. A group of ext4 that was never used counts as free with its structures,
-// so these are taken out.
+// listedFree returns the free space in file system offsets. It removes metadata regions, because ext4 lists a block group
+// that was never used as entirely free, including its metadata.
 func (s Found) listedFree(ctx context.Context) (fs.Ranges, error) {
 	var free, structures []target.Range
 	for off := int64(0); off < s.Size() && len(free) < fs.MaxRuns; off += askedBytes {
@@ -80,7 +80,7 @@ func (s Found) listedFree(ctx context.Context) (fs.Ranges, error) {
 	return fs.Union(free).Without(fs.Union(structures)), err
 }
 
-// filesAvoid reports whether there is a root directory, all inodes can be read, and none has anything in free.
+// filesAvoid reports whether there is a root directory, all inodes can be read completely, and none uses a byte of free.
 func (s Found) filesAvoid(ctx context.Context, free fs.Ranges) (bool, error) {
 	avoid, rooted := true, false
 	err := s.Inodes(func(ino *fs.Inode) bool {
