@@ -1,2 +1,3 @@
-// Package fstest makes real file systems for tests, by the tools of their makers and, for root, by the kernel.
+// Package fstest creates real file systems for tests. It uses each file system's own tools and, when run as root, the
+// kernel's drivers.
 package fstest

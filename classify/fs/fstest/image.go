@@ -10,10 +10,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// FileView is a file as an fs.View.
+// FileView adapts a file to fs.View.
 type FileView struct{ File *os.File }
 
-// ReadAt implements fs.View: beyond the end there are zeroes.
+// ReadAt implements fs.View. Bytes beyond the end of the file read as zeroes.
 func (v FileView) ReadAt(p []byte, off int64) error {
 	n, err := v.File.ReadAt(p, off)
 	if n < len(p) {
@@ -23,7 +23,7 @@ func (v FileView) ReadAt(p []byte, off int64) error {
 	return err
 }
 
-// Open opens an image for reading, until the test ends.
+// Open opens an image for reading and closes it when the test ends.
 func Open(t testing.TB, path string) FileView {
 	t.Helper()
 	f, err := os.Open(path)
@@ -47,7 +47,8 @@ func Empty(t testing.TB, size int64) string {
 	return path
 }
 
-// Tool runs a program of a Debian package and returns what it prints; without the program the test is skipped.
+// Tool runs a program from the named Debian package and returns its output. It calls testenv.Missing if the program is
+// not installed.
 func Tool(t testing.TB, debian, name string, args ...string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)

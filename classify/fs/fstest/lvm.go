@@ -11,15 +11,15 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// What LVM uses when it is not told otherwise, bytes.
+// LVM's default data offset and extent size, in bytes.
 const (
 	lvmStart  = 1 << 20
 	lvmExtent = 4 << 20
 )
 
-// LVM makes an image with LVM's own tools, without the kernel's part: a physical volume with the logical volumes "first", in
-// two pieces, and "second" between them. first holds the image at content. It returns the path and the name of the volume
-// group. It needs root and loop devices, and skips the test without.
+// LVM creates a physical volume with LVM's tools, without using the device mapper. The logical volume "first" holds the
+// image at the path content and has two segments, with the logical volume "second" between them. LVM returns the new
+// image's path and the volume group's name. It needs root and loop devices, and skips the test without them.
 func LVM(t testing.TB, content string) (path, group string) {
 	t.Helper()
 	testenv.NeedRoot(t, "use loop devices")
@@ -56,7 +56,7 @@ func LVM(t testing.TB, content string) (path, group string) {
 	return path, group
 }
 
-// copyPart copies up to n bytes at from of a file to offset to of another.
+// copyPart copies up to n bytes from offset from of the file src to offset to of the file dst.
 func copyPart(t testing.TB, dst, src string, from, to, n int64) {
 	t.Helper()
 	in, err := os.Open(src)

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Mount mounts an image and returns the folder and a function that unmounts it, which the end of the test calls
-// otherwise. It needs root; without, the test is skipped. kind is ext4, xfs or ntfs.
+// Mount mounts an image and returns the mount point and a function that unmounts it. That function also runs when the
+// test ends. kind is ext4, xfs or ntfs. Mount needs root and skips the test without it.
 func Mount(t testing.TB, path, kind string) (dir string, unmount func()) {
 	t.Helper()
 	testenv.NeedRoot(t, "mount file systems")
@@ -38,7 +38,7 @@ func Mount(t testing.TB, path, kind string) (dir string, unmount func()) {
 	return dir, unmount
 }
 
-// awaitUnlocked returns when ntfs-3g has let go of an image: it goes on writing after umount has returned.
+// awaitUnlocked waits until ntfs-3g releases its lock on an image, because it continues to write after umount returns.
 func awaitUnlocked(t testing.TB, path string) {
 	t.Helper()
 	lock := unix.Flock_t{Type: unix.F_RDLCK}
@@ -53,7 +53,7 @@ func awaitUnlocked(t testing.TB, path string) {
 	}
 }
 
-// mountLoop mounts by a loop device, which goes when the mount does.
+// mountLoop mounts an image through a loop device that is released on unmount.
 func mountLoop(t testing.TB, path, dir, kind string) {
 	t.Helper()
 	out, err := exec.Command("mount", "-t", kind, "-o", "loop,noatime", path, dir).CombinedOutput()

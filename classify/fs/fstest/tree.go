@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Entry is what a walk of a mounted file system sees of a file.
+// Entry describes a file that Walk found in a mounted file system.
 type Entry struct {
 	Inode uint64
 	Mode  fs.FileMode
@@ -19,8 +19,8 @@ type Entry struct {
 	Sum   [32]byte // SHA-256 of the content of a regular file
 }
 
-// Populate makes a tree of a few hundred files: nested and large directories, files in pieces, sparse files, links, and
-// the gaps that deleted files leave.
+// Populate creates a few hundred files, including nested and large directories, fragmented files, sparse files and links.
+// It deletes some files to leave gaps.
 func Populate(t testing.TB, dir string, seed uint64) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 7))
@@ -75,7 +75,7 @@ func (p *populate) write(name string, n int) {
 	p.do(os.WriteFile(path, p.bytes(n), 0o644))
 }
 
-// interleave appends to several files in turn, each time to the disk, so that their blocks alternate.
+// interleave appends to several files in turn and syncs after each write, so that their blocks alternate on disk.
 func (p *populate) interleave(dir string, files, rounds int) {
 	p.t.Helper()
 	p.do(os.MkdirAll(filepath.Join(p.dir, dir), 0o755))
@@ -91,7 +91,7 @@ func (p *populate) interleave(dir string, files, rounds int) {
 	}
 }
 
-// sparse writes every other piece of a file.
+// sparse creates a file in which data and holes alternate.
 func (p *populate) sparse(name string, n int64) {
 	p.t.Helper()
 	f, err := os.Create(filepath.Join(p.dir, name))
@@ -104,7 +104,7 @@ func (p *populate) sparse(name string, n int64) {
 	p.do(f.Close())
 }
 
-// Walk lists all files of a mounted file system by path, "/" first.
+// Walk returns all files of a mounted file system, keyed by path. Paths start with "/".
 func Walk(t testing.TB, dir string) map[string]Entry {
 	t.Helper()
 	out := map[string]Entry{}
