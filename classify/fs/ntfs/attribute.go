@@ -20,7 +20,7 @@ const (
 	attrEnd      = 0xffffffff
 )
 
-// maxFileBytes bounds where in a file a run lies: twice that is a number of 63 bits still.
+// maxFileBytes limits the file offset and length of a run, so that their sum still fits in an int64.
 const maxFileBytes = 1 << 61
 
 // file collects the attributes of a file from its records.
@@ -28,23 +28,23 @@ type file struct {
 	f       *FileSystem
 	fuel    *fs.Fuel
 	ino     *fs.Inode
-	data    stream // the stream without a name
-	named   stream // the others, for their places
+	data    stream // the unnamed data stream
+	named   stream // the named data streams; used only for their locations
 	entries stream // index allocation: of a directory, or of all indexes of a system file
 	bitmap  stream
-	extra   stream // all attributes but the content of ino, for their places
+	extra   stream // all attributes except ino's content; used only for their locations
 	root    []byte // index root of a directory
 	list    []byte // attribute list
-	volume  []byte // version and flags, in the record of the volume
-	parent  uint64 // a directory that names it
+	volume  []byte // version and flags; only in the record of $Volume
+	parent  uint64 // record number of a parent directory
 
-	elsewhere string // why the data is not the file's content, by its reparse point
+	elsewhere string // if set, why a reparse point keeps the content outside the data stream
 }
 
 // stream is the content of an attribute.
 type stream struct {
 	size    int64
-	written int64 // what lies beyond reads as zeroes
+	written int64 // initialized size; later bytes read as zeroes
 	flags   uint16
 	runs    []fs.Run
 	inline  []byte
@@ -59,17 +59,17 @@ const (
 	flagsKnown     = flagCompressed | flagEncrypted | flagSparse
 )
 
-// Reparse tags of files whose content Windows keeps elsewhere than in their stream, which then reads as zeroes (winnt.h).
+// Reparse tags of files whose content Windows stores outside the data stream, which then reads as zeroes (winnt.h).
 const (
-	tagWOF       = 0x80000017 // compressed by CompactOS: in a stream of its own
-	tagDedup     = 0x80000013 // deduplicated: in the store of the volume
-	tagCloud     = 0x9000001a // on a server, with any number in cloudMask
+	tagWOF       = 0x80000017 // compressed by CompactOS into a separate stream
+	tagDedup     = 0x80000013 // deduplicated into the volume's chunk store
+	tagCloud     = 0x9000001a // stored on a server; the bits in cloudMask can have any value
 	cloudMask    = 0x0000f000
 	tagSymlink   = 0xa000000c
-	tagLXSymlink = 0xa000001d // made by the Linux subsystem
+	tagLXSymlink = 0xa000001d // created by the Windows Subsystem for Linux
 )
 
-// reparsed says why a file with a reparse point does not read as its stream.
+// reparsed explains why the data stream of a file with this reparse tag is not the file's content.
 func reparsed(tag uint32) string {
 	switch {
 	case tag == tagWOF:
@@ -157,7 +157,7 @@ func (w *file) attribute(kind uint32, a []byte) {
 	}
 }
 
-// reparse notes what a reparse point says of the file's content.
+// reparse sets w.elsewhere from a reparse point attribute.
 func (w *file) reparse(a []byte) {
 	var s stream
 	w.f.content(a, &s)
@@ -172,7 +172,7 @@ func (w *file) reparse(a []byte) {
 	w.elsewhere = reparsed(tag)
 }
 
-// resident is the value of an attribute that lies in its record, nil if it does not.
+// resident returns the value of a resident attribute, or nil if the attribute is non-resident or invalid.
 func resident(a []byte) []byte {
 	n, at := int64(le32(a, 16)), int64(le16(a, 20))
 	if a[8] != 0 || n < 0 || at+n > int64(len(a)) {
@@ -181,7 +181,7 @@ func resident(a []byte) []byte {
 	return a[at : at+n]
 }
 
-// content adds what an attribute says of a stream; a stream in pieces comes in several.
+// content adds an attribute's value or runs to s. A fragmented stream is spread over several attributes.
 func (f *FileSystem) content(a []byte, s *stream) {
 	if a[8] == 0 {
 		s.inline = resident(a)
@@ -230,7 +230,7 @@ func (f *FileSystem) runs(b []byte, vcn uint64, s *stream) {
 	}
 }
 
-// number is a little-endian number of any width.
+// number decodes a little-endian integer of up to eight bytes.
 func number(b []byte, signed bool) int64 {
 	v := int64(0)
 	for i := len(b) - 1; i >= 0; i-- {
@@ -242,7 +242,7 @@ func number(b []byte, signed bool) int64 {
 	return v
 }
 
-// readAll reads a small stream; nil if it is too large or can not be read.
+// readAll reads a small stream. It returns nil if the stream is empty, too large or unreadable.
 func (f *FileSystem) readAll(s stream) []byte {
 	if s.size <= 0 || s.size > maxListBytes {
 		return nil

@@ -8,11 +8,13 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// recordSpare is the first of the records before recordFirst that are kept for later. Programs mark them in different ways.
+// recordSpare is the first of the records below recordFirst that are reserved for future use. Programs differ in how they
+// mark these records.
 const recordSpare = 12
 
-// Audit implements fs.Locator. Inodes passes over records that are torn or do not say that they are in use, so they are held to the bitmap
-// of $MFT. It finds extension records only by an attribute list, and only so many, so each is held to free by itself.
+// Audit implements fs.Locator. Inodes skips records that are torn or not flagged as in use, so Audit checks the records
+// against the bitmap of $MFT. Inodes also finds only a limited number of extension records, and only through attribute
+// lists, so Audit checks each extension record directly against free.
 func (f *FileSystem) Audit(ctx context.Context, free fs.Ranges) (bool, error) {
 	raw, err := f.readRecord(recordMFT)
 	if err != nil || raw == nil {
@@ -40,7 +42,7 @@ func (f *FileSystem) Audit(ctx context.Context, free fs.Ranges) (bool, error) {
 			return false, nil
 		}
 		if inUse && le64(raw, 0x20) != 0 {
-			w := &file{f: f, ino: &fs.Inode{}} // of no type, so that all is extra
+			w := &file{f: f, ino: &fs.Inode{}} // without a type, all attributes go to w.extra
 			w.attributes(raw)
 			if free.Touches(fs.Places(w.extra.runs)...) {
 				return false, nil
@@ -50,7 +52,7 @@ func (f *FileSystem) Audit(ctx context.Context, free fs.Ranges) (bool, error) {
 	return true, nil
 }
 
-// readStep fills p from an offset of a stream, within one cluster. What the stream does not have is zeroes.
+// readStep fills p from offset at of a stream. The range must lie within one cluster. Missing bytes read as zeroes.
 func (f *FileSystem) readStep(s stream, p []byte, at int64) error {
 	clear(p)
 	copy(p, s.inline[min(at, int64(len(s.inline))):])

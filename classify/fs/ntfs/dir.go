@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	namespaceDOS = 2 // the short name beside a long one
+	namespaceDOS = 2 // the 8.3 alias of a long name
 	entryLast    = 2
 	maxDirBytes  = 256 << 20
 )
 
-// ReadDir implements fs.FileSystem. Names come as UTF-8.
+// ReadDir implements fs.FileSystem. It converts names to UTF-8.
 func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64) bool) error {
 	if dir.Type != fs.Dir {
 		return nil
@@ -36,7 +36,7 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 	return nil
 }
 
-// entries visits the entries after an index header; false means that visit wants no more.
+// entries visits the entries after an index header. It returns false if visit does.
 func entries(b []byte, visit func(name []byte, child uint64) bool) bool {
 	at, end := int(le32(b, 0)), min(int(le32(b, 4)), len(b))
 	for at >= 16 && at+16 <= end {
@@ -54,7 +54,7 @@ func entries(b []byte, visit func(name []byte, child uint64) bool) bool {
 	return true
 }
 
-// fileName is the name in a $FILE_NAME attribute, "" for a short name beside a long one.
+// fileName returns the name in a $FILE_NAME attribute, or "" if it is invalid or the 8.3 alias of a long name.
 func fileName(b []byte) string {
 	if len(b) < 0x42 || b[0x41] == namespaceDOS {
 		return ""

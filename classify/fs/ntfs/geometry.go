@@ -19,10 +19,10 @@ const (
 	recordRoot    = 5
 	recordBitmap  = 6
 	recordSecure  = 9
-	recordFirst   = 24 // of users
+	recordFirst   = 24 // first record for users' files
 	bootBytes     = 8 << 10
-	maxListBytes  = 256 << 10 // of an attribute list
-	maxExtensions = 512       // records of one file besides its base record
+	maxListBytes  = 256 << 10 // size limit for an attribute list
+	maxExtensions = 512       // limit on the extension records of one file
 )
 
 // FileSystem is an NTFS file system. It implements fs.FileSystem.
@@ -32,7 +32,7 @@ type FileSystem struct {
 	cluster int64
 	record  int64
 	index   int64
-	total   int64 // bytes of the volume as the boot sector says
+	total   int64 // size in bytes, according to the boot sector
 	mft     []fs.Run
 	records int64
 }
@@ -85,12 +85,12 @@ func (f *FileSystem) BackupInPlace() (bool, error) {
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return recordRoot }
 
-// Reserved implements fs.FileSystem: the first 24 records, the root excepted.
+// Reserved implements fs.FileSystem. The first 24 records are reserved, except the root.
 func (f *FileSystem) Reserved(number uint64) bool {
 	return number < recordFirst && number != recordRoot
 }
 
-// parse fills the geometry; it returns the cluster of $MFT, and whether all makes sense.
+// parse reads the geometry from the boot sector. It returns the first cluster of $MFT and whether the geometry is valid.
 func (f *FileSystem) parse(boot []byte) (uint64, bool) {
 	sector := int64(le16(boot, 0x0b))
 	if string(boot[3:11]) != "NTFS    " || sector < 256 || sector > 4096 || bits.OnesCount64(uint64(sector)) != 1 {
@@ -120,7 +120,7 @@ func (f *FileSystem) parse(boot []byte) (uint64, bool) {
 	return le64(boot, 0x30), true
 }
 
-// unit is a size that the boot sector gives in clusters, or, negative, as a power of two of bytes.
+// unit decodes a size field of the boot sector: n clusters, or 2^-n bytes if n is negative.
 func (f *FileSystem) unit(n int8) int64 {
 	if n >= 0 {
 		return int64(n) * f.cluster
@@ -131,7 +131,7 @@ func (f *FileSystem) unit(n int8) int64 {
 	return 1 << -n
 }
 
-// span is n clusters from lcn as bytes; its Len is 0 if they are out of bounds.
+// span returns the byte range of n clusters starting at lcn. The range is empty if they are out of bounds.
 func (f *FileSystem) span(lcn, n uint64) target.Range {
 	clusters := uint64(f.total / f.cluster)
 	if n == 0 || lcn >= clusters || n > clusters-lcn {
@@ -140,7 +140,7 @@ func (f *FileSystem) span(lcn, n uint64) target.Range {
 	return target.Range{Off: int64(lcn) * f.cluster, Len: int64(n) * f.cluster}
 }
 
-// findMFT reads record 0 at its cluster and learns from it where all records lie.
+// findMFT reads record 0 at cluster lcn to locate the rest of $MFT.
 func (f *FileSystem) findMFT(lcn uint64) (bool, error) {
 	s := f.span(lcn, 1)
 	if s.Len == 0 {
@@ -160,7 +160,7 @@ func (f *FileSystem) findMFT(lcn uint64) (bool, error) {
 	if rec.list == nil {
 		return true, nil
 	}
-	// The table itself is in many pieces: the rest of its runs lies in other records.
+	// $MFT is so fragmented that its remaining runs are in extension records.
 	if err := rec.extensions(recordMFT); err != nil {
 		return false, err
 	}
@@ -168,7 +168,7 @@ func (f *FileSystem) findMFT(lcn uint64) (bool, error) {
 	return true, nil
 }
 
-// learnMFT takes over where the records lie. There are no more of them than its runs have room for.
+// learnMFT stores the runs of $MFT, and limits the number of records to those that fit in the runs.
 func (f *FileSystem) learnMFT(s stream) {
 	room := int64(0)
 	for _, r := range s.runs {

@@ -66,7 +66,7 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 	return fs.Union(out), nil
 }
 
-// Parent implements fs.Locator. Each $FILE_NAME attribute begins with it.
+// Parent implements fs.Locator. Each $FILE_NAME attribute starts with the parent's record number.
 func (f *FileSystem) Parent(ino *fs.Inode) (uint64, error) {
 	raw, err := f.readRecord(ino.Number)
 	if err != nil || raw == nil {

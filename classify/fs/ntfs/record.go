@@ -35,7 +35,7 @@ func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 	return f.inode(number, fs.NewFuel(2*f.records))
 }
 
-// inode returns file record n, nil if it is not one in use.
+// inode returns the file with record number n, or nil if that is not a base record in use.
 func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
 	raw, err := f.readRecord(n)
 	if err != nil || raw == nil {
@@ -50,7 +50,7 @@ func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
 		ino.Type = fs.Dir
 	}
 	off, left := offsetOf(f.mft, int64(n)*f.record)
-	ino.Record = target.Range{Off: off, Len: min(left, f.record)} // what lies in another run is known as content of $MFT
+	ino.Record = target.Range{Off: off, Len: min(left, f.record)} // a remainder in another run counts as content of $MFT
 	rec := &file{f: f, ino: ino, fuel: fuel}
 	rec.attributes(raw)
 	if err := rec.extensions(n); err != nil {
@@ -72,7 +72,7 @@ func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
 	return ino, nil
 }
 
-// offsetOf is where an offset of a file lies, and how many bytes follow in a row.
+// offsetOf maps file offset at to a disk offset, and returns the number of contiguous bytes there. n is 0 in a hole.
 func offsetOf(runs []fs.Run, at int64) (off, n int64) {
 	for _, r := range runs {
 		if at >= r.File && at < r.File+r.Len {
@@ -105,8 +105,8 @@ func (f *FileSystem) readRecord(n uint64) ([]byte, error) {
 	return raw, nil
 }
 
-// fixup puts back the last two bytes of each sector, which an update sequence array keeps; false if the record does not
-// begin with magic or was torn.
+// fixup restores the last two bytes of each sector from the update sequence array. It returns false if the record does
+// not start with magic or is torn.
 func fixup(b []byte, magic string) bool {
 	const sector = 512
 	if string(b[:4]) != magic {
@@ -127,7 +127,7 @@ func fixup(b []byte, magic string) bool {
 	return true
 }
 
-// fileTime is a time in units of 100 ns since 1601.
+// fileTime converts a Windows FILETIME, which counts units of 100 ns since 1601.
 func fileTime(t uint64) time.Time {
 	const epoch = 116444736000000000
 	if t < epoch || t-epoch > 1<<62 {

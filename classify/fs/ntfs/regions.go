@@ -33,7 +33,7 @@ func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Regio
 			return err
 		}
 		report(w.data, system.data)
-		if system.record == recordSecure { // who may do what with files, and two indexes of that
+		if system.record == recordSecure { // security descriptors and their two indexes
 			report(w.named, system.data)
 			report(w.entries, system.data)
 		}
@@ -45,7 +45,7 @@ func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Regio
 	return f.directories(fuel, add)
 }
 
-// directories reports the indexes of directories, as far as the fuel goes.
+// directories reports directory indexes until the fuel runs out.
 func (f *FileSystem) directories(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
 	for n := int64(0); n < f.records && fuel.Use(1); n++ {
 		ino, err := f.inode(uint64(n), fuel)

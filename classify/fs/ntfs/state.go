@@ -8,13 +8,14 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// The header of shadow copies lies in the last sector of the boot file.
+// The Volume Shadow Copy header is in the last sector of $Boot.
 const (
 	shadowHeader = 7680
 	shadowMagic  = "\x6b\x87\x08\x38\x76\xc1\x48\x4e\xb7\xae\x04\x04\x6e\x6c\xc7\x52"
 )
 
-// FreeMatters implements fs.Locator. A shadow copy reads a deleted file where it lay, until that place is written again.
+// FreeMatters implements fs.Locator. Shadow copies matter because they read a deleted file from its old clusters, which
+// are listed as free, until those are overwritten.
 func (f *FileSystem) FreeMatters() (string, error) {
 	for _, check := range []struct {
 		is  func() (bool, error)
@@ -32,7 +33,7 @@ func (f *FileSystem) FreeMatters() (string, error) {
 	return "", nil
 }
 
-// flagged reports whether $Volume asks for a check, or says that one was not finished.
+// flagged reports whether $Volume is marked as dirty or as having an unfinished chkdsk run.
 func (f *FileSystem) flagged() (bool, error) {
 	const dirty, checking = 0x0001, 0x4000
 	raw, err := f.readRecord(recordVolume)
@@ -83,7 +84,7 @@ func (f *FileSystem) hibernated() (bool, error) {
 	return b != nil && bytes.EqualFold(b[:4], []byte("hibr")), err
 }
 
-// shadowed reports whether the header of shadow copies names a catalog.
+// shadowed reports whether the shadow copy header points to a catalog.
 func (f *FileSystem) shadowed() (bool, error) {
 	var b [56]byte
 	if err := f.r.ReadAt(b[:], shadowHeader); err != nil {
@@ -92,7 +93,7 @@ func (f *FileSystem) shadowed() (bool, error) {
 	return string(b[:16]) == shadowMagic && le64(b[:], 48) != 0, nil
 }
 
-// sectorOf reads 512 bytes at an offset of a file; nil if it has none there.
+// sectorOf reads 512 bytes at offset at of a file. It returns nil if the file has no data there.
 func (f *FileSystem) sectorOf(record uint64, at int64) ([]byte, error) {
 	ino, err := f.Inode(record)
 	if err != nil || ino == nil {
