@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// Audit implements fs.Locator. Inodes believes the trees of inodes and passes over their damaged blocks; xfs_repair finds files that these hide.
+// Audit implements fs.Locator. Inodes trusts the inode B+trees and skips their damaged blocks, but xfs_repair can recover
+// the files that such damage hides.
 func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
 	fuel := fs.NewFuel(int64(f.blocks))
 	for ag := range f.ags {
@@ -21,7 +22,7 @@ func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
 	return true, nil
 }
 
-// auditFree holds the tree of free space to agf_freeblks.
+// auditFree checks the free space tree against agf_freeblks.
 func (f *FileSystem) auditFree(ag uint64, fuel *fs.Fuel) (bool, error) {
 	agf, err := f.header(ag, 1, "XAGF")
 	if err != nil || agf == nil {
@@ -39,7 +40,7 @@ func (f *FileSystem) auditFree(ag uint64, fuel *fs.Fuel) (bool, error) {
 	return free == uint64(be32(agf, 52)), err
 }
 
-// auditInodes holds the tree of inodes to agi_count and agi_freecount, and to the records.
+// auditInodes checks the inode tree against agi_count, agi_freecount and the inode records.
 func (f *FileSystem) auditInodes(ctx context.Context, ag uint64, fuel *fs.Fuel) (bool, error) {
 	agi, err := f.header(ag, 2, "XAGI")
 	if err != nil || agi == nil {

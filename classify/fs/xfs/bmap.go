@@ -13,7 +13,7 @@ type bmap struct {
 	fuel *fs.Fuel
 }
 
-// records notes n extents. An unwritten extent is no content.
+// records adds n extent records to the inode's runs. It skips unwritten extents, which read as zeroes.
 func (w *bmap) records(b []byte, n int) {
 	for i := range min(n, len(b)/16) {
 		hi, lo := be64(b, 16*i), be64(b, 16*i+8)

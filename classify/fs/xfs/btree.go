@@ -5,17 +5,17 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// tree walks a B+tree of an allocation group: pointers of 32 bits, relative to the group (struct xfs_btree_block,
-// short form).
+// tree walks a B+tree of an allocation group. Its pointers have 32 bits and are relative to the group (struct
+// xfs_btree_block, short form).
 type tree struct {
 	f     *FileSystem
 	ag    uint64
 	magic [2]string // version 5, version 4
-	key   int       // bytes of a key in an inner block
+	key   int       // key size in an inner block, in bytes
 	fuel  *fs.Fuel
 
-	block func(target.Range)                  // each block of the tree; may be nil
-	leaf  func(b []byte, n int) (bool, error) // records of a leaf, after its header; false ends the walk; may be nil
+	block func(target.Range)                  // if not nil, called for each block of the tree
+	leaf  func(b []byte, n int) (bool, error) // if not nil, called with each leaf's records; false ends the walk
 }
 
 // header is the number of bytes before records and keys.
@@ -26,8 +26,8 @@ func (t *tree) header() int {
 	return 16
 }
 
-// walk visits the tree below a block; false means that leaf wants no more. A block that does not look like one of the
-// tree is passed over.
+// walk visits the subtree at block and returns false if t.leaf does. It skips blocks with the wrong magic number or
+// level.
 func (t *tree) walk(block uint64, level int) (bool, error) {
 	span := t.f.agSpan(t.ag, block, 1)
 	if span.Len == 0 || level < 0 || level >= maxDepth || !t.fuel.Use(1) {

@@ -35,7 +35,7 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 	return nil
 }
 
-// readDirBlock reads the directory block at an offset of the content; it may lie in pieces.
+// readDirBlock reads the directory block at logical offset at. The block may span several extents.
 func (f *FileSystem) readDirBlock(dir *fs.Inode, at int64, b []byte) error {
 	clear(b)
 	for _, r := range dir.Runs {
@@ -50,8 +50,8 @@ func (f *FileSystem) readDirBlock(dir *fs.Inode, at int64, b []byte) error {
 	return nil
 }
 
-// entries visits the entries of a data block (struct xfs_dir3_data_hdr, xfs_dir2_data_entry); false means that visit
-// wants no more.
+// entries visits the entries of a data block (struct xfs_dir3_data_hdr, xfs_dir2_data_entry). It returns false if visit
+// does.
 func (f *FileSystem) entries(b []byte, visit func(name []byte, child uint64) bool) bool {
 	at, end := 16, len(b)
 	switch string(b[:4]) {
@@ -94,7 +94,7 @@ func (f *FileSystem) entries(b []byte, visit func(name []byte, child uint64) boo
 	return true
 }
 
-// short visits the entries of a directory that lies in its inode (struct xfs_dir2_sf_hdr).
+// short visits the entries of a short-form directory, which is stored in its inode (struct xfs_dir2_sf_hdr).
 func (f *FileSystem) short(b []byte, visit func(name []byte, child uint64) bool) {
 	if len(b) < 6 {
 		return

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Bounds of what is read of one file system.
+// Limits for reading one file system.
 const (
 	maxAGs   = 1 << 20
 	maxDepth = 9 // of a tree: XFS_BTREE_MAXLEVELS
@@ -22,17 +22,18 @@ const (
 	incompatFtype    = 0x1
 	incompatSparse   = 0x2
 	incompatMetaUUID = 0x4
-	// incompatKnown are the features with which files are where this package looks for them. To those named above come times beyond
-	// 2038, counters of extents of 64 bits, exchanged ranges and pointers to parents. A file system that wants repair (0x10) is not among them.
+	// incompatKnown are the incompatible features that this package can read. Besides those named above, they are
+	// timestamps beyond 2038, 64-bit extent counters, range exchange and parent pointers. NEEDSREPAIR (0x10) is
+	// deliberately left out.
 	incompatKnown = incompatFtype | incompatSparse | incompatMetaUUID | 0x8 | 0x20 | 0x40 | 0x80
 
-	// Of version 4: features2Known has, besides ftype, lazy counters, attributes of version 2, pointers to parents, project numbers of 32 bits
-	// and checksums. Directories of version 1 are another format.
+	// features2Known are the supported features of version 4: ftype, lazy counters, version 2 attributes, parent
+	// pointers, 32-bit project IDs and checksums. Version 1 directories have another format and are not supported.
 	features2Known  = features2Ftype | 0x2 | 0x8 | 0x10 | 0x80 | 0x100
 	versionDir2     = 0x2000
 	versionFeature2 = 0x8000
 
-	logIncompatKnown = 0x1 // changes of extended attributes, which are not read
+	logIncompatKnown = 0x1 // logged changes of extended attributes, which replay ignores
 
 	roCompatFinobt  = 0x1
 	roCompatRmap    = 0x2
@@ -41,7 +42,7 @@ const (
 
 // FileSystem is an XFS file system. It implements fs.FileSystem.
 type FileSystem struct {
-	newerLog bool // it may have entries that are not known
+	newerLog bool // the log may contain unknown item types
 
 	r    fs.View
 	size int64
@@ -58,8 +59,8 @@ type FileSystem struct {
 	root      uint64
 	logStart  uint64
 	logBlocks uint64
-	uuid      [16]byte // as it stands in structures
-	logUUID   [16]byte // as it stands in the log
+	uuid      [16]byte // the UUID in metadata blocks
+	logUUID   [16]byte // the UUID in log records
 	v5        bool
 	name      string
 	ftype     bool
@@ -90,7 +91,7 @@ func Open(r fs.View, size int64) (*FileSystem, error) {
 // Kind implements fs.FileSystem.
 func (f *FileSystem) Kind() string { return "xfs" }
 
-// Identity returns the UUID and the name that people gave the file system.
+// Identity returns the file system's UUID and label.
 func (f *FileSystem) Identity() (uuid, name string) { return fs.UUID(f.logUUID[:]), f.name }
 
 // Size implements fs.FileSystem.
@@ -105,10 +106,10 @@ func (f *FileSystem) BackupInPlace() (bool, error) {
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return f.root }
 
-// Reserved implements fs.FileSystem: what XFS keeps in inodes of its own has no name.
+// Reserved implements fs.FileSystem. It always returns false, because XFS's internal inodes have no names.
 func (f *FileSystem) Reserved(uint64) bool { return false }
 
-// parse fills the geometry and reports whether it makes sense (struct xfs_dsb).
+// parse reads the geometry from the superblock (struct xfs_dsb) and reports whether it is valid and supported.
 func (f *FileSystem) parse(sb []byte) bool {
 	version := be16(sb, 100) & 0xf
 	if string(sb[:4]) != "XFSB" || version < 4 || version > 5 {
@@ -148,7 +149,7 @@ func (f *FileSystem) parse(sb []byte) bool {
 	return f.sound()
 }
 
-// sound holds the geometry to the volume: so it bounds every later loop and allocation.
+// sound checks the geometry against the size of the device, which bounds every later loop and allocation.
 func (f *FileSystem) sound() bool {
 	switch {
 	case f.block < 512 || f.block > 64<<10 || bits.OnesCount64(uint64(f.block)) != 1:
@@ -170,7 +171,8 @@ func (f *FileSystem) sound() bool {
 // agSize is the number of blocks of an allocation group.
 func (f *FileSystem) agSize(ag uint64) uint64 { return min(f.agBlocks, f.blocks-ag*f.agBlocks) }
 
-// agSpan is n blocks from block of an allocation group as bytes; its Len is 0 if they are out of bounds.
+// agSpan returns the byte range of n blocks starting at block of an allocation group. The range is empty if they are out
+// of bounds.
 func (f *FileSystem) agSpan(ag, block, n uint64) target.Range {
 	if ag >= f.ags || block >= f.agSize(ag) || n == 0 || n > f.agSize(ag)-block {
 		return target.Range{}
@@ -178,12 +180,12 @@ func (f *FileSystem) agSpan(ag, block, n uint64) target.Range {
 	return target.Range{Off: int64(ag*f.agBlocks+block) * f.block, Len: int64(n) * f.block}
 }
 
-// fsSpan is agSpan for a block number of the whole file system, which holds the group in its upper bits.
+// fsSpan is like agSpan for a file system block number, whose upper bits are the allocation group.
 func (f *FileSystem) fsSpan(block, n uint64) target.Range {
 	return f.agSpan(block>>f.agBlkLog, block&(1<<f.agBlkLog-1), n)
 }
 
-// read returns the block that a span begins with.
+// read returns the first block of s.
 func (f *FileSystem) read(s target.Range) ([]byte, error) {
 	b := make([]byte, f.block)
 	if err := f.r.ReadAt(b, s.Off); err != nil {

@@ -20,7 +20,7 @@ const (
 
 	flag2BigTime = 1 << 3
 	flag2NRext64 = 1 << 4
-	flags2Known  = 0x7 | flag2BigTime | flag2NRext64 // direct access, shared blocks, a hint for copies
+	flags2Known  = 0x7 | flag2BigTime | flag2NRext64 // 0x7: DAX, reflink, copy-on-write extent size hint
 
 	chunkInodes = 64
 )
@@ -30,7 +30,7 @@ func (f *FileSystem) Inodes(visit func(*fs.Inode) bool) error {
 	return f.inodes(fs.NewFuel(int64(f.blocks)), visit)
 }
 
-// Inode implements fs.FileSystem. The number says where it lies.
+// Inode implements fs.FileSystem. An XFS inode number encodes the inode's location.
 func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 	bits := f.agBlkLog + f.inopLog
 	record := f.record(chunk{ag: number >> bits, first: number & (1<<bits - 1)}, 0)
@@ -42,7 +42,7 @@ func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 		return nil, fmt.Errorf("xfs inode %d: %w", number, err)
 	}
 	if f.v5 && be64(raw, 152) != number {
-		return nil, nil // no inodes were ever made there
+		return nil, nil // no inode chunk was ever allocated there
 	}
 	return f.parseInode(number, raw, record, fs.NewFuel(int64(f.blocks)))
 }
@@ -61,12 +61,12 @@ func (f *FileSystem) visitChunks(fuel *fs.Fuel, visit func(chunk) (bool, error))
 	return nil
 }
 
-// chunk is a record of the tree of inodes: 64 inodes in a row.
+// chunk is a record of the inode tree. It describes 64 consecutive inodes.
 type chunk struct {
 	ag    uint64
 	first uint64 // number of its first inode within the group
 	free  uint64 // bit i: inode i is free
-	holes uint16 // bit i: inodes 4i to 4i+3 have no place
+	holes uint16 // bit i: inodes 4i to 4i+3 are a hole in a sparse chunk
 }
 
 // visitAG calls visit for each chunk of an allocation group.
@@ -92,7 +92,7 @@ func (f *FileSystem) visitAG(ag uint64, fuel *fs.Fuel, visit func(chunk) (bool, 
 	return t.walk(uint64(be32(agi, 20)), int(be32(agi, 24))-1)
 }
 
-// header reads sector n of an allocation group, nil if it is not what it should be.
+// header reads sector n of an allocation group. It returns nil if the magic number or the group number is wrong.
 func (f *FileSystem) header(ag uint64, n int64, magic string) ([]byte, error) {
 	b := make([]byte, f.sector)
 	if err := f.r.ReadAt(b, int64(ag*f.agBlocks)*f.block+n*f.sector); err != nil {
@@ -104,7 +104,7 @@ func (f *FileSystem) header(ag uint64, n int64, magic string) ([]byte, error) {
 	return b, nil
 }
 
-// record is where inode i of a chunk lies; Len 0 if nowhere.
+// record returns the location of inode i of a chunk, or an empty range if it is in a hole or out of bounds.
 func (f *FileSystem) record(c chunk, i uint64) target.Range {
 	n := c.first + i
 	s := f.agSpan(c.ag, n>>f.inopLog, 1)
@@ -114,7 +114,7 @@ func (f *FileSystem) record(c chunk, i uint64) target.Range {
 	return target.Range{Off: s.Off + int64(n&(1<<f.inopLog-1))*f.inodeSize, Len: f.inodeSize}
 }
 
-// records is where the inodes of a chunk lie.
+// records returns the locations of a chunk's inodes.
 func (f *FileSystem) records(c chunk) fs.Ranges {
 	var out []target.Range
 	for i := uint64(0); i < chunkInodes; i += 4 {
@@ -156,7 +156,7 @@ func (f *FileSystem) inUse(raw []byte) bool {
 	return string(raw[:2]) == "IN" && be16(raw, 2) != 0 && known
 }
 
-// parseInode returns nil for what is no inode in use.
+// parseInode returns nil if raw is not an inode in use.
 func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.Fuel) (*fs.Inode, error) {
 	if !f.inUse(raw) {
 		return nil, nil
@@ -197,7 +197,7 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	return ino, f.attributeFork(ino, raw[83], attributes, attributeExtents, fuel)
 }
 
-// attributeFork fills Extra. The extended attributes are mapped as the content of a file is.
+// attributeFork fills ino.Extra from the attribute fork, which is mapped in the same way as the data fork.
 func (f *FileSystem) attributeFork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.Fuel) error {
 	mapped := fs.Inode{Type: fs.File}
 	err := f.fork(&mapped, format, fork, extents, fuel)
@@ -205,7 +205,7 @@ func (f *FileSystem) attributeFork(ino *fs.Inode, format byte, fork []byte, exte
 	return err
 }
 
-// fork fills what the data fork tells of the content.
+// fork fills the inode's inline content or block map from a fork.
 func (f *FileSystem) fork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.Fuel) error {
 	switch format {
 	case formatLocal:
@@ -223,7 +223,7 @@ func (f *FileSystem) fork(ino *fs.Inode, format byte, fork []byte, extents uint6
 	return nil
 }
 
-// modified is the time of the last change of content.
+// modified returns the inode's mtime.
 func modified(raw []byte, flags2 uint64) time.Time {
 	if flags2&flag2BigTime != 0 {
 		t := be64(raw, 40)
@@ -232,7 +232,8 @@ func modified(raw []byte, flags2 uint64) time.Time {
 	return time.Unix(int64(int32(be32(raw, 40))), int64(be32(raw, 44)))
 }
 
-// digest is that of an inode less what only tells when it was written: so it is the same in its place and in the log.
+// digest hashes an inode without the fields that depend on when it was flushed, so that the copies on disk and in the log
+// have the same digest.
 func digest(raw []byte) uint64 {
 	b := append([]byte(nil), raw...)
 	clear(b[nextUnlinked:][:8]) // and the checksum

@@ -8,10 +8,10 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// nearChunks is how many chunks of inodes count as near.
+// nearChunks limits the inode chunks that InodesNear visits.
 const nearChunks = 2048
 
-// InodesNear implements fs.Locator: those of the allocation group of off that lie nearest to it.
+// InodesNear implements fs.Locator. It visits the inodes of the allocation group that contains off, nearest first.
 func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 	ag, block := uint64(off/f.block)/f.agBlocks, uint64(off/f.block)%f.agBlocks
 	if ag >= f.ags {
@@ -31,7 +31,7 @@ func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 	return err
 }
 
-// Parent implements fs.Locator. It stands in struct xfs_dir2_sf_hdr, or is the second entry of the first block.
+// Parent implements fs.Locator. The parent is in struct xfs_dir2_sf_hdr, or in the second entry of the first block.
 func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 	if dir.Type != fs.Dir {
 		return 0, nil

@@ -8,33 +8,34 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// The log is a ring of sectors of 512 bytes. A record is a header (struct xlog_rec_header) and what it says follows; the
-// first four bytes of each sector of that are the number of the round, and stand in the header instead
-// (XFS Algorithms & Data Structures, "Journaling Log").
+// The log is a ring of 512-byte sectors. A record consists of a header (struct xlog_rec_header) and a payload. The first
+// four bytes of each payload sector are replaced by the cycle number, which counts the passes around the ring, and the
+// original bytes are saved in the header (XFS Algorithms & Data Structures, "Journaling Log").
 const (
 	logSector = 512
 	logMagic  = 0xfeedbabe
 
 	headerSums   = 328 // bytes of a header that its checksum covers
-	extendedSums = 260 // and of each that extends it
-	cycleSectors = 64  // sectors whose first bytes one header keeps
+	extendedSums = 260 // the same for an extended header
+	cycleSectors = 64  // number of sectors whose first bytes one header saves
 	linuxLittle  = 1   // written by a little-endian machine
 	recordMax    = 256<<10 + 32*logSector
 
-	lastTries     = 64        // headers before the head that are looked at for a whole record
+	lastTries     = 64        // number of headers before the head to try when looking for a complete record
 	maxLogBytes   = 2 << 30   // XFS_MAX_LOG_BYTES
-	replayedBytes = 96 << 20  // content that is laid over a file system, and items that wait for their commit; then no more is read
-	laidBytes     = 256 << 20 // content that is laid over a file system when a transaction, all of it, is committed
-	readBytes     = 32 << 30  // of a file system that are read to change them: an item of some bytes may be of 64 KiB
+	replayedBytes = 96 << 20  // replay stops when the overlay and the uncommitted items exceed this size
+	laidBytes     = 256 << 20 // the overlay may grow to this size so that a transaction is applied completely
+	readBytes     = 32 << 30  // limit on the bytes read to apply items; a tiny item can require a 64 KiB read
 )
 
-// Replayed returns r as a mount would show it: what committed transactions of the log hold lies over it. What lies there is
-// told too, and whether bounds have cut the replay short. With a log that was unmounted it is r itself. The walk ends at the
-// first record that is torn or out of sequence, as in recovery; intents are not finished, and quotas not replayed.
+// Replayed returns a View of the file system as a mount would see it, with the log's committed transactions overlaid in
+// memory. The Replay lists the replaced sectors and says whether a limit ended the replay early. After a clean unmount,
+// the View is the original one. The scan ends at the first record that is torn or out of sequence, as in kernel recovery.
+// Intent items are not completed, and quotas are not replayed.
 func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	span := f.fsSpan(f.logStart, f.logBlocks)
 	switch {
-	case f.logStart == 0: // whether it would have to be replayed stands in it
+	case f.logStart == 0: // only the external log could tell whether a replay is needed
 		return f.r, fs.Replay{Cut: "its log is on another device"}, nil
 	case f.newerLog:
 		return f.r, fs.Replay{Cut: "its log has entries of a newer kind"}, nil
@@ -67,20 +68,20 @@ type logRing struct {
 	sectors int64
 }
 
-// record is one record of the log, its payload put together.
+// record is one log record with its payload restored.
 type record struct {
 	at      int64 // sector of its header
-	sectors int64 // that it takes, header included
+	sectors int64 // length, including the header
 	lsn     uint64
 	tail    uint64 // position of the oldest record that replay needs
 	ops     uint32
 	payload []byte
 }
 
-// lsnAt is a position in the log: the number of the round, and the sector.
+// lsnAt returns the log sequence number (LSN) for a cycle number and a sector.
 func lsnAt(cycle uint32, sector int64) uint64 { return uint64(cycle)<<32 | uint64(uint32(sector)) }
 
-// read fills p, whole sectors, from a sector on, around the end of the ring.
+// read fills p with whole sectors, starting at sector at and wrapping around the end of the ring.
 func (l *logRing) read(p []byte, at int64) error {
 	for at %= l.sectors; len(p) > 0; at = 0 {
 		n := min(int64(len(p)), (l.sectors-at)*logSector)
@@ -92,7 +93,7 @@ func (l *logRing) read(p []byte, at int64) error {
 	return nil
 }
 
-// cycle is the number of the round in which a sector was written.
+// cycle returns the cycle number with which a sector was written.
 func (l *logRing) cycle(at int64) (uint32, error) {
 	var b [logSector]byte
 	if err := l.read(b[:], at); err != nil {
@@ -108,13 +109,13 @@ func cycleOf(sector []byte) uint32 {
 	return be32(sector, 4)
 }
 
-// head is the sector after the one that was written last: the first of the round before.
+// head returns the sector after the most recently written one, which is the first sector still from the previous cycle.
 func (l *logRing) head() (int64, error) {
 	first, err := l.cycle(0)
 	if err != nil {
 		return 0, err
 	}
-	lo, hi := int64(0), l.sectors // first is the cycle of lo, not that of hi
+	lo, hi := int64(0), l.sectors // invariant: lo has cycle number first, and hi does not
 	for hi-lo > 1 {
 		mid := (lo + hi) / 2
 		c, err := l.cycle(mid)
@@ -130,7 +131,7 @@ func (l *logRing) head() (int64, error) {
 	return hi % l.sectors, nil
 }
 
-// live returns the position where replay begins and the sector at which it ends; 0 where there is nothing to replay.
+// live returns the LSN at which replay starts and the sector at which it ends. tail is 0 if there is nothing to replay.
 func (l *logRing) live() (tail uint64, to int64, err error) {
 	if l.sectors < 64 {
 		return 0, 0, nil
@@ -146,7 +147,7 @@ func (l *logRing) live() (tail uint64, to int64, err error) {
 	return last.tail, (last.at + last.sectors) % l.sectors, nil
 }
 
-// last is the last whole record before a sector, nil if there is none near.
+// last returns the last complete record before head, or nil if there is none nearby.
 func (l *logRing) last(head int64) (*record, error) {
 	n := min(l.sectors, 4*recordMax/logSector)
 	b := make([]byte, n*logSector)
@@ -167,12 +168,12 @@ func (l *logRing) last(head int64) (*record, error) {
 	return nil, nil
 }
 
-// unmount reports whether a record says that nothing before it is needed.
+// unmount reports whether r is an unmount record, which means that no earlier record needs replay.
 func (r *record) unmount() bool {
 	return r.ops == 1 && len(r.payload) >= opHeader && r.payload[9]&opUnmount != 0
 }
 
-// record reads the record whose header is at a sector; nil if there is none that is whole.
+// record reads the record whose header is at sector at. It returns nil if the record is invalid or torn.
 func (l *logRing) record(at int64) (*record, error) {
 	h := make([]byte, logSector)
 	if err := l.read(h, at); err != nil {
@@ -209,8 +210,8 @@ func (l *logRing) record(at int64) (*record, error) {
 	return r, nil
 }
 
-// sound checks the checksum of a record: CRC-32C of the headers, with zeroes in its place, and the payload as it is on disk.
-// In version 4 there may be none, and mkfs writes none for the record that stands for an unmount.
+// sound verifies a record's checksum: the CRC-32C of the headers, with the checksum field zeroed, and of the payload as
+// stored on disk. Version 4 may omit the checksum, and mkfs omits it for the unmount record.
 func (l *logRing) sound(headers, payload []byte) bool {
 	want := le32(headers, 32)
 	if want == 0 && (!l.f.v5 || (&record{ops: be32(headers, 40), payload: payload}).unmount()) {
@@ -226,7 +227,7 @@ func (l *logRing) sound(headers, payload []byte) bool {
 	return crc32c.Update(sum, payload) == want
 }
 
-// restoreCycles puts the first bytes of each sector of a payload back.
+// restoreCycles replaces the cycle number in each payload sector with the original bytes saved in the headers.
 func restoreCycles(headers, payload []byte) {
 	for i := 0; i*logSector+4 <= len(payload); i++ {
 		kept := headers[44+4*i:]
@@ -237,7 +238,8 @@ func restoreCycles(headers, payload []byte) {
 	}
 }
 
-// walk calls visit for the records from a position up to a sector, until one is not whole or not the next, or visit wants no more.
+// walk calls visit for each record from LSN tail up to sector to. It stops early at a record that is torn or out of
+// sequence, or when visit returns false.
 func (l *logRing) walk(tail uint64, to int64, visit func(*record) (bool, error)) error {
 	before := tail - 1
 	at := int64(uint32(tail))

@@ -2,17 +2,18 @@ package xfs
 
 import "math/bits"
 
-// Buffers in the log (struct xfs_buf_log_format): which pieces of 128 bytes of some sectors changed, and these.
+// A buffer item (struct xfs_buf_log_format) has a bitmap of the 128-byte pieces that changed in a range of sectors,
+// followed by their new content.
 const (
-	bufferInodes    = 1 << 0 // of inodes: only a list of unlinked ones is changed by it
-	bufferCancelled = 1 << 1 // what was logged of it before is not to be replayed
-	bufferQuota     = 0x1c   // of quotas
+	bufferInodes    = 1 << 0 // inode buffer; the item changes only the unlinked list
+	bufferCancelled = 1 << 1 // earlier items for this buffer must not be replayed
+	bufferQuota     = 0x1c   // quota buffers
 	bufferPiece     = 128
 	bufferSectors   = 128 // 64 KiB, the largest block
-	bufferMap       = 20  // where the map of pieces begins
+	bufferMap       = 20  // offset of the bitmap
 )
 
-// buffer replays one.
+// buffer replays a buffer item.
 func (p *replay) buffer(x *item, lsn uint64) error {
 	h := x.regions[0]
 	if len(h) < bufferMap {
@@ -39,7 +40,7 @@ func (p *replay) buffer(x *item, lsn uint64) error {
 	return nil
 }
 
-// newer reads a buffer, as it is so far, and reports whether its place holds what is as new as the log.
+// newer reads the buffer's current content into b and reports whether the copy on disk is at least as new as lsn.
 func (p *replay) newer(b []byte, at int64, lsn uint64) (bool, error) {
 	if p.over.holds(at) {
 		return false, p.over.ReadAt(b, at*logSector)
@@ -51,7 +52,8 @@ func (p *replay) newer(b []byte, at int64, lsn uint64) (bool, error) {
 	return ok && have >= lsn, nil
 }
 
-// patchPieces writes the pieces that the words of a map name, runs of them one after the other, to b; false if they do not fit.
+// patchPieces copies runs into b, one for each run of set bits in the bitmap of n 32-bit words. It returns false if the
+// runs do not match the bitmap or do not fit.
 func patchPieces(b, words []byte, n int, runs [][]byte) bool {
 	if n < 0 || n > len(words)/4 {
 		return false
@@ -85,7 +87,7 @@ func patchPieces(b, words []byte, n int, runs [][]byte) bool {
 	return true
 }
 
-// stamp is the position in the log of the change with which a buffer was written last, if it is one that tells.
+// stamp returns the LSN of the last change written to a metadata block. ok is false if the block has no valid LSN.
 func (f *FileSystem) stamp(b []byte) (lsn uint64, ok bool) {
 	if !f.v5 || len(b) < logSector {
 		return 0, false
@@ -110,7 +112,7 @@ func (f *FileSystem) stamp(b []byte) (lsn uint64, ok bool) {
 		return be64(b, 240), true
 	default:
 		switch be16(b, 8) {
-		case 0x3df1, 0x3dff, 0x3ebe, 0x3bee: // indexes of directories, attributes
+		case 0x3df1, 0x3dff, 0x3ebe, 0x3bee: // directory index blocks and attribute blocks
 			at, id = 24, 32
 		default:
 			return 0, false
@@ -120,7 +122,7 @@ func (f *FileSystem) stamp(b []byte) (lsn uint64, ok bool) {
 	return lsn, [16]byte(b[id:]) == f.uuid && lsn != 0 && lsn != 1<<64-1
 }
 
-// create replays the making of inodes (struct xfs_icreate_log): they are free until they are logged themselves.
+// create replays the allocation of an inode chunk (struct xfs_icreate_log). The inodes stay free until they are logged.
 func (p *replay) create(x *item) error {
 	h := x.regions[0]
 	if len(h) < 28 {

@@ -2,39 +2,39 @@ package xfs
 
 import "encoding/binary"
 
-// Inodes in the log (struct xfs_inode_log_format): the core with its numbers in the order of the machine (struct
-// xfs_log_dinode), and what of the forks changed.
+// An inode item (struct xfs_inode_log_format) has the inode core in host byte order (struct xfs_log_dinode), followed by
+// the forks that changed.
 const (
-	dataRoot         = 0x8 // a region with the root of a tree as it is in memory
+	dataRoot         = 0x8 // the region holds a B+tree root in its in-memory format
 	fieldsData       = 0x2 | 0x4 | dataRoot
 	attributesRoot   = 0x100
 	fieldsAttributes = 0x40 | 0x80 | attributesRoot
-	inodeFormat      = 52 // bytes of the format without padding; 56 with it
+	inodeFormat      = 52 // size of the format header without padding; 56 with padding
 
 	coreBytes    = 176 // version 3
 	coreBytes2   = 96  // version 2 in the log
 	forkBytes2   = 100 // and on disk
-	flushCount   = 30  // of version 2: how often it was written, two bytes
+	flushCount   = 30  // offset of the two-byte flush counter in version 2
 	nextUnlinked = 96
 	inodeLSN     = 112
 )
 
-// coreNumbers are the numbers of a core, where they stand and how long they are; without times.
+// coreNumbers lists the offset and size of each integer field of an inode core, except the timestamps.
 var coreNumbers = [...]struct{ at, n int }{
 	{0, 2}, {2, 2}, {6, 2}, {8, 4}, {12, 4}, {16, 4}, {20, 2}, {22, 2}, {56, 8}, {64, 8}, {72, 4}, {76, 4}, {80, 2}, {84, 4},
 	{88, 2}, {90, 2}, {92, 4},
 }
 
-// coreNumbers3 are those that version 3 has besides.
+// coreNumbers3 lists the additional integer fields of version 3.
 var coreNumbers3 = [...]struct{ at, n int }{{24, 8}, {104, 8}, {112, 8}, {120, 8}, {128, 4}, {152, 8}}
 
-// inode replays one.
+// inode replays an inode item.
 func (p *replay) inode(x *item, lsn uint64) error {
 	h := x.regions[0]
 	if len(h) < inodeFormat || len(x.regions) < 2 {
 		return nil
 	}
-	at := 16 // of the number of the inode
+	at := 16 // offset of the inode number
 	if len(h) == inodeFormat {
 		at = 12
 	}
@@ -59,7 +59,7 @@ func (p *replay) inode(x *item, lsn uint64) error {
 	return nil
 }
 
-// patchInode brings an inode to what the regions say; false if they make no sense.
+// patchInode applies an item's regions to an on-disk inode. It returns false if they are invalid.
 func (p *replay) patchInode(raw []byte, regions [][]byte, fields uint32, lsn uint64) bool {
 	core, v3 := regions[0], p.f.v5
 	n, fork := coreBytes2, forkBytes2
@@ -96,17 +96,17 @@ func (p *replay) patchInode(raw []byte, regions [][]byte, fields uint32, lsn uin
 	return true
 }
 
-// patchFork writes what a region says to a fork: as it is, or the root of a tree.
+// patchFork copies a region into a fork, converting it first if it is a B+tree root.
 func (p *replay) patchFork(fork, region []byte, root bool) bool {
 	if root {
 		return p.patchRoot(fork, region)
 	}
 	copy(fork, region)
-	return len(region) <= len(fork)+3 // what lies in the inode is padded to four bytes
+	return len(region) <= len(fork)+3 // inline data is padded to a multiple of four bytes
 }
 
-// patchRoot makes of the root of an extent tree as it is in memory (struct xfs_btree_block) that of the inode (struct
-// xfs_bmdr_block).
+// patchRoot converts the root of an extent tree from its in-memory format (struct xfs_btree_block) to its format in the
+// inode (struct xfs_bmdr_block).
 func (p *replay) patchRoot(fork, root []byte) bool {
 	head := 24
 	if p.f.v5 {
@@ -126,7 +126,7 @@ func (p *replay) patchRoot(fork, root []byte) bool {
 	return true
 }
 
-// turnCore makes the numbers of a core, in the order of a little-endian machine, those of the disk.
+// turnCore converts an inode core from little-endian to the big-endian disk format.
 func turnCore(b []byte, v3 bool) {
 	times, bigTime := []int{32, 40, 48}, false
 	for _, f := range coreNumbers {

@@ -10,13 +10,13 @@ const (
 	opClient    = 0x69 // XFS_TRANSACTION
 	opStart     = 0x01
 	opCommit    = 0x02
-	opContinue  = 0x04 // the region goes on in the next record
-	opContinued = 0x08 // this one does
+	opContinue  = 0x04 // the region continues in the next record
+	opContinued = 0x08 // the operation continues a region from the previous record
 	opEnd       = 0x10
 	opUnmount   = 0x20
 )
 
-// Items of a transaction: what the first two bytes of their first region say.
+// Item types, stored in the first two bytes of an item's first region.
 const (
 	itemInode  = 0x123b
 	itemBuffer = 0x123c
@@ -27,17 +27,17 @@ const (
 	transMagic  = 0x5452414e // begins the header of a transaction (struct xfs_trans_header)
 	transHeader = 16
 
-	itemRegions = 1 << 12 // regions of an item; XFS has at most some hundreds
+	itemRegions = 1 << 12 // limit on the regions of one item; XFS writes at most a few hundred
 )
 
-// item is one thing that a transaction changed: what it is, and the bytes that change.
+// item is one change in a transaction. Its first region is a format header, and the others hold the new bytes.
 type item struct {
 	regions [][]byte
 }
 
 func (i *item) kind() uint16 { return le16(i.regions[0], 0) }
 
-// whole reports whether all regions of an item are there.
+// whole reports whether the item has received all its regions.
 func (i *item) whole() bool {
 	n := 0
 	if len(i.regions[0]) >= 4 {
@@ -46,20 +46,20 @@ func (i *item) whole() bool {
 	return n == len(i.regions)
 }
 
-// transaction is one whose commit has not been seen yet.
+// transaction collects the items of a transaction whose commit record has not been read yet.
 type transaction struct {
 	lsn     uint64
-	header  []byte // until it is complete
+	header  []byte // the part of the header received so far
 	items   []item
 	damaged bool
 	bytes   int64
 }
 
-// add takes the bytes of one operation.
+// add appends the data of one log operation to the transaction.
 func (t *transaction) add(b []byte, flags byte) {
 	t.bytes += int64(len(b)) + 64
 	switch {
-	case len(b) == 0 || t.damaged: // a damaged one is never replayed
+	case len(b) == 0 || t.damaged: // a damaged transaction is never replayed
 	case flags&opContinued != 0 && len(t.items) == 0:
 		t.head(append(t.header, b...))
 	case flags&opContinued != 0:
@@ -71,7 +71,7 @@ func (t *transaction) add(b []byte, flags byte) {
 	}
 }
 
-// head takes the header of the transaction, which may come in two pieces.
+// head stores and checks the transaction header, which may arrive in two pieces.
 func (t *transaction) head(b []byte) {
 	t.header = append([]byte(nil), b...)
 	if len(b) > transHeader || len(b) >= 4 && le32(b, 0) != transMagic {
@@ -79,16 +79,16 @@ func (t *transaction) head(b []byte) {
 	}
 }
 
-// extend adds to the last region.
+// extend appends b to the last region.
 func (t *transaction) extend(b []byte) {
 	regions := t.items[len(t.items)-1].regions
 	last := len(regions) - 1
 	regions[last] = append(regions[last], b...)
 }
 
-// region takes the next region, of the last item or of a new one.
+// region adds a region to the last item, or starts a new item if the last one is complete.
 func (t *transaction) region(b []byte) {
-	b = append([]byte(nil), b...) // the record is large, and what waits is to hold no more than itself
+	b = append([]byte(nil), b...) // copy, so that a pending transaction does not keep the whole record in memory
 	if n := len(t.items); n > 0 && !t.items[n-1].whole() {
 		t.items[n-1].regions = append(t.items[n-1].regions, b)
 		t.damaged = t.damaged || len(t.items[n-1].regions) > itemRegions

@@ -2,26 +2,26 @@ package xfs
 
 import "github.com/weirstor/weir/classify/fs"
 
-// overlay is a View with sectors that were replayed in their places.
+// overlay is a View in which replayed sectors replace the sectors on disk.
 type overlay struct {
 	r       fs.View
 	sectors map[int64][]byte
-	groups  map[int64]int // how many of 64 sectors in a row there are, so that most reads need not look sector by sector
+	groups  map[int64]int // replayed sectors in each 64-sector range, so that reads can skip empty ranges
 }
 
 func newOverlay(r fs.View) *overlay {
 	return &overlay{r: r, sectors: map[int64][]byte{}, groups: map[int64]int{}}
 }
 
-// overlayEntry is about what a sector takes besides its content, bytes.
+// overlayEntry is the approximate memory overhead of one sector, in bytes.
 const overlayEntry = 64
 
-// bytes is about how much memory it takes.
+// bytes estimates the overlay's memory use.
 func (o *overlay) bytes() int64 { return int64(len(o.sectors)) * (logSector + overlayEntry) }
 
 func (o *overlay) holds(sector int64) bool { return o.sectors[sector] != nil }
 
-// put lays whole sectors over what is there.
+// put stores whole sectors in the overlay.
 func (o *overlay) put(sector int64, b []byte) {
 	for ; len(b) > 0; sector, b = sector+1, b[logSector:] {
 		have := o.sectors[sector]
@@ -34,7 +34,7 @@ func (o *overlay) put(sector int64, b []byte) {
 	}
 }
 
-// drop shows n sectors as they are in their place again.
+// drop removes n sectors from the overlay, so that they are read from disk again.
 func (o *overlay) drop(sector, n int64) {
 	for ; n > 0; sector, n = sector+1, n-1 {
 		if o.sectors[sector] != nil {

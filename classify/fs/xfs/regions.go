@@ -70,7 +70,7 @@ func (f *FileSystem) inodeTrees(ag uint64, fuel *fs.Fuel, add func(off, n int64,
 	return f.reportTrees(ag, agi, trees, fuel, fs.InodeBitmap, add)
 }
 
-// agTree says where a header names a tree, and what its blocks look like.
+// agTree describes a B+tree of an allocation group: the header fields that locate it and the format of its blocks.
 type agTree struct {
 	root, levels int // offsets in the header
 	magic        [2]string
@@ -91,7 +91,7 @@ func (f *FileSystem) reportTrees(ag uint64, header []byte, trees []agTree, fuel 
 	return nil
 }
 
-// directories reports the blocks of directories and of extent trees, as far as the fuel goes.
+// directories reports directory blocks and extent tree blocks until the fuel runs out.
 func (f *FileSystem) directories(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
 	return f.inodes(fuel, func(ino *fs.Inode) bool {
 		for _, n := range ino.Nodes {

@@ -7,17 +7,17 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// replay lays what transactions hold over the file system, transaction by transaction, in the order of their commits.
+// replay applies the log's transactions to an overlay on the file system, in commit order.
 type replay struct {
 	f       *FileSystem
 	over    *overlay
 	open    map[uint32]*transaction
-	pending int64 // bytes of open ones
-	left    int64 // bytes of the file system that may be read
-	cut     bool  // a bound has ended the replay, not the log
+	pending int64 // total size of the open transactions, in bytes
+	left    int64 // remaining budget for reads from the file system, in bytes
+	cut     bool  // a limit stopped the replay before the end of the log
 }
 
-// openMax bounds the transactions that wait for their commit.
+// openMax limits the number of uncommitted transactions.
 const openMax = 1 << 12
 
 func newReplay(f *FileSystem) *replay {
@@ -31,7 +31,7 @@ func (p *replay) whyCut() string {
 	return "its log holds more than is read"
 }
 
-// record takes a record; false means that no more can be held.
+// record processes the operations of a log record. It returns false if damage or a limit ends the replay.
 func (p *replay) record(r *record) (bool, error) {
 	b := r.payload
 	for range r.ops {
@@ -52,7 +52,7 @@ func (p *replay) record(r *record) (bool, error) {
 	return true, nil
 }
 
-// operation takes one operation of a transaction.
+// operation processes one operation of a transaction. It returns false if the replay must stop.
 func (p *replay) operation(id uint32, lsn uint64, b []byte, flags byte) (bool, error) {
 	t := p.open[id]
 	switch {
@@ -67,7 +67,7 @@ func (p *replay) operation(id uint32, lsn uint64, b []byte, flags byte) (bool, e
 		p.open[id] = &transaction{lsn: lsn}
 		return true, nil
 	case t == nil:
-		return true, nil // it began before the tail
+		return true, nil // the transaction began before the log's tail
 	case flags&opCommit != 0:
 		p.drop(id)
 		if t.damaged {
@@ -89,7 +89,7 @@ func (p *replay) drop(id uint32) {
 	}
 }
 
-// order is the order of replay in a transaction: buffers, then inodes, then buffers that are no longer of the file system.
+// order returns an item's rank in the replay of a transaction: buffers first, then inodes, then cancelled buffers.
 func order(i *item) int {
 	switch i.kind() {
 	case itemBuffer, itemCreate:
@@ -101,7 +101,7 @@ func order(i *item) int {
 	return 1
 }
 
-// takes is how much memory at most an item takes that lies over the file system, and how much of that is read, bytes.
+// takes returns upper bounds, in bytes, on the overlay memory and the disk reads needed to replay an item.
 func (p *replay) takes(i *item) (memory, read int64) {
 	h, n := i.regions[0], int64(0)
 	switch kind := i.kind(); {
@@ -122,7 +122,7 @@ func (p *replay) takes(i *item) (memory, read int64) {
 	return n * (logSector + overlayEntry), read
 }
 
-// commit replays a transaction: all of it or, where that would take too much, nothing, and then no more is replayed.
+// commit replays a whole transaction. If that would exceed a limit, it applies nothing and ends the replay.
 func (p *replay) commit(t *transaction) (bool, error) {
 	room := laidBytes - p.over.bytes()
 	for i := range t.items {
@@ -154,7 +154,7 @@ func (p *replay) commit(t *transaction) (bool, error) {
 	return true, nil
 }
 
-// within reports whether n sectors from a sector on are of the file system, and none of its log.
+// within reports whether n sectors starting at sector are inside the file system and outside its log.
 func (p *replay) within(sector, n int64) bool {
 	log := p.f.fsSpan(p.f.logStart, p.f.logBlocks)
 	end := p.f.Size() / logSector
