@@ -7,14 +7,14 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// Origin is what a byte of the volume belongs to.
+// Origin identifies the file or metadata structure that a byte of the volume belongs to.
 type Origin struct {
 	Kind fs.Region // Data for content of a file, Directory, Journal, …; Unknown outside file systems
-	File *File     // whose content, directory blocks or extent tree it is; for InodeTable whose inode; else nil
-	Off  int64     // in the content, -1 outside of it
+	File *File     // owner of the content, directory block, extent tree block or inode; otherwise nil
+	Off  int64     // offset in the file's content, or -1 if the byte is not content
 }
 
-// At says what the byte at off belongs to, and up to where that holds without a gap in the content.
+// At returns the origin of the byte at off, and the end of the contiguous range that shares this origin.
 func (t *Tree) At(off int64) (o Origin, end int64) {
 	kind, end := t.regions.RegionAt(off)
 	o = Origin{Kind: kind, Off: -1}
@@ -27,7 +27,7 @@ func (t *Tree) At(off int64) (o Origin, end int64) {
 	return o, end
 }
 
-// content finds the file that owns off, of a region that ends at end.
+// content finds the file that owns the byte at off, in a region that ends at end.
 func (t *Tree) content(o Origin, off, end int64) (Origin, int64) {
 	i, found := slices.BinarySearchFunc(t.owned, off, func(w owned, off int64) int { return around(w.off, w.n, off) })
 	if !found {
@@ -62,7 +62,7 @@ func (t *Tree) inode(o Origin, off, end int64) (Origin, int64) {
 	return o, end
 }
 
-// around compares a range with an offset for a binary search: 0 if it holds it.
+// around compares a range with an offset for a binary search. It returns 0 if the range contains the offset.
 func around(off, n, at int64) int {
 	switch {
 	case off+n <= at:
@@ -73,7 +73,7 @@ func around(off, n, at int64) int {
 	return 0
 }
 
-// Spread calls f for each part of [off, off+n) that belongs to one thing.
+// Spread splits [off, off+n) into parts that each have one origin, and calls f for each part.
 func (t *Tree) Spread(off, n int64, f func(o Origin, off, n int64)) {
 	for stop := off + min(n, math.MaxInt64-off); off < stop; {
 		o, end := t.At(off)

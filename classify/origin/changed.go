@@ -17,9 +17,10 @@ type Moment struct {
 	Size int64
 }
 
-// ReadChanged makes two Trees that are good for Compare only: they have the files that differ between two moments of a volume, and the
-// directories above them. changed lists all ranges that differ. All inodes of a file system are read only if it is new or has moved, or
-// if a changed block has no owner, or a changed file no directory, among the changed inodes or nearby.
+// ReadChanged builds two Trees for use with Compare only. They contain the files that differ between two states of a
+// volume, and their ancestor directories. changed must list all ranges that differ. All inodes of a file system are read
+// only if it is new or has moved, or if the owner of a changed block or the directory of a changed file is not found
+// among the changed inodes or nearby.
 func ReadChanged(ctx context.Context, old, new Moment, changed []ClassedRange) (before, after *Tree, err error) {
 	was, err := layout.Find(old.View, old.Size, true, nil)
 	if err != nil {
@@ -56,7 +57,7 @@ func ReadChanged(ctx context.Context, old, new Moment, changed []ClassedRange) (
 	return before, after, err
 }
 
-// sameSystem reports whether b is the file system a, in the same bytes of the volume.
+// sameSystem reports whether a and b are the same file system at the same location on the volume.
 func sameSystem(a, b layout.Found) bool {
 	pieces := func(s layout.Found) (runs []fs.Run) {
 		s.OnVolume(0, s.Size(), func(in, out, n int64) { runs = append(runs, fs.Run{File: in, Off: out, Len: n}) })
@@ -70,11 +71,11 @@ func sameSystem(a, b layout.Found) bool {
 // pair searches one file system at two moments.
 type pair struct {
 	old, new *search
-	differ   map[uint64]bool // inodes that are not the same at both
+	differ   map[uint64]bool // numbers of the inodes that differ between the two
 }
 
-// search keeps at both moments the inodes that differ, the owners of changed content, and the directories above all these. The ranges
-// are those of the volume.
+// search collects the inodes that differ, the owners of changed content, and their ancestor directories, for both
+// moments. The ranges are in volume offsets.
 func (p *pair) search(ctx context.Context, changed, content fs.Ranges) error {
 	if err := p.compareInodes(inSystem(p.new.on, changed)); err != nil {
 		return err
@@ -94,8 +95,9 @@ func (p *pair) search(ctx context.Context, changed, content fs.Ranges) error {
 	return p.copyUnchanged(p.old, p.new)
 }
 
-// compareInodes keeps the inodes that differ. An inode can also change while its bytes on the volume do not: in a journal, or with a
-// table that comes or goes (XFS does not write the inodes of a table that it frees).
+// compareInodes collects the inodes that differ. An inode can change even though its bytes on the volume do not: the
+// change may be in the journal, or its inode table may have been allocated or freed (XFS does not write the inodes of a
+// table that it frees).
 func (p *pair) compareInodes(changed fs.Ranges) error {
 	oldTables, errOld := p.old.on.Tables()
 	newTables, errNew := p.new.on.Tables()
@@ -127,7 +129,8 @@ func (p *pair) compareInodes(changed fs.Ranges) error {
 	return cmp.Or(errOld, errNew)
 }
 
-// copyUnchanged gives to the unchanged inodes that from has kept: Compare takes a file that only one side has for created or deleted.
+// copyUnchanged adds the unchanged inodes that one search has collected to the other search. Otherwise Compare would
+// report them as created or deleted.
 func (p *pair) copyUnchanged(from, to *search) error {
 	for number := range from.inodes {
 		if p.differ[number] || to.inodes[number] != nil {

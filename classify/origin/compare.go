@@ -9,31 +9,31 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// Change says what became of a file.
+// Change is the way in which a file changed.
 type Change string
 
-// The changes; a file that was renamed and written to is Renamed, with the bytes.
+// The kinds of change. A file that was both renamed and written to is Renamed, and its changed bytes are still counted.
 const (
 	Created  Change = "created"
 	Deleted  Change = "deleted"
-	Renamed  Change = "renamed"  // or has another set of names
-	Modified Change = "modified" // its content
-	Metadata Change = "metadata" // only its inode: times, owner, mode, attributes
+	Renamed  Change = "renamed"  // its set of names changed
+	Modified Change = "modified" // its content changed
+	Metadata Change = "metadata" // only its inode changed: times, owner, mode or attributes
 )
 
 // FileChange is a file that differs between two moments.
 type FileChange struct {
 	Change  Change
-	Path    string // the later one
+	Path    string // the new path, or the last path of a deleted file
 	OldPath string // if renamed
 	Type    fs.Type
 	Number  uint64
 	Size    int64
 	OldSize int64
-	Bytes   [classify.NumClasses]int64 // of changed blocks that hold its content, at the later moment
+	Bytes   [classify.NumClasses]int64 // changed bytes of the file's new content, by class
 }
 
-// Sum is all of Bytes.
+// Sum returns the number of changed bytes in all classes.
 func (c FileChange) Sum() int64 {
 	n := int64(0)
 	for _, b := range c.Bytes {
@@ -42,21 +42,21 @@ func (c FileChange) Sum() int64 {
 	return n
 }
 
-// Difference is what Compare finds.
+// Difference is the result of Compare.
 type Difference struct {
-	Files     []FileChange         // those with the most bytes first
-	Elsewhere [fs.NumRegions]int64 // changed bytes that are no content of a file, by kind
+	Files     []FileChange         // sorted by changed bytes, largest first
+	Elsewhere [fs.NumRegions]int64 // changed bytes outside file content, by region kind
 	Complete  bool
 }
 
-// ClassedRange is a range of the volume that changed, and how.
+// ClassedRange is a changed range of the volume with the class of the change.
 type ClassedRange struct {
 	Off, Len int64
 	Class    classify.Class
 }
 
-// Compare tells what happened between two moments of a volume, of which changed lists, in address order, all ranges that
-// differ. A file is the same when number and generation are.
+// Compare reports the files that differ between two moments of a volume. changed must list all ranges that differ, in
+// address order. Files are matched by inode number and generation.
 func Compare(ctx context.Context, old, new *Tree, changed []ClassedRange) (*Difference, error) {
 	c := comparison{old: old, new: new, bytes: map[*File]*[classify.NumClasses]int64{}}
 	d := &Difference{Complete: old.Complete && new.Complete}
@@ -80,7 +80,7 @@ func Compare(ctx context.Context, old, new *Tree, changed []ClassedRange) (*Diff
 	return d, nil
 }
 
-// like is the system that lies in the same place, nil if there is none of its kind.
+// like returns the tree's file system with the same label and kind as s, or nil.
 func (t *Tree) like(s *system) *system {
 	for _, o := range t.systems {
 		if o.label == s.label && o.kind == s.kind {
@@ -96,7 +96,7 @@ type comparison struct {
 	bytes    map[*File]*[classify.NumClasses]int64
 }
 
-// count adds n changed bytes to what they belong to.
+// count attributes n changed bytes to their file, or to d.Elsewhere if they are not file content.
 func (c *comparison) count(d *Difference, o Origin, n int64, class classify.Class) {
 	if o.File == nil || o.Off < 0 || o.File.Type == fs.Dir {
 		d.Elsewhere[o.Kind] += n
@@ -142,7 +142,7 @@ func deleted(f *File) FileChange {
 	return FileChange{Change: Deleted, Path: f.Path(), Type: f.Type, Number: f.Number, OldSize: f.Size}
 }
 
-// file compares a file with what it was, nil if it is new; false if nothing differs.
+// file compares f with its earlier state, which is nil for a new file. It returns false if nothing differs.
 func (c *comparison) file(before, f *File) (FileChange, bool) {
 	out := FileChange{Type: f.Type, Number: f.Number, Size: f.Size}
 	if b := c.bytes[f]; b != nil {

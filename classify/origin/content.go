@@ -8,18 +8,19 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// ErrUnreadable is wrapped by the error for a file whose content can not be told from the blocks alone.
+// ErrUnreadable is wrapped by the error for a file whose content cannot be reconstructed from its blocks alone.
 var ErrUnreadable = errors.New("the content of the file can not be read")
 
-// Content is the content of one file of a volume that does not change. It is for one goroutine if the View is.
+// Content reads one file of a volume that does not change. It is safe for concurrent use only if the View is.
 type Content struct {
 	ino  *fs.Inode
 	view fs.View
 	runs []fs.Run
 }
 
-// Content returns what is in the file. A file that is encrypted, compressed, damaged or in more pieces than are looked at is ErrUnreadable; so is
-// what is no file and no symbolic link, and a file that may have been changed since.
+// Content returns a reader for the file. The error wraps ErrUnreadable if the file is encrypted, compressed, damaged or
+// too fragmented, if it is neither a regular file nor a symbolic link, or if journal entries that were not replayed may
+// have changed it.
 func (f *FileAt) Content() (*Content, error) {
 	if why := unreadable(f.Inode); why != "" {
 		return nil, fmt.Errorf("%w: %s", ErrUnreadable, why)
@@ -36,7 +37,7 @@ func newContent(ino *fs.Inode, view fs.View) *Content {
 	return c
 }
 
-// unreadable says why the blocks of an inode are not its content; "" if they are.
+// unreadable explains why an inode's content cannot be read from its blocks. It returns "" if it can.
 func unreadable(ino *fs.Inode) string {
 	switch {
 	case ino.Type != fs.File && ino.Type != fs.Symlink:
@@ -49,10 +50,10 @@ func unreadable(ino *fs.Inode) string {
 	return ""
 }
 
-// Size is how many bytes the file has.
+// Size returns the file's size in bytes.
 func (c *Content) Size() int64 { return c.ino.Size }
 
-// ReadAt fills p from offset off of the file, which has to lie within its size; holes are zeroes.
+// ReadAt fills p from offset off of the file. The range must lie within the file. Holes read as zeroes.
 func (c *Content) ReadAt(p []byte, off int64) error {
 	if off < 0 || int64(len(p)) > c.ino.Size-off {
 		return fmt.Errorf("%d bytes at %d of a file of %d", len(p), off, c.ino.Size)

@@ -1,8 +1,9 @@
-// Package origin says what the bytes of a volume belong to: which file, by path and inode, at which offset, or which
-// structure of the file system. ReadRanges and ReadChanged make a Tree from a volume at one moment, and read only the
-// files that a range or a change concerns. OpenFiles does the same for a path. Tree.At answers for an offset, Tree.File for
-// a path, and Compare for two moments: which files were created, changed, renamed or deleted, and how many of the changed
-// bytes each of them accounts for.
+// Package origin maps the bytes of a volume to their owners: a file (path, inode and offset) or a metadata structure of
+// the file system. ReadRanges and ReadChanged build a Tree with only the files that a range or a change affects.
+// OpenFiles looks up files by path without building a Tree. Tree.At looks up an offset and Tree.File a path. Compare
+// reports which files were created, modified, renamed or deleted between two moments, and how many changed bytes each
+// accounts for.
 //
-// ext4 and XFS are read as a mount would show them, journal and log included; NTFS as far as changes have left its log.
+// For ext4 and XFS, the journal is replayed in memory, so files appear as a mount would show them. For NTFS, changes that
+// are only in the log are not visible.
 package origin

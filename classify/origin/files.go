@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/layout"
 )
 
-// Files finds files of a volume by their paths. It reads the way to them and no more, however many files there are. The volume must not
-// change meanwhile. It is for one goroutine if the View is.
+// Files looks up the files of a volume by path. It reads only the directories along the path, however many files there
+// are. The volume must not change while Files is in use. It is safe for concurrent use only if the View is.
 type Files struct {
 	name      string
 	systems   []layout.Found
@@ -22,7 +22,7 @@ type Files struct {
 	absent    []fstabEntry
 }
 
-// OpenFiles looks at a volume of size bytes.
+// OpenFiles finds the file systems on a volume of size bytes, and their mount points.
 func OpenFiles(ctx context.Context, r fs.View, size int64) (*Files, error) {
 	found, err := layout.Find(r, size, true, nil)
 	if err != nil {
@@ -33,15 +33,16 @@ func OpenFiles(ctx context.Context, r fs.View, size int64) (*Files, error) {
 	return f, err
 }
 
-// FileSystem names what was recognised; "" for nothing.
+// FileSystem summarizes the volume's layout for the user. It returns "" if nothing was recognized.
 func (f *Files) FileSystem() string { return f.name }
 
-// Unreplayed reports whether a file system is read without its log, so that what was changed shortly before may be missing.
+// Unreplayed reports whether a file system is read without replaying its log, so that recent changes may be missing.
 func (f *Files) Unreplayed() bool {
 	return slices.ContainsFunc(f.systems, func(s layout.Found) bool { return s.Kind() == "ntfs" })
 }
 
-// Cut says why the newest state of a file system is not shown, for people; "" if it is.
+// Cut explains to the user why a file system's journal was not replayed completely. It returns "" if none has this
+// problem.
 func (f *Files) Cut() string {
 	for _, s := range f.systems {
 		if s.Replayed.Cut != "" {
@@ -51,7 +52,7 @@ func (f *Files) Cut() string {
 	return ""
 }
 
-// Unread tells people of the parts of the volume whose files are not read.
+// Unread returns a message for each part of the volume whose files cannot be read.
 func (f *Files) Unread() []string {
 	var out []string
 	for _, u := range f.unread {
@@ -60,7 +61,8 @@ func (f *Files) Unread() []string {
 	return out
 }
 
-// Absent tells people why the machine has other files at a path than those that are found; "" if nothing says so.
+// Absent explains to the user why the machine may see other files at path p than Files does. It returns "" if there is no
+// sign of that.
 func (f *Files) Absent(p string) string {
 	i, _ := inside(f.locations, p)
 	if i < 0 {
@@ -77,12 +79,12 @@ func (f *Files) Absent(p string) string {
 // Entry is a name in a directory.
 type Entry struct {
 	Name  string
-	Path  string // that it is found by
+	Path  string // path by which Find and List reach the entry
 	Inode *fs.Inode
 }
 
-// List returns the entries of a directory, directories first, each by name; false if there is no such directory. Of a volume
-// with several file systems "/" also has those of which it is not known where the machine has them.
+// List returns the entries of a directory, sorted by name with directories first. there is false if the directory does
+// not exist. The listing of "/" also includes the file systems whose mount points are unknown.
 func (f *Files) List(ctx context.Context, dir string) (out []Entry, there bool, err error) {
 	if dir == "" {
 		dir = "/"
@@ -118,7 +120,7 @@ func (f *Files) List(ctx context.Context, dir string) (out []Entry, there bool, 
 			return nil, false, err
 		}
 		if ino != nil {
-			ino.Runs, ino.Nodes, ino.Inline = nil, nil, nil // a directory may have many
+			ino.Runs, ino.Nodes, ino.Inline = nil, nil, nil // save memory, because a directory can have many entries
 			out = append(out, Entry{name, at, ino})
 		}
 	}
@@ -138,7 +140,7 @@ func b2i(b bool) int {
 	return 0
 }
 
-// namesIn are the names of a directory that somebody gave, with the numbers of their inodes.
+// namesIn maps the names in a directory to inode numbers. It omits reserved inodes.
 func namesIn(s layout.Found, d *fs.Inode) (map[string]uint64, error) {
 	names := map[string]uint64{}
 	err := s.ReadDir(d, func(name []byte, child uint64) bool {
@@ -150,7 +152,8 @@ func namesIn(s layout.Found, d *fs.Inode) (map[string]uint64, error) {
 	return names, err
 }
 
-// mountedOr returns an inode, or the root of the file system that the machine has at its place.
+// mountedOr returns the root of the file system mounted at the path at, or the given inode of s if that is not a mount
+// point.
 func (f *Files) mountedOr(at string, s layout.Found, number uint64) (*fs.Inode, error) {
 	if i := slices.IndexFunc(f.locations, func(p location) bool { return p.mount == at }); i >= 0 {
 		return f.systems[i].Inode(f.systems[i].Root())
@@ -158,7 +161,7 @@ func (f *Files) mountedOr(at string, s layout.Found, number uint64) (*fs.Inode, 
 	return s.Inode(number)
 }
 
-// unmounted are the file systems of which it is not known where they belong.
+// unmounted returns an entry for each file system whose mount point is unknown.
 func (f *Files) unmounted() ([]Entry, error) {
 	var out []Entry
 	for i, s := range f.systems {
@@ -176,15 +179,15 @@ func (f *Files) unmounted() ([]Entry, error) {
 	return out, nil
 }
 
-// File is what lies at a path.
+// FileAt is a file that Find has located.
 type FileAt struct {
-	Path  string // as on the machine
+	Path  string // path as the machine sees it
 	Inode *fs.Inode
 
 	on layout.Found
 }
 
-// Find returns what lies at a path, nil if nothing does. Symbolic links on the way to it are followed.
+// Find returns the file at path p, or nil if there is none. It follows symbolic links in all but the last component.
 func (f *Files) Find(ctx context.Context, p string) (*FileAt, error) {
 	dir, name := path.Split(p)
 	if found, err := f.at(ctx, p); found != nil || err != nil || dir == "" {
@@ -219,7 +222,8 @@ func (f *FileAt) Runs() []fs.Run {
 	return out
 }
 
-// lookUp walks from the root of a file system to a clean path; nil if there is nothing. Links are not followed.
+// lookUp returns the inode at the clean path p of a file system, or nil if there is none. It does not follow symbolic
+// links.
 func lookUp(ctx context.Context, s layout.Found, p string) (*fs.Inode, error) {
 	at, err := s.Inode(s.Root())
 	for rest := p; err == nil && at != nil && rest != "/" && rest != ""; {

@@ -12,11 +12,11 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ReadRanges returns a Tree with only the files that lie in the given ranges of a volume of size bytes. With first above 0
-// it answers for the first so many parts of the ranges. It must not be compared.
+// ReadRanges returns a Tree with only the files in the given ranges of a volume of size bytes. If first is positive, the
+// Tree is valid only for that many parts (see Tree.Spread) at the start of the ranges. It must not be passed to Compare.
 //
-// Where no file can lie, no inode is looked for. Owners are searched near their blocks. If one is not found there all inodes are read, but
-// only directories and what was asked for take memory.
+// Regions that cannot hold files are skipped, and the owner of a block is first searched for among nearby inodes. If that
+// fails, all inodes are read, but only directories and the requested files are kept in memory.
 func ReadRanges(ctx context.Context, r fs.View, size int64, ranges []target.Range, first int) (*Tree, error) {
 	asked := fs.Union(ranges)
 	return read(ctx, r, size, func(t *Tree, found layout.Found, s *system) error {
@@ -36,21 +36,22 @@ func ReadRanges(ctx context.Context, r fs.View, size int64, ranges []target.Rang
 	})
 }
 
-// focus is what is asked about one file system.
+// focus holds the ranges that ReadRanges must resolve in one file system.
 type focus struct {
 	on layout.Found
-	in fs.Ranges // by the file system's offsets
+	in fs.Ranges // in file system offsets
 
 	first   int
-	starts  []int64 // on the volume, of parts that were found
-	horizon int64   // what begins beyond it on the volume is not among the first parts
+	starts  []int64 // volume offsets of the parts found so far
+	horizon int64   // parts that start at or after this volume offset are not needed
 }
 
 func newFocus(on layout.Found, in fs.Ranges, first int) *focus {
 	return &focus{on: on, in: in, first: first, horizon: math.MaxInt64}
 }
 
-// search goes through the asked ranges of the volume in growing steps, until the first parts are known.
+// search resolves the requested ranges of the volume in steps of growing size, until it has found the first f.first
+// parts.
 func (f *focus) search(ctx context.Context, regions *classify.Map, asked fs.Ranges) (*search, error) {
 	s := newSearch(f.on)
 	take := func(ino *fs.Inode) {
@@ -71,7 +72,7 @@ func (f *focus) search(ctx context.Context, regions *classify.Map, asked fs.Rang
 	return s, s.paths(ctx)
 }
 
-// takes reports whether an inode is needed for the answer.
+// takes reports whether an inode is needed for the result, and lowers the horizon once enough parts are known.
 func (f *focus) takes(ino *fs.Inode) bool {
 	start := int64(math.MaxInt64)
 	for _, p := range append(blocksIn(f.in, ino), f.in.Within(ino.Record.Off, ino.Record.Len)...) {
@@ -86,7 +87,7 @@ func (f *focus) takes(ino *fs.Inode) bool {
 	if f.starts = append(f.starts, start); len(f.starts) > 2*f.first {
 		slices.Sort(f.starts)
 		if f.starts = slices.Compact(f.starts); len(f.starts) > f.first {
-			f.starts, f.horizon = f.starts[:f.first], f.starts[f.first]+1 // the next one ends the last of them
+			f.starts, f.horizon = f.starts[:f.first], f.starts[f.first]+1 // keep the next part, which ends the last one
 		}
 	}
 	return true
@@ -116,7 +117,7 @@ func ofKinds(regions *classify.Map, ranges fs.Ranges, wanted func(fs.Region) boo
 	return fs.Union(out)
 }
 
-// inSystem returns what a file system has of ranges of the volume, by its own offsets.
+// inSystem returns the parts of the volume's ranges that lie in a file system, converted to file system offsets.
 func inSystem(on layout.Found, ranges fs.Ranges) fs.Ranges {
 	var own []target.Range
 	on.OnVolume(0, on.Size(), func(in, out, n int64) {

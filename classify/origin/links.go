@@ -8,11 +8,12 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// linksMax is how many symbolic links one path may lead through, as in Linux.
+// linksMax limits the symbolic links that are followed in one path, as in Linux.
 const linksMax = 40
 
-// follow returns where a path leads through the symbolic links in it, as /lib to /usr/lib. They lead to the machine's own files, or, on a
-// file system whose location is not known, to those of that one. Only links that fit in their inode are followed.
+// follow resolves the symbolic links in a path, such as /lib to /usr/lib. Targets are resolved in the machine's directory
+// tree or, if the mount point of the link's file system is unknown, within that file system. Only links whose target is
+// stored in the inode are followed.
 func (f *Files) follow(ctx context.Context, p string) (string, error) {
 	label, rest := "", p
 	if !path.IsAbs(p) {

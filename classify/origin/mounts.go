@@ -12,14 +12,14 @@ import (
 	"github.com/weirstor/weir/classify/fs/layout"
 )
 
-// location is where a file system lies, on the volume and on the machine.
+// location is a file system's position on the volume and its mount point on the machine.
 type location struct {
-	label    string // on the volume: "partition 2"
-	id, name string // UUID, and what people call it
-	mount    string // where the machine has it; "": not known, its paths begin with the label
+	label    string // position on the volume, such as "partition 2"
+	id, name string // the file system's own UUID and label
+	mount    string // mount point; if it is unknown (""), paths start with label
 }
 
-// outside is a path of the file system as one of the volume.
+// outside converts a path within the file system to a path of the volume, by prefixing the mount point or the label.
 func (s *location) outside(p string) string {
 	switch {
 	case s.mount == "/" || s.mount == "" && s.label == "":
@@ -34,7 +34,8 @@ func (s *location) outside(p string) string {
 	return s.mount + "/" + p
 }
 
-// inside finds the file system that a path of the volume leads to, by its label or by where the machine has it, and the path there; -1: none.
+// inside is the inverse of outside. It finds the file system for a path of the volume by label or mount point, and
+// returns its index and the path within it. The index is -1 if there is none.
 func inside(locations []location, p string) (int, string) {
 	for i, s := range locations {
 		if rest, ok := strings.CutPrefix(p, s.label+":"); ok && s.label != "" && strings.HasPrefix(rest, "/") {
@@ -58,11 +59,12 @@ func inside(locations []location, p string) (int, string) {
 	return found, path.Clean("/" + p[len(locations[found].mount):])
 }
 
-// fstabMax bounds what is read of a table of mounts.
+// fstabMax is the size of the largest fstab that is read, in bytes.
 const fstabMax = 1 << 20
 
-// locationsOf finds out where the machine itself has its file systems, so that paths are those that people know from there. Those that its table
-// of mounts (fstab(5)) does not name keep their label; absent are the lines of the table that name none of them.
+// locationsOf finds the mount points of the file systems in the machine's fstab(5), so that paths look as they do on the
+// machine. File systems that fstab does not list are addressed by their label. absent holds the fstab entries that match
+// none of the file systems.
 func locationsOf(ctx context.Context, found *layout.Layout) (locations []location, absent []fstabEntry, err error) {
 	locations = make([]location, len(found.Systems))
 	for i, s := range found.Systems {
@@ -87,8 +89,10 @@ func locationsOf(ctx context.Context, found *layout.Layout) (locations []locatio
 	return locations, absent, nil
 }
 
-// rootOf finds "/", and its table. Best is a file system whose table names itself: a copy of a root has a table too. Then comes one whose
-// table names no other one here, or that has Windows; then the only one, unless the root may be in what is not read. nil: there is none.
+// rootOf returns the root file system and its fstab, or nil if none is found. Because a copy of a root also has an fstab,
+// it prefers a file system whose fstab mounts that same file system at "/". The second choice is one that contains
+// Windows, or whose fstab names a root that is not on this volume. The last choice is the only file system, unless the
+// root could be in a part of the volume that cannot be read.
 func rootOf(ctx context.Context, found *layout.Layout, locations []location) (root *location, table []fstabEntry, err error) {
 	for i, s := range found.Systems {
 		entries, err := readFstab(ctx, s)
@@ -113,7 +117,7 @@ func rootOf(ctx context.Context, found *layout.Layout, locations []location) (ro
 	return root, table, nil
 }
 
-// rootDevice is what a table mounts at "/"; "" if nothing.
+// rootDevice returns the device that an fstab mounts at "/", or "".
 func rootDevice(table []fstabEntry) string {
 	if i := slices.IndexFunc(table, func(e fstabEntry) bool { return e.dir == "/" }); i >= 0 {
 		return table[i].device
@@ -121,10 +125,10 @@ func rootDevice(table []fstabEntry) string {
 	return ""
 }
 
-// fstabEntry is a line of a table of mounts.
+// fstabEntry is one line of an fstab.
 type fstabEntry struct{ device, dir, kind string }
 
-// readFstab returns nothing where there is no table that can be read.
+// readFstab parses /etc/fstab. It returns no entries if the file is missing or unreadable.
 func readFstab(ctx context.Context, s layout.Found) ([]fstabEntry, error) {
 	ino, err := lookUp(ctx, s, "/etc/fstab")
 	if err != nil || ino == nil || ino.Size > fstabMax || unreadable(ino) != "" {
@@ -147,7 +151,7 @@ func readFstab(ctx context.Context, s layout.Found) ([]fstabEntry, error) {
 
 var octal = regexp.MustCompile(`\\[0-7]{3}`)
 
-// unescape puts back what may not stand in a word of the table.
+// unescape decodes the octal escapes in an fstab field, such as \040 for a space.
 func unescape(s string) string {
 	return octal.ReplaceAllStringFunc(s, func(o string) string {
 		n, _ := strconv.ParseUint(o[1:], 8, 16)
@@ -157,8 +161,9 @@ func unescape(s string) string {
 
 var partitionName = regexp.MustCompile(`^/dev/([^/]*?\d+p|[^/]*?[^\d/])(\d+)$`)
 
-// named finds the file system that a table means by a device. Names like /dev/sda2 count only on the disk of top, the device of the root, and
-// only if that one is right.
+// named returns the file system that an fstab device field refers to, or nil. top is the device field of the root, and
+// root is the root's label. A name like /dev/sda2 matches only if it is on the same disk as top, and top's partition
+// number agrees with root.
 func named(locations []location, device, top, root string) *location {
 	is := func(location) bool { return false }
 	kind, id, _ := strings.Cut(device, "=")
@@ -186,7 +191,7 @@ func named(locations []location, device, top, root string) *location {
 	return nil
 }
 
-// mapperName is what the device mapper calls a logical volume: a hyphen in its names is doubled.
+// mapperName returns a logical volume's name in /dev/mapper, where hyphens in the group and volume names are doubled.
 func mapperName(label string) string {
 	_, lv, _ := strings.Cut(label, "lvm ")
 	group, volume, ok := strings.Cut(lv, "/")
@@ -197,7 +202,7 @@ func mapperName(label string) string {
 	return double(group) + "-" + double(volume)
 }
 
-// identity returns "" for what a file system does not know of its UUID and the name that people gave it.
+// identity returns a file system's UUID and label, or empty strings if its reader does not provide them.
 func identity(s fs.FileSystem) (uuid, name string) {
 	if i, ok := s.(interface{ Identity() (uuid, name string) }); ok {
 		return i.Identity()

@@ -7,14 +7,14 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// maxPathDepth bounds how many directories lie above a file: directories that contain each other end there.
+// maxPathDepth limits the number of directories in a path, so that a cycle of directories cannot cause an endless loop.
 const maxPathDepth = 256
 
-// Path is the first name of the file with all directories above it, as on the machine itself: "/home/a". Where that is not known the label of
-// its file system stands before it: "partition 2:/home/a". A file without a name is "<inode N>".
+// Path returns the file's first path as the machine sees it, such as "/home/a". If the mount point is unknown, the path
+// starts with the file system's label: "partition 2:/home/a". A file without a name is "<inode N>".
 func (f *File) Path() string { return f.system.outside(f.system.path(f)) }
 
-// Paths are all its names, as Path gives them.
+// Paths returns the path of each of the file's hard links, in the form that Path uses.
 func (f *File) Paths() []string {
 	out := make([]string, 0, len(f.names))
 	for _, n := range f.names {
@@ -33,7 +33,7 @@ func (s *system) path(f *File) string {
 	return s.named(f.names[0])
 }
 
-// named walks up from an entry to the root.
+// named builds the path of a directory entry by walking up to the root.
 func (s *system) named(n name) string {
 	parts := []string{n.name}
 	for dir := n.dir; dir != s.root; {
@@ -48,7 +48,7 @@ func (s *system) named(n name) string {
 	return "/" + join(parts)
 }
 
-// join puts the parts, the last first, together.
+// join joins the parts with "/" in reverse order.
 func join(parts []string) string {
 	var b strings.Builder
 	for i := len(parts) - 1; i >= 0; i-- {

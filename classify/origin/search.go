@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	nearBytes   = 4 << 20 // the range whose owners one look at nearby inodes has to find
-	searchSteps = 1 << 18 // inodes, after which no further look begins
+	nearBytes   = 4 << 20 // size of the range that one scan of nearby inodes must resolve
+	searchSteps = 1 << 18 // no new scan starts after this many inodes were visited
 )
 
-// errNotNear ends a search for what only a read of all inodes can tell.
+// errNotNear means that a search has failed and the caller must read all inodes instead.
 var errNotNear = errors.New("not found nearby")
 
-// search finds the owners of ranges, and their paths, without reading all inodes. Offsets are those of the file system.
+// search finds the owners of ranges, and their paths, without reading all inodes. It uses file system offsets.
 type search struct {
 	on      layout.Found
-	inodes  map[uint64]*fs.Inode // what was found, and the directories on the way to it
-	unnamed map[uint64]bool      // those of them whose directory is still missing
+	inodes  map[uint64]*fs.Inode // the inodes found so far, and their ancestor directories
+	unnamed map[uint64]bool      // those whose parent directory has not been found yet
 	fuel    *fs.Fuel
 }
 
@@ -42,7 +42,7 @@ func (s *search) keep(ino *fs.Inode) {
 	}
 }
 
-// near visits the inodes near off until visit returns true.
+// near visits the inodes near off until visit returns true. It returns errNotNear if that does not happen.
 func (s *search) near(ctx context.Context, off int64, visit func(*fs.Inode) (done bool)) error {
 	if !s.fuel.Use(1) {
 		return errNotNear
@@ -59,7 +59,7 @@ func (s *search) near(ctx context.Context, off int64, visit func(*fs.Inode) (don
 	return errNotNear
 }
 
-// owners calls found for the inodes, other than those that are kept, whose blocks lie in the ranges.
+// owners calls found for the inodes that own blocks in the ranges. Blocks of inodes in s.inodes are not searched for.
 func (s *search) owners(ctx context.Context, left fs.Ranges, found func(*fs.Inode)) error {
 	left, err := s.unexplained(left)
 	for err == nil && len(left) > 0 {
@@ -77,7 +77,7 @@ func (s *search) owners(ctx context.Context, left fs.Ranges, found func(*fs.Inod
 	return err
 }
 
-// unexplained leaves out of the ranges what is free, holds inodes, or belongs to a kept inode.
+// unexplained returns the ranges without free space, inode tables and the blocks of the inodes in s.inodes.
 func (s *search) unexplained(in fs.Ranges) (fs.Ranges, error) {
 	known, err := s.on.Tables()
 	if err != nil {
@@ -93,7 +93,7 @@ func (s *search) unexplained(in fs.Ranges) (fs.Ranges, error) {
 	return in.Without(free), err
 }
 
-// blocksIn returns what an inode owns of the ranges.
+// blocksIn returns the parts of the ranges that hold an inode's content or extent tree.
 func blocksIn(in fs.Ranges, ino *fs.Inode) fs.Ranges {
 	var out []target.Range
 	for _, r := range ino.Runs {
@@ -105,8 +105,8 @@ func blocksIn(in fs.Ranges, ino *fs.Inode) fs.Ranges {
 	return fs.Union(out)
 }
 
-// paths keeps directories until every inode has a way to the root. It goes up step by step, so that a directory is not read for
-// each of its entries.
+// paths collects directories until every inode has a path to the root. It goes up one level at a time, so that a
+// directory is not read again for each of its entries.
 func (s *search) paths(ctx context.Context) error {
 	for _, ino := range s.inodes {
 		if err := cmp.Or(ctx.Err(), s.readDir(ino)); err != nil {
@@ -124,7 +124,7 @@ func (s *search) paths(ctx context.Context) error {
 	return nil
 }
 
-// findDir keeps a directory that names ino, unless it has one.
+// findDir collects a parent directory of ino, unless one is already known.
 func (s *search) findDir(ctx context.Context, ino *fs.Inode) error {
 	if !s.unnamed[ino.Number] {
 		return nil
@@ -139,7 +139,7 @@ func (s *search) findDir(ctx context.Context, ino *fs.Inode) error {
 			return err != nil || !s.unnamed[ino.Number]
 		})
 		return cmp.Or(err, notFound)
-	case s.on.Reserved(number): // its entries name nobody's files
+	case s.on.Reserved(number): // a reserved directory holds no user files
 		delete(s.unnamed, ino.Number)
 		return nil
 	}
@@ -153,7 +153,7 @@ func (s *search) findDir(ctx context.Context, ino *fs.Inode) error {
 	return err
 }
 
-// readDir keeps dir if it is a directory that names an unnamed inode.
+// readDir collects dir if it is the parent directory of an inode in s.unnamed.
 func (s *search) readDir(dir *fs.Inode) error {
 	before := len(s.unnamed)
 	if dir.Type != fs.Dir || before == 0 {
@@ -169,7 +169,7 @@ func (s *search) readDir(dir *fs.Inode) error {
 	return err
 }
 
-// each visits the kept inodes in the order of their numbers, as fs.FileSystem.Inodes does.
+// each visits the collected inodes in order of inode number, like fs.FileSystem.Inodes.
 func (s *search) each(visit func(*fs.Inode) bool) error {
 	for _, number := range slices.Sorted(maps.Keys(s.inodes)) {
 		if !visit(s.inodes[number]) {

@@ -13,22 +13,22 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Bounds of a Tree: what a volume has beyond them is left out, and Tree.Complete says so. A run takes 32 bytes, a file
-// some 200.
+// Size limits of a Tree. Files and runs beyond them are omitted, and Tree.Complete is then false. A run takes 32 bytes of
+// memory and a file about 200.
 const (
 	maxFiles = 2 << 20
 	maxRuns  = 8 << 20
 )
 
-// Tree is what the file systems of a volume hold at one moment. It does not change once made.
+// Tree is an index of a volume's files at one moment. It is immutable once built.
 type Tree struct {
-	// Complete tells that every file and every run is in the tree, as a mount would show them.
+	// Complete is false if files or runs are missing because of a limit, damage or an incomplete journal replay.
 	Complete bool
 
 	name    string
 	systems []*system
 	owned   []owned // sorted by off, not overlapping
-	records []*File // sorted by where the inode lies
+	records []*File // sorted by the inode's offset on the volume
 	regions *classify.Map
 }
 
@@ -38,7 +38,7 @@ type system struct {
 	kind     string
 	root     uint64
 	files    map[uint64]*File
-	replayed int // blocks of its journal that lay over it
+	replayed int // number of blocks replayed from the journal
 }
 
 // File is a file, directory or other named object.
@@ -48,13 +48,13 @@ type File struct {
 	Type       fs.Type
 	Size       int64
 	Links      uint32
-	ModifiedNs int64 // since 1970
+	ModifiedNs int64 // mtime in nanoseconds since the Unix epoch
 
 	system *system
 	digest uint64
-	record target.Range // on the volume
+	record target.Range // location of the inode on the volume
 	names  []name
-	layout uint64 // digest of where its content lies
+	layout uint64 // hash of the file's runs
 }
 
 // name is one entry of a directory.
@@ -63,15 +63,15 @@ type name struct {
 	name string
 }
 
-// owned is a run of a file's content, or of blocks that say where it is, on the volume.
+// owned is a range of the volume that holds a file's content or its extent tree.
 type owned struct {
 	off, n int64
 	file   int64 // offset in the content; -1 for blocks of its extent tree
 	of     *File
 }
 
-// read makes a Tree of a volume of size bytes; fill adds the files of one file system. It returns only the errors of r and
-// ctx, and leaves out structures that make no sense.
+// read builds a Tree for a volume of size bytes, calling fill to add the files of each file system. Errors come only from
+// r and ctx; invalid structures are skipped.
 func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	regions, found, err := classify.ReadReplayed(r, size)
 	if err != nil {
@@ -80,7 +80,7 @@ func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Fo
 	return build(ctx, found, regions, fill)
 }
 
-// build is read for file systems that have been found. Without regions the Tree does not answer for offsets.
+// build is like read for file systems that were already found. If regions is nil, the Tree cannot look up offsets.
 func build(ctx context.Context, found *layout.Layout, regions *classify.Map, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	t := &Tree{Complete: true, name: found.Name(), regions: regions}
 	locations, _, err := locationsOf(ctx, found)
@@ -98,7 +98,8 @@ func build(ctx context.Context, found *layout.Layout, regions *classify.Map, fil
 	return t, nil
 }
 
-// dropOverlaps keeps the first of runs that claim the same bytes: files that share blocks, or a damaged file system.
+// dropOverlaps keeps only the first of overlapping runs. Runs overlap if files share blocks or the file system is
+// damaged.
 func dropOverlaps(runs []owned) []owned {
 	out, end := runs[:0], int64(math.MinInt64)
 	for _, o := range runs {
@@ -110,7 +111,7 @@ func dropOverlaps(runs []owned) []owned {
 	return out
 }
 
-// FileSystem names what was recognised; "" for nothing.
+// FileSystem summarizes the volume's layout for the user. It returns "" if nothing was recognized.
 func (t *Tree) FileSystem() string { return t.name }
 
 // addSystem adds a file system without its files.
@@ -126,7 +127,7 @@ type inodes = func(visit func(*fs.Inode) bool) error
 
 func everyInode(*fs.Inode) bool { return true }
 
-// addInodes adds the wanted ones of some inodes of a file system, with the names that the directories among them give them.
+// addInodes adds the inodes from each that wanted accepts, and then reads their names from the directories among them.
 func (t *Tree) addInodes(ctx context.Context, found layout.Found, s *system, each inodes, wanted func(*fs.Inode) bool) error {
 	var dirs []*fs.Inode
 	err := each(func(ino *fs.Inode) bool {
@@ -167,7 +168,7 @@ func (t *Tree) addInodes(ctx context.Context, found layout.Found, s *system, eac
 	return nil
 }
 
-// add notes an inode and what it owns of the volume.
+// add records an inode and the ranges of the volume that it owns.
 func (t *Tree) add(s *system, found layout.Found, ino *fs.Inode) *File {
 	f := &File{Number: ino.Number, Generation: ino.Generation, Type: ino.Type, Size: ino.Size, Links: ino.Links,
 		ModifiedNs: ino.Modified.UnixNano(), system: s, digest: ino.Digest, record: ino.Record}
