@@ -33,15 +33,15 @@ type Attempt struct {
 	Cut func()
 }
 
-// Attachment is the access that an Attempt was given.
+// Attachment is the access to a volume that Options.Attach granted to an Attempt.
 type Attachment interface {
-	// ReadOnly says that the volume is write-protected for this session.
+	// ReadOnly reports whether the volume is write-protected for this session.
 	ReadOnly() bool
-	// Detach is called once, when no command of the session is with the device any more.
+	// Detach is called once, after the device has finished all commands of the session.
 	Detach()
 }
 
-// attachment asks for access for c. The end of the connection gives it back.
+// attachment requests access to the volume for c. The access is released when the connection ends.
 func (s *Server) attachment(c *conn, replaced *Machine) error {
 	if s.opt.Attach == nil {
 		return nil
@@ -49,7 +49,7 @@ func (s *Server) attachment(c *conn, replaced *Machine) error {
 	m := c.machine()
 	a, err := s.opt.Attach(Attempt{Initiator: c.id.initiator, User: c.user, Peer: m.Peer, Machine: m, Target: c.info, Replaced: replaced, Cut: c.kill})
 	if errors.Is(err, ErrBusy) {
-		return refuse(loginUnavailable, "%w", err) // open-iscsi tries again after this one, and gives up after the next
+		return refuse(loginUnavailable, "%w", err) // open-iscsi retries after this status, but not after loginForbidden
 	}
 	if err != nil {
 		return refuse(loginForbidden, "%w", err)
@@ -62,14 +62,14 @@ func (s *Server) attachment(c *conn, replaced *Machine) error {
 
 func (c *conn) machine() Machine { return Machine{Peer: c.nc.RemoteAddr(), Alias: c.alias} }
 
-// detach gives the attachment of c back. Nothing of c is with the device any more.
+// detach releases the attachment of c. The device must have finished all of c's commands.
 func (c *conn) detach() {
 	if c.attached != nil {
 		c.attached.Detach()
 	}
 }
 
-// count adds what t has moved to the figures of the session.
+// count adds t and the bytes that it transferred to the session's statistics.
 func (c *conn) count(t *task) {
 	c.stats.commands.Add(1)
 	switch {
@@ -81,7 +81,7 @@ func (c *conn) count(t *task) {
 	}
 }
 
-// addressOf returns the address in a, the zero Addr if it is none of the Internet.
+// addressOf returns the IP address of a, or the zero Addr if a is not a TCP address.
 func addressOf(a net.Addr) netip.Addr {
 	if t, ok := a.(*net.TCPAddr); ok {
 		return t.AddrPort().Addr().Unmap()
