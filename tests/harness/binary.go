@@ -27,8 +27,8 @@ func Root() (string, error) {
 	}
 }
 
-// Build builds bin/weir from the tree as it is and returns its path. With WEIR_BINARY in the environment it builds
-// nothing and returns that path.
+// Build builds bin/weir from the working tree and returns its path. If WEIR_BINARY is set, it returns that path instead
+// and builds nothing.
 func Build(ctx context.Context) (string, error) {
 	if path := os.Getenv("WEIR_BINARY"); path != "" {
 		return path, nil
@@ -47,7 +47,7 @@ func Build(ctx context.Context) (string, error) {
 	return binary, nil
 }
 
-// Run runs a program to its end and returns what it printed on both outputs together.
+// Run runs a program to completion and returns its combined stdout and stderr.
 func Run(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
 	if err != nil {

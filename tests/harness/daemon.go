@@ -23,18 +23,18 @@ const (
 	pollInterval = 10 * time.Millisecond
 )
 
-// Spec says how to start a process of ours.
+// Spec describes how to start a weir process.
 type Spec struct {
 	Binary string
 	Args   []string // command and flags, without --data
-	Data   string   // data folder; made when it is not there
-	Log    string   // file that gets both outputs of the process, appended
+	Data   string   // data directory; created if it does not exist
+	Log    string   // file to which stdout and stderr are appended
 	Env    []string // added to the environment of this process
 
-	MayFail bool // it is ready also when it calls itself failed
+	MayFail bool // the process counts as ready even if its health state is "failed"
 }
 
-// Daemon is one running process of ours.
+// Daemon is a running weir process.
 type Daemon struct {
 	Spec
 	Addresses api.Addresses
@@ -44,14 +44,14 @@ type Daemon struct {
 	exited chan struct{} // closed when the process has ended and its status is known
 }
 
-// Start starts the process and returns when its frontends are open. The error of a process that ended holds the end of
-// its log.
+// Start starts the process and waits until its frontends are open. If the process does not become ready, the error
+// includes the end of its log.
 func (s Spec) Start(ctx context.Context) (*Daemon, error) {
 	if err := os.MkdirAll(s.Data, 0o755); err != nil {
 		return nil, err
 	}
 	if err := os.Remove(filepath.Join(s.Data, "run", "addresses.json")); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, err // of a process that was killed
+		return nil, err // a killed process leaves a stale file, which must not be read
 	}
 	log, err := os.OpenFile(s.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -76,7 +76,7 @@ func (s Spec) Start(ctx context.Context) (*Daemon, error) {
 	return d, nil
 }
 
-// ready waits until the process announces its addresses and answers that it is healthy.
+// ready waits until the process has published its addresses and reports that it is healthy.
 func (d *Daemon) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -122,10 +122,10 @@ func (d *Daemon) poll(ctx context.Context, try func() error) error {
 // PID returns the process id.
 func (d *Daemon) PID() int { return d.cmd.Process.Pid }
 
-// Exited is closed when the process has ended.
+// Exited returns a channel that is closed when the process has exited.
 func (d *Daemon) Exited() <-chan struct{} { return d.exited }
 
-// Alive reports whether the process runs.
+// Alive reports whether the process is still running.
 func (d *Daemon) Alive() bool {
 	select {
 	case <-d.exited:
@@ -135,7 +135,7 @@ func (d *Daemon) Alive() bool {
 	}
 }
 
-// Kill ends the process at once, as kill -9 does, and waits for its end.
+// Kill sends SIGKILL and waits for the process to exit.
 func (d *Daemon) Kill() error {
 	err := d.cmd.Process.Kill()
 	<-d.exited
@@ -145,8 +145,8 @@ func (d *Daemon) Kill() error {
 	return err
 }
 
-// Stop asks the process to end, as an administrator does, and waits for it. A process that does not end in time is
-// killed; that, and an exit status other than 0, is an error.
+// Stop sends SIGTERM and waits for the process to exit. It kills the process after stopTimeout. A timeout or a non-zero
+// exit status is an error.
 func (d *Daemon) Stop() error {
 	if err := d.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -164,7 +164,7 @@ func (d *Daemon) Stop() error {
 	return nil
 }
 
-// Restart starts the process anew, with the same spec, after it has ended.
+// Restart starts the process again with the same Spec. The old process must have exited.
 func (d *Daemon) Restart(ctx context.Context) (*Daemon, error) {
 	if d.Alive() {
 		return nil, fmt.Errorf("process %d still runs", d.PID())
@@ -185,7 +185,7 @@ func (d *Daemon) LogTail() string {
 	return string(b)
 }
 
-// WaitListening returns when a connection to addr succeeds.
+// WaitListening waits until addr accepts a TCP connection.
 func WaitListening(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -204,7 +204,7 @@ func WaitListening(ctx context.Context, addr string) error {
 	}
 }
 
-// Stacks ends a process that hangs, and returns where its goroutines were.
+// Stacks ends a hung process with SIGQUIT and returns its goroutine dump.
 func (d *Daemon) Stacks() string {
 	if err := d.cmd.Process.Signal(syscall.SIGQUIT); err != nil {
 		return err.Error()

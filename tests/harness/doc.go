@@ -1,7 +1,7 @@
-// Package harness starts the real binary and other programs for whole-system tests and measurements. It returns errors
-// and knows nothing of package testing, so that tests and the benchmark program share it.
+// Package harness starts the real binary and other programs for system tests and benchmarks. It returns errors instead of
+// using package testing, so that the tests and the benchmark program can share it.
 //
-// A Daemon is one process of ours: it is started with free ports in a folder of its own, is ready when its admin port
-// says so, and is ended by its process id, politely or not. A Mount is a file system of this machine's kernel over an
-// NBD server, through nbdfuse and a loop device.
+// A Daemon is a weir process with its own data directory and free ports. It is ready once its admin port reports so, and
+// is stopped or killed by its process ID. A Mount is a kernel file system on an NBD export, attached through nbdfuse and
+// a loop device.
 package harness

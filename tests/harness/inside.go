@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Listen listens on a machine, for this process. addr is HOST:PORT, the host an IP address.
+// Listen opens a listener for this process in the named machine's network namespace. addr is IP:PORT.
 func (n *Network) Listen(name, addr string) (l net.Listener, err error) {
 	inside := n.inside(name, func() { l, err = net.Listen("tcp4", addr) })
 	if inside != nil {
@@ -19,7 +19,7 @@ func (n *Network) Listen(name, addr string) (l net.Listener, err error) {
 	return l, err
 }
 
-// Dial connects this process as if it ran on a machine. addr is HOST:PORT, the host an IP address.
+// Dial opens a connection for this process from the named machine's network namespace. addr is IP:PORT.
 func (n *Network) Dial(ctx context.Context, name, addr string) (c net.Conn, err error) {
 	inside := n.inside(name, func() { c, err = (&net.Dialer{}).DialContext(ctx, "tcp4", addr) })
 	if inside != nil {
@@ -28,8 +28,8 @@ func (n *Network) Dial(ctx context.Context, name, addr string) (c net.Conn, err 
 	return c, err
 }
 
-// inside calls do on a thread that is on a machine (setns(2)): a socket stays where it was made. A thread that can not be
-// brought back ends with its goroutine.
+// inside calls do on a thread in the named machine's network namespace (setns(2)). Sockets stay in the namespace in which
+// they were created. If the thread cannot switch back, it stays locked and exits with its goroutine.
 func (n *Network) inside(name string, do func()) error {
 	ended := make(chan error, 1)
 	go func() {

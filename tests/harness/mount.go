@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Mount is a file system on an NBD export: nbdfuse shows the export as a file, a loop device makes that a block
-// device, and the kernel mounts it. Needs root.
+// Mount is a file system on an NBD export. nbdfuse exposes the export as a file, a loop device turns the file into a
+// block device, and the kernel mounts that device. It requires root.
 type Mount struct {
 	Dir string // mount point, readable by everybody
 
@@ -23,7 +23,7 @@ type Mount struct {
 	loop   string
 }
 
-// Attach shows the export at uri as a block device and mounts nothing yet.
+// Attach exposes the export at uri as a block device without mounting it.
 func Attach(ctx context.Context, uri string) (*Mount, error) {
 	work, err := os.MkdirTemp("", "weir-mount-")
 	if err != nil {
@@ -82,8 +82,8 @@ func (m *Mount) waitFor(ctx context.Context, file string) error {
 // Device returns the path of the block device.
 func (m *Mount) Device() string { return m.loop }
 
-// Format makes an ext4 file system without delayed initialisation, so that what is written later is what the workload
-// writes, and mounts it.
+// Format creates and mounts an ext4 file system. Lazy initialization is disabled, so that all later writes come from the
+// workload.
 func (m *Mount) Format(ctx context.Context) error {
 	_, err := Run(ctx, "mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", m.loop)
 	if err != nil {
@@ -93,7 +93,7 @@ func (m *Mount) Format(ctx context.Context) error {
 	return err
 }
 
-// Close unmounts and detaches. It may be called again; what is gone already is no error.
+// Close unmounts the file system and detaches the device. It can be called more than once.
 func (m *Mount) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()

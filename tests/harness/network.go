@@ -10,8 +10,9 @@ import (
 	"strings"
 )
 
-// Network is machines of its own on one Ethernet: a network namespace for each, and one, the hub, in which their bridge is
-// and in which the test itself runs. Nothing of it is seen outside. Needs root, ip of iproute2 and nft of nftables.
+// Network simulates several machines on one Ethernet segment. Each machine is a network namespace. One more namespace,
+// the hub, holds the bridge and runs the test. The network is not visible from outside. It requires root, ip (iproute2)
+// and nft (nftables).
 type Network struct {
 	prefix string
 	names  []string
@@ -54,7 +55,7 @@ func NewNetwork(ctx context.Context, names ...string) (*Network, error) {
 	return n, nil
 }
 
-// InHub is the network in whose hub this process runs; nil when it runs in none.
+// InHub returns the network in whose hub this process runs, or nil if it does not run in a hub.
 func InHub(names ...string) *Network {
 	prefix := os.Getenv(HubVariable)
 	if prefix == "" {
@@ -81,17 +82,17 @@ func (n *Network) Address(name string) string {
 	return ""
 }
 
-// On returns the words that run a program on a machine.
+// On returns the command line that runs a program on the named machine.
 func (n *Network) On(name string, program ...string) []string {
 	return append([]string{"ip", "netns", "exec", n.namespace(name)}, program...)
 }
 
-// Cut has a machine neither hear nor reach others, named by their addresses.
+// Cut drops all packets between the named machine and the addresses in others, in both directions.
 func (n *Network) Cut(ctx context.Context, name string, others ...string) error {
 	return errors.Join(n.Deafen(ctx, name, others...), n.rule(ctx, name, "out", "daddr", others))
 }
 
-// Deafen has a machine not hear others; what it says still gets there.
+// Deafen drops the packets that the named machine receives from others. Its outgoing packets still arrive.
 func (n *Network) Deafen(ctx context.Context, name string, others ...string) error {
 	return n.rule(ctx, name, "in", "saddr", others)
 }
@@ -101,16 +102,16 @@ func (n *Network) rule(ctx context.Context, name, chain, field string, others []
 	return err
 }
 
-// Heal ends all cuts of a machine.
+// Heal undoes all calls of Cut and Deafen for the named machine.
 func (n *Network) Heal(ctx context.Context, name string) error {
 	_, err := Run(ctx, n.On(name, "nft", "flush chain inet weir in; flush chain inet weir out")...)
 	return err
 }
 
-// counted is what nft lists of a rule that has counted something, packets and bytes.
+// counted matches the packet counter of a rule in nft's output.
 var counted = regexp.MustCompile(`counter packets (\d+)`)
 
-// Dropped is how many packets the cuts of a machine have kept from passing.
+// Dropped returns the number of packets that the current Cut and Deafen rules of the named machine have dropped.
 func (n *Network) Dropped(ctx context.Context, name string) (int, error) {
 	out, err := Run(ctx, n.On(name, "nft", "list", "table", "inet", "weir")...)
 	if err != nil {
@@ -127,7 +128,7 @@ func (n *Network) Dropped(ctx context.Context, name string) (int, error) {
 	return sum, nil
 }
 
-// Reset ends all TCP connections of a machine with a reset, and returns how many those were.
+// Reset resets all TCP connections of the named machine and returns their number.
 func (n *Network) Reset(ctx context.Context, name string) (int, error) {
 	out, err := Run(ctx, n.On(name, "ss", "-t", "-H", "-K")...)
 	return strings.Count(out, "\n"), err

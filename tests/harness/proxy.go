@@ -10,33 +10,33 @@ import (
 	"time"
 )
 
-// Trouble is what a Proxy does to connections. The zero value is none.
+// Trouble describes the faults that a Proxy injects into connections. The zero value injects none.
 type Trouble struct {
-	From func(host string) bool // to the connections that come from these addresses; nil: to all
+	From func(host string) bool // selects the affected connections by client address; nil selects all
 
-	Delay, Jitter time.Duration // what passes is late by Delay and up to Jitter more, in order, in both directions
+	Delay, Jitter time.Duration // data is delayed by Delay plus up to Jitter in both directions, and stays in order
 
 	StallTo   bool // nothing passes to the server
 	StallFrom bool // nothing passes from the server
 
-	// HalfOpen: the connections that are there are reset towards the client, and the server is not told; new ones are made
-	// and nothing passes. When the trouble ends they are reset on both sides.
+	// HalfOpen resets existing connections on the client's side without notifying the server. New connections are
+	// accepted but carry no data. When the fault ends, all these connections are reset on both sides.
 	HalfOpen bool
 }
 
 func (t *Trouble) hits(host string) bool { return t.From == nil || t.From(host) }
 
-// Suffered is what a Proxy has done to connections.
+// Suffered counts the faults that a Proxy has injected.
 type Suffered struct {
-	Delayed    int // pieces that were late
-	Stalled    int // pieces that waited for a direction to pass again
-	HalfOpened int // connections of which one side knew nothing
+	Delayed    int // pieces of data that were delayed
+	Stalled    int // pieces of data that waited in a stalled direction
+	HalfOpened int // connections that were made half-open
 }
 
-// Sum is the number of all of it.
+// Sum returns the total number of faults.
 func (s Suffered) Sum() int { return s.Delayed + s.Stalled + s.HalfOpened }
 
-// Proxy passes TCP connections on to one server, and can be told to do so badly. Its methods are safe for concurrent use.
+// Proxy forwards TCP connections to one server and can inject faults into them. Its methods are safe for concurrent use.
 type Proxy struct {
 	listener net.Listener
 	dial     func(ctx context.Context) (net.Conn, error)
@@ -53,7 +53,7 @@ type Proxy struct {
 	}
 }
 
-// NewProxy passes what comes to a listener on to what dial connects to. It owns the listener.
+// NewProxy forwards each connection accepted on l to a new connection from dial. The Proxy owns the listener.
 func NewProxy(l net.Listener, dial func(ctx context.Context) (net.Conn, error)) *Proxy {
 	p := &Proxy{listener: l, dial: dial}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -62,10 +62,10 @@ func NewProxy(l net.Listener, dial func(ctx context.Context) (net.Conn, error)) 
 	return p
 }
 
-// Addr is where the proxy listens.
+// Addr returns the proxy's listening address.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
-// Set has t happen to all connections from now on, in place of what happened to them.
+// Set replaces the current faults with t, for both existing and new connections.
 func (p *Proxy) Set(t Trouble) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,14 +84,14 @@ func (p *Proxy) Set(t Trouble) {
 	}
 }
 
-// Suffered is what connections have suffered since the proxy was made.
+// Suffered returns the counts of faults injected since the proxy was created.
 func (p *Proxy) Suffered() Suffered {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.suffered
 }
 
-// Close ends all connections, and returns when nothing of the proxy runs any more.
+// Close resets all connections and waits for the proxy's goroutines to exit.
 func (p *Proxy) Close() error {
 	err := p.listener.Close()
 	p.cancel()
@@ -120,14 +120,14 @@ func (p *Proxy) serve(client net.Conn) {
 		cutOff(client)
 		return
 	}
-	host, _, _ := net.SplitHostPort(client.RemoteAddr().String()) // of a TCP connection there is one
+	host, _, _ := net.SplitHostPort(client.RemoteAddr().String()) // a TCP address always has a host and a port
 	r := &relay{proxy: p, host: host, client: client, server: server, released: make(chan struct{})}
 	p.mu.Lock()
 	p.mu.conns[r] = struct{}{}
 	if r.half = p.mu.trouble.HalfOpen && p.mu.trouble.hits(host); r.half {
 		p.mu.suffered.HalfOpened++
 	}
-	if p.ctx.Err() != nil { // Close has not seen it
+	if p.ctx.Err() != nil { // Close may have run before r was registered
 		r.release()
 	}
 	p.mu.Unlock()
@@ -140,12 +140,12 @@ func (p *Proxy) serve(client net.Conn) {
 // relay is one connection that passes through a Proxy.
 type relay struct {
 	proxy          *Proxy
-	host           string // that it comes from
+	host           string // the client's IP address
 	client, server net.Conn
 	once           sync.Once
-	released       chan struct{} // closed when both sides are reset, whatever was to be kept from them
+	released       chan struct{} // closed when both sides are reset, even if the connection is half-open
 
-	half bool // under the proxy's lock: one side is not told of what the other does
+	half bool // the connection is half-open; guarded by proxy.mu
 }
 
 func (r *relay) release() {
@@ -160,7 +160,7 @@ func (r *relay) isHalf() bool {
 	return r.half
 }
 
-// piece is some of what was read, and when it may be passed on.
+// piece is the data from one read, with the earliest time at which it may be forwarded.
 type piece struct {
 	b   []byte
 	due time.Time
@@ -168,7 +168,7 @@ type piece struct {
 
 const (
 	pieceBytes = 64 << 10
-	piecesHeld = 64 // in one direction of a connection
+	piecesHeld = 64 // queue length for each direction of a connection
 )
 
 // run returns when both directions have ended.
@@ -177,11 +177,12 @@ func (r *relay) run() {
 	wg.Go(func() { r.carry(r.server, r.client, true) })
 	wg.Go(func() { r.carry(r.client, r.server, false) })
 	wg.Wait()
-	_ = r.client.Close() // what was said last is still on its way
+	_ = r.client.Close() // no reset, because the last data may still be in flight
 	_ = r.server.Close()
 }
 
-// carry passes on what one side says until it ends. An end is passed on as it was, said or a reset, if it may be told.
+// carry forwards one direction of the connection until it ends. It forwards EOF as EOF and an error as a reset. On a
+// half-open connection, it first waits for the release.
 func (r *relay) carry(to, from net.Conn, toServer bool) {
 	pieces, over := make(chan piece, piecesHeld), make(chan struct{})
 	go func() {
@@ -209,7 +210,7 @@ func (r *relay) carry(to, from net.Conn, toServer bool) {
 	cutOff(from)
 }
 
-// listen reads what one side says, until that or the other direction ends.
+// listen queues the data read from one side, until a read fails or over is closed.
 func (r *relay) listen(from net.Conn, pieces chan<- piece, over <-chan struct{}) error {
 	b := make([]byte, pieceBytes)
 	var last time.Time
@@ -229,7 +230,8 @@ func (r *relay) listen(from net.Conn, pieces chan<- piece, over <-chan struct{})
 	}
 }
 
-// dueAfter is when a piece that was just read may be passed on; not before the one in front of it.
+// dueAfter returns the time at which a piece that was just read may be forwarded. The time is never before last, so that
+// pieces stay in order.
 func (r *relay) dueAfter(last time.Time) time.Time {
 	p := r.proxy
 	p.mu.Lock()
@@ -248,7 +250,7 @@ func (r *relay) dueAfter(last time.Time) time.Time {
 	return due
 }
 
-// pass waits until a piece may be passed on; false: never.
+// pass waits until a piece may be forwarded. It returns false if the connection is reset first.
 func (r *relay) pass(due time.Time, toServer bool) bool {
 	for told := false; ; {
 		stalled, late, changed := r.obstacles(toServer, &told)
@@ -269,7 +271,8 @@ func (r *relay) pass(due time.Time, toServer bool) bool {
 	}
 }
 
-// obstacles says what keeps a piece from passing, and counts a stall once. changed is closed when that may be otherwise.
+// obstacles reports whether a direction is stalled or delayed. It uses told to count a piece's stall only once. changed
+// is closed when the faults change.
 func (r *relay) obstacles(toServer bool, told *bool) (stalled, late bool, changed <-chan struct{}) {
 	p := r.proxy
 	p.mu.Lock()

@@ -9,22 +9,22 @@ import (
 	"strings"
 )
 
-// throttleBurst is what a throttled line passes at once: with less, TCP and its large segments starve on a token bucket.
+// throttleBurst is the size of the token bucket. With a smaller one, TCP's large segments starve.
 const throttleBurst = "128kb"
 
-// line is one direction of a machine's line: the queue of the device that sends into it.
+// line is one direction of a machine's network link, identified by the device that sends in that direction.
 type line struct{ namespace, device string }
 
 func (l line) tc(ctx context.Context, args ...string) (string, error) {
 	return Run(ctx, append([]string{"tc", "-n", l.namespace}, args...)...)
 }
 
-// lines are what a machine sends and what it hears.
+// lines returns the outgoing and incoming directions of the named machine's link.
 func (n *Network) lines(name string) [2]line {
 	return [2]line{{n.namespace(name), "eth0"}, {n.Hub(), fmt.Sprintf("port%d", slices.Index(n.names, name))}}
 }
 
-// Throttle has what a machine sends, and what it hears, pass at a rate each, kilobits a second (tc-tbf(8)).
+// Throttle limits each direction of the named machine's link to kbit kilobits per second (tc-tbf(8)).
 func (n *Network) Throttle(ctx context.Context, name string, kbit int) error {
 	var errs []error
 	for _, l := range n.lines(name) {
@@ -35,7 +35,7 @@ func (n *Network) Throttle(ctx context.Context, name string, kbit int) error {
 	return errors.Join(errs...)
 }
 
-// Throttled is how often something had to wait since a machine's line was throttled, in both directions.
+// Throttled returns how often packets exceeded the rate limit since Throttle was called, summed over both directions.
 func (n *Network) Throttled(ctx context.Context, name string) (int, error) {
 	sum := 0
 	for _, l := range n.lines(name) {
@@ -54,7 +54,7 @@ func (n *Network) Throttled(ctx context.Context, name string) (int, error) {
 	return sum, nil
 }
 
-// Unthrottle gives a machine its whole line back.
+// Unthrottle removes the rate limit from the named machine's link.
 func (n *Network) Unthrottle(ctx context.Context, name string) error {
 	var errs []error
 	for _, l := range n.lines(name) {
