@@ -40,7 +40,7 @@ func (a *archive) entry(name string, mode int, data []byte) error {
 	return nil
 }
 
-// dir adds name, without a leading slash, and the folders above it that are not there yet.
+// dir adds the directory name, which has no leading slash, and any missing parents.
 func (a *archive) dir(name string) error {
 	if a.dirs[name] {
 		return nil
@@ -68,7 +68,7 @@ func (a *archive) link(name, to string) error {
 	return a.entry(name, modeLink|0o777, []byte(to))
 }
 
-// copy adds a file of this machine at the same place.
+// copy adds a local file to the archive under the same path.
 func (a *archive) copy(from string) error {
 	data, err := os.ReadFile(from)
 	if err != nil {

@@ -1,11 +1,11 @@
-// Package guest boots a Debian kernel under QEMU, with an initramfs of our own, and runs a script in it. So the NBD and
-// iSCSI clients of the kernel, with the tools that administrators use, attach volumes that this machine serves; the
-// machine itself needs neither the modules nor hardware virtualisation.
+// Package guest boots a Debian kernel under QEMU with a custom initramfs, and runs a script in it. This lets tests attach
+// volumes with the kernel's NBD and iSCSI clients and the usual administration tools. The test machine needs neither the
+// kernel modules nor hardware virtualization.
 //
-// The kernel and its modules come from the Debian package that linux-image-cloud-amd64 depends on, unpacked without
-// being installed. The initramfs holds busybox, the modules, and the programs with their libraries as they are
-// installed here. Both are kept in a cache folder whose name says which package versions they were made of.
+// The kernel and its modules come from the Debian package that linux-image-cloud-amd64 depends on, which is unpacked but
+// not installed. The initramfs holds busybox, the modules, and copies of locally installed programs with their libraries.
+// Both are cached in a directory whose name is derived from the package versions.
 //
-// Inside, the machine that runs QEMU has the address 10.0.2.2. The script's output comes back over the second serial
-// port, since kernel messages would break into it on the first.
+// In the guest, the machine that runs QEMU has the address 10.0.2.2. The script's output goes to the second serial port,
+// because kernel messages would interleave with it on the first.
 package guest

@@ -18,9 +18,10 @@ import (
 //go:embed orders.sh
 var ordersScript string
 
-const ordersBytes = 4096 // of the disk that orders come on
+const ordersBytes = 4096 // size of the disk that passes shell commands to the guest
 
-// Frozen is a guest that has booted, kept as it was then. Booting takes most of a guest's time; copies go on from there.
+// Frozen is a memory snapshot of a booted guest. Booting takes most of a guest's run time, so tests resume copies of the
+// snapshot instead.
 type Frozen struct {
 	image  *Image
 	dir    string
@@ -35,8 +36,9 @@ type Thawed struct {
 	joined chan struct{}
 }
 
-// Freeze boots image with c until its script calls await_orders, and keeps it in dir. The first disk is the guest's orders;
-// those that c.Args adds come behind it, and nothing may have read them yet.
+// Freeze boots image with c, waits until the script calls await_orders, and saves the guest's state in dir. The guest's
+// first disk carries the orders (see Thaw). Disks added by c.Args follow it, and the guest must not read them before the
+// snapshot.
 func (image *Image) Freeze(ctx context.Context, dir string, c Config) (*Frozen, error) {
 	f := &Frozen{image: image, dir: dir, config: c}
 	f.config.Script = ordersScript + c.Script
@@ -69,7 +71,7 @@ func (image *Image) Freeze(ctx context.Context, dir string, c Config) (*Frozen, 
 
 func (f *Frozen) path(name string) string { return filepath.Join(f.dir, name) }
 
-// commands gives QEMU's monitor commands, and returns what it says to the last one.
+// commands sends commands to QEMU's monitor and returns the response to the last one.
 func commands(conn io.ReadWriter, list ...string) (said string, err error) {
 	const prompt = "(qemu) "
 	for i := range len(list) + 1 {
@@ -90,8 +92,8 @@ func commands(conn io.ReadWriter, list ...string) (said string, err error) {
 	return said, nil
 }
 
-// Thaw starts a copy, whose await_orders returns when it has run orders, a few lines of shell. Ports are forwarded as
-// forward says.
+// Thaw resumes a copy of the guest. Its await_orders runs orders, a short shell script, and then returns. forward
+// replaces Config.Forward.
 func (f *Frozen) Thaw(ctx context.Context, orders string, forward map[int]int) (*Thawed, error) {
 	return f.start(ctx, "# go\n"+orders+"\n", forward, "-incoming", "exec:cat "+f.path("memory"))
 }
@@ -102,7 +104,7 @@ func (f *Frozen) start(ctx context.Context, orders string, forward map[int]int, 
 	}
 	err := os.WriteFile(f.path("orders"), append([]byte(orders), make([]byte, ordersBytes-len(orders))...), 0o600)
 	if err == nil {
-		err = os.WriteFile(f.path("output"), nil, 0o600) // what the copy before this one has said
+		err = os.WriteFile(f.path("output"), nil, 0o600) // clear the output of the previous copy
 	}
 	if err != nil {
 		return nil, err
@@ -123,7 +125,7 @@ func (f *Frozen) start(ctx context.Context, orders string, forward map[int]int, 
 	return t, nil
 }
 
-// Says returns when the guest has said text.
+// Says waits until the guest has printed text.
 func (t *Thawed) Says(ctx context.Context, text string) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -145,13 +147,13 @@ func (t *Thawed) Says(ctx context.Context, text string) error {
 	}
 }
 
-// Output is what the script has printed.
+// Output returns everything that the script has printed so far.
 func (t *Thawed) Output() string {
 	b, _ := os.ReadFile(t.output)
 	return strings.ReplaceAll(string(b), "\r", "")
 }
 
-// Cut takes the power away: what the guest has not given to its disks is gone.
+// Cut simulates a power failure by killing QEMU. Data that the guest has not sent to its disks is lost.
 func (t *Thawed) Cut() {
 	_ = t.cmd.Process.Kill()
 	<-t.joined

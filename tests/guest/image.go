@@ -19,13 +19,13 @@ import (
 //go:embed init.sh
 var initScript []byte
 
-// Recipe says what an image is made of.
+// Recipe lists the components of an image.
 type Recipe struct {
-	Kernel   string   // Debian package that depends on the kernel's
-	Modules  []string // loaded in this order, with what they depend on
+	Kernel   string   // Debian metapackage that depends on the kernel package
+	Modules  []string // loaded in this order, with their dependencies
 	Programs []string // copied into the guest, with their libraries
 	Files    []string // copied into the guest too, each with its libraries if it has any
-	Packages []string // that the parts come from; their versions name the image
+	Packages []string // packages that provide these files; their versions are part of the cache key
 }
 
 // Default has the clients of both frontends, two file systems and a database.
@@ -45,8 +45,8 @@ type Image struct {
 // Prepare returns the image of Default.
 func Prepare(ctx context.Context, cache string) (*Image, error) { return Default.Prepare(ctx, cache) }
 
-// Prepare returns the image for the package versions installed here, built in cache when it is not there yet.
-// Processes that prepare the same image at the same time wait for each other.
+// Prepare returns the image for the locally installed package versions, and builds it in the directory cache if it is not
+// there yet. A file lock serializes processes that prepare the same image.
 func (r Recipe) Prepare(ctx context.Context, cache string) (*Image, error) {
 	kernel, version, err := kernelPackage(ctx, r.Kernel)
 	if err != nil {
@@ -85,7 +85,7 @@ func lock(path string) (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// build makes the image in a folder beside dir and renames it, so that dir is whole or absent.
+// build creates the image in a temporary directory and renames it to dir, so that dir is either complete or absent.
 func (r Recipe) build(ctx context.Context, dir, kernelPackage string) error {
 	work, err := os.MkdirTemp(filepath.Dir(dir), "guest-")
 	if err != nil {
@@ -178,8 +178,8 @@ func addModules(a *archive, load []string) error {
 
 var library = regexp.MustCompile(`(?m)(/\S+) \(0x`)
 
-// addPrograms adds the programs and files, and every library that the loader finds for them. Places below /lib are
-// those below /usr/lib, as on this machine.
+// addPrograms adds the programs and files, with the libraries that ldd lists for them. Paths under /lib are stored under
+// /usr/lib, because /lib is a symbolic link in the guest, as it is locally.
 func (r Recipe) addPrograms(ctx context.Context, a *archive) error {
 	seen := map[string]bool{}
 	add := func(path string) error {
@@ -201,7 +201,7 @@ func (r Recipe) addPrograms(ctx context.Context, a *archive) error {
 		whole = append(whole, p)
 	}
 	for _, path := range whole {
-		out, _ := run(ctx, "", "ldd", path) // fails on what is not a program
+		out, _ := run(ctx, "", "ldd", path) // fails for files that are not programs
 		if err := add(path); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// run runs a program of this machine and returns what it printed.
+// run runs a local program in dir and returns its combined output.
 func run(ctx context.Context, dir string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir = dir
@@ -23,7 +23,7 @@ func run(ctx context.Context, dir string, args ...string) (string, error) {
 
 var imagePackage = regexp.MustCompile(`(?m)^\s*Depends: (linux-image-\S+)`)
 
-// kernelPackage names the newest kernel package that meta depends on, and its version.
+// kernelPackage returns the name and version of the newest kernel package that the metapackage meta depends on.
 func kernelPackage(ctx context.Context, meta string) (name, version string, err error) {
 	out, err := run(ctx, "", "apt-cache", "depends", meta)
 	if err != nil {
@@ -77,7 +77,8 @@ func unpackKernel(ctx context.Context, dir, name string, modules []string) (kern
 	return filepath.Join(root, "boot/vmlinuz-"+release), load, err
 }
 
-// loadOrder reads modules.dep, "MODULE: DEPENDENCY…" with the nearest dependency first.
+// loadOrder returns the wanted modules and their dependencies in load order. dep is the text of modules.dep, whose lines
+// have the form "MODULE: DEPENDENCY…" with the nearest dependency first.
 func loadOrder(dep string, wanted []string) ([]string, error) {
 	var order []string
 	seen := map[string]bool{}
