@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// device is what the hammer works on.
+// device is the block device under test.
 type device interface {
 	ReadAt(p []byte, off int64) (int, error)
 	WriteAt(p []byte, off int64) (int, error)
@@ -17,7 +17,7 @@ type device interface {
 	zero(off, n int64) error
 }
 
-// blockDevice is one of the kernel's, past the page cache.
+// blockDevice is a kernel block device opened with O_DIRECT.
 type blockDevice struct{ *os.File }
 
 // openDevice returns the device at path and its size in bytes.
@@ -45,7 +45,7 @@ func (d blockDevice) ranged(request uintptr, off, n int64) error {
 	return nil
 }
 
-// aligned returns n bytes as direct input and output wants them.
+// aligned returns a buffer of n bytes that is aligned for direct I/O.
 func aligned(n int) ([]byte, error) {
 	return unix.Mmap(-1, 0, n, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 }

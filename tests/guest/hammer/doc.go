@@ -1,11 +1,10 @@
-// Command hammer works on a block device for some seconds and then reads all of it back. It runs in a guest, where it
-// shows whether a kernel's initiator and our frontend together ever lost, mixed up or invented a write.
+// Command hammer sends random requests to a block device for some seconds and then verifies its whole content. It runs in
+// a guest, and detects writes that the kernel's initiator or Weir's frontend lost, misplaced or invented.
 //
 //	hammer -seconds N -writers W -seed S DEVICE
 //
-// The device is cut into slots of 64 KiB, and each writer owns every W-th of them, so that one writer at a time works
-// on a slot and knows what it has to hold. It writes blocks that say where they belong and which write they are of,
-// discards, writes zeroes, reads back and flushes, past the page cache. An error of any call, or a block that is not
-// what was written last, ends it with status 1. At its end it prints what it did, how long the slowest call took, and
-// the SHA-256 sum of what the whole device must hold.
+// The device is divided into slots of 64 KiB. Each writer owns every W-th slot, so it always knows the expected content.
+// Writers use direct I/O to write, discard, zero, read back and flush. Each written block is derived from its offset and
+// write number. Any I/O error or unexpected content ends the program with status 1. On success it prints the request
+// counts, the highest latency, and the SHA-256 sum of the device's expected content.
 package main

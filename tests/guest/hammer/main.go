@@ -37,7 +37,7 @@ func run(path string, seconds, writers int, seed uint64) error {
 	return nil
 }
 
-// hammer writes all of dev, works on it for d, then reads all of it.
+// hammer fills dev, sends random requests for the duration d, and then verifies all of dev.
 func hammer(dev device, size int64, d time.Duration, writers int, seed uint64) ([]*worker, error) {
 	workers := make([]*worker, writers)
 	for i := range workers {
@@ -70,7 +70,7 @@ func together(workers []*worker, step func(*worker) error) error {
 	return errors.Join(errs...)
 }
 
-// report is one line: counts of calls, the slowest of them, and the sum of what the device has to hold.
+// report returns one line with the request counts, the highest latency and the SHA-256 sum of the expected content.
 func report(workers []*worker, size int64) string {
 	total, slowest := map[string]int{}, time.Duration(0)
 	slots := make([]*slot, size/slotBytes)

@@ -8,14 +8,13 @@ const (
 	slotBlocks = slotBytes / blockBytes
 )
 
-// slot is what 64 KiB of the device have to hold: for each block the number of the write that it is of, or 0 for
-// zeroes.
+// slot is the expected content of 64 KiB of the device: for each block, the number of the last write, or 0 for zeroes.
 type slot struct {
 	index int64
 	stamp [slotBlocks]uint64
 }
 
-// fillBlock makes the block at byte off of write number stamp. Number 0 means zeroes.
+// fillBlock fills p with the content that write number stamp puts at offset off. Number 0 means zeroes.
 func fillBlock(p []byte, off int64, stamp uint64) {
 	if stamp == 0 {
 		clear(p)
@@ -27,7 +26,7 @@ func fillBlock(p []byte, off int64, stamp uint64) {
 	}
 }
 
-// holds reports whether p is the block at byte off of write number stamp.
+// holds reports whether p is the content that fillBlock produces for off and stamp.
 func holds(p []byte, off int64, stamp uint64) bool {
 	word, step := stamp*0x9e3779b97f4a7c15^uint64(off), uint64(1)
 	if stamp == 0 {
@@ -41,12 +40,12 @@ func holds(p []byte, off int64, stamp uint64) bool {
 	return true
 }
 
-// set notes that blocks [from, to) are of write number stamp.
+// set records that blocks [from, to) were last written by write number stamp.
 func (s *slot) set(from, to int, stamp uint64) {
 	for i := from; i < to; i++ {
 		s.stamp[i] = stamp
 	}
 }
 
-// off returns where block i of the slot lies, in bytes.
+// off returns the byte offset of the slot's block i on the device.
 func (s *slot) off(i int) int64 { return s.index*slotBytes + int64(i)*blockBytes }

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// worker works on slots of its own.
+// worker sends requests to slots that no other worker uses.
 type worker struct {
 	dev     device
 	rnd     *rand.Rand
 	slots   []*slot
 	buf     []byte // slotBytes, aligned
-	number  uint64 // of the last write; unique among all workers by its remainder
+	number  uint64 // number of the last write; each worker has its own remainder modulo step
 	step    uint64
 	done    map[string]int
 	slowest time.Duration
@@ -52,7 +52,7 @@ func (w *worker) run(deadline time.Time) error {
 	return nil
 }
 
-// any does something with blocks [from, to) of s.
+// any runs a random operation on blocks [from, to) of s.
 func (w *worker) any(s *slot, from, to int) error {
 	off, n := s.off(from), int64(to-from)*blockBytes
 	switch k := w.rnd.IntN(16); {
@@ -94,7 +94,7 @@ func (w *worker) write(s *slot, from, to int) error {
 	})
 }
 
-// check reads s and compares.
+// check reads a slot and compares it with its expected content.
 func (w *worker) check(s *slot) error {
 	p := w.buf[:slotBytes]
 	err := w.timed("read", s.off(0), func() error {
@@ -112,7 +112,7 @@ func (w *worker) check(s *slot) error {
 	return nil
 }
 
-// checkAll reads every slot.
+// checkAll verifies every slot.
 func (w *worker) checkAll() error {
 	for _, s := range w.slots {
 		if err := w.check(s); err != nil {
