@@ -14,23 +14,23 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// Reader follows one page. Its methods that take a command are given words of that command, so that a test reads like
-// its page, and fails when the two are out of step. It is for the goroutine of its test.
+// Reader runs the commands of one page. Methods that consume a command take some words of that command, so that a test
+// reads like its page and fails if the two diverge. A Reader must be used only from its test's goroutine.
 type Reader struct {
-	Dir string // in which the commands run
+	Dir string // working directory of the commands
 
 	t        *testing.T
 	ctx      context.Context
 	page     string
-	bin      string // folder that has the program under its name
+	bin      string // directory with a link named "weir" to the binary
 	left     []command
-	taken    command           // by Take
-	machines map[string]string // data folders by prompt
-	replaced []string          // pairs, the latest first
+	taken    command           // the last command returned by Take
+	machines map[string]string // data directory for each prompt
+	replaced []string          // old and new strings for Replace, newest pair first
 }
 
-// Follow begins to follow a page of docs/guide, with binary as "weir": all of it, or the sections with these headings.
-// The test fails if it leaves a command out.
+// Follow returns a Reader for a page in docs/guide, which runs binary as "weir". If sections are given, only the commands
+// under those headings are used. The test fails if it does not run all of them.
 func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...string) *Reader {
 	t.Helper()
 	root, err := harness.Root()
@@ -53,22 +53,22 @@ func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...
 	return r
 }
 
-// On says that commands with the prompt machine find the daemon that has the data folder data.
+// On directs commands with the prompt machine to the daemon whose data directory is data.
 func (r *Reader) On(machine, data string) { r.machines[machine] = data }
 
-// Replace says what stands in this test for a path, an address or a name of the page, in commands and in what they print.
-// What was said last counts first.
+// Replace substitutes the test's value here for the path, address or name onPage, in commands and in their expected
+// output. Later calls take precedence.
 func (r *Reader) Replace(onPage, here string) {
 	r.replaced = append([]string{onPage, here}, r.replaced...)
 }
 
-// Run runs the next command, which has to succeed, and returns what it printed.
+// Run runs the next command, which must succeed, and returns its output.
 func (r *Reader) Run(words string) string {
 	r.t.Helper()
 	return r.Fails(words, 0)
 }
 
-// Fails is Run for a command that has to end with an exit code.
+// Fails is like Run for a command that must exit with the given code.
 func (r *Reader) Fails(words string, code int) string {
 	r.t.Helper()
 	out, err := r.try(r.next(words), code)
@@ -84,7 +84,7 @@ func (r *Reader) Await(words string, code int) string {
 	c := r.next(words)
 	out, err := r.try(c, code)
 	for err != nil {
-		before := err // the last try is cut off, and tells nothing
+		before := err // the timeout interrupts the last attempt, so report the previous error
 		time.Sleep(250 * time.Millisecond)
 		if out, err = r.try(c, code); err != nil && r.ctx.Err() != nil {
 			r.t.Fatal(before)
@@ -93,15 +93,15 @@ func (r *Reader) Await(words string, code int) string {
 	return out
 }
 
-// Aside runs a command that the page describes but does not show, as Run and Fails would. It is written as on a page,
-// with its prompt, and shown are the lines that it has to print.
+// Aside is like Fails for a command that the page describes but does not show. line is the command with its prompt, and
+// shown is its expected output.
 func (r *Reader) Aside(line string, code int, shown ...string) string {
 	r.t.Helper()
 	r.insert(line, shown)
 	return r.Fails("", code)
 }
 
-// AwaitAside is Aside for a command that is repeated, as by Await.
+// AwaitAside is like Aside, but repeats the command as Await does.
 func (r *Reader) AwaitAside(line string, code int, shown ...string) string {
 	r.t.Helper()
 	r.insert(line, shown)
@@ -114,7 +114,8 @@ func (r *Reader) insert(line string, shown []string) {
 	r.left = slices.Insert(r.left, 0, command{machine: machine, text: text, shown: strings.Join(shown, "\n") + "\n"})
 }
 
-// Take returns the words of the next command, without its comment, for a test that has to run it itself: a daemon.
+// Take consumes the next command and returns its words without any comment. Use it for a command that the test must start
+// itself, such as a daemon.
 func (r *Reader) Take(words string) []string {
 	r.t.Helper()
 	r.taken = r.next(words)
@@ -122,7 +123,8 @@ func (r *Reader) Take(words string) []string {
 	return strings.Fields(strings.ReplaceAll(text, "\\\n", " "))
 }
 
-// Logged waits until the file log has, among other lines, what the page shows for the daemon that was taken last.
+// Logged waits until the file log contains the lines that the page shows for the last command returned by Take. The file
+// may contain other lines too.
 func (r *Reader) Logged(log string) {
 	r.t.Helper()
 	shown := "…\n" + strings.ReplaceAll(r.taken.shown, "\n", "\n…\n")
@@ -158,7 +160,7 @@ func (r *Reader) next(words string) command {
 func (r *Reader) try(c command, code int) (string, error) {
 	data, known := r.machines[c.machine]
 	if !known {
-		data = r.Dir // where no daemon is: the default address may be that of a real one
+		data = r.Dir // no daemon runs here; the default address could reach a real one
 	}
 	cmd := exec.CommandContext(r.ctx, "bash", "-o", "pipefail", "-c", c.text)
 	cmd.Dir, cmd.WaitDelay = r.Dir, time.Second

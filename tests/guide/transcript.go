@@ -11,7 +11,7 @@ type command struct {
 	line    int
 	machine string
 	text    string
-	shown   string // what it prints, by the page
+	shown   string // expected output, as shown on the page
 }
 
 var (
@@ -41,7 +41,7 @@ func commands(page string, sections ...string) (all []command) {
 	return all
 }
 
-// levelled returns the lines of a text without what may differ from run to run.
+// levelled splits text into non-empty lines, and normalizes the white space and numbers that can differ between runs.
 func levelled(text string) (lines []string) {
 	for line := range strings.Lines(text) {
 		if words := strings.Fields(line); len(words) > 0 {
@@ -51,7 +51,7 @@ func levelled(text string) (lines []string) {
 	return lines
 }
 
-// matches reports whether printed is what a page shows.
+// matches reports whether the printed output matches the output shown on a page.
 func matches(shown, printed string) bool {
 	var pattern strings.Builder
 	for _, line := range levelled(shown) {
