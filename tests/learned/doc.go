@@ -1,7 +1,8 @@
-// Command learned makes replicate/codec/tight/learned.bin, what the model of short packs has seen before it begins, from its recipe:
-// learned.txt beside it, which has the columns of small frames in readable form. The table is a part of the format (docs/format-pack.md,
-// 2.10), so it is the same each time, and the recipe of a format that is in use does not change.
+// Command learned generates replicate/codec/tight/learned.bin, the data that primes the compression model for short
+// packs. Its source, the recipe, is learned.txt in the same directory, which holds the columns of small frames as text.
+// The table is part of the pack format (docs/format-pack.md, 2.10), so the output is deterministic, and the recipe of a
+// format in use must not change.
 //
-// With -record it prints frames in that form instead: those of changes that it makes on new file systems, ext4 and XFS, for the recipe of
-// a later format. That needs root and loop devices.
+// With -record, the command instead makes changes on new ext4 and XFS file systems and prints the resulting frames as a
+// recipe for a future format. This needs root and loop devices.
 package main

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Kinds of runs in the stream of a short pack (docs/format-pack.md, 2.10); columns have their number.
+// Kinds of run in the stream of a short pack (docs/format-pack.md, 2.10). The kind of a column is its index.
 const (
 	kindHead     = 9
 	kindHeadSize = 10
@@ -17,7 +17,7 @@ const (
 
 var errHead = errors.New("the head of a short pack is damaged")
 
-// runsOf returns the runs of a short pack in their order; none for another pack.
+// runsOf returns the runs of a short pack in order, or nil if p is not a short pack.
 func runsOf(p []byte) (runs []run, err error) {
 	if !pack.IsShort(p) {
 		return nil, nil

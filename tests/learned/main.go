@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/truth"
 )
 
-// Where recipe and table are, from the root of the repository.
+// Paths of the recipe and the table, relative to the repository's root.
 const (
 	recipePath = "replicate/codec/tight/learned.txt"
 	tablePath  = "replicate/codec/tight/learned.bin"
@@ -29,7 +29,7 @@ func main() {
 	}
 }
 
-// build writes the table anew.
+// build regenerates the table from the recipe.
 func build() error {
 	text, err := os.ReadFile(recipePath)
 	if err != nil {
@@ -42,13 +42,13 @@ func build() error {
 	return os.WriteFile(tablePath, table, 0o644)
 }
 
-// record prints the frame of each change that truth.Fields makes, where that is a short pack.
+// record prints the frame of each change from truth.Fields that results in a short pack.
 func record(ctx context.Context, out io.Writer) error {
 	dir, err := os.MkdirTemp("", "weir-learned-")
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // what stays is in the folder for such things
+	defer func() { _ = os.RemoveAll(dir) }() // any leftovers are only in the temporary directory
 	for _, kind := range []string{"ext4", "xfs"} {
 		fields, err := truth.Fields(ctx, kind, dir)
 		if err != nil {

@@ -7,19 +7,19 @@ import (
 	"strings"
 )
 
-// run is a run of bytes of a kind.
+// run is a sequence of bytes of one kind in the stream of a short pack.
 type run struct {
 	kind uint8
 	data string
 }
 
 const (
-	newStream = 0xff // in the table: a stream begins
+	newStream = 0xff // marks the start of a stream in the table
 	frameWord = "frame"
 )
 
-// parse makes the table of a recipe. A line that begins with "frame" begins a stream, others are a kind and a quoted string; empty
-// ones and those that begin with # mean nothing.
+// parse converts a recipe to a table. A line that starts with "frame" begins a stream. Any other line has a kind and a
+// quoted string. Empty lines and lines that start with # are ignored.
 func parse(text string) (table []byte, err error) {
 	for i, line := range strings.Split(text, "\n") {
 		word, rest, _ := strings.Cut(line, " ")
@@ -63,7 +63,7 @@ func frameText(name string, runs []run) string {
 	return b.String()
 }
 
-// quote is a Go string of printable ASCII.
+// quote returns s as a Go string literal that uses only printable ASCII.
 func quote(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')
