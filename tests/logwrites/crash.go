@@ -6,11 +6,11 @@ import (
 	"math/rand/v2"
 )
 
-// bufferBytes is how much is copied at a time.
+// bufferBytes is the size of the copy buffer.
 const bufferBytes = 1 << 20
 
-// StableAt is the number of entries, from the first, that are on the disk whole when power goes right behind the first
-// at entries: up to the last flush among them.
+// StableAt returns the number of leading entries that are certain to be on disk if power is lost after the first at
+// entries. These are the entries up to and including the last flush.
 func (l *Log) StableAt(at int) int {
 	for n := at; n > 0; n-- {
 		if l.Entries[n-1].Is(Flush) {
@@ -20,7 +20,7 @@ func (l *Log) StableAt(at int) int {
 	return 0
 }
 
-// Apply writes to disk what entries from to to-1 wrote.
+// Apply replays the entries in [from, to) onto disk.
 func (l *Log) Apply(disk io.WriterAt, from, to int) error {
 	for i := from; i < to; i++ {
 		if err := l.write(disk, &l.Entries[i], nil); err != nil {
@@ -30,8 +30,9 @@ func (l *Log) Apply(disk io.WriterAt, from, to int) error {
 	return nil
 }
 
-// Tail writes to disk, which holds the entries before StableAt(at), what a loss of power behind the first at entries
-// leaves of the others: writes with FUA whole; of the rest, as rng will have it, all, some sectors, or nothing.
+// Tail simulates a power loss after the first at entries. disk must already hold the entries before StableAt(at). Of the
+// remaining entries, FUA writes are applied completely. For each other write, rng chooses all, some or none of its
+// sectors.
 func (l *Log) Tail(disk io.WriterAt, at int, rng *rand.Rand) error {
 	for i := l.StableAt(at); i < at; i++ {
 		e := &l.Entries[i]
@@ -51,7 +52,7 @@ func (l *Log) Tail(disk io.WriterAt, at int, rng *rand.Rand) error {
 	return nil
 }
 
-// write does what e did: to all of its sectors, or to those for which keep, when it is not nil, says so.
+// write replays e onto disk. If keep is not nil, it is called for each sector and decides whether that sector is written.
 func (l *Log) write(disk io.WriterAt, e *Entry, keep func() bool) error {
 	if e.Is(Mark) {
 		return nil

@@ -1,17 +1,18 @@
-// Package logwrites reads what the kernel's dm-log-writes target has recorded of a block device, and makes from it what
-// a disk with a volatile cache may hold when power is lost at any moment of that record.
+// Package logwrites reads the log that the kernel's dm-log-writes target records for a block device. From the log, it
+// builds the states that a disk with a volatile cache could have after a power loss at any point.
 //
-// # The record
+// # Log format
 //
-// All numbers are little-endian (Documentation/admin-guide/device-mapper/log-writes and drivers/md/dm-log-writes.c of
-// the kernel). The record begins with one sector: magic 8 (0x6a736677736872), version 8 (1), number of entries 8, bytes
-// of a sector 4. Each entry is one sector: first sector 8, number of sectors 8, flags 8, length of a mark 8, the mark.
-// The data of a write follow in as many sectors; a discard and a mark have none.
+// All numbers are little-endian, and the sizes below are in bytes (Linux,
+// Documentation/admin-guide/device-mapper/log-writes and drivers/md/dm-log-writes.c). The log starts with a one-sector
+// header: magic 8 (0x6a736677736872), version 8 (1), number of entries 8, sector size 4. Each entry takes one sector:
+// first sector 8, number of sectors 8, flags 8, length of the mark 8, and the mark. A write's data follows its entry;
+// discards and marks have no data.
 //
-// # What a loss of power leaves
+// # State after a power loss
 //
-// The target notes a write when it can no longer be lost: those that were complete when a flush was sent come right
-// before that flush, and a write with FUA comes at its completion. So when power goes at entry C, everything up to the
-// last flush before C is on the disk, and so is every write with FUA before C. Of the other writes between that flush and
-// C each may be there or not, or only some of its sectors.
+// The target logs a write once it is durable. Writes that were complete when a flush was sent appear just before that
+// flush, and a FUA write appears when it completes. So if power is lost at entry C, the disk has everything up to the
+// last flush before C, and every FUA write before C. Each other write between that flush and C can be complete, partial
+// or missing.
 package logwrites

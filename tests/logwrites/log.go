@@ -11,15 +11,15 @@ import (
 const (
 	magic          = 0x6a736677736872
 	version        = 1
-	headerBytes    = 32 // of an entry, without the mark
+	headerBytes    = 32 // size of an entry without its mark
 	sectorBytesMin = 512
 	sectorBytesMax = 64 << 10
 )
 
-// ErrFormat: it is not a record of dm-log-writes, or it is damaged.
+// ErrFormat means that the input is not a dm-log-writes log or is damaged.
 var ErrFormat = errors.New("no record of dm-log-writes")
 
-// Flag says what an entry is.
+// Flag is a set of bits that describe an entry.
 type Flag uint64
 
 // Flags of an entry; a plain write has none, or only Metadata.
@@ -31,19 +31,19 @@ const (
 	Metadata
 )
 
-// Entry is one entry of a record.
+// Entry is one entry of a Log.
 type Entry struct {
-	Off, Len int64 // bytes of the device
+	Off, Len int64 // byte range on the device
 	Flags    Flag
-	Mark     string // of an entry with the flag Mark
+	Mark     string // set only if Flags has Mark
 
-	data int64 // where the data lie in the record
+	data int64 // offset of the entry's data in the log
 }
 
 // Is reports whether the entry has the flag.
 func (e *Entry) Is(f Flag) bool { return e.Flags&f != 0 }
 
-// Log is a record.
+// Log is a parsed dm-log-writes log.
 type Log struct {
 	Entries []Entry
 
@@ -51,7 +51,8 @@ type Log struct {
 	sectorBytes int64
 }
 
-// Open reads the entries of a record, not the data. ErrFormat. The record must stay as it is while the Log is used.
+// Open reads a log's entries but not their data. The error wraps ErrFormat if the log is invalid. The content of r must
+// not change while the Log is in use.
 func Open(r io.ReaderAt) (*Log, error) {
 	head := make([]byte, sectorBytesMin)
 	if _, err := r.ReadAt(head, 0); err != nil {
@@ -75,7 +76,7 @@ func Open(r io.ReaderAt) (*Log, error) {
 	return l, nil
 }
 
-// entry reads the entry at a position of the record, and says where the next one is.
+// entry reads the entry at offset at of the log, and returns it with the offset of the next entry.
 func (l *Log) entry(at int64) (Entry, int64, error) {
 	b := make([]byte, l.sectorBytes)
 	if _, err := l.r.ReadAt(b, at); err != nil {
