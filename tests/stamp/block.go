@@ -29,8 +29,8 @@ type Place struct {
 
 func (p Place) String() string { return fmt.Sprintf("volume %d block %d", p.Volume, p.Block) }
 
-// fill writes the stamp of write id at place into b. Part of the filler does not compress; how much depends on id, so
-// that a workload holds blocks of every kind.
+// fill writes the stamp for write id at place into b. The incompressible share of the filler depends on id, so that a
+// workload has blocks of varying compressibility.
 func fill(b []byte, history uint64, id ID, place Place) {
 	clear(b)
 	binary.LittleEndian.PutUint64(b[0:], magic)
@@ -49,8 +49,8 @@ func fill(b []byte, history uint64, id ID, place Place) {
 	binary.LittleEndian.PutUint32(b[offCRC:], crc32c.Sum(b))
 }
 
-// read returns the write whose stamp b carries, or an error that says why b is not a whole block of this history at
-// place. A block of zeroes has ID 0.
+// read returns the ID in the stamp of b, or 0 for a block of zeroes. It returns an error if b is torn, or belongs to
+// another history or place.
 func read(b []byte, history uint64, place Place) (ID, error) {
 	if isZero(b) {
 		return 0, nil

@@ -6,39 +6,41 @@ import (
 	"slices"
 )
 
-// ErrViolation is wrapped by every finding of Check.
+// ErrViolation is wrapped by every error from Check.
 var ErrViolation = errors.New("not a prefix of the writes")
 
-// Demand says which writes a state must hold at least.
+// Demand specifies the writes that a state must contain.
 type Demand struct {
-	answered Tick // those answered before this moment
-	durable  Tick // those covered by a Flush that was answered before this moment, or by their own FUA
+	answered Tick // writes acknowledged before this tick
+	durable  Tick // writes made durable before this tick, by an acknowledged flush or by FUA
 }
 
-// ProcessDeath demands everything that was answered: guarantee G1 when the gateway's process dies.
+// ProcessDeath requires every acknowledged write. This is guarantee G1 when the gateway's process dies.
 func ProcessDeath() Demand { return Demand{answered: never} }
 
-// PowerLoss demands what an answered Flush covers, and answered writes with FUA: guarantee G1 when power is lost.
+// PowerLoss requires the writes covered by an acknowledged flush, and acknowledged FUA writes. This is guarantee G1 when
+// power is lost.
 func PowerLoss() Demand { return Demand{durable: never} }
 
-// PowerLossAfter demands what was durable at t: what a Flush answered before t covers, and writes with FUA that were
-// answered before t. For power that was lost at some moment after t while requests went on.
+// PowerLossAfter is like PowerLoss, but counts only flushes and FUA writes acknowledged before t. Use it when power was
+// lost at an unknown time after t while requests continued.
 func PowerLossAfter(t Tick) Demand { return Demand{durable: t} }
 
-// AtLeast demands what was answered before t: a point that was committed since, or a disk that has followed since.
+// AtLeast requires every write acknowledged before t. Use it for a recovery point that was committed after t, or a
+// standby disk that has caught up since t.
 func AtLeast(t Tick) Demand { return Demand{answered: t} }
 
-// AnyPrefix demands nothing but that the state is one (guarantee G2).
+// AnyPrefix requires no particular write, only that the state is the result of some prefix (guarantee G2).
 func AnyPrefix() Demand { return Demand{} }
 
-// Check reports whether s is the state after a prefix, as the package describes, of the round's writes, with
-// everything in it that d demands. The error says what contradicts this.
+// Check verifies that s is the state after a prefix of the current round's writes, and that the prefix contains every
+// write that d requires. The package documentation defines a prefix. The error describes the violation.
 func (h *History) Check(s State, d Demand) error {
 	return (&checker{round: h.round(), state: s}).check(d)
 }
 
-// CheckVolumes is Check for some of the history's volumes, such as those of one group: what was done to others, and what s has of them, does
-// not count. Flushes do, whichever volume they went to, so d must not be one of power loss.
+// CheckVolumes is like Check for a subset of the volumes, such as one group. It ignores the writes to other volumes and
+// their blocks in s. Flushes to any volume still count, so d must not be a power loss demand.
 func (h *History) CheckVolumes(s State, d Demand, volumes ...uint32) error {
 	c := &checker{round: h.round(), state: s.Of(volumes...)}
 	c.initial = State(c.initial).Of(volumes...)
@@ -66,7 +68,7 @@ func (c *checker) check(d Demand) error {
 	return c.checkOrder()
 }
 
-// checker decides one Check. in[i] says whether ops[i] is in the smallest prefix.
+// checker holds the state of one Check. in[i] reports whether ops[i] is in the smallest possible prefix.
 type checker struct {
 	round
 	state   State
@@ -100,7 +102,7 @@ func (c *checker) included(op *Op) bool      { return c.in[op.ID-c.first] }
 func (c *checker) include(op *Op)            { c.in[op.ID-c.first] = true }
 func (c *checker) wrote(id ID, p Place) bool { return slices.Contains(c.touched[p], c.op(id)) }
 
-// attribute finds the write behind every stamp and puts it into the prefix.
+// attribute finds the write that produced each stamp and adds it to the prefix.
 func (c *checker) attribute() error {
 	for p, id := range c.state {
 		switch {
@@ -116,7 +118,7 @@ func (c *checker) attribute() error {
 	return nil
 }
 
-// checkLost finds blocks that held something when the round began, show zeroes now, and were never made zero.
+// checkLost fails if a block had data at the start of the round and now reads as zeroes, although no request zeroed it.
 func (c *checker) checkLost() error {
 	for p, id := range c.initial {
 		if c.state[p] == 0 && !slices.ContainsFunc(c.touched[p], func(op *Op) bool { return op.Zero }) {
@@ -126,9 +128,9 @@ func (c *checker) checkLost() error {
 	return nil
 }
 
-// demand puts into the prefix what d demands.
+// demand adds the writes that d requires to the prefix.
 func (c *checker) demand(d Demand) {
-	var covered Tick // all answered before this is durable
+	var covered Tick // every write acknowledged before this tick is durable
 	for _, f := range c.flushes {
 		if f.answered < d.durable {
 			covered = max(covered, f.submitted)
@@ -142,8 +144,8 @@ func (c *checker) demand(d Demand) {
 	}
 }
 
-// closePrefix adds what was answered before any write of the prefix was submitted. What it adds was submitted even
-// earlier, so one pass is enough.
+// closePrefix adds each write that was acknowledged before some write of the prefix was submitted. The added writes were
+// submitted even earlier, so one pass is enough.
 func (c *checker) closePrefix() {
 	var last Tick
 	for _, op := range c.ops {
@@ -158,7 +160,7 @@ func (c *checker) closePrefix() {
 	}
 }
 
-// checkPairs finds the contradictions that two writes are enough to show; their messages are the clear ones.
+// checkPairs finds violations that involve only two writes. It runs before checkOrder because its messages are clearer.
 func (c *checker) checkPairs() error {
 	for p, ops := range c.touched {
 		id := c.state[p]

@@ -1,13 +1,13 @@
-// Package stamp decides whether a volume, or several of one group, holds the state after a prefix of its writes.
+// Package stamp checks whether a volume, or several volumes of one group, hold the state after a prefix of their writes.
 //
-// A workload fills volumes with stamped blocks: each 4 KiB block says by which write it was written, for which block
-// of which volume, and carries a checksum of the rest. A History notes when each write was submitted and when it was
-// answered. After a crash the volumes are read and Check compares what survived with the history.
+// A workload fills volumes with stamped blocks. Each 4 KiB block records the write that produced it, its volume and block
+// number, and a checksum. A History records when each write was submitted and when it was acknowledged. After a crash,
+// the test reads the volumes, and Check compares their content with the history.
 //
-// What the tester knows of the order of writes is this: a write submitted after the answer to another comes later in
-// the log; between writes that were in flight together either order is possible. So the check asks whether any order
-// that agrees with this, cut off somewhere, leaves exactly the content that was found. It is exact for stamped writes:
-// it accepts every state that such a cut can leave, and no other.
+// The test knows only a partial order of the writes. A write submitted after another was acknowledged comes later in the
+// log, but concurrent writes can be in either order. Check therefore asks whether some prefix of some permitted order
+// produces exactly the content that was found. For stamped writes the check is exact: it accepts every such state and no
+// other. It uses these rules:
 //
 //   - A block that carries the stamp of write w was last written by w. So w is in the prefix, and every other write to
 //     that block that is in the prefix comes before w.
@@ -15,10 +15,10 @@
 //   - So is every write that had to survive: all answered ones after the death of a process; after power loss those
 //     that a later answered Flush, or their own FUA, covers.
 //
-// The writes that these rules demand are the smallest prefix possible; a larger one only adds conditions. An order
-// exists when the conditions "comes before" have no cycle, which a topological sort decides.
+// The writes that these rules require form the smallest possible prefix; a larger one would only add constraints. A valid
+// order exists if the "comes before" constraints have no cycle, which a topological sort decides.
 //
-// Ranges made zero carry no stamp, so a zero block does not tell which of several zeroing calls it comes from. For
-// those the check is sound but not exact: a zero block is refused when no zeroing call, nor the initial content, could
-// have been the last to touch it.
+// Zeroed ranges carry no stamp, so a zero block does not identify the request that zeroed it. For these blocks the check
+// is sound but not exact: it rejects a zero block only if neither a zeroing request nor the initial content can explain
+// it.
 package stamp

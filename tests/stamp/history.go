@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Tick orders events of a history. An event with a smaller Tick really happened before one with a larger.
+// Tick is a logical timestamp. An event with a smaller Tick happened before one with a larger Tick.
 type Tick uint64
 
 // never is the answer time of a request that was not answered.
@@ -16,13 +16,13 @@ type Op struct {
 	ID        ID
 	Place     Place // first block
 	Blocks    int64
-	Zero      bool // the range was made zero; otherwise it was stamped
+	Zero      bool // the request zeroes the range instead of writing stamps
 	FUA       bool
 	Submitted Tick // before the first byte was sent
-	Answered  Tick // after a good answer was received; never when there was none
+	Answered  Tick // after a successful reply was received; never if there was none
 }
 
-// flush is one answered Flush: it covers what was answered before it was submitted.
+// flush is an acknowledged flush request. It covers the writes that were acknowledged before it was submitted.
 type flush struct{ submitted, answered Tick }
 
 // History records what a workload did, and the state from which it started. All methods may be called concurrently.
@@ -39,15 +39,15 @@ type History struct {
 	}
 }
 
-// NewHistory returns an empty history of volumes that hold only zeroes. The seed tells its stamps from those of other
-// histories.
+// NewHistory returns an empty history for volumes that hold only zeroes. The seed distinguishes its stamps from those of
+// other histories.
 func NewHistory(seed uint64) *History {
 	h := &History{seed: seed}
 	h.mu.initial = map[Place]ID{}
 	return h
 }
 
-// Now returns the present moment.
+// Now advances the logical clock and returns its value.
 func (h *History) Now() Tick {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -59,7 +59,7 @@ func (h *History) tickLocked() Tick {
 	return h.mu.clock
 }
 
-// Submit notes that a request is about to be sent.
+// Submit records that a request is about to be sent.
 func (h *History) Submit(place Place, blocks int64, zero, fua bool) *Op {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,14 +71,14 @@ func (h *History) Submit(place Place, blocks int64, zero, fua bool) *Op {
 	return op
 }
 
-// Answer notes that op was answered without error.
+// Answer records that op was acknowledged without an error.
 func (h *History) Answer(op *Op) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	op.Answered = h.tickLocked()
 }
 
-// Flush calls do, which flushes, and notes when it was answered without error.
+// Flush calls do, which must flush the device, and records the flush if it succeeds.
 func (h *History) Flush(do func() error) error {
 	submitted := h.Now()
 	if err := do(); err != nil {
@@ -110,8 +110,8 @@ func (h *History) Payload(op *Op, p []byte) {
 	}
 }
 
-// Continue begins a round that starts from s, a state that Check accepted. No request may be in flight. Requests of
-// earlier rounds that s does not show are gone for good: a stamp of theirs that appears later is a violation.
+// Continue starts a new round from s, a state that Check accepted. No request may be in flight. Earlier writes that are
+// not visible in s count as lost, and it is a violation if one of their stamps appears later.
 func (h *History) Continue(s State) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -120,7 +120,7 @@ func (h *History) Continue(s State) {
 	h.mu.initial = maps.Clone(s)
 }
 
-// round is a copy of what the check needs.
+// round is a snapshot of the history since the last Continue, for use by the checker.
 type round struct {
 	ops     []*Op
 	first   ID // ID of ops[0]

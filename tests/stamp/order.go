@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// order is the graph of "comes before". Its nodes are the ops of the prefix, and the moments at which they were
-// answered: op → its answer → the next answer → … and the last answer before op was submitted → op. So the order in
-// time takes two edges for each op.
+// order is the "comes before" graph. It has a node for each op of the prefix and for each acknowledgement. Edges lead
+// from an op to its acknowledgement, from each acknowledgement to the next, and to an op from the last acknowledgement
+// before its submission. This represents the order in time with a constant number of edges per op.
 type order struct {
 	edges [][]int32
-	need  []int32 // edges that lead to the node and are not yet satisfied
+	need  []int32 // for each node, the incoming edges that sort has not removed yet
 }
 
 func (g *order) edge(from, to int32) {
@@ -18,7 +18,7 @@ func (g *order) edge(from, to int32) {
 	g.need[to]++
 }
 
-// checkOrder reports whether the writes of the prefix can be put in an order that leaves the state.
+// checkOrder verifies that some order of the prefix's writes produces the state.
 func (c *checker) checkOrder() error {
 	var prefix []*Op
 	node := map[ID]int32{}
@@ -81,7 +81,7 @@ func (c *checker) timeOrder(prefix []*Op) *order {
 	return g
 }
 
-// sort removes every node that can be ordered and returns how many are left; those are on cycles or behind them.
+// sort runs a topological sort and returns the number of nodes left over, which are on a cycle or reachable from one.
 func (g *order) sort() int {
 	var ready []int32
 	for i, n := range g.need {

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// State is what was found: the write that each block shows. Blocks of zeroes are absent.
+// State maps each block to the write whose stamp it holds. Blocks of zeroes are omitted.
 type State map[Place]ID
 
-// Of returns what s has of some volumes.
+// Of returns the part of s that belongs to the given volumes.
 func (s State) Of(volumes ...uint32) State {
 	part := State{}
 	for p, id := range s {
@@ -24,8 +24,8 @@ type Reader interface {
 	ReadAt(p []byte, off int64) error
 }
 
-// ReadState adds to s the stamps of a volume of size bytes that r reads. An error names the first block that is not
-// whole: torn, misplaced, or of another history.
+// ReadState reads a volume of size bytes from r and adds its stamps to s. It fails at the first block that is torn,
+// misplaced or from another history.
 func (h *History) ReadState(s State, volume uint32, r Reader, size int64) error {
 	buf := make([]byte, 1<<20)
 	for off := int64(0); off < size; off += int64(len(buf)) {

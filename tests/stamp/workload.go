@@ -15,21 +15,21 @@ type Device interface {
 	Flush() error
 }
 
-// Workload says what to do to the volumes of a group.
+// Workload configures random requests to the volumes of a group.
 type Workload struct {
 	Seed     uint64
 	InFlight int // requests in flight for each device
 	Blocks   int64
-	// OpsMax ends the workload after that many requests of each device; 0 means that only the context or an error
-	// ends it.
+	// OpsMax is the number of requests per device after which the workload ends. With 0, it runs until the context is
+	// done or an error occurs.
 	OpsMax int
-	// Pause is waited before each request, so that a long workload does not write more than it should.
+	// Pause is a delay before each request. It limits how much a long workload writes.
 	Pause time.Duration
 }
 
-// Run writes to devs, devs[i] being volume volumes[i], until the first error of each, ctx is done, or OpsMax. Half of
-// the requests go to a small hot area, so that blocks are overwritten while older writes to them are in flight. It
-// returns the errors that ended it; that ctx is done is none.
+// Run sends requests to devs, where devs[i] is the volume volumes[i]. Each writer stops at its first error, when ctx is
+// done, or at OpsMax. Half of the requests go to a small hot area, so that blocks are overwritten while earlier writes to
+// them are in flight. Run returns the writers' errors; the end of ctx is not an error.
 func (w Workload) Run(ctx context.Context, h *History, devs []Device, volumes []uint32) error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(devs)*w.InFlight)
@@ -66,7 +66,8 @@ func (w Workload) writer(ctx context.Context, h *History, dev Device, volume uin
 	return nil
 }
 
-// request does one request: mostly single blocks, some longer, now and then zeroes, a FUA or a flush.
+// request sends one random request. Most are single-block writes; the rest are longer writes, zeroing requests, FUA
+// writes and flushes.
 func (w Workload) request(h *History, dev Device, volume uint32, rng *rand.Rand, buf []byte) error {
 	kind := rng.IntN(100)
 	if kind < 3 {
