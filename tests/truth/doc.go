@@ -1,5 +1,5 @@
-// Package truth holds packaging to a workload that knows what it did: files of a mounted ext4, XFS or NTFS are touched, renamed,
-// appended to, edited, rewritten, replaced and discarded, one kind of work in each epoch, and its driver says where their
-// blocks lie. What is in these blocks has the class of the work, all else that changed is metadata. A Matrix tells how many
-// changed bytes of each class were packaged as which.
+// Package truth measures the classification of changes against ground truth. On a mounted ext4, XFS or NTFS file system,
+// it touches, renames, appends to, edits, rewrites, replaces and discards files, with one kind of operation per epoch.
+// The file system's driver reports which blocks belong to those files. Changes in these blocks should get the operation's
+// class, and all other changes are metadata. A Matrix counts the changed bytes by expected and actual class.
 package truth

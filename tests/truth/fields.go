@@ -17,19 +17,19 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// fieldFiles are the files of a directory whose metadata changes.
+// fieldFiles is the number of files in the directory whose metadata Fields changes.
 const fieldFiles = 400
 
-// Field is what one change of metadata, or one of many files, costs.
+// Field is the measured cost of one metadata operation on one or many files.
 type Field struct {
 	Name  string
-	Files int   // that it changes
-	Raw   int64 // changed blocks of 4096 bytes, bytes
-	Wire  int64 // bytes of packs, all envelopes included
+	Files int   // number of files changed
+	Raw   int64 // total size of the changed 4096-byte blocks
+	Wire  int64 // total size of the packs, including their envelopes
 	Packs [][]byte
 }
 
-// field is such a change.
+// field is a metadata operation that Fields measures.
 type field struct {
 	name  string
 	files int
@@ -47,8 +47,9 @@ var fields = []field{
 
 func member(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("file%04d", i)) }
 
-// Fields makes a file system of a kind in dir, mounts it, and tells what each change of metadata costs on the wire: one epoch each, up to
-// what a sync brings to the device. It needs root and loop devices.
+// Fields creates and mounts a file system of the given kind in dir, and measures the bytes on the wire for each metadata
+// operation. Each operation is one epoch, which contains everything written up to the following sync. It needs root and
+// loop devices.
 func Fields(ctx context.Context, kind, dir string) (out []Field, err error) {
 	i, err := newImage(ctx, kind, dir)
 	if err != nil {
@@ -63,7 +64,7 @@ func Fields(ctx context.Context, kind, dir string) (out []Field, err error) {
 			return nil, err
 		}
 	}
-	if err := errors.Join(i.unmount(ctx), i.mount(ctx)); err != nil { // so that nothing of them is left to be written
+	if err := errors.Join(i.unmount(ctx), i.mount(ctx)); err != nil { // remount to finish all pending writes
 		return nil, err
 	}
 	e := codec.NewEncoder(codec.Options{WarmBytes: imageBytes})
@@ -91,7 +92,7 @@ func Fields(ctx context.Context, kind, dir string) (out []Field, err error) {
 	return out, nil
 }
 
-// copy brings what was done to the image, and copies that.
+// copy syncs the file system and copies its image to the path to.
 func (i *image) copy(ctx context.Context, to string) error {
 	if _, err := tool(ctx, "sync", "-f", i.dir); err != nil {
 		return err
@@ -100,7 +101,7 @@ func (i *image) copy(ctx context.Context, to string) error {
 	return err
 }
 
-// packed packages what differs between two images.
+// packed packages the difference between two images.
 func packed(ctx context.Context, e *codec.Encoder, before, after string) (f Field, err error) {
 	old, err := openView(before)
 	if err != nil {
@@ -134,7 +135,7 @@ func packed(ctx context.Context, e *codec.Encoder, before, after string) (f Fiel
 	return f, err
 }
 
-// FieldTable is a table of what changes of metadata cost on file systems of some kinds.
+// FieldTable formats the results of Fields for several kinds of file system as a Markdown table.
 func FieldTable(kinds []string, of map[string][]Field) string {
 	var b strings.Builder
 	b.WriteString("| change |")

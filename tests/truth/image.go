@@ -16,12 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fileSystem is how file systems of a kind are made, with blocks as large as leaves: what shares a leaf can not be told apart.
-// Discards reach the image by fstrim.
+// fileSystem describes how to create and mount one kind of file system. Its blocks must be as large as a hash leaf (4
+// KiB), because changes that share a leaf cannot be classified separately. Discards reach the image through fstrim.
 type fileSystem struct {
 	make   []string
-	driver string // what mounts it
-	option string // for that
+	driver string // argument of mount -t
+	option string // additional mount options
 }
 
 var kinds = map[string]fileSystem{
@@ -71,7 +71,7 @@ func (i *image) unmount(ctx context.Context) error {
 	return err
 }
 
-// within runs f while the image is mounted, and brings what it did to the image.
+// within mounts the image, runs f, and then syncs and unmounts the image.
 func (i *image) within(ctx context.Context, f func() error) error {
 	if err := i.mount(ctx); err != nil {
 		return err
@@ -83,8 +83,8 @@ func (i *image) within(ctx context.Context, f func() error) error {
 	return errors.Join(err, i.unmount(ctx))
 }
 
-// trim discards what is free. The file system is mounted anew before: XFS frees the blocks of a removed file behind the
-// removal, and leaves out of a discard what its log has not yet let go.
+// trim discards the free space. It remounts first, because XFS frees a removed file's blocks asynchronously and does not
+// discard blocks that its log still holds.
 func (i *image) trim(ctx context.Context) error {
 	if err := i.unmount(ctx); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (i *image) trim(ctx context.Context) error {
 // device.
 var extentLine = regexp.MustCompile(`(?m)^\s*\d+:\s*\d+\.\.\s*\d+:\s*(\d+)\.\.\s*(\d+):`)
 
-// blocks asks the kernel which blocks of 4096 bytes of the device the files hold.
+// blocks asks the kernel which 4096-byte blocks of the device belong to the files.
 func (i *image) blocks(ctx context.Context, files []string) (map[int64]bool, error) {
 	if len(files) == 0 {
 		return nil, nil
@@ -130,8 +130,8 @@ func (i *image) blocks(ctx context.Context, files []string) (map[int64]bool, err
 	return found, nil
 }
 
-// mapped is blocks for a driver that tells of one block at a time (FIBMAP). What an entry of the MFT holds
-// itself has none.
+// mapped is like blocks for a driver that maps only one block at a time (FIBMAP). A file that is resident in its MFT
+// record has no blocks.
 func (i *image) mapped(files []string) (map[int64]bool, error) {
 	found := map[int64]bool{}
 	for _, name := range files {
@@ -156,7 +156,7 @@ func (i *image) mapped(files []string) (map[int64]bool, error) {
 	return found, nil
 }
 
-// fibmap is FIBMAP of linux/fs.h: a block of a file in, that of the device out.
+// fibmap is the ioctl FIBMAP of linux/fs.h, which maps a file block to a device block.
 const fibmap = 1
 
 // tool runs a program and returns what it prints.

@@ -7,20 +7,20 @@ import (
 	"github.com/weirstor/weir/classify"
 )
 
-// Matrix counts bytes by what they are, and what they were packaged as.
+// Matrix is a confusion matrix. It counts bytes by expected class and then by the class that packaging assigned.
 type Matrix [classify.NumClasses][classify.NumClasses]int64
 
-// Row is one kind of work, or the metadata of all.
+// Row is the result for one kind of operation, or for the metadata changed by all of them.
 type Row struct {
 	Name  string
-	Class classify.Class // what its bytes are
+	Class classify.Class // the expected class
 	As    [classify.NumClasses]int64
 }
 
-// Right is the share of the row's bytes that have the right class, 1 for none.
+// Right returns the fraction of the row's bytes that got the expected class, or 1 if the row is empty.
 func (r *Row) Right() float64 { return share(r.As[r.Class], sum(r.As)) }
 
-// Right is the share of all bytes that have the right class.
+// Right returns the fraction of all bytes that got the expected class.
 func (m *Matrix) Right() float64 {
 	right, all := int64(0), int64(0)
 	for c := range m {
@@ -43,10 +43,10 @@ func share(part, all int64) float64 {
 	return float64(part) / float64(all)
 }
 
-// Result is what came of one file system.
+// Result holds the measurements for one file system.
 type Result struct {
 	Kind string
-	Rows []Row // by work, metadata last
+	Rows []Row // one for each operation, followed by one for metadata
 }
 
 // Matrix sums the rows by class.
@@ -59,7 +59,7 @@ func (r *Result) Matrix() (m Matrix) {
 	return m
 }
 
-// Table is the result in Markdown.
+// Table formats the result as a Markdown table.
 func (r *Result) Table() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "| %s: changed bytes | are |", r.Kind)
@@ -80,7 +80,8 @@ func (r *Result) Table() string {
 	return b.String()
 }
 
-// Summary is a table with a row for each result: the share of changed bytes that got the right class, and the work with the least.
+// Summary formats a table with one row per result: the share of correctly classified bytes, and the operation with the
+// lowest share.
 func Summary(results []*Result) string {
 	var b strings.Builder
 	b.WriteString("| file system | changed bytes in the right class | worst kind of work |\n|---|---:|---|\n")

@@ -19,8 +19,8 @@ import (
 
 const blockBytes = 4096
 
-// Measure does all work on a file system of a kind, ext4, xfs or ntfs, made in dir, and tells how it was packaged. It needs root
-// and loop devices.
+// Measure creates a file system of the given kind (ext4, xfs or ntfs) in dir, runs all jobs on it, and reports how their
+// changes were classified. It needs root and loop devices.
 func Measure(ctx context.Context, kind, dir string, seed uint64) (r *Result, err error) {
 	i, err := newImage(ctx, kind, dir)
 	if err != nil {
@@ -50,7 +50,8 @@ func Measure(ctx context.Context, kind, dir string, seed uint64) (r *Result, err
 	return r, nil
 }
 
-// epoch does one job and packages what changed. Metadata counts for the job if that is its work, else for meta.
+// epoch runs one job and packages its changes. Changed metadata counts toward the job's row if the job changes only
+// metadata, and otherwise toward meta.
 func (i *image) epoch(ctx context.Context, w *work, j *job, meta *Row) (row Row, err error) {
 	row = Row{Name: j.name, Class: j.class}
 	before := i.path + ".before"
@@ -81,7 +82,7 @@ func (i *image) epoch(ctx context.Context, w *work, j *job, meta *Row) (row Row,
 	}
 	if j.same {
 		for b := range own {
-			changed[b] += 0 // written all the same
+			changed[b] += 0 // include blocks that were rewritten with the same content
 		}
 	}
 	classes, err := packaged(ctx, old, now, slices.Sorted(maps.Keys(changed)))
@@ -101,7 +102,7 @@ func (i *image) epoch(ctx context.Context, w *work, j *job, meta *Row) (row Row,
 	return row, nil
 }
 
-// perform does the job on its files, and returns the blocks that these hold before or after it.
+// perform runs the job on its files, and returns the blocks that they occupy before or after it.
 func (i *image) perform(ctx context.Context, w *work, j *job) (map[int64]bool, error) {
 	own, err := i.blocks(ctx, j.names(false))
 	if err != nil {
@@ -120,7 +121,7 @@ func (i *image) perform(ctx context.Context, w *work, j *job) (map[int64]bool, e
 	return own, err
 }
 
-// view is an image as a codec.View.
+// view adapts an image file to codec.View.
 type view struct{ *os.File }
 
 func openView(path string) (view, error) {
@@ -128,7 +129,7 @@ func openView(path string) (view, error) {
 	return view{f}, err
 }
 
-// ReadAt implements codec.View: behind the end there are zeroes.
+// ReadAt implements codec.View. Bytes beyond the end of the file read as zeroes.
 func (v view) ReadAt(p []byte, off int64) error {
 	n, err := v.File.ReadAt(p, off)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -138,7 +139,7 @@ func (v view) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// compare returns how many bytes of each block differ, for blocks in which any does.
+// compare returns the number of differing bytes for each block that differs.
 func compare(old, now codec.View) (map[int64]int64, error) {
 	found := map[int64]int64{}
 	a, b := make([]byte, 1<<20), make([]byte, 1<<20)
@@ -178,7 +179,7 @@ func packaged(ctx context.Context, old, now codec.View, blocks []int64) (map[int
 	if err != nil {
 		return nil, err
 	}
-	classes := map[int64]classify.Class{} // a block that is in no chunk is a notice: a ZeroBlock
+	classes := map[int64]classify.Class{} // blocks without a changed chunk keep the zero value, ZeroBlock
 	err = codec.Decode(ctx, codec.Packs(packs...), codec.Target{Old: func(ident.VolumeID) codec.View { return old }, Volumes: []ident.VolumeID{id},
 		Emit: func(c codec.Chunk) error {
 			if !c.Unchanged {

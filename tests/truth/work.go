@@ -13,18 +13,18 @@ import (
 	"github.com/weirstor/weir/classify"
 )
 
-// job is one kind of work: what it does to a file, and the class of what changes in the file's blocks.
+// job is one kind of file operation, with the class that the changes in the file's blocks should get.
 type job struct {
 	name  string
 	files int
-	size  [2]int // of a file at first, from and to, bytes
+	size  [2]int // range of the initial file size, in bytes
 	class classify.Class
 	do    func(w *work, name string) error
-	trim  bool // free blocks are discarded then
-	same  bool // the blocks are written and do not change
+	trim  bool // discard the free blocks afterwards
+	same  bool // the job rewrites blocks with the same content
 }
 
-// jobs are done in this order, each in an epoch of its own. What they leave free is never written again.
+// jobs run in this order, one per epoch. Blocks that they free are never written again.
 var jobs = []job{
 	{name: "chmod", files: 200, size: [2]int{100, 9000}, class: classify.MetadataOnly, do: func(w *work, name string) error {
 		return os.Chmod(w.path(name), 0o751)
@@ -75,7 +75,7 @@ var jobs = []job{
 	}},
 }
 
-// names are the files of a job, before and after it.
+// names returns the names of the job's files, either before or after it has run.
 func (j *job) names(after bool) (list []string) {
 	for i := range j.files {
 		name := fmt.Sprintf("%s/%03d", strings.ReplaceAll(j.name, " ", "-"), i)
@@ -128,12 +128,12 @@ func (w *work) write(name string, off int64, b []byte) error {
 	return f.Close()
 }
 
-// words of the texts.
+// words is the vocabulary of the generated text.
 var words = strings.Fields(`the of and to in a is that for it as was with be by on not he his but at are this have from or had
 	an they which one you were all her she there would their we him been has when who will no more if out so up said what its
 	about than into them can only other time new some could these two may first then do any like my now over such our man me`)
 
-// text is n bytes of lines of words and numbers.
+// text returns n bytes of random lines of words and numbers.
 func (w *work) text(n int) []byte {
 	var b bytes.Buffer
 	for line := 0; b.Len() < n; line++ {
