@@ -1,6 +1,7 @@
-// Package wire runs the wire workload: steps.sh fills a mounted file system with source code, a PostgreSQL cluster, an
-// SQLite database and a git repository, and then changes it in fourteen steps of different character. What each step
-// costs on the wire is the project's measure of packaging.
+// Package wire runs the workload that measures how many bytes Weir sends. steps.sh fills a mounted file system with
+// source code, a PostgreSQL cluster, an SQLite database and a git repository, and then changes it in fourteen different
+// steps. The bytes on the wire for each step are the project's benchmark for packaging.
 //
-// night.sh is a second workload, so that packaging is not fitted to one: archives, rotated logs and table rewrites.
+// night.sh is a second workload, with archives, rotated logs and table rewrites. It guards against tuning the packaging
+// for a single workload.
 package wire

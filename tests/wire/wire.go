@@ -11,19 +11,19 @@ import (
 	"time"
 )
 
-// Incompressible is the step that writes random data; sums that are compared with compression leave it out.
+// Incompressible is the step that writes random data. Totals that are compared with other compressors omit it.
 const Incompressible = "13-random"
 
 // Workload is the script and the file system that it works on.
 type Workload struct {
-	Script string // its path
+	Script string // path of the script
 	Dir    string // mount point
 
-	port int // of the database
+	port int // PostgreSQL's port
 }
 
-// New returns the workload of the source tree at root, on the file system mounted at dir. Workloads that run at the same
-// time have databases at ports of their own.
+// New returns the steps.sh workload from the source tree at root, for the file system mounted at dir. Each workload gets
+// its own database port, so that several can run concurrently.
 func New(root, dir string) (*Workload, error) { return open(root, dir, "steps.sh") }
 
 // Night is New for the night workload.
@@ -45,7 +45,7 @@ func (w *Workload) Steps(ctx context.Context) ([]string, error) {
 	return strings.Fields(string(out)), err
 }
 
-// Prepare fills the file system; a database runs on it from then on.
+// Prepare fills the file system and starts a database on it, which runs until Stop.
 func (w *Workload) Prepare(ctx context.Context) error { return w.call(ctx, "prepare", w.Dir) }
 
 // Run does one step and syncs.
@@ -59,7 +59,7 @@ func (w *Workload) Stop(ctx context.Context) error { return w.call(ctx, "stop", 
 func (w *Workload) call(ctx context.Context, args ...string) error {
 	cmd := exec.CommandContext(ctx, w.Script, args...)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("WIRE_PG_PORT=%d", w.port))
-	cmd.WaitDelay = 10 * time.Second // a database that lives on shall not keep the output open
+	cmd.WaitDelay = 10 * time.Second // do not wait for the database to close the inherited output
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s %s: %w\n%s", filepath.Base(w.Script), strings.Join(args, " "), err, out)
