@@ -11,9 +11,9 @@
 //
 //   - A block that carries the stamp of write w was last written by w. So w is in the prefix, and every other write to
 //     that block that is in the prefix comes before w.
-//   - A write that was answered before any write of the prefix was submitted is in the prefix as well.
-//   - So is every write that had to survive: all answered ones after the death of a process; after power loss those
-//     that a later answered Flush, or their own FUA, covers.
+//   - A write that was acknowledged before some write of the prefix was submitted is in the prefix as well.
+//   - So is every write that had to survive: after a process crash, all acknowledged writes; after a power loss,
+//     those covered by a later acknowledged flush or by their own FUA flag.
 //
 // The writes that these rules require form the smallest possible prefix; a larger one would only add constraints. A valid
 // order exists if the "comes before" constraints have no cycle, which a topological sort decides.
