@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// adminCells are small requests: what is spent beside them weighs the most there.
+// adminCells use small requests, for which the admin server's overhead is relatively largest.
 var adminCells = []cell{
 	{"randread 4k qd1", []string{"--rw=randread", "--bs=4k", "--iodepth=1"}},
 	{"randwrite 4k qd1", []string{"--rw=randwrite", "--bs=4k", "--iodepth=1", "--refill_buffers=1"}},
@@ -20,21 +20,20 @@ var adminCells = []cell{
 }
 
 const (
-	adminLead   = 2 * time.Second        // of load before the first window
-	adminSettle = 300 * time.Millisecond // before each window, for pages that open or are gone
+	adminLead   = 2 * time.Second        // warm-up before the first window
+	adminSettle = 300 * time.Millisecond // pause before each window, while pages open or close
 )
 
-// watchedServer is one server that is looked at in some windows and not in others, while the load goes on.
+// watchedServer is a server under constant load whose admin pages and metrics are read only in some time windows.
 type watchedServer struct {
 	daemon *harness.Daemon
 	self   *process
 	data   string
 }
 
-// measureAdmin measures the processor time of a server for each request with its pages open and /metrics scraped, by that
-// without. The load does not stop; o.seconds long windows with and without take turns, each round in the order with,
-// without, without, with, so that what drifts falls on both. Replication is off: packaging comes in bursts that would
-// hide the difference.
+// measureAdmin compares a server's CPU time per request with and without open admin pages and /metrics scrapes. The load
+// runs continuously. Each round has four windows of o.seconds in the order with, without, without, with, so that drift
+// affects both sides equally. Replication is off, because bursts of packaging would hide the difference.
 func measureAdmin(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
@@ -87,7 +86,7 @@ func adminLine(name string, with, without []figure) []string {
 	return []string{name, side(with), side(without), fmt.Sprintf("%.3f", median(ratios)), fmt.Sprintf("%.3f to %.3f", low, high), fmt.Sprint(len(ratios))}
 }
 
-// compare runs fio for as long as all windows take, and returns the figures of windows that followed each other.
+// compare runs fio across all windows. with[i] and without[i] are the results of adjacent windows.
 func (s *watchedServer) compare(ctx context.Context, o options, k cell, uri string) (with, without []figure, err error) {
 	window := time.Duration(o.seconds) * time.Second
 	whole := adminLead + time.Duration(4*o.rounds)*(window+adminSettle+200*time.Millisecond)
@@ -115,7 +114,7 @@ func (s *watchedServer) compare(ctx context.Context, o options, k cell, uri stri
 	return with, without, <-ended
 }
 
-// window measures for a while, with the server looked at or not.
+// window measures one time window. If look is set, the admin pages are open and the metrics are scraped.
 func (s *watchedServer) window(ctx context.Context, look bool, long time.Duration) (f figure, err error) {
 	if look {
 		w, err := watchAdmin(ctx, "http://"+s.daemon.Addresses.Admin, s.data)
@@ -141,7 +140,7 @@ func (s *watchedServer) window(ctx context.Context, look bool, long time.Duratio
 	})
 }
 
-// requests is how many the volume has answered.
+// requests returns the number of reads and writes that the volume has completed.
 func (s *watchedServer) requests(ctx context.Context) (uint64, error) {
 	v, err := s.daemon.Client.Volume(ctx, "v")
 	return v.Host.ReadOps + v.Host.WriteOps, err

@@ -16,7 +16,7 @@ type cell struct {
 	args []string
 }
 
-// cells are those by which the servers are compared.
+// cells are the fio jobs with which the servers are compared.
 var cells = []cell{
 	{"randwrite 4k qd1", []string{"--rw=randwrite", "--bs=4k", "--iodepth=1"}},
 	{"randwrite 4k qd32", []string{"--rw=randwrite", "--bs=4k", "--iodepth=32"}},
@@ -29,7 +29,7 @@ var cells = []cell{
 	{"randwrite 4k qd32, fsync every 32", []string{"--rw=randwrite", "--bs=4k", "--iodepth=32", "--fsync=32"}},
 }
 
-// measureCells runs the cells on all servers, Weir with replication, and returns the table.
+// measureCells runs the cells on all servers and returns the table. Weir runs with replication.
 func measureCells(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
@@ -91,7 +91,7 @@ func measureCell(ctx context.Context, o options, servers []*server, c cell) ([][
 	return rates, progress.Flush()
 }
 
-// ratio is the median, over the rounds, of our rate by that of the server called name.
+// ratio returns the median, over the rounds, of Weir's rate divided by that of the named server.
 func ratio(rates [][]float64, servers []*server, name string) string {
 	other := slices.IndexFunc(servers, func(s *server) bool { return s.name == name })
 	ours := len(servers) - 1

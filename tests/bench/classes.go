@@ -12,12 +12,12 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// classUse is a way to use the class of a write, or not to. The product has no switch for that: a use is left out by building it with
-// one expression replaced.
+// classUse is a variant of Weir that disables one use of write classes. The product has no switch for this, so a variant
+// is built with one expression replaced in the source.
 type classUse struct {
 	name           string
 	file, old, new string
-	flags          []string // of the gateway
+	flags          []string // additional gateway flags
 }
 
 var classUses = []classUse{
@@ -28,7 +28,7 @@ var classUses = []classUse{
 	{name: "packaging begins after 14 MiB", flags: []string{"--epoch-bytes", "14MiB"}},
 }
 
-// source returns the file of u as it is built.
+// source returns the content of u.file with the replacement applied.
 func (u classUse) source(root string) ([]byte, error) {
 	b, err := os.ReadFile(filepath.Join(root, u.file))
 	if n := strings.Count(string(b), u.old); err == nil && n != 1 {
@@ -55,7 +55,8 @@ func (u classUse) build(ctx context.Context, root, path string) error {
 	return err
 }
 
-// measureClasses runs the first sync of programs with each use in turn: on loopback in rounds, and once on a slow link.
+// measureClasses runs the first sync of the "programs" image with each variant: o.rounds times on loopback, and once on a
+// slow link.
 func measureClasses(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {

@@ -11,14 +11,14 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// benchLine is a line that a benchmark of the codec prints: its name, and its figures with their units.
+// These patterns extract the name and the measurements from a line of the codec benchmarks' output.
 var (
 	benchLine = regexp.MustCompile(`(?m)^Benchmark(Encode|Scattered|Yardstick)/(\S+)-\d+\s+(.*)$`)
 	benchRate = regexp.MustCompile(`([\d.]+) core-MB/s`)
 	benchWire = regexp.MustCompile(`([\d.]+) wire/host`)
 )
 
-// measureCodec runs the benchmarks of packaging and lists MB of host writes a second of one core.
+// measureCodec runs the packaging benchmarks and lists their throughput in MB of host writes per second and core.
 func measureCodec(ctx context.Context) (table string, err error) {
 	root, err := harness.Root()
 	if err != nil {

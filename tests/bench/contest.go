@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// contest compares the first server with the others, cell by cell and round by round in turn.
+// contest compares the first server with the others. The servers take turns within each cell and round.
 type contest struct {
 	job     string
-	servers []*process // ours first
+	servers []*process // Weir first
 	cells   []string
 	load    func(ctx context.Context, p *process, cell int) (figure, error)
 }
 
-// table runs the contest and prints rates, ratios of rates, and processor time per request. A server that can not do a
+// table runs the contest and prints the rates, their ratios, and the CPU time per request. A server that cannot run a
 // cell gets a dash.
 func (c contest) table(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
@@ -45,7 +45,7 @@ func (c contest) table(ctx context.Context, o options) (string, error) {
 	return b.String(), nil
 }
 
-// run returns the figures of each server, one for each round; none for a server that can not do the cell.
+// run returns each server's results, one per round. A server that cannot run the cell has none.
 func (c contest) run(ctx context.Context, o options, cell int) ([][]figure, error) {
 	figures := make([][]figure, len(c.servers))
 	broken := make([]error, len(c.servers))
@@ -95,7 +95,7 @@ func column(all []figure, get func(figure) float64) []float64 {
 	return v
 }
 
-// medianRatio is the median, over the rounds, of our rate by theirs.
+// medianRatio returns the median, over the rounds, of Weir's rate divided by the other server's.
 func medianRatio(ours, theirs []figure) string {
 	if len(theirs) == 0 {
 		return "–"
@@ -107,7 +107,7 @@ func medianRatio(ours, theirs []figure) string {
 	return fmt.Sprintf("%.2f", median(v))
 }
 
-// stopAll stops servers and says what went wrong.
+// stopAll stops the servers and joins their errors.
 func stopAll(servers []*process) error {
 	var errs []error
 	for _, s := range servers {

@@ -36,7 +36,7 @@ func measureContinuous(ctx context.Context, o options) (table string, err error)
 		sum[1]/sum[0], strings.TrimSuffix(machine(), ".")), nil
 }
 
-// sentBySteps runs all steps and returns what was sent for each, in KiB.
+// sentBySteps runs all steps and returns the KiB sent for each.
 func sentBySteps(ctx context.Context, d *harness.Daemon, mnt string, spread bool) (steps []string, sent map[string]float64, err error) {
 	root, err := harness.Root()
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	cutoverLoad   = 8 * time.Second  // that hosts write before a cutover begins
-	followingTime = 10 * time.Minute // in which the provider has to have what the volume is filled with
+	cutoverLoad   = 8 * time.Second  // how long hosts write before the cutover starts
+	followingTime = 10 * time.Minute // timeout for replicating the volume's initial content
 )
 
 // cutoverCase is a group that is cut over while hosts write to it.
@@ -35,7 +35,8 @@ var (
 	cutoverSteps = []string{"drain", "hold", "commit", "verify", "fence", "promote", "serve", "start"}
 )
 
-// measureCutover cuts groups over under load and prints how long their writes waited, by step, beside what was estimated before.
+// measureCutover cuts groups over under load. It prints how long writes were paused, in total and by step, next to Weir's
+// prior estimate.
 func measureCutover(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d cutover`, %s\n\n", o.rounds, machine())
@@ -67,14 +68,14 @@ func measureCutover(ctx context.Context, o options) (string, error) {
 			line = append(line, text)
 		}
 		row(&b, line)
-		fmt.Fprintln(os.Stderr, strings.Join(line, " | ")) // each takes minutes
+		fmt.Fprintln(os.Stderr, strings.Join(line, " | ")) // show progress, because each case takes minutes
 	}
 	fmt.Print(b.String())
 	return b.String(), nil
 }
 
-// cutoverRun makes a volume of which every block is written, has it followed, and cuts it over under load. It returns what was
-// estimated just before, too.
+// cutoverRun fills a volume, waits for it to replicate, and cuts it over under load. It also returns the estimate made
+// just before the cutover.
 func cutoverRun(ctx context.Context, o options, c cutoverCase) (plan api.MigrationPlan, m api.Migration, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
@@ -104,7 +105,7 @@ func cutoverRun(ctx context.Context, o options, c cutoverCase) (plan api.Migrati
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = runFio(loading, s.uri, c.load, 600) // its volume is taken away
+		_, _ = runFio(loading, s.uri, c.load, 600) // fio fails when the cutover removes its volume
 	}()
 	defer func() { end(); <-ended }()
 	return cutOver(ctx, d, in)

@@ -1,12 +1,13 @@
-// Command bench measures Weir beside other servers on the machine that it runs on, and counts what Weir sends.
+// Command bench compares Weir's performance with that of other servers on the local machine, and counts the bytes that
+// Weir sends.
 //
 //	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] cells writes neighbours paused cpu latency
 //	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] nbd-alone iscsi-alone
 //	go run ./tests/bench [-rounds N] [-log-bytes N] [-out FILE] start
 //	go run ./tests/bench [-out FILE] sustained scattered extents wire
 //
-// Servers that are compared run cell by cell and round by round in turn, so that all of them meet the same noise; what
-// counts are the ratios within a round, of which the median is printed.
+// The servers take turns within each cell (one fio job) and round, so that all see the same noise. The result is the
+// median of the ratios within each round.
 //
 //	cells       fio's NBD engine against nbdkit file, nbdkit null, qemu-nbd, and Weir with replication and a disk
 //	writes      writes of fresh data with replication against nbdkit file, both synced and both cached
@@ -27,5 +28,5 @@
 //	classes     the same with and without each use of the class of a write
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //
-// With -out the tables replace those of earlier runs in FILE, between the marks that name them.
+// With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end JOB -->" in FILE.
 package main

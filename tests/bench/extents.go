@@ -15,10 +15,10 @@ import (
 
 const (
 	extentsVolume = 1 << 40  // bytes
-	extentsWrites = 10 << 20 // anywhere, so that nearly all are extents of their own
+	extentsWrites = 10 << 20 // at random offsets, so that nearly all become separate extents
 )
 
-// The bound on memory: a part for the group, and one for each extent.
+// The memory bound, in bytes: a fixed amount for the group, plus an amount for each active or sealed extent.
 const (
 	extentsFixed  = 128 << 20
 	extentsActive = 64
@@ -33,7 +33,7 @@ func measureExtents(_ context.Context, _ options) (string, error) {
 		return "", err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	// An epoch takes a quarter of the budget at most, and all extents are to be in one.
+	// An epoch can use at most a quarter of the budget, and all extents must fit in one epoch.
 	budget := int64(8 << 30)
 	pool := intercept.NewPool(intercept.PoolOptions{LogBudget: budget, MemoryBytes: budget})
 	g, err := intercept.Create(filepath.Join(dir, "group"), intercept.Options{Pool: pool, EpochBytes: budget / 4,
@@ -53,7 +53,7 @@ func measureExtents(_ context.Context, _ options) (string, error) {
 		}
 	}
 	active := heap() - before
-	list, _, err := v.Uncommitted(0, 1<<30) // a sample: neighbours are one there
+	list, _, err := v.Uncommitted(0, 1<<30) // a sample, in which adjacent extents are merged
 	if err != nil {
 		return "", err
 	}
@@ -82,7 +82,7 @@ func measureExtents(_ context.Context, _ options) (string, error) {
 // heap returns the bytes in use after a collection.
 func heap() int64 {
 	runtime.GC()
-	runtime.GC() // what the first one finalised
+	runtime.GC() // collects the objects that the first run finalized
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)

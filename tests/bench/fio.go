@@ -12,25 +12,25 @@ import (
 	"time"
 )
 
-// fioGrace is how much longer than asked for fio may run before it is taken for stuck.
+// fioGrace is how long fio may overrun its run time before it is considered stuck.
 const fioGrace = 2 * time.Minute
 
-// onePass ends a cell when so much is written, not by time: more than this a log need not have room for at once. What
-// holds for longer is measured by job sustained.
+// onePass ends a cell after 1 GiB instead of after a fixed time, because the log need not hold more than that at once.
+// The job "sustained" measures longer runs.
 const onePass = "--io_size=1g"
 
-// fioSide is what fio says of its reads or its writes.
+// fioSide is fio's result for either reads or writes.
 type fioSide struct {
 	IOPS    float64 `json:"iops"`
 	Total   float64 `json:"total_ios"`
-	Bytes   float64 `json:"bw_bytes"` // a second
+	Bytes   float64 `json:"bw_bytes"` // per second
 	Latency struct {
 		Max        float64            `json:"max"`        // ns
 		Percentile map[string]float64 `json:"percentile"` // ns
 	} `json:"clat_ns"`
 }
 
-// fioResult is what fio says of its one job.
+// fioResult is fio's result for its only job.
 type fioResult struct {
 	Error int
 	Read  fioSide
@@ -53,7 +53,8 @@ func fio(ctx context.Context, s *server, c cell, seconds int) (rate float64, err
 	return r.Read.IOPS + r.Write.IOPS, err
 }
 
-// runFio runs c on the export at uri. As a process the job would begin a session, which the kernel schedules apart from the servers.
+// runFio runs c on the export at uri. It passes --thread, because a job process would start a new session, which the
+// kernel schedules separately from the servers.
 func runFio(ctx context.Context, uri string, c cell, seconds int) (fioResult, error) {
 	args := append([]string{"--name=cell", "--ioengine=nbd", "--uri=" + uri, "--size=1g", "--randrepeat=0",
 		"--norandommap", "--thread", "--output-format=json"}, c.args...)

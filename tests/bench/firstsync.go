@@ -17,17 +17,17 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// transfer is what it took to bring an image to the other side.
+// transfer is the measured cost of copying an image to the standby site.
 type transfer struct {
 	took   time.Duration
 	sent   int64    // bytes
 	stored int64    // bytes written to files
-	cpu    []string // seconds, of each process
-	memory []string // MiB at most, of each process
-	stolen float64  // share of all processors, also while the run was set up and checked
+	cpu    []string // CPU seconds of each process
+	memory []string // peak MiB of each process
+	stolen float64  // steal time as a fraction of all CPUs, including setup and verification
 }
 
-// carrier is one way to do that; dir is an empty folder.
+// carrier is one method of copying an image. Its run function gets an empty directory.
 type carrier struct {
 	name  string
 	cores int // 0: all
@@ -81,7 +81,7 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 	return b.String(), nil
 }
 
-// megabytes leaves a cell empty for nothing.
+// megabytes formats n bytes as MB, or returns "" if n is 0.
 func megabytes(n int64) string {
 	if n == 0 {
 		return ""
@@ -116,11 +116,11 @@ func (c carrier) measure(ctx context.Context, dir, image string) (t transfer, er
 	return t, errors.Join(err, loadErr)
 }
 
-// firstSync brings an image through a gateway and a node to a standby disk, and compares that.
+// firstSync copies an image through a gateway and a node to a standby disk, and verifies the disk.
 type firstSync struct {
 	options
-	flags []string // of the gateway
-	adopt bool     // the image becomes the volume where it lies; otherwise it is written over NBD
+	flags []string // additional gateway flags
+	adopt bool     // adopt the image in place instead of writing it over NBD
 }
 
 func (f firstSync) run(ctx context.Context, dir, image string) (t transfer, err error) {
@@ -158,7 +158,7 @@ func (f firstSync) run(ctx context.Context, dir, image string) (t transfer, err 
 	return t, err
 }
 
-// send returns the time from the first write, or the adoption, until the disk shows all.
+// send returns the time from the first write, or from the adoption, until the standby disk is complete.
 func (f firstSync) send(ctx context.Context, gateway *harness.Daemon, image, disk string) (time.Duration, error) {
 	weir := func(args ...string) []string {
 		return append(append([]string{f.binary}, args...), "--data", gateway.Data)
@@ -182,7 +182,7 @@ func (f firstSync) send(ctx context.Context, gateway *harness.Daemon, image, dis
 	return time.Since(began), nil
 }
 
-// note adds what a process has used so far.
+// note adds a process's CPU time, peak memory and written bytes to t.
 func (t *transfer) note(pid int) error {
 	cpu, err := (&process{pid: pid}).cpu()
 	kib, peakErr := procNumber(pid, "status", "VmHWM:")
@@ -192,7 +192,7 @@ func (t *transfer) note(pid int) error {
 	return errors.Join(err, peakErr, ioErr)
 }
 
-// procNumber returns the number after a label in a file of a process.
+// procNumber returns the number that follows label in /proc/PID/file.
 func procNumber(pid int, file, label string) (n int64, err error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 	if err == nil {
@@ -202,13 +202,13 @@ func procNumber(pid int, file, label string) (n int64, err error) {
 	return n, err
 }
 
-// Write counts what is sent.
+// Write counts the bytes as sent and discards them.
 func (t *transfer) Write(p []byte) (int, error) {
 	t.sent += int64(len(p))
 	return len(p), nil
 }
 
-// zstdAt only compresses: nothing is sent, expanded or stored.
+// zstdAt returns a baseline that only compresses the image. Nothing is sent, decompressed or stored.
 func zstdAt(level string) func(context.Context, string, string) (transfer, error) {
 	return func(ctx context.Context, _, image string) (t transfer, err error) {
 		cmd, began := exec.CommandContext(ctx, "zstd", level, "-T0", "--stdout", image), time.Now()
@@ -221,9 +221,9 @@ func zstdAt(level string) func(context.Context, string, string) (transfer, error
 	}
 }
 
-// diskAlone writes the image once, past the page cache.
+// diskAlone is a baseline that writes the image once with direct I/O.
 func diskAlone(ctx context.Context, dir, image string) (t transfer, err error) {
-	if _, err := harness.Run(ctx, "cksum", image); err != nil { // so that it is cached
+	if _, err := harness.Run(ctx, "cksum", image); err != nil { // load the image into the page cache
 		return t, err
 	}
 	var st unix.Stat_t
@@ -236,7 +236,7 @@ func diskAlone(ctx context.Context, dir, image string) (t transfer, err error) {
 	return t, err
 }
 
-// plainCopy writes what is no hole to a file, at 1 Gbit/s.
+// plainCopy is a baseline that copies the image's allocated ranges to a file over NBD at 1 Gbit/s.
 func plainCopy(ctx context.Context, dir, image string) (t transfer, err error) {
 	var st unix.Stat_t
 	disk := filepath.Join(dir, "copy.raw")

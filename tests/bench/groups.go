@@ -19,7 +19,7 @@ import (
 // twoSites is a node and a gateway, each in a process of its own.
 type twoSites struct{ node, gateway *harness.Daemon }
 
-// withTwoSites starts them with further flags, calls use, and removes everything.
+// withTwoSites starts a node and a gateway with the given additional flags, calls use, and cleans up.
 func withTwoSites(ctx context.Context, o options, node, gateway []string, use func(*twoSites) error) (err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
@@ -107,7 +107,7 @@ func (s *twoSites) writeOnce(ctx context.Context, volumes []string) error {
 	return nil
 }
 
-// idle lets d pass, and returns processor, memory and disk of both daemons over another d.
+// idle waits for d, and then measures both daemons' CPU use over another d, and their memory and disk use at the end.
 func (s *twoSites) idle(ctx context.Context, d time.Duration) (figures []string, err error) {
 	daemons := []*harness.Daemon{s.gateway, s.node}
 	var used [2][2]time.Duration
@@ -134,13 +134,13 @@ func (s *twoSites) idle(ctx context.Context, d time.Duration) (figures []string,
 	return figures, nil
 }
 
-// statusMiB reads a size of proc_pid_status(5).
+// statusMiB returns a size field of proc_pid_status(5) in MiB.
 func statusMiB(d *harness.Daemon, field string) (string, error) {
 	kib, err := procNumber(d.PID(), "status", field)
 	return fmt.Sprint(kib >> 10), err
 }
 
-// commitTime is how long a flushed write of 4 KiB takes in mode sync.
+// commitTime returns the median time, in ms, of a flushed 4 KiB write in sync mode.
 func (s *twoSites) commitTime(ctx context.Context) (string, error) {
 	if _, err := s.gateway.Client.SetGroupMode(ctx, api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		return "", err

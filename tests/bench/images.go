@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// imageKind is content of a disk that is sent for the first time.
+// imageKind is a kind of disk content for the first sync benchmarks.
 type imageKind struct {
 	name string
 	make func(ctx context.Context, path string, size int64) error
@@ -22,7 +22,7 @@ type imageKind struct {
 
 var imageKinds = []imageKind{{"programs", makePrograms}, {"random", makeRandom}}
 
-// in returns the path of the image, which is made in dir unless it is there, or the options name a folder that keeps it.
+// in returns the image's path in o.images, or in dir if o.images is empty. It creates the image if it does not exist.
 func (k imageKind) in(ctx context.Context, o options, dir string) (string, error) {
 	path := filepath.Join(cmp.Or(o.images, dir), fmt.Sprintf("%s-%d.raw", k.name, o.imageMiB))
 	if _, err := os.Stat(path); err == nil {
@@ -43,7 +43,7 @@ func makeRandom(_ context.Context, path string, size int64) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// makePrograms makes an ext4 file system of which the first files of this machine's /usr fill seven eighths.
+// makePrograms creates an ext4 image and fills seven eighths of it with files from the local /usr.
 func makePrograms(ctx context.Context, path string, size int64) (err error) {
 	tree, left := path+".files", size/8*7
 	defer func() { err = errors.Join(err, os.RemoveAll(tree)) }()
@@ -56,7 +56,7 @@ func makePrograms(ctx context.Context, path string, size int64) (err error) {
 		}
 		b, err := os.ReadFile(name)
 		if err != nil || int64(len(b)) > left {
-			return nil // there are others
+			return nil // skip this file
 		}
 		left -= int64(len(b)+4095) &^ 4095
 		to := filepath.Join(tree, name)

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// medianInterval returns the bounds between which the median of what v are samples of lies with a probability of at least
-// 95 %, whatever its distribution: the k-th smallest and the k-th largest value, where fewer than k of n samples lie on one
-// side of the median with a probability of at most 2.5 % (the sign test). With fewer than six samples there are no such
-// values, and the least and the greatest are returned.
+// medianInterval returns a distribution-free confidence interval of at least 95 % for the median of the population from
+// which v was sampled (the sign test). The bounds are the k-th smallest and k-th largest samples, where k is chosen so
+// that the probability of fewer than k samples on one side of the median is at most 2.5 %. With fewer than six samples no
+// such k exists, and it returns the minimum and maximum.
 func medianInterval(v []float64) (low, high float64) {
 	s := slices.Sorted(slices.Values(v))
 	n, k, below := len(s), 0, 0.0

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// iscsiCell is one kind of load; our own initiator makes it, the same for all targets.
+// iscsiCell is one kind of load. Weir's test initiator generates it in the same way for all targets.
 type iscsiCell struct {
 	name  string
 	write bool
@@ -33,17 +33,17 @@ var iscsiCells = []iscsiCell{
 	{"seq read 128k qd8", false, 128 << 10, 8, true}, {"seq write 128k qd8", true, 128 << 10, 8, true},
 }
 
-// iscsiBytes is the size of each volume; less than for NBD, since tgtd's lies in a memory file system.
+// iscsiBytes is the size of each volume. It is smaller than for NBD, because tgtd's volume is in a tmpfs.
 const iscsiBytes = 256 << 20
 
-// lun is where a target has its volume.
+// lun addresses a volume on an iSCSI target.
 type lun struct {
 	iqn string
 	lun byte
 }
 
-// measureISCSIAlone compares the bare iSCSI target, and the target with a volume behind it, with Debian's tgtd on a file in
-// memory.
+// measureISCSIAlone compares Weir's iSCSI target, both bare and with a real volume, against Debian's tgtd serving a file
+// in memory.
 func measureISCSIAlone(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("/dev/shm", "weir-bench-")
 	if err != nil {

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// latencyCell writes 4 KiB at depth 1, 4000 times a second: a pace that every server holds, below the one at which
-// background work waits for a pause of the frontends, so that all of it runs beside the writes.
+// latencyCell writes 4 KiB at queue depth 1, 4000 times a second. Every server can sustain this rate, and it is too low
+// to make background work yield to the frontends, so that work runs concurrently with the writes.
 var latencyCell = cell{"randwrite 4k qd1, 4000/s", []string{"--rw=randwrite", "--bs=4k", "--iodepth=1", "--rate_iops=4000", "--refill_buffers=1"}}
 
-// latencyModes are what runs beside the writes. The first one is what the others are compared with.
+// latencyModes select the background work that runs during the writes. The first mode is the baseline.
 var latencyModes = []struct {
 	name string
 	args func(dir string) []string
@@ -27,7 +27,7 @@ var latencyModes = []struct {
 
 var percentiles = []string{"50.000000", "99.000000", "99.900000"}
 
-// measureLatency measures how long a 4 KiB write takes beside sealing, destaging and packaging.
+// measureLatency measures the latency of a 4 KiB write during sealing, destaging and packaging.
 func measureLatency(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d latency`, %s\n\n", o.seconds, o.rounds, machine())

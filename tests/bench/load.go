@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// machineLoad is what the machine had done by a moment.
+// machineLoad is a sample of the machine's cumulative CPU and disk counters.
 type machineLoad struct {
 	at          time.Time
 	idle, total uint64            // ticks of all processors
-	stolen      uint64            // of total, by a hypervisor
+	stolen      uint64            // the part of total that is steal time
 	disks       map[string]uint64 // ms that each whole disk was busy
 }
 
@@ -29,13 +29,13 @@ func readLoad() (machineLoad, error) {
 		if err != nil {
 			return l, fmt.Errorf("/proc/stat: %w", err)
 		}
-		if i == 3 || i == 4 { // idle, and idle for a disk
+		if i == 3 || i == 4 { // idle and iowait
 			l.idle += n
 		}
 		if i == 7 {
 			l.stolen = n
 		}
-		if i < 8 { // guests are counted as users too
+		if i < 8 { // the later fields, guest time, are already included in user time
 			l.total += n
 		}
 	}
@@ -58,7 +58,7 @@ func readLoad() (machineLoad, error) {
 	return l, nil
 }
 
-// since returns which share of all processors was busy since before, and which share of the time the busiest disk was.
+// since returns the utilization of all CPUs and of the busiest disk since before, as fractions.
 func (l machineLoad) since(before machineLoad) (processors, disk float64) {
 	if n := l.total - before.total; n > 0 {
 		processors = 1 - float64(l.idle-before.idle)/float64(n)
@@ -72,7 +72,7 @@ func (l machineLoad) since(before machineLoad) (processors, disk float64) {
 	return processors, disk
 }
 
-// stolenSince returns which share of all processors a hypervisor has given to others since before.
+// stolenSince returns the steal time since before, as a fraction of all CPU time.
 func (l machineLoad) stolenSince(before machineLoad) float64 {
 	return float64(l.stolen-before.stolen) / float64(max(l.total-before.total, 1))
 }

@@ -14,19 +14,19 @@ import (
 )
 
 type options struct {
-	nodeDir string // has the node of withTwoSites; "": it lies beside the gateway
-	export  int64  // bytes of the exports of weirUp and peer
+	nodeDir string // directory for the node of withTwoSites; "" puts it next to the gateway
+	export  int64  // size in bytes of the exports of weirUp and peer
 	seconds int
 	rounds  int
 	cells   string // substring of the cells to run
 	out     string
 	binary  string
-	writes  string // of job sustained
+	writes  string // write mode for the job "sustained"
 
-	logBytes int64 // of log that job start fills
+	logBytes int64 // bytes of log that the job "start" writes
 
-	imageMiB int64  // of job first-sync
-	images   string // folder that keeps them
+	imageMiB int64  // image size for the job "first-sync"
+	images   string // directory that keeps the images between runs
 }
 
 func main() {
@@ -123,7 +123,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 	return nil
 }
 
-// checkMarks makes sure that the file has a place for the table of each job before the time for it is spent.
+// checkMarks verifies that the output file has markers for each job, before any time is spent on measuring.
 func checkMarks(path string, jobs []string) error {
 	if path == "" {
 		return nil
@@ -140,7 +140,7 @@ func checkMarks(path string, jobs []string) error {
 	return nil
 }
 
-// cutSection returns what is before and behind the section of name, its marks included.
+// cutSection returns the text before and after the named section. The markers are part of head and foot.
 func cutSection(text, name string) (head, foot string, err error) {
 	first, last := "<!-- begin "+name+" -->\n", "<!-- end "+name+" -->\n"
 	head, rest, found := strings.Cut(text, first)

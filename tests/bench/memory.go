@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// measureMemory writes as fast as it goes to a gateway and a node with their least memory, until all is committed.
+// measureMemory measures the peak memory of a gateway and a node at their minimum memory settings. It writes at full
+// speed and waits until everything is committed.
 func measureMemory(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d memory`, %s\n\n", o.seconds, machine())

@@ -16,10 +16,10 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// flood is what the neighbour writes.
+// flood is the load of the noisy neighbour.
 var flood = cell{"flood", []string{"--rw=write", "--bs=1m", "--iodepth=4", "--refill_buffers=1"}}
 
-// fioStart is how long fio takes until it writes; the small writes are counted from then on.
+// fioStart is the time that fio needs to start writing. The small writes begin after this delay.
 const fioStart = 300 * time.Millisecond
 
 // neighbourhood is two exports on one disk.
@@ -52,7 +52,7 @@ func measureNeighbours(ctx context.Context, o options) (string, error) {
 	return b.String(), nil
 }
 
-// startNeighbourhood starts Weir with a second volume, or without one two nbdkits.
+// startNeighbourhood starts Weir with volume as a second volume, or two nbdkit servers if volume is "".
 func startNeighbourhood(ctx context.Context, o options, dir, volume, writes string) (neighbourhood, error) {
 	if volume != "" {
 		d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--writes", writes, "--volume", fmt.Sprintf("%s:%d", volume, exportBytes))
@@ -109,7 +109,7 @@ func neighbours(ctx context.Context, o options, volume, writes string) (line []s
 		fmt.Sprintf("%.0f", together.Write.Bytes/1e6), fmt.Sprintf("%.0f", free.Write.Bytes/1e6)}, err
 }
 
-// flushedWrites writes 4 KiB and flushes, again and again, and returns how many ms each pair took.
+// flushedWrites repeatedly writes 4 KiB and flushes, and returns the duration of each pair in ms.
 func flushedWrites(ctx context.Context, uri string, seconds int) (took []float64, err error) {
 	at, err := client.ParseURI(uri)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// measureNight counts what each step of the night workload costs, beside zstd --patch-from between the volume's images. -cell weir leaves zstd out.
+// measureNight counts the bytes sent for each step of the night workload, and compares them with zstd --patch-from
+// between images of the volume. The flag "-cell weir" skips zstd.
 func measureNight(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
@@ -75,7 +76,7 @@ func nightTable(ctx context.Context, d *harness.Daemon, mnt string, peer func() 
 	return b.String(), nil
 }
 
-// patchFrom copies an export to dir, and returns what zstd needs for it given the copy of the call before, KiB.
+// patchFrom copies an export to dir, and returns the size in KiB of a zstd patch against the previous call's copy.
 func patchFrom(ctx context.Context, export, dir string) (float64, error) {
 	old, now, patch := filepath.Join(dir, "old"), filepath.Join(dir, "new"), filepath.Join(dir, "patch")
 	if _, err := harness.Run(ctx, "nbdcopy", export, now); err != nil {

@@ -21,25 +21,25 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-const packagedBytes = 1536 << 20 // of the volume
+const packagedBytes = 1536 << 20 // size of the volume
 
-// patchFromXFS is what zstd --patch-from with the whole old image in memory needs for each step on XFS, KiB; measured once,
-// offline. Those of ext4 are in reference.
+// patchFromXFS is the size in KiB of each step on XFS with zstd --patch-from and the whole old image in memory. It was
+// measured once, offline. The variable reference has the figures for ext4.
 var patchFromXFS = map[string]float64{
 	"01-touch": 210, "02-chmod": 190, "03-edit": 105, "04-inplace": 103, "05-sqlite-update": 138, "06-sqlite-checkpoint": 99,
 	"07-pgbench": 1062, "08-pg-checkpoint": 1161, "09-log": 156, "10-log": 155, "11-git": 5080, "12-copy": 444,
 	"13-random": 29402, "14-delete": 189,
 }
 
-// variant is one way to package, over all steps.
+// variant is one encoder configuration, with its totals over all steps.
 type variant struct {
 	name  string
 	enc   *codec.Encoder
-	wire  int64 // of all steps but the incompressible one, bytes
+	wire  int64 // bytes sent for all steps except the incompressible one
 	host  int64
 	work  time.Duration // processor time
-	bytes int64         // of the latest step
-	anew  bool          // a new encoder for each step, which has read nothing: the gateway was restarted
+	bytes int64         // bytes sent for the latest step
+	anew  bool          // use a new encoder with an empty index for each step, as after a gateway restart
 }
 
 func variants() []*variant {
@@ -50,8 +50,8 @@ func variants() []*variant {
 	return append(list, &variant{name: "balanced, just restarted", anew: true})
 }
 
-// measurePackaging runs the wire workload on file systems in files, and packages the difference that each step made: at each
-// sensitivity, with an index of a thousandth of the volume alone, and by a gateway that was started before each step.
+// measurePackaging runs the wire workload on file system images and packages each step's changes in several ways: at each
+// sensitivity, with an index limited to a thousandth of the volume, and as a gateway would just after a restart.
 func measurePackaging(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
@@ -160,7 +160,7 @@ func packageSteps(ctx context.Context, b *strings.Builder, w *wire.Workload, pat
 	return nil
 }
 
-// printFigures prints those of a step, or of all, and returns them as cells.
+// printFigures prints the figures of one step, or the totals, and returns them as table cells.
 func printFigures(name string, changed int64, list []*variant, patch float64, of func(*variant) int64) []string {
 	line := []string{name, fmt.Sprint(changed / 1024)}
 	for _, v := range list {
@@ -171,7 +171,7 @@ func printFigures(name string, changed int64, list []*variant, patch float64, of
 	return line
 }
 
-// snapshotImage copies what the file system has written to its image.
+// snapshotImage syncs the file system and copies its image.
 func snapshotImage(ctx context.Context, w *wire.Workload, path, to string) error {
 	if _, err := harness.Run(ctx, "sync", "-f", w.Dir); err != nil {
 		return err
@@ -180,7 +180,8 @@ func snapshotImage(ctx context.Context, w *wire.Workload, path, to string) error
 	return err
 }
 
-// packageStep packages the difference of two images in all ways, and returns how many bytes of leaf blocks differ.
+// packageStep packages the difference between two images with every variant, and returns the total size of the 4 KiB
+// blocks that differ.
 func packageStep(ctx context.Context, list []*variant, path string, counts bool) (changed int64, err error) {
 	old, err := os.Open(path + ".old")
 	if err != nil {
@@ -214,7 +215,7 @@ func packageStep(ctx context.Context, list []*variant, path string, counts bool)
 	return changed, nil
 }
 
-// encode packages one epoch; all old content is known to the index before, unless the encoder is new.
+// encode packages one epoch. Unless v.anew is set, it first adds all the old content to the encoder's index.
 func (v *variant) encode(ctx context.Context, c codec.VolumeChange, changed int64) error {
 	ch := []codec.VolumeChange{c}
 	if v.anew {
@@ -237,17 +238,17 @@ func (v *variant) encode(ctx context.Context, c codec.VolumeChange, changed int6
 	return err
 }
 
-// processTime is the processor time of this process: the pieces of an epoch are packaged on several threads.
+// processTime returns the CPU time of the whole process, because an epoch is packaged on several threads.
 func processTime() (time.Duration, error) {
 	var t unix.Timespec
 	err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t)
 	return time.Duration(t.Nano()), err
 }
 
-// imageView is an image as a codec.View.
+// imageView adapts an image file to codec.View.
 type imageView struct{ f *os.File }
 
-// ReadAt implements codec.View: behind the end there are zeroes.
+// ReadAt implements codec.View. Bytes beyond the end of the file read as zeroes.
 func (v imageView) ReadAt(p []byte, off int64) error {
 	n, err := v.f.ReadAt(p, off)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -257,7 +258,7 @@ func (v imageView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// differing lists the leaf blocks that differ.
+// differing lists the 4 KiB blocks that differ.
 func differing(old, now codec.View) (xs []codec.Extent, err error) {
 	const block, window = 4096, 1 << 20
 	a, b := make([]byte, window), make([]byte, window)

@@ -20,13 +20,13 @@ type nbdProcess struct {
 	settle func(ctx context.Context) error // nil: nothing to wait for
 }
 
-// ours makes a running daemon one of the servers of a contest.
+// ours wraps a running Weir daemon as a server for a contest.
 func ours(name string, d *harness.Daemon, replication bool) nbdProcess {
 	return nbdProcess{process: &process{name: name, addr: d.Addresses.NBD, pid: d.PID(), stop: d.Stop}, uri: uriOf(d),
 		settle: func(ctx context.Context) error { return settled(ctx, d, replication) }}
 }
 
-// peer starts a server on a file of its own in dir, or on nothing.
+// peer starts the named third-party server on a new file in dir. "nbdkit null" does not use the file.
 func peer(ctx context.Context, o options, dir, name string) (nbdProcess, error) {
 	file := filepath.Join(dir, strings.ReplaceAll(name, " ", "-")+".raw")
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
@@ -52,8 +52,8 @@ func peer(ctx context.Context, o options, dir, name string) (nbdProcess, error) 
 	return nbdProcess{process: p, uri: "nbd://" + addr}, nil
 }
 
-// measurePaused runs all cells with replication off, beside servers that do nothing but write to a file, and beside
-// nbdkit's null plugin, which does nothing at all.
+// measurePaused runs all cells with replication off. It compares Weir with servers that only write to a file, and with
+// nbdkit's null plugin, which discards the data.
 func measurePaused(ctx context.Context, o options) (string, error) {
 	return duel(ctx, o, "paused", cells, func(dir string) ([]nbdProcess, error) {
 		d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--replication", "off")
@@ -64,8 +64,8 @@ func measurePaused(ctx context.Context, o options) (string, error) {
 	})
 }
 
-// measureCPU measures the processor time of the server for one 4 KiB write: logged and classified, and with all that
-// replication does on the same machine.
+// measureCPU measures the server's CPU time per 4 KiB write: once with only logging and classification, and once with
+// full replication on the same machine.
 func measureCPU(ctx context.Context, o options) (string, error) {
 	small := slices.DeleteFunc(slices.Clone(cells), func(c cell) bool {
 		return !strings.HasPrefix(c.name, "randwrite 4k") || strings.Contains(c.name, "fsync")
@@ -84,7 +84,7 @@ func measureCPU(ctx context.Context, o options) (string, error) {
 	})
 }
 
-// withPeers adds servers to all.
+// withPeers starts the named third-party servers and appends them to all.
 func withPeers(ctx context.Context, o options, dir string, all []nbdProcess, names ...string) ([]nbdProcess, error) {
 	for _, name := range names {
 		p, err := peer(ctx, o, dir, name)
@@ -96,9 +96,9 @@ func withPeers(ctx context.Context, o options, dir string, all []nbdProcess, nam
 	return all, nil
 }
 
-// duel runs a contest of the servers that start starts, the first one being ours, each with all blocks written before.
-// What start returns is stopped, also when it fails. The processor time is that until fio ends; what a server does
-// afterwards is waited for and not counted.
+// duel runs a contest between the servers that start returns, of which the first must be Weir. It fills each export
+// first. It stops the servers even if start also returns an error. CPU time is counted until fio ends; duel waits for
+// later background work but does not count it.
 func duel(ctx context.Context, o options, job string, list []cell, start func(dir string) ([]nbdProcess, error)) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {

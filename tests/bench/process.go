@@ -40,7 +40,7 @@ func startProcess(ctx context.Context, name, addr string, argv ...string) (*proc
 	return p, nil
 }
 
-// tick is the unit of processor time in /proc (proc(5), USER_HZ is 100 on every architecture that Go has).
+// tick is the unit of CPU time in /proc (proc(5); USER_HZ is 100 on every architecture that Go supports).
 const tick = 10 * time.Millisecond
 
 // cpu returns the processor time that the process has used, user and system, all threads (proc(5): fields 14 and 15 of
@@ -60,14 +60,14 @@ func (p *process) cpu() (time.Duration, error) {
 	return time.Duration(user+system) * tick, errors.Join(err1, err2)
 }
 
-// figure is what one server did in one cell of one round.
+// figure is one server's result for one cell in one round.
 type figure struct {
 	rate float64 // requests per second
-	cpu  float64 // microseconds of the server for each request
+	cpu  float64 // server CPU time per request, in microseconds
 }
 
-// watch runs load on p, which returns how many requests it made in which time, and reads the processor time that p
-// used for them.
+// watch calls load, which returns its number of requests and their duration, and measures the CPU time that p uses
+// meanwhile.
 func (p *process) watch(load func() (requests float64, took time.Duration, err error)) (figure, error) {
 	before, err := p.cpu()
 	if err != nil {
@@ -91,7 +91,7 @@ func errNothingDone(n float64) error {
 	return nil
 }
 
-// buildTool builds a program of this repository below dir, from the module in folder (relative to the root).
+// buildTool builds pkg into dir. folder is the directory of its module, relative to the repository's root.
 func buildTool(ctx context.Context, dir, folder, pkg string) (string, error) {
 	root, err := harness.Root()
 	if err != nil {

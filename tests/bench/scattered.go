@@ -21,11 +21,12 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// scatteredBlocks is how many blocks a row of job scattered changes: one in 32 of the export.
+// scatteredBlocks is the number of blocks that one run of the job "scattered" changes: one in 32 of the export.
 const scatteredBlocks = exportBytes / leaf.BlockSize / 32
 
-// measureScattered changes blocks all over a full volume, as a database does, and waits for the standby disk. A server's volumes are far
-// larger than the page cache, so that what such writes replace is seldom in it.
+// measureScattered changes random blocks of a full volume, as a database does, and waits for the standby disk. It also
+// measures with a cold page cache, because real volumes are far larger than the cache and the old blocks are rarely in
+// it.
 func measureScattered(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d scattered`, %s\n\n", o.rounds, machine())
@@ -39,7 +40,8 @@ func measureScattered(ctx context.Context, o options) (string, error) {
 	return b.String(), err
 }
 
-// withSlowDisk mounts a file system whose reads take a millisecond each, side by side, as those of network storage do. It needs root.
+// withSlowDisk mounts a file system that simulates network storage: each read takes a millisecond, and reads run in
+// parallel. It needs root.
 func withSlowDisk(ctx context.Context, use func(dir string) error) (err error) {
 	s, err := startForeign(ctx, "nbdkit", func(port string) []string {
 		return nbdkit(port, "--threads=32", "--filter=delay", "memory", "16G", "rdelay=1ms")
@@ -62,7 +64,7 @@ func withSlowDisk(ctx context.Context, use func(dir string) error) (err error) {
 	return use(m.Dir)
 }
 
-// scatterOn adds the rows of servers that have all their files below parent.
+// scatterOn measures with all of Weir's files under parent, and adds the rows to table.
 func scatterOn(ctx context.Context, o options, table *strings.Builder, name, parent string) (err error) {
 	dir, err := os.MkdirTemp(parent, "weir-bench-")
 	if err != nil {
@@ -107,7 +109,7 @@ func scatterOn(ctx context.Context, o options, table *strings.Builder, name, par
 	return nil
 }
 
-// scattering is the servers of job scattered.
+// scattering holds the daemon and client of the job "scattered".
 type scattering struct {
 	dir, disk string
 	weir      *harness.Daemon
@@ -115,7 +117,7 @@ type scattering struct {
 	order     []int // blocks that were not changed yet
 }
 
-// firstContent fills p with what a block has at first: half of it compresses.
+// firstContent fills p with a block's initial content, half of which is compressible.
 func firstContent(p []byte, block int) {
 	var seed [32]byte
 	binary.LittleEndian.PutUint64(seed[:], uint64(block))
@@ -136,7 +138,8 @@ func (s *scattering) fill() error {
 	return nil
 }
 
-// rate is in blocks a second, from the first write until the standby disk shows the last. Before, each file of the servers is prepared.
+// rate returns blocks per second, measured from the first write until the standby disk has the last. It first calls
+// prepare on each of Weir's files.
 func (s *scattering) rate(ctx context.Context, changed int, prepare func(*os.File) error) (float64, error) {
 	if len(s.order) < scatteredBlocks {
 		return 0, errors.New("too many rounds for the size of the export")
@@ -162,7 +165,7 @@ func (s *scattering) rate(ctx context.Context, changed int, prepare func(*os.Fil
 	return scatteredBlocks / time.Since(began).Seconds(), err
 }
 
-// diskRate is how many scattered blocks the disk gives to so many readers in a second.
+// diskRate returns the disk's random block reads per second with the given number of concurrent readers.
 func (s *scattering) diskRate(readers int) (float64, error) {
 	const reads = 2048
 	f, err := vfs.OS{}.OpenDirect(s.disk)
@@ -185,7 +188,7 @@ func (s *scattering) diskRate(readers int) (float64, error) {
 	return reads / time.Since(began).Seconds(), err
 }
 
-// eachFile leaves out what the servers remove meanwhile.
+// eachFile calls use for each regular file under dir. It skips files that are removed during the walk.
 func eachFile(dir string, use func(*os.File) error) error {
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type().IsRegular() {

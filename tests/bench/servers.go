@@ -18,8 +18,8 @@ import (
 
 const (
 	exportBytes = 1 << 30
-	settleMax   = 30 * time.Second // that one run's work may go on behind it, before the next run begins all the same
-	drainedLog  = 64 << 20         // bytes in the log from which on it counts as empty
+	settleMax   = 30 * time.Second // longest wait for a run's background work before the next run starts
+	drainedLog  = 64 << 20         // a log with at most this many bytes counts as empty
 )
 
 // server is one NBD server under measurement.
@@ -28,12 +28,12 @@ type server struct {
 	uri  string
 	stop func() error
 
-	// settle returns when nothing of earlier runs is under way any more; nil: nothing ever is. Without it the work that
-	// one run leaves behind would be counted against the next, and against the other servers.
+	// settle waits for the background work of earlier runs; it is nil for servers that have none. Otherwise that work
+	// would slow down the next run, including those of other servers.
 	settle func(ctx context.Context) error
 }
 
-// startServers starts all of them on loopback, each with 1 GiB whose blocks are written, in dir.
+// startServers starts all servers on loopback, each with a fully written 1 GiB export in dir.
 func startServers(ctx context.Context, o options, dir string) (all []*server, err error) {
 	defer func() {
 		if err != nil {
@@ -107,7 +107,7 @@ func startForeign(ctx context.Context, name string, args func(port string) []str
 	return s, nil
 }
 
-// startWeir starts `weir up` with a disk that follows, as people use it.
+// startWeir starts `weir up` with a standby disk, as in normal use.
 func startWeir(ctx context.Context, o options, dir string) (*server, error) {
 	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--disk", "v:raw:"+filepath.Join(dir, "weir.raw"))
 	if err != nil {
@@ -127,8 +127,8 @@ func weirUp(ctx context.Context, o options, dir string, args ...string) (*harnes
 
 func uriOf(d *harness.Daemon) string { return "nbd://" + d.Addresses.NBD + "/v" }
 
-// settled waits until what was written is in the base of the volume and, with replication, on the disk that follows; at
-// most settleMax. What takes longer is told and left alone.
+// settled waits until the writes have reached the volume's base and, with replication, the standby disk. After settleMax,
+// it prints a warning and returns nil.
 func settled(ctx context.Context, d *harness.Daemon, replication bool) error {
 	end := time.Now().Add(settleMax)
 	if replication {

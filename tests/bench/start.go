@@ -20,11 +20,11 @@ import (
 // startSizes are the lengths of the writes that fill the log, in bytes.
 var startSizes = []int{4 << 10, 128 << 10}
 
-// startReaders is how many files are read at a time to see what the disk itself gives.
+// startReaders is the number of files that are read concurrently to measure the disk's own throughput.
 const startReaders = 4
 
-// measureStart measures how long a group takes to open when its log is full of what the base does not hold, with nothing
-// of it in the page cache, beside what the disk gives to who only reads the same files.
+// measureStart measures how long a group takes to open with a cold page cache and a log full of writes that are not
+// destaged. For comparison, it measures how fast the same files can be read.
 func measureStart(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d -log-bytes %d start`, %s\n\n", o.rounds, o.logBytes, machine())
@@ -49,7 +49,7 @@ func startRun(ctx context.Context, o options, size int) ([]string, error) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	dir = filepath.Join(dir, "group")
-	opt := intercept.Options{LogBudget: o.logBytes / 10 * 15} // so that nothing is destaged for want of room
+	opt := intercept.Options{LogBudget: o.logBytes / 10 * 15} // large enough that no lack of space forces a destage
 	used, err := fillLog(dir, opt, size, o.logBytes)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func startRun(ctx context.Context, o options, size int) ([]string, error) {
 		fmt.Sprintf("%.2f", float64(used)/1e9/median(opens)), fmt.Sprintf("%.2f", median(one)), fmt.Sprintf("%.2f", median(many))}, nil
 }
 
-// fillLog makes a group whose log holds n bytes that are not destaged, and returns how many they are.
+// fillLog creates a group whose log holds at least n bytes that are not destaged, and returns the exact number.
 func fillLog(dir string, opt intercept.Options, size int, n int64) (used int64, err error) {
 	g, err := intercept.Create(dir, opt)
 	if err != nil {
@@ -108,7 +108,7 @@ func fillLog(dir string, opt intercept.Options, size int, n int64) (used int64, 
 	return used, v.Flush()
 }
 
-// timeOpen opens the group with nothing of it cached.
+// timeOpen measures how long the group takes to open with a cold page cache.
 func timeOpen(dir string, opt intercept.Options) (time.Duration, error) {
 	if err := dropCaches(dir); err != nil {
 		return 0, err
@@ -122,10 +122,10 @@ func timeOpen(dir string, opt intercept.Options) (time.Duration, error) {
 	return took, g.Close()
 }
 
-// dropCaches empties the page cache of the files in dir, and all of it when the machine allows.
+// dropCaches evicts the files in dir from the page cache, and drops the whole cache if that is permitted.
 func dropCaches(dir string) error {
 	unix.Sync()
-	_ = os.WriteFile("/proc/sys/vm/drop_caches", []byte("3\n"), 0) // only root may
+	_ = os.WriteFile("/proc/sys/vm/drop_caches", []byte("3\n"), 0) // works only for root
 	files, err := filepath.Glob(filepath.Join(dir, "*"))
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func dropCaches(dir string) error {
 	return nil
 }
 
-// readLog reads the segments of a log past the page cache, several at a time, and returns bytes per second.
+// readLog reads the log's segments concurrently with direct I/O, and returns bytes per second.
 func readLog(ctx context.Context, dir string, readers int) (float64, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "log-*.seg"))
 	if err != nil {
@@ -163,7 +163,7 @@ func readLog(ctx context.Context, dir string, readers int) (float64, error) {
 			defer func() { _ = f.Close() }()
 			buf := vfs.AlignedBuffer(32 << 20)
 			for {
-				n, _ := f.Read(buf) // what is wrong shows in the rate, and when the group is opened
+				n, _ := f.Read(buf) // an error shows in the rate, and when the group is opened
 				bytes.Add(int64(n))
 				if n < len(buf) {
 					return nil

@@ -14,12 +14,11 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// A burst lasts a minute; the peer, which does not change with time as long as its file is in the page
-// cache, gets less.
+// A burst lasts a minute. The peer runs for less time, because its rate is constant while its file is in the page cache.
 const (
 	burstSeconds = 60
 	peerSeconds  = 3
-	windowMax    = 10 * time.Second // at the start and at the end of a burst, over which rates are told
+	windowMax    = 10 * time.Second // window for the rates at the start and at the end of a burst
 )
 
 // bursts are the loads of a burst: fresh random data.
@@ -29,17 +28,17 @@ var bursts = []cell{
 	{"mixed 4k to 1m qd16", []string{"--rw=randwrite", "--bssplit=4k/80:64k/15:1m/5", "--iodepth=16", "--refill_buffers=1"}},
 }
 
-// sample is what a server had done by a moment of a burst.
+// sample holds a server's counters at one moment of a burst.
 type sample struct {
 	at    time.Time
 	host  uint64 // bytes that hosts wrote
 	group api.Group
-	cpu   time.Duration // of the server
+	cpu   time.Duration // CPU time of the server
 	load  machineLoad
 }
 
-// measureSustained writes for a minute with replication on and a disk that follows, and says what the rate was at the
-// start and at the end, how far replication came, and what was busy meanwhile.
+// measureSustained writes for a minute with replication and a standby disk. It reports the write rate at the start and at
+// the end, the progress of replication, and the CPU and disk utilization.
 func measureSustained(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -writes %s sustained`, %s\n\n", o.writes, machine())
@@ -88,7 +87,7 @@ func burst(ctx context.Context, o options, c cell) (line []string, err error) {
 	return line, nil
 }
 
-// peerBurst returns the rate of nbdkit's file plugin, in MB/s. The server is gone on return.
+// peerBurst returns the rate of nbdkit's file plugin in MB/s. It stops the server before it returns.
 func peerBurst(ctx context.Context, o options, dir, name string, c cell) (rate float64, err error) {
 	p, err := peer(ctx, o, dir, name)
 	if err != nil {
@@ -143,7 +142,7 @@ func take(ctx context.Context, d *harness.Daemon) (sample, error) {
 	return s, err
 }
 
-// burstLine tells of a burst from its samples.
+// burstLine computes a burst's table row from its samples.
 func burstLine(name string, file float64, list []sample) []string {
 	list = trim(list)
 	first, last := list[0], list[len(list)-1]
@@ -171,7 +170,7 @@ func burstLine(name string, file float64, list []sample) []string {
 		fmt.Sprintf("%.2f", (last.cpu-first.cpu).Seconds()/seconds), fmt.Sprintf("%.0f %%", 100*busy), fmt.Sprintf("%.0f %%", 100*disk)}
 }
 
-// trim drops the samples before the host began to write and after it ended; two are left in any case.
+// trim drops the samples from before the first write and after the last, but keeps at least two.
 func trim(list []sample) []sample {
 	for len(list) > 2 && list[1].host == list[0].host {
 		list = list[1:]

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/tests/truth"
 )
 
-// measureTruth holds packaging to workloads that know what they did.
+// measureTruth measures the accuracy of classification on workloads whose correct classes are known.
 func measureTruth(ctx context.Context) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {

@@ -15,12 +15,12 @@ import (
 	"time"
 )
 
-// adminPages are the pages that are open, each with its stream.
+// adminPages are the pages that the watchers keep open, each with its event stream.
 var adminPages = []string{"/", "/volumes/v", "/groups/main", "/events"}
 
 const scrapeEvery = time.Second
 
-// watchers look at a server as people and Prometheus do. They end with close.
+// watchers simulate browsers and Prometheus reading a server's admin port, until close is called.
 type watchers struct {
 	base, token     string
 	cancel          context.CancelFunc
@@ -32,7 +32,7 @@ type watchers struct {
 	}
 }
 
-// watchAdmin opens the pages of the server at base, whose data are in dir, and begins to scrape it.
+// watchAdmin opens the pages of the server at the URL base and starts scraping its metrics. dir is its data directory.
 func watchAdmin(ctx context.Context, base, dir string) (*watchers, error) {
 	token, err := os.ReadFile(filepath.Join(dir, "run", "token"))
 	if err != nil {
@@ -115,7 +115,7 @@ func (w *watchers) scrape(ctx context.Context) error {
 	}
 }
 
-// close ends the looking and says what went wrong with it.
+// close stops the watchers and returns their errors. It also fails if they received no event or no metrics.
 func (w *watchers) close() error {
 	w.cancel()
 	w.work.Wait()

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// reference holds, in KiB, what a zstd stream of sparse patches and pages, and zstd --patch-from with the whole old
-// image in memory, need for each step on ext4; measured once, offline.
+// reference holds two baseline sizes in KiB for each step on ext4: a zstd stream of sparse patches and pages, and zstd
+// --patch-from with the whole old image in memory. They were measured once, offline.
 var reference = map[string][2]float64{
 	"01-touch": {304, 166}, "02-chmod": {116, 145}, "03-edit": {84, 104}, "04-inplace": {4.9, 104},
 	"05-sqlite-update": {2392, 134}, "06-sqlite-checkpoint": {1.9, 99}, "07-pgbench": {1021, 1061},
@@ -21,7 +21,7 @@ var reference = map[string][2]float64{
 	"12-copy": {8462, 507}, "13-random": {29300, 29405}, "14-delete": {144, 218},
 }
 
-const wireSize = "1536M" // of the volume
+const wireSize = "1536M" // size of the volume
 
 func measureWire(ctx context.Context, o options) (table string, err error) {
 	err = onVolume(ctx, o, wireSize, "1h", func(d *harness.Daemon, mnt string) (err error) {
@@ -31,7 +31,7 @@ func measureWire(ctx context.Context, o options) (table string, err error) {
 	return table, err
 }
 
-// onVolume runs f on a new ext4 file system on a new volume of a new daemon that seals an epoch so often.
+// onVolume starts a daemon with the given epoch interval, mounts a new ext4 file system on its volume, and calls f.
 func onVolume(ctx context.Context, o options, size, epoch string, f func(d *harness.Daemon, mnt string) error) (err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
@@ -109,7 +109,7 @@ func stepRow(b *strings.Builder, name string, figures ...float64) {
 	fmt.Println(strings.Join(line, "  "))
 }
 
-// measureStep does one step and returns what hosts wrote and what was sent for it, in KiB.
+// measureStep runs one step and returns the KiB that hosts wrote and the KiB that were sent.
 func measureStep(ctx context.Context, d *harness.Daemon, w *wire.Workload, step string) (host, sent float64, err error) {
 	hostBefore, sentBefore, err := counters(ctx, d)
 	if err != nil {
@@ -125,7 +125,7 @@ func measureStep(ctx context.Context, d *harness.Daemon, w *wire.Workload, step 
 	return (host - hostBefore) / 1024, (sent - sentBefore) / 1024, err
 }
 
-// commitAll brings everything that was written so far into one epoch and waits until it is committed.
+// commitAll syncs the file system and waits until all its writes are committed.
 func commitAll(ctx context.Context, d *harness.Daemon, mnt string) error {
 	if _, err := harness.Run(ctx, "sync", "-f", mnt); err != nil {
 		return err
@@ -134,9 +134,9 @@ func commitAll(ctx context.Context, d *harness.Daemon, mnt string) error {
 	return err
 }
 
-// counters returns what hosts wrote to the volume and what was sent to the provider, in bytes. They are those of
-// weir_host_written_bytes_total and weir_wire_bytes_total, read from the status, which is made anew for each call;
-// /metrics may show figures that are a quarter of a second old.
+// counters returns the bytes that hosts wrote to the volume and the bytes sent to the provider. These equal
+// weir_host_written_bytes_total and weir_wire_bytes_total, but are read from the status, which is always current.
+// /metrics can be a quarter of a second old.
 func counters(ctx context.Context, d *harness.Daemon) (host, sent float64, err error) {
 	status, err := d.Client.Status(ctx)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // writeCells are the loads of job writes.
 var writeCells = []cell{
 	{"randwrite 4k qd1", []string{"--rw=randwrite", "--bs=4k", "--iodepth=1", "--refill_buffers=1"}},
-	// Like a database, it does not stop asking while the disk is busy, and no two of its blocks are neighbours.
+	// This imitates a database: requests keep arriving while the disk is busy, and the blocks are not adjacent.
 	{"randwrite 4k qd16, 1500/s over 256 GiB", []string{"--rw=randwrite", "--bs=4k", "--iodepth=16", "--refill_buffers=1", "--rate_iops=1500", fmt.Sprint("--size=", writesExportBytes)}},
 	{"seq write 1m qd4", []string{"--rw=write", "--bs=1m", "--iodepth=4", "--refill_buffers=1", onePass}},
 }
@@ -21,8 +21,9 @@ var writeCells = []cell{
 // writesExportBytes is the size of the exports of job writes; most cells use the first GiB.
 const writesExportBytes = 256 << 30
 
-// measureWrites compares like with like: both servers sync each write before its answer, or both answer from the page cache. Weir
-// replicates to a provider and a standby disk on the same machine meanwhile: on the same disk, or in memory, which stands for another.
+// measureWrites compares Weir with nbdkit at equal durability: either both sync each write before acknowledging it, or
+// both acknowledge from the page cache. Weir replicates to a provider and a standby disk on the same machine. Their files
+// are on the same disk, or in memory to simulate a separate disk.
 func measureWrites(ctx context.Context, o options) (string, error) {
 	o.export = writesExportBytes
 	var b strings.Builder
@@ -71,7 +72,7 @@ func writeRound(ctx context.Context, o options, c cell, writes string) (results 
 		return results, err
 	}
 	for i, arg := range []string{"--disk=v:raw:" + filepath.Join(dir, "weir.raw"), "--replication=off"} {
-		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil { // with what the server before left to be written
+		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil { // also drops the previous server's dirty pages
 			return results, err
 		}
 		d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--writes", writes, arg)
@@ -87,7 +88,7 @@ func writeRound(ctx context.Context, o options, c cell, writes string) (results 
 	return results, err
 }
 
-// besideNodeInMemory runs c on a gateway that has the disk to itself.
+// besideNodeInMemory runs c on a gateway whose node stores its files in memory, so that only the gateway uses the disk.
 func besideNodeInMemory(ctx context.Context, o options, c cell, writes string) (r fioResult, err error) {
 	if o.nodeDir, err = os.MkdirTemp("/dev/shm", "weir-bench-"); err != nil {
 		return r, err
@@ -104,7 +105,7 @@ func besideNodeInMemory(ctx context.Context, o options, c cell, writes string) (
 	return r, err
 }
 
-// peerFor names the nbdkit that answers writes as Weir does with that setting.
+// peerFor returns the name of the nbdkit configuration that has the same durability as Weir's write mode.
 func peerFor(writes string) string {
 	if writes == "cached" {
 		return "nbdkit file"
