@@ -41,16 +41,16 @@ type Bucket struct {
 	LiftAfter    time.Duration // how long a store pack that is not full waits for the bucket; default 1 min
 	LocalMax     int64         // bytes of content that may wait on a node for the bucket; default 8 GiB
 
-	client      bucket.Client // tests replace it
-	strayAge    time.Duration // default objectStrayAge
-	strayEvery  time.Duration // default objectStrayEvery
-	callTimeout time.Duration
+	client         bucket.Client // tests replace it
+	orphanAge      time.Duration // default objectStrayAge
+	orphanInterval time.Duration // default objectStrayEvery
+	callTimeout    time.Duration
 }
 
 // What is done with objects that nobody has agreed on.
 const (
-	objectStrayAge   = 24 * time.Hour // they may be about to be agreed on, before
-	objectStrayEvery = time.Hour      // they are looked for
+	orphanAgeDefault      = 24 * time.Hour // they may be about to be agreed on, before
+	orphanIntervalDefault = time.Hour      // they are looked for
 )
 
 func (b *Bucket) set() bool { return b.Address != "" || b.client != nil }
@@ -62,11 +62,11 @@ func (b *Bucket) complete() {
 	if b.LocalMax <= 0 {
 		b.LocalMax = 8 << 30
 	}
-	if b.strayAge <= 0 {
-		b.strayAge = objectStrayAge
+	if b.orphanAge <= 0 {
+		b.orphanAge = orphanAgeDefault
 	}
-	if b.strayEvery <= 0 {
-		b.strayEvery = objectStrayEvery
+	if b.orphanInterval <= 0 {
+		b.orphanInterval = orphanIntervalDefault
 	}
 }
 
@@ -74,10 +74,10 @@ func (b *Bucket) complete() {
 type clusterBucket struct {
 	*bucket.Bucket
 
-	raft  *consensus.Server
-	peers *port.Peers
-	fault func(step) error
-	share func(context.Context, *peer.ShareRequest) (*peer.ShareReply, error) // at this node, when it leads
+	raft     *consensus.Server
+	peers    *port.Peers
+	fault    func(step) error
+	register func(context.Context, *peer.ShareRequest) (*peer.ShareReply, error) // at this node, when it leads
 
 	mu sync.Mutex
 	id ident.UUID // of the bucket, once it was read
@@ -119,7 +119,7 @@ func (p *clusterBucket) identity(ctx context.Context) (ident.UUID, error) {
 	if id.IsZero() || !agreed.IsZero() && id != agreed {
 		var err error
 		if agreed.IsZero() {
-			id, err = p.firstIdentity(ctx)
+			id, err = p.awaitIdentity(ctx)
 		} else {
 			id, err = p.Bucket.Identity(ctx, false)
 		}
@@ -139,37 +139,37 @@ func (p *clusterBucket) identity(ctx context.Context) (ident.UUID, error) {
 	return id, nil
 }
 
-// identityNow is identity of a bucket that may have been given to another cluster since: before anything is deleted there, or told of
+// refreshIdentity is identity of a bucket that may have been given to another cluster since: before anything is deleted there, or told of
 // groups.
-func (p *clusterBucket) identityNow(ctx context.Context) (ident.UUID, error) {
+func (p *clusterBucket) refreshIdentity(ctx context.Context) (ident.UUID, error) {
 	p.mu.Lock()
 	p.id = ident.UUID{}
 	p.mu.Unlock()
 	return p.identity(ctx)
 }
 
-// errForgotten says that this cluster knows nothing of what it has in the bucket, and would take it for rubbish.
-var errForgotten = fmt.Errorf("%w: it tells of groups of this cluster, which has forgotten them: weir provider recover brings them back", bucket.ErrRefused)
+// errUnknownGroups says that this cluster knows nothing of what it has in the bucket, and would take it for rubbish.
+var errUnknownGroups = fmt.Errorf("%w: it tells of groups of this cluster, which has forgotten them: weir provider recover brings them back", bucket.ErrRefused)
 
 // How often, and how long, a node looks whether the leader has given the bucket its identity.
 const (
-	namingPoll = 200 * time.Millisecond
-	namingWait = 10 * bucketInterval
+	identityPoll = 200 * time.Millisecond
+	identityWait = 10 * bucketInterval
 )
 
-// errUnnamed says that the leader of the cluster has not been at this bucket.
-var errUnnamed = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrAway)
+// errNoIdentity says that the leader of the cluster has not been at this bucket.
+var errNoIdentity = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrAway)
 
-// name gives a bucket that the cluster has not agreed on yet its identity. Only the leader does, so that a node with the address of
+// assignIdentity gives a bucket that the cluster has not agreed on yet its identity. Only the leader does, so that a node with the address of
 // another bucket finds none there; with the first object Raft makes it the cluster's.
-func (p *clusterBucket) name(ctx context.Context) error {
+func (p *clusterBucket) assignIdentity(ctx context.Context) error {
 	p.mu.Lock()
 	known := !p.id.IsZero()
 	p.mu.Unlock()
 	if known || !consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero() {
 		return nil
 	}
-	if err := errors.Join(p.forgotten(ctx), p.raft.Consistent(ctx)); err != nil {
+	if err := errors.Join(p.checkGroupsKnown(ctx), p.raft.Consistent(ctx)); err != nil {
 		return err
 	}
 	id, err := p.Bucket.Identity(ctx, consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero())
@@ -179,28 +179,28 @@ func (p *clusterBucket) name(ctx context.Context) error {
 	return err
 }
 
-// firstIdentity waits for the identity that the leader gives.
-func (p *clusterBucket) firstIdentity(ctx context.Context) (ident.UUID, error) {
-	if err := p.forgotten(ctx); err != nil {
+// awaitIdentity waits for the identity that the leader gives.
+func (p *clusterBucket) awaitIdentity(ctx context.Context) (ident.UUID, error) {
+	if err := p.checkGroupsKnown(ctx); err != nil {
 		return ident.UUID{}, err
 	}
-	for range namingWait / namingPoll {
+	for range identityWait / identityPoll {
 		if id, err := p.Bucket.Identity(ctx, false); !errors.Is(err, bucket.ErrNotFound) {
 			return id, err
 		}
-		if err := backoff.Sleep(ctx, namingPoll); err != nil {
+		if err := backoff.Sleep(ctx, identityPoll); err != nil {
 			return ident.UUID{}, err
 		}
 	}
-	return ident.UUID{}, errUnnamed
+	return ident.UUID{}, errNoIdentity
 }
 
-// forgotten returns errForgotten when the bucket tells of groups that this cluster does not know.
-func (p *clusterBucket) forgotten(ctx context.Context) error {
+// checkGroupsKnown returns errForgotten when the bucket tells of groups that this cluster does not know.
+func (p *clusterBucket) checkGroupsKnown(ctx context.Context) error {
 	groups, err := past.Groups(ctx, p.Bucket)
 	for _, g := range groups {
 		if consensus.View(p.raft, func(s *meta.State) bool { _, err := s.Group(g); return err != nil && !s.Deleted(g) }) {
-			return errForgotten
+			return errUnknownGroups
 		}
 	}
 	return err
@@ -230,12 +230,12 @@ func (p *clusterBucket) Put(ctx context.Context, content []byte) (pack.ID, error
 	if _, err := p.identity(ctx); err != nil {
 		return pack.ID{}, err
 	}
-	if err := p.fault(stepLift); err != nil {
+	if err := p.fault(stepBeforeObjectUpload); err != nil {
 		return pack.ID{}, err
 	}
 	id, err := p.Bucket.Put(ctx, content)
 	if err == nil {
-		err = p.fault(stepLifted)
+		err = p.fault(stepAfterObjectUpload)
 	}
 	return id, err
 }
@@ -261,12 +261,12 @@ func (p *clusterBucket) PutKey(ctx context.Context, id keys.ID, wrapped []byte, 
 	if _, err := p.identity(ctx); err != nil {
 		return err
 	}
-	if err := p.fault(stepKey); err != nil {
+	if err := p.fault(stepBeforeKeyUpload); err != nil {
 		return err
 	}
 	err := p.Bucket.PutKey(ctx, id, wrapped, fresh)
 	if err == nil {
-		err = p.fault(stepKeyed)
+		err = p.fault(stepAfterKeyUpload)
 	}
 	return err
 }
@@ -287,22 +287,22 @@ func (p *clusterBucket) About(g ident.GroupID) ([]byte, error) {
 
 // PutPast implements replica.Bucket.
 func (p *clusterBucket) PutPast(ctx context.Context, name string, content []byte) error {
-	if _, err := p.identityNow(ctx); err != nil {
+	if _, err := p.refreshIdentity(ctx); err != nil {
 		return err
 	}
-	if err := p.fault(stepTell); err != nil {
+	if err := p.fault(stepBeforeManifestUpload); err != nil {
 		return err
 	}
 	err := p.Bucket.PutPast(ctx, name, content)
 	if err == nil {
-		err = p.fault(stepTold)
+		err = p.fault(stepAfterManifestUpload)
 	}
 	return err
 }
 
 // DeletePast implements replica.Bucket.
 func (p *clusterBucket) DeletePast(ctx context.Context, name string) error {
-	if _, err := p.identityNow(ctx); err != nil {
+	if _, err := p.refreshIdentity(ctx); err != nil {
 		return err
 	}
 	return p.Bucket.DeletePast(ctx, name)
@@ -322,14 +322,14 @@ func (p *clusterBucket) Add(ctx context.Context, g ident.GroupID, o storepack.Ob
 	case "":
 		return 0, fmt.Errorf("%w: no leader is known", rpc.ErrNoQuorum)
 	case p.raft.Address():
-		r, err = p.share(ctx, req)
+		r, err = p.register(ctx, req)
 	default:
 		r, err = port.Call(ctx, p.peers, addr, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.ShareReply, error) {
 			return peer.NewPeerClient(cc).Share(ctx, req)
 		})
 	}
 	if err == nil {
-		err = p.fault(stepObjectAgreed)
+		err = p.fault(stepObjectRegistered)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("have object %s agreed on: %w", o.ID, err)

@@ -100,7 +100,7 @@ func TestBucket(t *testing.T) {
 func TestBucketIsFreed(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
-	c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.strayAge, b.strayEvery = time.Minute, time.Second })
+	c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.orphanAge, b.orphanInterval = time.Minute, time.Second })
 	w := newWriter(t, c.gateway(), 512<<10, testenv.Seed(t))
 	w.mustOpen()
 	w.keepLast(1)
@@ -158,7 +158,7 @@ func TestBucketAway(t *testing.T) {
 	}
 	mem.Away(false)
 	c.inBucket()
-	testenv.Until(t, "nodes take packs again", func() bool { return c.nodes[c.leader()].store.waiting() == nil })
+	testenv.Until(t, "nodes take packs again", func() bool { return c.nodes[c.leader()].store.checkBacklog() == nil })
 	for name, n := range c.nodes {
 		testenv.Until(t, name+" is content", func() bool { return n.BucketErr() == nil })
 	}

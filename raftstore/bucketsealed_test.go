@@ -146,7 +146,7 @@ func foreign(t *testing.T, c *testCluster, w *writer, e Encryption) {
 // comes into the bucket.
 func TestSealedBucketSteps(t *testing.T) {
 	t.Parallel()
-	for _, at := range []step{stepKey, stepKeyed, stepLift, stepLifted, stepObjectAgreed} {
+	for _, at := range []step{stepBeforeKeyUpload, stepAfterKeyUpload, stepBeforeObjectUpload, stepAfterObjectUpload, stepObjectRegistered} {
 		t.Run(string(at), func(t *testing.T) {
 			t.Parallel()
 			mem := buckettest.New()

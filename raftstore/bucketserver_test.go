@@ -167,17 +167,17 @@ func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 // every point stays readable, and nothing is left in the bucket that nobody knows of.
 func TestBucketSteps(t *testing.T) {
 	t.Parallel()
-	for _, at := range []step{stepLift, stepLifted, stepObjectAgreed, stepTell, stepTold, stepUnlift, stepUnlifted} {
+	for _, at := range []step{stepBeforeObjectUpload, stepAfterObjectUpload, stepObjectRegistered, stepBeforeManifestUpload, stepAfterManifestUpload, stepBeforeObjectDelete, stepAfterObjectDelete} {
 		t.Run(string(at), func(t *testing.T) {
 			t.Parallel()
 			mem := buckettest.New()
-			c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.strayAge, b.strayEvery = time.Minute, time.Second })
+			c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.orphanAge, b.orphanInterval = time.Minute, time.Second })
 			w := newWriter(t, c.gateway(), 512<<10, testenv.Seed(t))
 			w.mustOpen()
 			w.keepLast(1)
 			leader := c.leader()
 			who := leader // deletes
-			if at != stepUnlift && at != stepUnlifted {
+			if at != stepBeforeObjectDelete && at != stepAfterObjectDelete {
 				for name, n := range c.nodes {
 					testenv.Until(t, "the group is placed", func() bool { return n.store.bucket.Rank(w.group) >= 0 })
 					if n.store.bucket.Rank(w.group) == 0 {

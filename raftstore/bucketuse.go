@@ -15,30 +15,30 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// stagedPacks are the wire packs of a node; it takes no more of them while too much of what they had waits for the
+// backlogPacks are the wire packs of a node; it takes no more of them while too much of what they had waits for the
 // bucket, so that gateways keep what they have.
-type stagedPacks struct {
+type backlogPacks struct {
 	packStore
 	store *store
 }
 
 // Put implements packStore.
-func (s stagedPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
-	if err := s.store.waiting(); err != nil {
+func (s backlogPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
+	if err := s.store.checkBacklog(); err != nil {
 		return err
 	}
 	return s.packStore.Put(group, id, b)
 }
 
-// waiting returns packs.ErrFull while too much waits for the bucket.
-func (s *store) waiting() error {
+// checkBacklog returns packs.ErrFull while too much waits for the bucket.
+func (s *store) checkBacklog() error {
 	c, ok := s.copies.(bucketCopies)
 	if s.bucket == nil || !ok {
 		return nil
 	}
 	_, wire := s.packs.Usage()
 	stored := c.LocalBytes()
-	if stored+wire <= s.opt.Bucket.LocalMax || stored <= s.opt.Bucket.LocalMax && !s.intakeWaits() {
+	if stored+wire <= s.opt.Bucket.LocalMax || stored <= s.opt.Bucket.LocalMax && !s.ingestBlocked() {
 		return nil
 	}
 	stored += wire
@@ -49,9 +49,9 @@ func (s *store) waiting() error {
 	return fmt.Errorf("%w: %d bytes of packs wait for the bucket, at most %d may: %w", packs.ErrFull, stored, s.opt.Bucket.LocalMax, err)
 }
 
-// intakeWaits reports whether a point is not taken in because the bucket can not be reached, so that wire packs wait for it.
+// ingestBlocked reports whether a point is not taken in because the bucket can not be reached, so that wire packs wait for it.
 // Otherwise they wait for their commit: those of merged epochs may be more than LocalMax, and can not become fewer before.
-func (s *store) intakeWaits() bool {
+func (s *store) ingestBlocked() bool {
 	return slices.ContainsFunc(s.followed(), func(g ident.GroupID) bool { return errors.Is(s.copies.Err(g), storepack.ErrUnreachable) })
 }
 

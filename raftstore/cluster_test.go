@@ -52,7 +52,7 @@ type testCluster struct {
 	real  bool         // nodes take points in really
 
 	// Of nodes started from here on:
-	strayAge       time.Duration
+	orphanAge      time.Duration
 	voterGoneAfter time.Duration
 	encryption     func(name string) Encryption
 	bucket         func(name string) Bucket
@@ -108,7 +108,7 @@ func (c *testCluster) start(name string) *Node {
 func (c *testCluster) options(name string) Options {
 	opt := Options{
 		Name: name, DataDir: filepath.Join(c.dir, name), TLS: c.ca.Issue(rights.Node, name),
-		Logger: testLogger(c.t), strayAge: c.strayAge, voterGoneAfter: c.voterGoneAfter, copies: c.openFakeCopies,
+		Logger: testLogger(c.t), orphanAge: c.orphanAge, voterGoneAfter: c.voterGoneAfter, copies: c.openFakeCopies,
 		clock: func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) },
 		fault: func(s step) error {
 			c.mu.Lock()

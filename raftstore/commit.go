@@ -37,7 +37,7 @@ func (s *sessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 	if err := s.fault(stepReceived); err != nil {
 		return nil, err
 	}
-	made, repeat, err := s.check(r.GetTerm(), c)
+	made, repeat, err := s.checkCommit(r.GetTerm(), c)
 	if err != nil {
 		return nil, err
 	}
@@ -57,14 +57,14 @@ func (s *sessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 		shift := consensus.View(s.raft, func(st *meta.State) int64 { return st.ShiftFor(c.Group, c.Time, r.GetClock(), arrived) })
 		made, err = s.commit(ctx, r.GetTerm(), c, whole, shift)
 		if errors.Is(err, rpc.ErrMissing) {
-			made, err = s.madeAnyway(r.GetTerm(), c, err)
+			made, err = s.findCommitted(r.GetTerm(), c, err)
 		}
 		if err != nil {
 			return nil, err
 		}
-		spent.Add(s.agreed(time.Since(began)))
+		spent.Add(s.raftWait(time.Since(began)))
 		rpc.SetSpent(ctx, spent)
-		s.wire.committed(c.Packs)
+		s.packs.forgetAcks(c.Packs)
 	}
 	if err := s.fault(stepCommitted); err != nil {
 		return nil, err
@@ -72,29 +72,29 @@ func (s *sessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true}, nil
 }
 
-// check tells what the State says of a commit; see meta.State.Check.
-func (s *sessionService) check(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
+// checkCommit tells what the State says of a commit; see meta.State.Check.
+func (s *sessionService) checkCommit(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
 	s.raft.Read(func(st *meta.State) { made, repeat, err = st.Check(term, c) })
 	return made, repeat, s.raft.Refusal(err)
 }
 
-// madeAnyway returns the point that c has made all the same, or missing, an rpc.ErrMissing. A gateway that is told so packages
+// findCommitted returns the point that c has made all the same, or missing, an rpc.ErrMissing. A gateway that is told so packages
 // anew, and must know that no earlier attempt of the commit, whose answer was lost, is still under way: it would be agreed
 // on beside the new one, and the group's history would have parted from the gateway's.
-func (s *sessionService) madeAnyway(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
+func (s *sessionService) findCommitted(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
 	if err := s.raft.Barrier(); err != nil {
 		s.log.Info("a commit that lacks packs may be under way", "point", c.Point(), "err", err)
 		return meta.Entry{}, s.raft.NotLeader()
 	}
-	made, repeat, err := s.check(term, c)
+	made, repeat, err := s.checkCommit(term, c)
 	if err == nil && !repeat {
 		err = missing
 	}
 	return made, err
 }
 
-// agreed says what the time that it took to agree was waited for: other nodes, or the disk of the only one.
-func (s *sessionService) agreed(took time.Duration) rpc.Spent {
+// raftWait says what the time that it took to agree was waited for: other nodes, or the disk of the only one.
+func (s *sessionService) raftWait(took time.Duration) rpc.Spent {
 	alone := false
 	s.raft.Read(func(st *meta.State) { alone = len(st.Members.All()) == 1 })
 	if alone {
@@ -123,7 +123,7 @@ func (s *sessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 	for i, id := range ids {
 		b := r.GetPacks()[i]
 		go func() {
-			_, spent, err := s.wire.spread(ctx, p, &rpc.PutPackRequest{Group: c.Group, Term: r.GetTerm(), ID: id, Data: b})
+			_, spent, err := s.packs.replicate(ctx, p, &rpc.PutPackRequest{Group: c.Group, Term: r.GetTerm(), ID: id, Data: b})
 			puts <- put{spent, err}
 		}()
 	}
@@ -142,7 +142,7 @@ func (s *sessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 // commit gathers the acknowledgements of c's packs and has it agreed on.
 func (s *sessionService) commit(ctx context.Context, term uint64, c *chain.Commit, data []byte, shift int64) (meta.Entry, error) {
 	for round := 1; ; round++ {
-		t, err := s.wire.gather(ctx, c)
+		t, err := s.packs.collectAcks(ctx, c)
 		if err != nil {
 			return meta.Entry{}, err
 		}

@@ -22,10 +22,10 @@ const replicaNice = 15
 // lingerDivisor is the part of Bucket.LocalMax that packs may take which only tell of points that the bucket was not told of yet.
 const lingerDivisor = 8
 
-// ownCopies are copies kept by package replica.
-type ownCopies struct{ *replica.Set }
+// localCopies are copies kept by package replica.
+type localCopies struct{ *replica.Set }
 
-var _ copies = ownCopies{}
+var _ copies = localCopies{}
 
 func (s *store) openCopies() (copies, error) {
 	opt := replica.Options{
@@ -40,10 +40,10 @@ func (s *store) openCopies() (copies, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.ringThere(set); err != nil {
+	if err := s.checkStorePackKeys(set); err != nil {
 		return nil, errors.Join(err, set.Close())
 	}
-	return ownCopies{set}, nil
+	return localCopies{set}, nil
 }
 
 // openDisk opens a disk that follows, unless it has a place that this machine has another use for: gateways name places, and
@@ -60,7 +60,7 @@ func (s *store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.
 	return disk.OpenBacking(ctx, st, isNew)
 }
 
-func (c ownCopies) Point(p ident.Point) (reader, error) {
+func (c localCopies) Point(p ident.Point) (reader, error) {
 	r, err := c.Set.Point(p)
 	if err != nil {
 		return nil, err
@@ -77,8 +77,8 @@ type packStore interface {
 	Usage() (count int, bytes int64)
 }
 
-// audience is the node's copy of groups as the agreed order of events drives it. None of its calls blocks.
-type audience interface {
+// updateReceiver is the node's copy of groups as the agreed order of events drives it. None of its calls blocks.
+type updateReceiver interface {
 	Advance(e replica.Entry)
 	Reconcile(group ident.GroupID, kept []replica.Entry)
 	Forget(group ident.GroupID, numbers ...uint64)
@@ -87,7 +87,7 @@ type audience interface {
 
 // copies is the node's copy of groups as callers see it.
 type copies interface {
-	audience
+	updateReceiver
 	Point(p ident.Point) (reader, error)
 	Verified(group ident.GroupID) ident.Point
 	WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error

@@ -27,7 +27,7 @@ func (s *sessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	if err := s.levels.RequireInForce(ctx, meta.LevelDeltas); err != nil {
 		return nil, err
 	}
-	defer s.opening.lock(id)()
+	defer s.ownership.lock(id)()
 	var g meta.Group
 	var deleted, served bool
 	cmd := &meta.DeleteGroup{Group: id}
@@ -39,7 +39,7 @@ func (s *sessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	if deleted {
 		return &rpc.DeleteGroupReply{}, nil
 	}
-	if err := cmp.Or(stillAllowed(ctx), err); err != nil {
+	if err := cmp.Or(recheck(ctx), err); err != nil {
 		return nil, err
 	}
 	if served && port.Caller(ctx).Role != rights.Gateway && !s.reports.Contact(ctx, g.GatewayName).Gone() {
@@ -55,9 +55,9 @@ func (s *sessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	return &rpc.DeleteGroupReply{Points: uint64(g.Points), Named: uint64(g.Named)}, nil
 }
 
-// clearDeleted takes deleted groups out of the bucket. What it tells of them goes first, so that a recovery finds no point without its
+// purgeGroups takes deleted groups out of the bucket. What it tells of them goes first, so that a recovery finds no point without its
 // content. No node is asked: none reads such a group.
-func (k *objectKeeper) clearDeleted(ctx context.Context, deleted []ident.GroupID) error {
+func (k *objectCollector) purgeGroups(ctx context.Context, deleted []ident.GroupID) error {
 	told, err := past.Groups(ctx, k.bucket)
 	if err != nil {
 		return err

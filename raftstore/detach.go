@@ -27,21 +27,21 @@ func (s *diskService) RemoveDisk(ctx context.Context, r *rpc.RemoveDiskRequest) 
 	}
 	d, there := consensus.Try(s.raft, func(st *meta.State) (meta.Disk, bool) { return st.Disks.Get(id) })
 	if was := r.GetWas(); !there && was != nil {
-		return &rpc.RemoveDiskReply{Still: s.stillAt(ctx, meta.Disk{ID: id, Node: was.GetNode(), Place: was.GetPlace()}, true)}, nil
+		return &rpc.RemoveDiskReply{Still: s.awaitDetached(ctx, meta.Disk{ID: id, Node: was.GetNode(), Place: was.GetPlace()}, true)}, nil
 	}
 	if there && !r.GetForce() {
 		if m, err := s.diskAt(ctx, d); err == nil && m.GetDoubted() {
 			return nil, fmt.Errorf("%w: disk %s may not hold the point that it showed: its file was gone or exchanged, or somebody else has written to it; "+
-				"it can be detached when it is clean again%s", rpc.ErrInUse, d.Place, because(m.GetError()))
+				"it can be detached when it is clean again%s", rpc.ErrInUse, d.Place, reasonSuffix(m.GetError()))
 		}
 	}
 	if _, err := s.raft.Propose(&meta.RemoveDisk{ID: id}); err != nil {
 		return nil, err
 	}
-	return &rpc.RemoveDiskReply{Still: s.stillAt(ctx, d, false)}, nil
+	return &rpc.RemoveDiskReply{Still: s.awaitDetached(ctx, d, false)}, nil
 }
 
-func because(why string) string {
+func reasonSuffix(why string) string {
 	if why == "" {
 		return ""
 	}
@@ -62,19 +62,19 @@ func (s *diskService) diskAt(ctx context.Context, d meta.Disk) (*rpc.DiskStatus,
 	return nil, nil
 }
 
-// letGoDelay is between two looks whether a node has heard that a disk follows no more.
-const letGoDelay = 50 * time.Millisecond
+// detachPoll is between two looks whether a node has heard that a disk follows no more.
+const detachPoll = 50 * time.Millisecond
 
-// letGoMax is how long a node that answers may take to let go of a disk: it finishes the change that is under way.
-const letGoMax = 20 * time.Second
+// detachTimeout is how long a node that answers may take to let go of a disk: it finishes the change that is under way.
+const detachTimeout = 20 * time.Second
 
-// stillAt waits until the node of a disk that was removed has let go of it, and says why it may not have, or that it left the disk
+// awaitDetached waits until the node of a disk that was removed has let go of it, and says why it may not have, or that it left the disk
 // between two points; again: that was said before. A node that was removed from the cluster writes no more.
-func (s *diskService) stillAt(ctx context.Context, d meta.Disk, again bool) string {
+func (s *diskService) awaitDetached(ctx context.Context, d meta.Disk, again bool) string {
 	if _, member := consensus.Try(s.raft, func(st *meta.State) (meta.Node, bool) { return st.Members.Named(d.Node) }); !member {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, letGoMax)
+	ctx, cancel := context.WithTimeout(ctx, detachTimeout)
 	defer cancel()
 	silent, heard := time.Now().Add(port.PeerStatusTimeout), false
 	for {
@@ -88,14 +88,14 @@ func (s *diskService) stillAt(ctx context.Context, d meta.Disk, again bool) stri
 			return "it shows no point: " + m.GetError()
 		}
 		heard = heard || err == nil
-		if !heard && time.Now().After(silent) || backoff.Sleep(ctx, letGoDelay) != nil {
+		if !heard && time.Now().After(silent) || backoff.Sleep(ctx, detachPoll) != nil {
 			return fmt.Sprintf("node %s has not answered that it let go of it: it may go on writing to %s until it does", d.Node, d.Place)
 		}
 	}
 }
 
-// partingDisks are those of this node that follow no more and that it has not let go yet, or has left between two points.
-func (s *diskService) partingDisks(follow []meta.Disk, own map[ident.UUID]replica.DiskStatus) []*rpc.DiskStatus {
+// detachingDisks are those of this node that follow no more and that it has not let go yet, or has left between two points.
+func (s *diskService) detachingDisks(follow []meta.Disk, own map[ident.UUID]replica.DiskStatus) []*rpc.DiskStatus {
 	var out []*rpc.DiskStatus
 	for id, st := range own {
 		if !slices.ContainsFunc(follow, func(d meta.Disk) bool { return d.ID == id }) {

@@ -4,8 +4,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskRoom is the size of the file system under a folder and what is free on it, in bytes; zeroes when it can not be asked.
-func diskRoom(dir string) (size, free uint64) {
+// diskSpace is the size of the file system under a folder and what is free on it, in bytes; zeroes when it can not be asked.
+func diskSpace(dir string) (size, free uint64) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, 0
@@ -32,7 +32,7 @@ func reserveOf(want int64, size uint64) int64 {
 
 // Reserve is what a node with Options.ReserveBytes leaves free of the file system of dir.
 func Reserve(dir string, reserveBytes int64) int64 {
-	size, _ := diskRoom(dir)
+	size, _ := diskSpace(dir)
 	return reserveOf(reserveBytes, size)
 }
 

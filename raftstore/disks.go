@@ -86,10 +86,10 @@ func (s *diskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 	for _, d := range s.copies.Disks() {
 		own[d.Spec.ID] = d
 	}
-	told := s.disksElsewhere(ctx, others, group)
+	told := s.remoteDisks(ctx, others, group)
 	reply := &rpc.DisksReply{}
 	if port.Forwarded(ctx) {
-		reply.Disks = s.partingDisks(disks, own)
+		reply.Disks = s.detachingDisks(disks, own)
 	}
 	for _, d := range disks {
 		if d.Node == s.raft.Name() {
@@ -155,8 +155,8 @@ func (n nodeDisks) status(d meta.Disk) *rpc.DiskStatus {
 	return &rpc.DiskStatus{Disk: fromDisk(d), State: string(disk.Fresh)}
 }
 
-// disksElsewhere asks the nodes called names for their disks.
-func (s *diskService) disksElsewhere(ctx context.Context, names map[string]bool, group ident.GroupID) map[string]nodeDisks {
+// remoteDisks asks the nodes called names for their disks.
+func (s *diskService) remoteDisks(ctx context.Context, names map[string]bool, group ident.GroupID) map[string]nodeDisks {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	out := make(map[string]nodeDisks)

@@ -89,9 +89,9 @@ func openKeys(ctx context.Context, dir string, e Encryption, log *slog.Logger) (
 	return e.open(ctx, dir, false, log)
 }
 
-// ringThere refuses to begin a new key ring, or to go on with an older copy, where store packs are encrypted with keys of one that
+// checkStorePackKeys refuses to begin a new key ring, or to go on with an older copy, where store packs are encrypted with keys of one that
 // is gone: who brings that back would lose what was encrypted meanwhile.
-func (s *store) ringThere(set *replica.Set) error {
+func (s *store) checkStorePackKeys(set *replica.Set) error {
 	if s.keys == nil || !s.keys.Encrypting() && len(s.keys.List()) == 0 {
 		return nil
 	}
@@ -106,9 +106,9 @@ func (s *store) ringThere(set *replica.Set) error {
 	return nil
 }
 
-// ringCurrent refuses to start with a key ring that lacks keys of packs here, as one does that an older copy was put in the
+// checkWirePackKeys refuses to start with a key ring that lacks keys of packs here, as one does that an older copy was put in the
 // place of: what such packs have would count as stored, and can not be read.
-func (s *store) ringCurrent() error {
+func (s *store) checkWirePackKeys() error {
 	if s.keys == nil {
 		return nil
 	}

@@ -24,9 +24,9 @@ import (
 
 const (
 	ownerPoll = 250 * time.Millisecond
-	// ownerRuns is how long after another gateway asked for its group a owner has to be heard to count as running. Its last calls
+	// ownerAliveAfter is how long after another gateway asked for its group a owner has to be heard to count as running. Its last calls
 	// may be under way when it dies.
-	ownerRuns = 3 * time.Second
+	ownerAliveAfter = 3 * time.Second
 )
 
 // gate judges each call by the table of rights, and has changes and refusals written to the audit log.
@@ -41,10 +41,10 @@ type gate struct {
 	audit     port.Audit
 }
 
-// judgedKey carries what judges a call again that the gate has let through.
-type judgedKey struct{}
+// recheckKey carries what judges a call again that the gate has let through.
+type recheckKey struct{}
 
-func (g *gate) pass(ctx context.Context, method string, req any, handle grpc.UnaryHandler) (any, error) {
+func (g *gate) handle(ctx context.Context, method string, req any, handle grpc.UnaryHandler) (any, error) {
 	m, c := rights.Of(method), rights.Call{Caller: port.Caller(ctx).Key.Bearer, Request: req}
 	if err := g.allow(ctx, method, &c); err != nil {
 		if errors.Is(err, rpc.ErrDenied) || errors.Is(err, rpc.ErrOwned) {
@@ -52,7 +52,7 @@ func (g *gate) pass(ctx context.Context, method string, req any, handle grpc.Una
 		}
 		return nil, err
 	}
-	reply, err := g.audited(context.WithValue(ctx, judgedKey{}, func() error { return g.decide(m, c) }), method, m.AuditOf(req), c, handle)
+	reply, err := g.audited(context.WithValue(ctx, recheckKey{}, func() error { return g.decide(m, c) }), method, m.AuditOf(req), c, handle)
 	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Bearer {
 		return nil, &rpc.NotLeader{} // said of this node, which has passed the call on: the caller is to ask a member
 	}
@@ -112,7 +112,7 @@ func (g *gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 		switch c := g.reports.Contact(ctx, taken.Owner); {
 		case c.Gone():
 			return nil
-		case c.State == contact.Heard && time.Since(asked)-c.Age > ownerRuns:
+		case c.State == contact.Heard && time.Since(asked)-c.Age > ownerAliveAfter:
 			return taken
 		case c.State == contact.Unknown && g.levels.RequireLevel(ctx, members.LevelLocks) != nil:
 			return nil // a member of an earlier build does not tell whom it hears, and gives the group to anybody
@@ -139,9 +139,9 @@ func (g *gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
 	return c, err
 }
 
-// stillAllowed judges a call again that has waited for its group's turn: another gateway may have taken the group meanwhile.
-func stillAllowed(ctx context.Context) error {
-	if judge, ok := ctx.Value(judgedKey{}).(func() error); ok {
+// recheck judges a call again that has waited for its group's turn: another gateway may have taken the group meanwhile.
+func recheck(ctx context.Context) error {
+	if judge, ok := ctx.Value(recheckKey{}).(func() error); ok {
 		return judge()
 	}
 	return nil // the node's own
@@ -172,7 +172,7 @@ func (g *gate) intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 		ctx, done = context.WithTimeout(ctx, limit)
 		defer done()
 	}
-	reply, err = g.pass(ctx, info.FullMethod, req, handle)
+	reply, err = g.handle(ctx, info.FullMethod, req, handle)
 	rpc.TellBook(ctx, g.raft.Addresses)
 	if err != nil {
 		return nil, g.statusOf(err)

@@ -10,32 +10,32 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// herald carries what was agreed to this node's copy of groups. Agreed and Restored collect while the State is locked; take and tell hand
+// applyNotifier carries what was agreed to this node's copy of groups. Agreed and Restored collect while the State is locked; take and tell hand
 // over afterwards.
 //
 // A node that starts, or was away, hears the past: the State is as it was, then command by command as it became. Until that is over the copies
 // are told nothing but what objects there are. A disk that was detached meanwhile would be written to otherwise, and points that are
 // younger than the State would be taken for deleted.
-type herald struct {
+type applyNotifier struct {
 	node    string
 	log     *slog.Logger
-	removal *wireRemoval
-	content audience
+	deleter *packDeleter
+	copies  updateReceiver
 
-	state     *meta.State
-	entries   []replica.Entry
-	changed   map[ident.GroupID]bool
-	forgotten []meta.Forgotten
-	disks     bool
-	following map[ident.GroupID]bool
-	objects   objectNews
-	had       map[ident.GroupID]ident.Point // the newest points of the copies at the start; nil once the past is heard
-	swept     bool                          // copies of groups that this node left before it started are gone
+	state           *meta.State
+	entries         []replica.Entry
+	changed         map[ident.GroupID]bool
+	forgotten       []meta.Forgotten
+	disks           bool
+	following       map[ident.GroupID]bool
+	objects         objectUpdate
+	verifiedAtStart map[ident.GroupID]ident.Point // the newest points of the copies at the start; nil once the past is heard
+	swept           bool                          // copies of groups that this node left before it started are gone
 }
 
-// news is what the copies are told at a time, in this order: disks are let go before there are newer points for them.
-type news struct {
-	objects   objectNews
+// update is what the copies are told at a time, in this order: disks are let go before there are newer points for them.
+type update struct {
+	objects   objectUpdate
 	disks     []replica.DiskSpec
 	setDisks  bool
 	entries   []replica.Entry // of each group one after the other, up to its newest point
@@ -43,23 +43,23 @@ type news struct {
 	forgotten []meta.Forgotten
 }
 
-func newHerald(node string, r *wireRemoval, c copies, log *slog.Logger) *herald {
+func newApplyNotifier(node string, r *packDeleter, c copies, log *slog.Logger) *applyNotifier {
 	had := map[ident.GroupID]ident.Point{}
 	if all, ok := c.(groupLister); ok {
 		for _, g := range all.Groups() {
 			had[g] = c.Verified(g)
 		}
 	}
-	return &herald{
-		node: node, log: log, removal: r, content: c, had: had, state: meta.New(),
+	return &applyNotifier{
+		node: node, log: log, deleter: r, copies: c, verifiedAtStart: had, state: meta.New(),
 		changed: make(map[ident.GroupID]bool), following: make(map[ident.GroupID]bool), disks: true,
 	}
 }
 
 // Agreed implements consensus.Observer.
-func (l *herald) Agreed(s *meta.State, index uint64, r meta.Result) {
+func (l *applyNotifier) Agreed(s *meta.State, index uint64, r meta.Result) {
 	l.state = s
-	if r.Commit != nil && l.following[r.Commit.Group] && !l.stored(r.Point.Point) {
+	if r.Commit != nil && l.following[r.Commit.Group] && !l.verifiedBeforeStart(r.Point.Point) {
 		l.entries = append(l.entries, replica.Entry{Number: r.Point.Number, Commit: r.Commit})
 	}
 	for _, g := range r.Changed {
@@ -76,14 +76,14 @@ func (l *herald) Agreed(s *meta.State, index uint64, r meta.Result) {
 	l.disks = l.disks || r.Disks
 	l.objects.agreed(s, r)
 	if len(r.Freed) > 0 {
-		l.removal.delete(index, r.Freed)
+		l.deleter.delete(index, r.Freed)
 	}
 }
 
-func (l *herald) follows(g ident.GroupID) bool { return l.state.Follows(l.node, g) }
+func (l *applyNotifier) follows(g ident.GroupID) bool { return l.state.Follows(l.node, g) }
 
 // start begins to follow a group: from what may still have wire packs on.
-func (l *herald) start(g ident.GroupID) {
+func (l *applyNotifier) start(g ident.GroupID) {
 	l.following[g] = true
 	l.changed[g] = true
 	chain := l.state.PointsOf(g).Chain()
@@ -91,9 +91,9 @@ func (l *herald) start(g ident.GroupID) {
 }
 
 // Restored implements consensus.Observer.
-func (l *herald) Restored(s *meta.State) {
+func (l *applyNotifier) Restored(s *meta.State) {
 	l.state = s
-	l.removal.skip(s.Packs.Freed())
+	l.deleter.skip(s.Packs.Freed())
 	l.objects.restored(s)
 	l.entries, l.forgotten = nil, nil
 	for g := range l.following {
@@ -107,7 +107,7 @@ func (l *herald) Restored(s *meta.State) {
 	l.disks = true
 }
 
-func (l *herald) decode(entries []meta.Entry) []replica.Entry {
+func (l *applyNotifier) decode(entries []meta.Entry) []replica.Entry {
 	out := make([]replica.Entry, 0, len(entries))
 	for _, e := range entries {
 		c, err := e.Commit()
@@ -121,9 +121,9 @@ func (l *herald) decode(entries []meta.Entry) []replica.Entry {
 }
 
 // take returns what the copies may know now.
-func (l *herald) take(present bool) news {
-	n := news{objects: l.objects}
-	l.objects = objectNews{}
+func (l *applyNotifier) take(present bool) update {
+	n := update{objects: l.objects}
+	l.objects = objectUpdate{}
 	if !present {
 		return n
 	}
@@ -136,41 +136,41 @@ func (l *herald) take(present bool) news {
 	}
 	l.sweep(n.kept)
 	l.disks, l.entries, l.forgotten = false, nil, nil
-	l.had = nil
+	l.verifiedAtStart = nil
 	clear(l.changed)
 	return n
 }
 
-func (l *herald) tell(n news) {
-	n.objects.deliver(l.content)
+func (l *applyNotifier) deliver(n update) {
+	n.objects.deliver(l.copies)
 	if n.setDisks {
-		l.content.SetDisks(n.disks)
+		l.copies.SetDisks(n.disks)
 	}
 	begun := map[ident.GroupID]bool{}
 	for _, e := range n.entries {
 		if g := e.Commit.Group; !begun[g] {
 			begun[g] = true
-			l.tellOlder(g, n.kept[g], e.Number)
+			l.deliverOlder(g, n.kept[g], e.Number)
 		}
-		l.content.Advance(e)
+		l.copies.Advance(e)
 	}
 	for g, kept := range n.kept {
-		l.content.Reconcile(g, kept)
+		l.copies.Reconcile(g, kept)
 	}
 	for _, f := range n.forgotten {
-		l.content.Forget(f.Group, f.Numbers...)
+		l.copies.Forget(f.Group, f.Numbers...)
 	}
 }
 
-// tellOlder tells of the kept points before the one with the number. They come first: copies take in no point that is older than one they know.
-func (l *herald) tellOlder(g ident.GroupID, kept []replica.Entry, number uint64) {
+// deliverOlder tells of the kept points before the one with the number. They come first: copies take in no point that is older than one they know.
+func (l *applyNotifier) deliverOlder(g ident.GroupID, kept []replica.Entry, number uint64) {
 	if n := sort.Search(len(kept), func(i int) bool { return kept[i].Number >= number }); n > 0 {
-		l.content.Reconcile(g, kept[:n])
+		l.copies.Reconcile(g, kept[:n])
 	}
 }
 
 // reconcile finds which points of a group are kept; of a group that is not followed any more, none.
-func (l *herald) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Entry) {
+func (l *applyNotifier) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Entry) {
 	if !l.follows(g) {
 		if l.following[g] {
 			delete(l.following, g)
@@ -188,8 +188,8 @@ func (l *herald) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Ent
 
 // sweep has the copies forget, once, the groups that this node left without their hearing of it: it was stopped before. Those that
 // the State does not know stay.
-func (l *herald) sweep(kept map[ident.GroupID][]replica.Entry) {
-	c, ok := l.content.(groupLister)
+func (l *applyNotifier) sweep(kept map[ident.GroupID][]replica.Entry) {
+	c, ok := l.copies.(groupLister)
 	if l.swept || !ok {
 		return
 	}
@@ -201,7 +201,7 @@ func (l *herald) sweep(kept map[ident.GroupID][]replica.Entry) {
 	}
 }
 
-func (l *herald) ownDisks() []replica.DiskSpec {
+func (l *applyNotifier) ownDisks() []replica.DiskSpec {
 	var specs []replica.DiskSpec
 	for _, d := range l.state.Disks.All() {
 		if d.Node == l.node {
@@ -212,13 +212,13 @@ func (l *herald) ownDisks() []replica.DiskSpec {
 }
 
 // Take implements consensus.Observer.
-func (l *herald) Take(present bool) (tell func()) {
+func (l *applyNotifier) Take(present bool) (tell func()) {
 	n := l.take(present)
-	return func() { l.tell(n) }
+	return func() { l.deliver(n) }
 }
 
-// objectNews is what was agreed on objects of the bucket and not told to the node's copy yet.
-type objectNews struct {
+// objectUpdate is what was agreed on objects of the bucket and not told to the node's copy yet.
+type objectUpdate struct {
 	all     bool // changed is everything
 	changed []replica.BucketObject
 	gone    []uint32
@@ -229,7 +229,7 @@ func bucketObject(o meta.Object) replica.BucketObject {
 		Pack: o.Number | storepack.Shared, ID: o.ID, Size: o.Size, Catalogue: o.Catalogue, Newest: o.Newest}}
 }
 
-func (w *objectNews) agreed(s *meta.State, r meta.Result) {
+func (w *objectUpdate) agreed(s *meta.State, r meta.Result) {
 	if r.Object.Number != 0 && !r.Repeat {
 		w.changed = append(w.changed, bucketObject(r.Object))
 	}
@@ -242,14 +242,14 @@ func (w *objectNews) agreed(s *meta.State, r meta.Result) {
 	}
 }
 
-func (w *objectNews) restored(s *meta.State) {
-	*w = objectNews{all: true}
+func (w *objectUpdate) restored(s *meta.State) {
+	*w = objectUpdate{all: true}
 	for _, o := range s.Objects.All() {
 		w.changed = append(w.changed, bucketObject(o))
 	}
 }
 
-func (w *objectNews) deliver(to audience) {
+func (w *objectUpdate) deliver(to updateReceiver) {
 	c, ok := to.(bucketCopies)
 	switch {
 	case !ok:
@@ -258,15 +258,15 @@ func (w *objectNews) deliver(to audience) {
 	case len(w.changed)+len(w.gone) > 0:
 		c.ChangeObjects(w.changed, w.gone)
 	}
-	*w = objectNews{}
+	*w = objectUpdate{}
 }
 
 // groupLister is what copies offer that know which groups they have.
 type groupLister interface{ Groups() []ident.GroupID }
 
-// stored reports whether the copies had a point before the node started. A log that is heard again has thousands of those, too many to
+// verifiedBeforeStart reports whether the copies had a point before the node started. A log that is heard again has thousands of those, too many to
 // keep decoded until its end.
-func (l *herald) stored(p ident.Point) bool {
-	had := l.had[p.Group]
+func (l *applyNotifier) verifiedBeforeStart(p ident.Point) bool {
+	had := l.verifiedAtStart[p.Group]
 	return had.Timeline == p.Timeline && p.End <= had.End
 }

@@ -14,7 +14,7 @@ import (
 
 // Housekeeping is done at most once in houseInterval, for all groups together.
 const (
-	houseInterval   = time.Second
+	roundInterval   = time.Second
 	deletesPerEntry = 4096
 	prunesPerRound  = 8 // while more points are to be deleted than fit an entry
 	// lagMax is how many points a replica may lag before wire packs are released without it. It takes the
@@ -33,7 +33,7 @@ type housekeeper struct {
 	membership *members.Membership
 	reports    *members.Reports
 	log        *slog.Logger
-	objects    *objectKeeper
+	objects    *objectCollector
 }
 
 // releasable returns the number up to which a group's wire packs are not needed any more: all that have or join it have
@@ -52,15 +52,15 @@ func (h *housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
 
 // run runs while this node leads.
 func (h *housekeeper) run(ctx context.Context) {
-	defer h.objects.keepBucket(ctx)()
-	locks, walks := &lockClock{}, thinning{}
-	for backoff.Sleep(ctx, houseInterval) == nil {
+	defer h.objects.start(ctx)()
+	locks, walks := &lockClock{}, retentionScans{}
+	for backoff.Sleep(ctx, roundInterval) == nil {
 		h.membership.Tend(ctx)
 		if err := h.prune(ctx, walks); err != nil {
 			h.log.Info("housekeeping", "err", err)
 		}
 		cmds := consensus.View(h.raft, func(s *meta.State) []meta.Command {
-			return append(locks.tick(s, time.Now(), h.reports.Stored), adoptions(s, h.reports.Last)...)
+			return append(locks.tick(s, time.Now(), h.reports.Stored), defaultRuleUpgrades(s, h.reports.Last)...)
 		})
 		cmds = append(cmds, h.moves()...)
 		cmds = append(cmds, h.objects.markObjects()...)
@@ -80,7 +80,7 @@ func (h *housekeeper) run(ctx context.Context) {
 }
 
 // prune deletes and releases what can be, as far as it comes in one round.
-func (h *housekeeper) prune(ctx context.Context, walks thinning) error {
+func (h *housekeeper) prune(ctx context.Context, walks retentionScans) error {
 	for range prunesPerRound {
 		cmd, more := h.planPrune(walks)
 		if len(cmd.Groups) == 0 || ctx.Err() != nil {
@@ -128,7 +128,7 @@ func (h *housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string)
 }
 
 // planPrune decides what can be deleted and released; more says that not all of that fitted the entry.
-func (h *housekeeper) planPrune(walks thinning) (cmd *meta.Prune, more bool) {
+func (h *housekeeper) planPrune(walks retentionScans) (cmd *meta.Prune, more bool) {
 	cmd = &meta.Prune{}
 	budget := deletesPerEntry
 	h.raft.Read(func(s *meta.State) {

@@ -26,7 +26,7 @@ type lendingService struct {
 	rpc.UnsafeLendingServer
 	raft      *consensus.Server
 	copies    copies
-	wire      *packService
+	packs     *packService
 	lenders   *lenders
 	lending   Lending
 	encrypted bool
@@ -73,7 +73,7 @@ func (l *lenders) challenge(group ident.GroupID, term uint64) []byte {
 
 // of returns the lender of a domain; nil if the node keeps no copies that can be lent.
 func (l *lenders) of(domain string, c copies) *replica.Lender {
-	own, ok := c.(ownCopies)
+	own, ok := c.(localCopies)
 	if !ok {
 		return nil
 	}
@@ -125,7 +125,7 @@ func (s *lendingService) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.Fin
 	if len(b)%8 != 0 || len(b)/8 > lend.LeavesMax {
 		return nil, fmt.Errorf("%w: %d bytes of leaves, at most %d", rpc.ErrBadRequest, len(b), 8*lend.LeavesMax)
 	}
-	if _, err := s.wire.replicasFor(ctx, group, r.GetTerm()); err != nil {
+	if _, err := s.packs.replicasFor(ctx, group, r.GetTerm()); err != nil {
 		return nil, err
 	}
 	name, groups, err := s.domain(ctx, group)
@@ -158,7 +158,7 @@ func (s *lendingService) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequ
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.wire.replicasFor(ctx, group, r.GetTerm()); err != nil {
+	if _, err := s.packs.replicasFor(ctx, group, r.GetTerm()); err != nil {
 		return nil, err
 	}
 	b, err := s.assemble(ctx, group, r)
@@ -168,7 +168,7 @@ func (s *lendingService) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequ
 	if pack.Sum(b) != id {
 		return nil, fmt.Errorf("%w: what pack %s borrows is not what its gateway has", rpc.ErrMissing, id)
 	}
-	reply, err := s.wire.PutPack(ctx, &rpc.PutPackRequest{Group: group, Term: r.GetTerm(), ID: id, Data: b})
+	reply, err := s.packs.PutPack(ctx, &rpc.PutPackRequest{Group: group, Term: r.GetTerm(), ID: id, Data: b})
 	return &rpc.PutBorrowedReply{Nodes: reply.GetNodes()}, err
 }
 

@@ -55,7 +55,7 @@ func (s *lockService) SetLock(ctx context.Context, r *rpc.SetLockRequest) (*rpc.
 	reply := &rpc.SetLockReply{QuotaBytes: cmp.Or(r.GetQuotaBytes(), before), DaysBefore: g.LockDays}
 	if r.GetDays() > 0 {
 		s.reports.Collect(ctx)
-		reply.Room = lockRoom{s, g}.measure(ctx, r.GetDays())
+		reply.Room = lockSizer{s, g}.measure(ctx, r.GetDays())
 		reply.Refusal = quotaRefusal(reply.Room, g.LockDays > 0, before, reply.QuotaBytes)
 	}
 	if !r.GetDryRun() {

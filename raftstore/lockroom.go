@@ -23,14 +23,14 @@ const (
 	day             = 24 * time.Hour
 )
 
-// lockRoom finds out, at the leader, how much room a lock of a group needs, and how much there is.
-type lockRoom struct {
+// lockSizer finds out, at the leader, how much room a lock of a group needs, and how much there is.
+type lockSizer struct {
 	s *lockService
 	g meta.Group
 }
 
 // measure counts on the worst that a break-in does: all content is written anew, and does not compress.
-func (l lockRoom) measure(ctx context.Context, days uint32) *rpc.LockRoom {
+func (l lockSizer) measure(ctx context.Context, days uint32) *rpc.LockRoom {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	newest, earlier := consensus.Try(l.s.raft, l.samples)
@@ -47,7 +47,7 @@ func (l lockRoom) measure(ctx context.Context, days uint32) *rpc.LockRoom {
 	}
 	usual := r.Held + uint64(days)*r.Daily
 	r.Least, r.Advised = roundUp(r.Held+r.Content), roundUp(max(usual+r.Content, uint64(float64(usual)/advisedFraction)))
-	l.s.raft.Read(func(s *meta.State) { r.Most = l.most(s) })
+	l.s.raft.Read(func(s *meta.State) { r.Most = l.maxQuota(s) })
 	return r
 }
 
@@ -64,7 +64,7 @@ func roundUp(n uint64) uint64 {
 }
 
 // samples returns the newest point that can be read, and one that is about a day older, or the oldest one.
-func (l lockRoom) samples(s *meta.State) (newest, earlier meta.Entry) {
+func (l lockSizer) samples(s *meta.State) (newest, earlier meta.Entry) {
 	before := func(number uint64) (found meta.Entry) {
 		s.PointsOf(l.g.ID).Back(number, func(e meta.Entry) bool { found = e; return false })
 		return found
@@ -86,7 +86,7 @@ func (l lockRoom) samples(s *meta.State) (newest, earlier meta.Entry) {
 
 // bytes returns how much of a point's volumes has changed since another one or, without that, is not zero. A volume that can not be looked
 // at, or has not arrived whole, counts with its size; exact is false then.
-func (l lockRoom) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (sum uint64, exact bool) {
+func (l lockSizer) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (sum uint64, exact bool) {
 	c, err := e.Commit()
 	if err != nil {
 		return 0, false // there is no point yet
@@ -102,7 +102,7 @@ func (l lockRoom) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (su
 	return sum, exact
 }
 
-func (l lockRoom) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain.VolumeState) (sum uint64, err error) {
+func (l lockSizer) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain.VolumeState) (sum uint64, err error) {
 	for off := int64(0); off < v.Size && ctx.Err() == nil; {
 		r, err := l.s.reads.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: p, Volume: v.Volume.UUID[:], Offset: off, Limit: 1, Since: since, Content: since == nil})
 		if err != nil {
@@ -116,8 +116,8 @@ func (l lockRoom) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain.
 	return sum, ctx.Err()
 }
 
-// most returns the largest quota that fits on each replica that has told of its disk.
-func (l lockRoom) most(s *meta.State) uint64 {
+// maxQuota returns the largest quota that fits on each replica that has told of its disk.
+func (l lockSizer) maxQuota(s *meta.State) uint64 {
 	most, nodes := uint64(math.MaxInt64), members.NodeIDs(s)
 	if l.s.inBucket {
 		return most

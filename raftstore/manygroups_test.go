@@ -108,7 +108,7 @@ func TestManyGroups(t *testing.T) {
 	q.Gateway.More = []*rpc.GroupLag{{Group: groups[2].group.UUID[:], LagMs: 7}}
 	look("one has committed, one lags", 1200)
 	entries := n.raft.Core().LastIndex()
-	time.Sleep(houseInterval * 3 / 2)
+	time.Sleep(roundInterval * 3 / 2)
 	if more := n.raft.Core().LastIndex() - entries; more > 0 {
 		t.Errorf("%d entries for idle groups", more)
 	}
@@ -123,11 +123,11 @@ func TestManyGroups(t *testing.T) {
 func TestGroupsOfAGatewayAreLimited(t *testing.T) {
 	m := newStateModel(t)
 	for range rpc.MaxGatewayGroups {
-		wantErr(t, roomForGroup(m.s, "gw"), nil)
+		wantErr(t, checkGroupLimit(m.s, "gw"), nil)
 		m.apply(&meta.OpenSession{Group: ident.GroupID{UUID: ident.NewUUID()}, Gateway: ident.UUID{1}, GatewayName: "gw"})
 	}
-	wantErr(t, roomForGroup(m.s, "gw"), rpc.ErrFull)
-	wantErr(t, roomForGroup(m.s, "other"), nil)
+	wantErr(t, checkGroupLimit(m.s, "gw"), rpc.ErrFull)
+	wantErr(t, checkGroupLimit(m.s, "other"), nil)
 }
 
 // The points of an idle group are not looked at, and go all the same when a pin or a disk lets them.

@@ -25,7 +25,7 @@ func (s *scrubService) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendR
 		return nil, fmt.Errorf("volume: %w", err)
 	}
 	group := ident.GroupID{UUID: g}
-	if err := s.ownGroup(ctx, group); err != nil {
+	if err := s.checkOwner(ctx, group); err != nil {
 		return nil, err
 	}
 	if lockDays(s.raft, group) > 0 { // content is taken by a leaf of 64 bits, for which other content can be made up
@@ -57,8 +57,8 @@ func (s *scrubService) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendR
 	return out, nil
 }
 
-// ownGroup refuses who is not the gateway that may commit to the group, nor a node that has looked.
-func (s *scrubService) ownGroup(ctx context.Context, id ident.GroupID) error {
+// checkOwner refuses who is not the gateway that may commit to the group, nor a node that has looked.
+func (s *scrubService) checkOwner(ctx context.Context, id ident.GroupID) error {
 	who := port.Caller(ctx)
 	if who.Role == rights.Node && port.Forwarded(ctx) {
 		return nil

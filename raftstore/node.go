@@ -68,22 +68,22 @@ func (n *Node) open() error {
 	}
 	o := &n.opt
 	n.keepContacts()
-	n.store = &store{opt: o, raft: n.raft, folder: n.folder, remote: &otherReplicas{raft: n.raft, peers: n.peers}}
-	report := &reporter{raft: n.raft, store: n.store, contacts: n.contacts, log: n.log, strays: newStrays(),
-		dataDir: o.DataDir, reserveBytes: o.ReserveBytes, strayAge: o.strayAge, keepLastSet: o.keepLastSet}
+	n.store = &store{opt: o, raft: n.raft, folder: n.folder, remote: &remoteReplicas{raft: n.raft, peers: n.peers}}
+	report := &reporter{raft: n.raft, store: n.store, contacts: n.contacts, log: n.log, orphans: newOrphanTracker(),
+		dataDir: o.DataDir, reserveBytes: o.ReserveBytes, orphanAge: o.orphanAge, keepLastSet: o.keepLastSet}
 	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
 		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
 		VoterGoneAfter: o.voterGoneAfter, AuthorityCertificate: o.AuthorityCertificate, Authority: o.Authority, Renew: o.Renew, Issued: o.Issued,
 		Noted: n.folder.NotedRoster(), Report: report.report, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
 	})
 	n.members = m
-	objects := &objectKeeper{raft: n.raft, reports: m.Reports, levels: m.Levels, settings: o.Bucket, fault: o.fault, log: n.log}
+	objects := &objectCollector{raft: n.raft, reports: m.Reports, levels: m.Levels, settings: o.Bucket, fault: o.fault, log: n.log}
 	if o.Bucket.set() {
 		b, err := o.Bucket.open(n.folder, n.log)
 		if err != nil {
 			return err
 		}
-		objects.bucket = &clusterBucket{Bucket: b, raft: n.raft, peers: n.peers, fault: o.fault, share: objects.Share}
+		objects.bucket = &clusterBucket{Bucket: b, raft: n.raft, peers: n.peers, fault: o.fault, register: objects.Share}
 		n.store.bucket = objects.bucket
 	}
 	if err := n.store.open(n.ctx, n.log); err != nil {
@@ -91,7 +91,7 @@ func (n *Node) open() error {
 	}
 	keeper := &housekeeper{raft: n.raft, membership: m.Membership, reports: m.Reports, objects: objects, log: n.log}
 	err := n.raft.Start(consensus.Hooks{
-		Observer: newHerald(o.Name, n.store.removal, n.store.copies, n.log), Admit: m.Admission.Stream, Empty: n.store.empty,
+		Observer: newApplyNotifier(o.Name, n.store.deleter, n.store.copies, n.log), Admit: m.Admission.Stream, Empty: n.store.empty,
 		TakeOffice: m.Membership.Establish, Lead: keeper.run, Proposed: o.proposed,
 	})
 	if err != nil {
@@ -101,7 +101,7 @@ func (n *Node) open() error {
 	n.serve(report, objects)
 	n.wg.Go(m.Enrolment.Serve)
 	n.wg.Go(m.Membership.Enter)
-	n.wg.Go(n.services.scrubs.keepScrubbed)
+	n.wg.Go(n.services.scrubs.runSchedule)
 	return nil
 }
 
@@ -163,7 +163,7 @@ func (n *Node) close() []error {
 	if n.raft == nil {
 		return nil
 	}
-	n.store.leaveFullDisk()
+	n.store.stopWaitingForSpace()
 	if n.raft.Elected() && len(n.raft.Voters()) > 1 {
 		n.members.Membership.HandOver()
 	}

@@ -26,11 +26,11 @@ const (
 	bucketInterval  = time.Second
 )
 
-// objectKeeper is the leader's part in the bucket: it has objects agreed on, and deletes those that nobody needs. An object goes
+// objectCollector is the leader's part in the bucket: it has objects agreed on, and deletes those that nobody needs. An object goes
 //
 //	stored -Share-> agreed <-markObjects-> condemned -deleteObjects-> gone
 //	stored -deleteStrays-> banned, gone
-type objectKeeper struct {
+type objectCollector struct {
 	raft     *consensus.Server
 	reports  *members.Reports
 	levels   *members.Levels
@@ -41,7 +41,7 @@ type objectKeeper struct {
 }
 
 // Share implements peer.PeerServer. The leader looks itself whether the object is in the bucket, before it proposes it.
-func (k *objectKeeper) Share(ctx context.Context, r *peer.ShareRequest) (*peer.ShareReply, error) {
+func (k *objectCollector) Share(ctx context.Context, r *peer.ShareRequest) (*peer.ShareReply, error) {
 	if err := k.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (k *objectKeeper) Share(ctx context.Context, r *peer.ShareRequest) (*peer.S
 	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
 		return nil, err
 	}
-	err = k.bucket.has(ctx, id, o)
+	err = k.bucket.checkObject(ctx, id, o)
 	var encrypted bool
 	if err == nil {
 		encrypted, err = k.bucket.encrypted(ctx, o)
@@ -79,8 +79,8 @@ func (k *objectKeeper) Share(ctx context.Context, r *peer.ShareRequest) (*peer.S
 	return &peer.ShareReply{Number: made.Object.Number}, nil
 }
 
-// has looks whether the bucket of the identity, which must be this node's, has an object whole.
-func (p *clusterBucket) has(ctx context.Context, id ident.UUID, o meta.Object) error {
+// checkObject looks whether the bucket of the identity, which must be this node's, has an object whole.
+func (p *clusterBucket) checkObject(ctx context.Context, id ident.UUID, o meta.Object) error {
 	if p == nil {
 		return fmt.Errorf("%w: no bucket is configured here; all nodes need the same", rpc.ErrBadRequest)
 	}
@@ -117,7 +117,7 @@ func contains(l []uint32, no uint32) bool {
 }
 
 // unanimous lists the objects of which all nodes that follow their group have said the same, and have said it lately.
-func (k *objectKeeper) unanimous(s *meta.State, pick func(members.ObjectReport) []uint32, fits func(meta.Object) bool) []meta.Object {
+func (k *objectCollector) unanimous(s *meta.State, pick func(members.ObjectReport) []uint32, fits func(meta.Object) bool) []meta.Object {
 	any, by := k.reports.ObjectsSaid(pick)
 	var out []meta.Object
 	for _, no := range any {
@@ -139,7 +139,7 @@ func (k *objectKeeper) unanimous(s *meta.State, pick func(members.ObjectReport) 
 }
 
 // markObjects condemns objects that no node refers to, and spares condemned ones that one does refer to.
-func (k *objectKeeper) markObjects() []meta.Command {
+func (k *objectCollector) markObjects() []meta.Command {
 	condemn, spare := &meta.MarkObjects{Mark: meta.Condemn}, &meta.MarkObjects{Mark: meta.Spare}
 	k.raft.Read(func(s *meta.State) {
 		dead := func(r members.ObjectReport) []uint32 { return r.Dead }
@@ -162,9 +162,9 @@ func (k *objectKeeper) markObjects() []meta.Command {
 	return cmds
 }
 
-// keepBucket deletes from the bucket, while this node leads, what is not needed any more. The function that it returns
+// start deletes from the bucket, while this node leads, what is not needed any more. The function that it returns
 // waits until that has ended.
-func (k *objectKeeper) keepBucket(ctx context.Context) (wait func()) {
+func (k *objectCollector) start(ctx context.Context) (wait func()) {
 	if k.bucket == nil {
 		return func() {}
 	}
@@ -172,17 +172,17 @@ func (k *objectKeeper) keepBucket(ctx context.Context) (wait func()) {
 	wg.Go(func() {
 		looked, cleared := time.Now(), 0
 		for goOn := true; goOn; goOn = backoff.Sleep(ctx, bucketInterval) == nil {
-			if err := k.bucket.name(ctx); err != nil { // calls that fail show in BucketErr
+			if err := k.bucket.assignIdentity(ctx); err != nil { // calls that fail show in BucketErr
 				k.log.Debug("naming the bucket", "err", err)
 			}
 			err := k.deleteObjects(ctx)
 			if deleted := consensus.View(k.raft, (*meta.State).DeletedGroups); err == nil && len(deleted) > cleared {
-				if err = k.clearDeleted(ctx, deleted); err == nil {
+				if err = k.purgeGroups(ctx, deleted); err == nil {
 					cleared = len(deleted)
 				}
 			}
-			if err == nil && time.Since(looked) >= k.settings.strayEvery {
-				err = k.deleteStrays(ctx)
+			if err == nil && time.Since(looked) >= k.settings.orphanInterval {
+				err = k.deleteOrphans(ctx)
 				looked, cleared = time.Now(), 0 // a node that lagged may have told of a deleted group again
 			}
 			if err != nil && ctx.Err() == nil {
@@ -195,7 +195,7 @@ func (k *objectKeeper) keepBucket(ctx context.Context) (wait func()) {
 
 // deleteObjects deletes condemned objects that all nodes have confirmed, and has them forgotten. After a crash the next
 // leader does it again: no node refers to them, and nobody stores anything under their names.
-func (k *objectKeeper) deleteObjects(ctx context.Context) error {
+func (k *objectCollector) deleteObjects(ctx context.Context) error {
 	var todo []meta.Object
 	k.raft.Read(func(s *meta.State) {
 		confirmed := func(r members.ObjectReport) []uint32 { return r.Confirmed }
@@ -205,22 +205,22 @@ func (k *objectKeeper) deleteObjects(ctx context.Context) error {
 }
 
 // drop deletes as many condemned objects as a round takes, and has them forgotten.
-func (k *objectKeeper) drop(ctx context.Context, todo []meta.Object) error {
+func (k *objectCollector) drop(ctx context.Context, todo []meta.Object) error {
 	todo = todo[:min(len(todo), objectsPerRound)]
 	if len(todo) == 0 {
 		return nil
 	}
-	if _, err := k.bucket.identityNow(ctx); err != nil {
+	if _, err := k.bucket.refreshIdentity(ctx); err != nil {
 		return err
 	}
 	drop := &meta.MarkObjects{Mark: meta.Drop}
 	var failed error
 	for _, o := range todo {
-		if failed = k.fault(stepUnlift); failed == nil {
+		if failed = k.fault(stepBeforeObjectDelete); failed == nil {
 			failed = k.bucket.Delete(ctx, o.ID)
 		}
 		if failed == nil {
-			failed = k.fault(stepUnlifted)
+			failed = k.fault(stepAfterObjectDelete)
 		}
 		if failed != nil {
 			break
@@ -234,29 +234,29 @@ func (k *objectKeeper) drop(ctx context.Context, todo []meta.Object) error {
 	return errors.Join(failed, err)
 }
 
-// errEnough ends a listing.
-var errEnough = errors.New("enough objects were found")
+// errListFull ends a listing.
+var errListFull = errors.New("enough objects were found")
 
-// deleteStrays deletes objects that were stored and never agreed on. They are banned first, so that nobody can agree on
+// deleteOrphans deletes objects that were stored and never agreed on. They are banned first, so that nobody can agree on
 // them meanwhile.
-func (k *objectKeeper) deleteStrays(ctx context.Context) error {
-	if _, err := k.bucket.identityNow(ctx); err != nil {
+func (k *objectCollector) deleteOrphans(ctx context.Context) error {
+	if _, err := k.bucket.refreshIdentity(ctx); err != nil {
 		return err
 	}
-	if err := k.bucket.forgotten(ctx); err != nil { // what looks like strays may be all that is left of a group
+	if err := k.bucket.checkGroupsKnown(ctx); err != nil { // what looks like strays may be all that is left of a group
 		return err
 	}
 	ban := &meta.BanObjects{}
 	err := k.bucket.List(ctx, func(f bucket.Found) error {
-		if f.Age < k.settings.strayAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Knows(f.ID) }) {
+		if f.Age < k.settings.orphanAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Knows(f.ID) }) {
 			return nil
 		}
 		if ban.IDs = append(ban.IDs, f.ID); len(ban.IDs) == objectsPerRound {
-			return errEnough
+			return errListFull
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errEnough) || len(ban.IDs) == 0 {
+	if err != nil && !errors.Is(err, errListFull) || len(ban.IDs) == 0 {
 		return err
 	}
 	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
@@ -269,7 +269,7 @@ func (k *objectKeeper) deleteStrays(ctx context.Context) error {
 	return k.deleteBanned(ctx, r.Banned)
 }
 
-func (k *objectKeeper) deleteBanned(ctx context.Context, ids []pack.ID) error {
+func (k *objectCollector) deleteBanned(ctx context.Context, ids []pack.ID) error {
 	for _, id := range ids {
 		if err := k.bucket.Delete(ctx, id); err != nil {
 			return err

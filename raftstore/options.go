@@ -80,7 +80,7 @@ type Options struct {
 
 	keepLastSet bool // KeepLast was given
 
-	strayAge       time.Duration // default strayAge
+	orphanAge      time.Duration // default strayAge
 	voterGoneAfter time.Duration // default voterGoneAfter
 	raftStall      time.Duration // default port.RaftStallMax
 }
@@ -96,15 +96,15 @@ const (
 	stepProposed  step = "commit proposed"
 	stepCommitted step = "committed, not answered"
 
-	stepKey          step = "data key to be stored"
-	stepKeyed        step = "data key stored"
-	stepLift         step = "object to be stored"
-	stepLifted       step = "object stored"
-	stepObjectAgreed step = "object agreed on"
-	stepTell         step = "past to be stored"
-	stepTold         step = "part of a past stored"
-	stepUnlift       step = "object to be deleted"
-	stepUnlifted     step = "object deleted"
+	stepBeforeKeyUpload      step = "data key to be stored"
+	stepAfterKeyUpload       step = "data key stored"
+	stepBeforeObjectUpload   step = "object to be stored"
+	stepAfterObjectUpload    step = "object stored"
+	stepObjectRegistered     step = "object agreed on"
+	stepBeforeManifestUpload step = "past to be stored"
+	stepAfterManifestUpload  step = "part of a past stored"
+	stepBeforeObjectDelete   step = "object to be deleted"
+	stepAfterObjectDelete    step = "object deleted"
 )
 
 func noFault(step) error { return nil }
@@ -133,8 +133,8 @@ func (o *Options) complete() error {
 	case o.KeepLast < 0:
 		o.KeepLast = 0
 	}
-	if o.strayAge == 0 {
-		o.strayAge = strayAge
+	if o.orphanAge == 0 {
+		o.orphanAge = packOrphanAge
 	}
 	if o.voterGoneAfter == 0 {
 		o.voterGoneAfter = members.VoterGoneAfter

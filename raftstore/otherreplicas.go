@@ -20,21 +20,21 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// otherReplicas gets from the other replicas of a group what this node lacks: wire packs, and ranges of points.
-type otherReplicas struct {
+// remoteReplicas gets from the other replicas of a group what this node lacks: wire packs, and ranges of points.
+type remoteReplicas struct {
 	raft  *consensus.Server
 	peers *port.Peers
 }
 
-var _ replica.ChangeLister = (*otherReplicas)(nil)
+var _ replica.ChangeLister = (*remoteReplicas)(nil)
 
-func fromPeers[Rep any](ctx context.Context, r *otherReplicas, p ident.Point, ask func(context.Context, rpc.ProviderClient) (Rep, error)) (Rep, error) {
-	return elsewhere(ctx, r, p, fmt.Errorf("%w: point %s", replica.ErrNotIngested, p), ask)
+func fromPeers[Rep any](ctx context.Context, r *remoteReplicas, p ident.Point, ask func(context.Context, rpc.ProviderClient) (Rep, error)) (Rep, error) {
+	return askReplicas(ctx, r, p, fmt.Errorf("%w: point %s", replica.ErrNotIngested, p), ask)
 }
 
-// elsewhere asks the other replicas of a point's group. why is what this node can not answer for. The error is replica.ErrNowhere too when all
+// askReplicas asks the other replicas of a point's group. why is what this node can not answer for. The error is replica.ErrNowhere too when all
 // have answered that they lack the point.
-func elsewhere[Rep any](ctx context.Context, r *otherReplicas, p ident.Point, why error,
+func askReplicas[Rep any](ctx context.Context, r *remoteReplicas, p ident.Point, why error,
 	ask func(context.Context, rpc.ProviderClient) (Rep, error),
 ) (Rep, error) {
 	var none Rep
@@ -61,14 +61,14 @@ func elsewhere[Rep any](ctx context.Context, r *otherReplicas, p ident.Point, wh
 	return none, why
 }
 
-func (r *otherReplicas) ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error) {
+func (r *remoteReplicas) ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ReadPointReply, error) {
 		return c.ReadPoint(ctx, &rpc.ReadPointRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: uint32(n)})
 	})
 	return m.GetData(), err
 }
 
-func (r *otherReplicas) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+func (r *remoteReplicas) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.LeavesReply, error) {
 		return c.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count)})
 	})
@@ -83,7 +83,7 @@ func (r *otherReplicas) Leaves(ctx context.Context, p ident.Point, v ident.Volum
 	return out, nil
 }
 
-func (r *otherReplicas) Extents(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) ([]target.Extent, error) {
+func (r *remoteReplicas) Extents(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) ([]target.Extent, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.PointExtentsReply, error) {
 		return c.PointExtents(ctx, &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: n})
 	})
@@ -91,7 +91,7 @@ func (r *otherReplicas) Extents(ctx context.Context, p ident.Point, v ident.Volu
 }
 
 // Changes implements replica.ChangeLister.
-func (r *otherReplicas) Changes(ctx context.Context, p, since ident.Point, v ident.VolumeID, off, n int64) (replica.Explanation, error) {
+func (r *remoteReplicas) Changes(ctx context.Context, p, since ident.Point, v ident.VolumeID, off, n int64) (replica.Explanation, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ExplainPointReply, error) {
 		return c.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Since: rpc.FromPoint(since), Volume: v.UUID[:], Offset: off, Length: n})
 	})
@@ -107,7 +107,7 @@ func (r *otherReplicas) Changes(ctx context.Context, p, since ident.Point, v ide
 
 // fetch gets a wire pack from another node that has it. When none of the group's replicas can be asked now, the error
 // is theirs; when all were asked and none has it, packs.ErrNotFound.
-func (r *otherReplicas) fetch(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error) {
+func (r *remoteReplicas) fetch(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error) {
 	p, err := consensus.Try(r.raft, func(s *meta.State) (meta.Replicas, error) { return s.ReplicasOf(group) })
 	if err != nil {
 		return nil, err
@@ -131,8 +131,8 @@ func (r *otherReplicas) fetch(ctx context.Context, group ident.GroupID, id pack.
 	return nil, fmt.Errorf("fetch pack %s: %w", id, errors.Join(errs...))
 }
 
-func (r *otherReplicas) fetchFrom(ctx context.Context, from meta.Node, group ident.GroupID, id pack.ID) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
+func (r *remoteReplicas) fetchFrom(ctx context.Context, from meta.Node, group ident.GroupID, id pack.ID) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	d, err := port.Call(ctx, r.peers, from.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PackData, error) {
 		return rpc.FetchPack(ctx, cc, &rpc.FetchPackRequest{Group: group.UUID[:], Id: id[:]})

@@ -66,21 +66,21 @@ func (s *pointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 
 // page is an answer to a PointsRequest that is being made.
 type page struct {
-	ask   *rpc.PointsRequest
-	limit int // points of a group; 0: as many as fit
-	left  int // bytes
-	reply *rpc.PointsReply
+	request *rpc.PointsRequest
+	limit   int // points of a group; 0: as many as fit
+	left    int // bytes
+	reply   *rpc.PointsReply
 }
 
 func newPage(r *rpc.PointsRequest) *page {
 	if !r.GetPaged() {
-		return &page{ask: r, limit: int(r.GetLimit()), left: wholeBytesMax, reply: &rpc.PointsReply{}}
+		return &page{request: r, limit: int(r.GetLimit()), left: wholeBytesMax, reply: &rpc.PointsReply{}}
 	}
 	limit := pagePointsMax
 	if r.GetLimit() != 0 {
 		limit = min(limit, int(r.GetLimit()))
 	}
-	return &page{ask: r, limit: limit, left: pageBytesMax, reply: &rpc.PointsReply{}}
+	return &page{request: r, limit: limit, left: pageBytesMax, reply: &rpc.PointsReply{}}
 }
 
 // add adds the points of a group that are asked for and fit, oldest first.
@@ -90,8 +90,8 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 		return err
 	}
 	p.reply.Newest = g.Number
-	if p.ask.GetCalled() != "" {
-		e, err := st.PointsOf(id).Called(p.ask.GetCalled())
+	if p.request.GetCalled() != "" {
+		e, err := st.PointsOf(id).Called(p.request.GetCalled())
 		if errors.Is(err, rpc.ErrUnknown) {
 			return nil
 		}
@@ -100,7 +100,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 		}
 		return err
 	}
-	if p.ask.GetOutline() {
+	if p.request.GetOutline() {
 		points, named := st.PointsOf(id).Outline(outlinePoints, outlineNames)
 		p.reply.Kept, p.reply.Named = uint64(g.Points), uint64(named)
 		for i := 0; i < len(points) && err == nil; i++ {
@@ -110,7 +110,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 	}
 	first := len(p.reply.Points)
 	var failed error
-	st.PointsOf(id).Back(p.ask.GetBefore(), func(e meta.Entry) bool {
+	st.PointsOf(id).Back(p.request.GetBefore(), func(e meta.Entry) bool {
 		if p.limit > 0 && len(p.reply.Points)-first == p.limit {
 			p.reply.More = true
 			return false
@@ -131,7 +131,7 @@ func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, er
 	}
 	info.Verified = e.Number <= verified
 	info.LockedSeconds = uint64(st.PointsOf(e.Point.Group).LockedFor(e.Number).Seconds())
-	if p.ask.GetBrief() {
+	if p.request.GetBrief() {
 		info.Volumes = nil
 	}
 	size := proto.Size(info) + 8 // with its tag and length

@@ -20,20 +20,20 @@ import (
 // catalogueReaders is how many catalogues are read from the bucket at a time.
 const catalogueReaders = 16
 
-// pasts is what a bucket tells of the groups of a cluster, for who has lost what the nodes knew.
-type pasts struct {
-	bucket *bucket.Bucket
-	ring   *keys.Ring
-	log    *slog.Logger
-	told   []*meta.State // by meta.State.Only, one for each group
-	index  []index.Past
-	open   []*past.Reader
-	silent []error // groups of which the bucket tells nothing whole
+// manifests is what a bucket tells of the groups of a cluster, for who has lost what the nodes knew.
+type manifests struct {
+	bucket     *bucket.Bucket
+	ring       *keys.Ring
+	log        *slog.Logger
+	states     []*meta.State // by meta.State.Only, one for each group
+	index      []index.Past
+	readers    []*past.Reader
+	unreadable []error // groups of which the bucket tells nothing whole
 }
 
-// openPasts reads which groups there are. The data keys of the bucket are taken into the ring, which may be nil.
-func openPasts(ctx context.Context, b *bucket.Bucket, ring *keys.Ring, log *slog.Logger) (*pasts, error) {
-	p := &pasts{bucket: b, ring: ring, log: log}
+// openManifests reads which groups there are. The data keys of the bucket are taken into the ring, which may be nil.
+func openManifests(ctx context.Context, b *bucket.Bucket, ring *keys.Ring, log *slog.Logger) (*manifests, error) {
+	p := &manifests{bucket: b, ring: ring, log: log}
 	if ring != nil {
 		if err := importKeys(ctx, b, ring); err != nil {
 			return nil, err
@@ -71,37 +71,37 @@ func importKeys(ctx context.Context, b *bucket.Bucket, ring *keys.Ring) error {
 }
 
 // add opens the past of a group. A group of which nothing whole is told does not keep others from being had.
-func (p *pasts) add(ctx context.Context, g ident.GroupID) error {
+func (p *manifests) add(ctx context.Context, g ident.GroupID) error {
 	r, err := past.Open(ctx, p.bucket, g, p.ring)
 	told := errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, keys.ErrKey) || errors.Is(err, keys.ErrVersion)
 	if errors.Is(err, past.ErrNone) && !told && ctx.Err() == nil {
-		p.silent = append(p.silent, err)
+		p.unreadable = append(p.unreadable, err)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	p.open = append(p.open, r)
+	p.readers = append(p.readers, r)
 	s, err := meta.Restore(bytes.NewReader(r.About))
 	if err != nil {
 		return fmt.Errorf("group %s: %w", g, err)
 	}
-	p.told = append(p.told, s)
+	p.states = append(p.states, s)
 	p.index = append(p.index, index.Past{Group: g, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
 		return p.catalogues(ctx, s.Objects.Of(g), f)
 	}})
 	return nil
 }
 
-func (p *pasts) close() {
-	for _, r := range p.open {
+func (p *manifests) close() {
+	for _, r := range p.readers {
 		r.Close()
 	}
 }
 
 // catalogues calls f with the catalogues of objects, in no order and never twice at a time. One that is missing or damaged is passed
 // over.
-func (p *pasts) catalogues(ctx context.Context, objects []meta.Object, f func(uint32, *storepack.Catalogue) error) error {
+func (p *manifests) catalogues(ctx context.Context, objects []meta.Object, f func(uint32, *storepack.Catalogue) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	todo := make(chan meta.Object)
@@ -134,7 +134,7 @@ func (p *pasts) catalogues(ctx context.Context, objects []meta.Object, f func(ui
 }
 
 // catalogue returns nil for an object that is missing or damaged.
-func (p *pasts) catalogue(ctx context.Context, o meta.Object) (*storepack.Catalogue, error) {
+func (p *manifests) catalogue(ctx context.Context, o meta.Object) (*storepack.Catalogue, error) {
 	b, err := p.bucket.Fetch(ctx, o.ID, o.Catalogue, o.Size-o.Catalogue)
 	var c *storepack.Catalogue
 	if err == nil {

@@ -86,7 +86,7 @@ func TestLeftGroupIsForgotten(t *testing.T) {
 	w.sameEverywhere(c, w.epoch(""))
 	n := c.nodes["n1"]
 	unknown := ident.GroupID{UUID: ident.NewUUID()}
-	l := newHerald("another", n.store.removal, leftCopies{n.store.copies.(ownCopies), []ident.GroupID{w.group, unknown}}, n.log)
+	l := newApplyNotifier("another", n.store.deleter, leftCopies{n.store.copies.(localCopies), []ident.GroupID{w.group, unknown}}, n.log)
 	n.raft.Read(l.Restored)
 	got := l.take(true).kept
 	if kept, told := got[w.group]; !told || len(kept) > 0 {
@@ -95,13 +95,13 @@ func TestLeftGroupIsForgotten(t *testing.T) {
 	if _, told := got[unknown]; told {
 		t.Error("a group that the cluster does not know is forgotten")
 	}
-	if !slices.Contains(n.store.copies.(ownCopies).Groups(), w.group) {
+	if !slices.Contains(n.store.copies.(localCopies).Groups(), w.group) {
 		t.Error("the copies do not name their groups")
 	}
 }
 
 type leftCopies struct {
-	ownCopies
+	localCopies
 	groups []ident.GroupID
 }
 

@@ -10,17 +10,17 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// meteredPacks are the wire packs of a node; it takes no more of a group whose points have here what the group's quota allows.
+// quotaPacks are the wire packs of a node; it takes no more of a group whose points have here what the group's quota allows.
 // Each replica decides by what it has itself, so a group stops when a quorum of its replicas is at the quota. What is on its
 // way then comes on top: packs that were stored before they are taken in.
-type meteredPacks struct {
+type quotaPacks struct {
 	packStore
 	store *store
 }
 
 // Put implements packStore. A pack that is here already is not refused.
-func (s meteredPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
-	if err := s.store.overQuota(group); err != nil && !s.Has(id) {
+func (s quotaPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
+	if err := s.store.checkQuota(group); err != nil && !s.Has(id) {
 		return err
 	}
 	return s.packStore.Put(group, id, b)
@@ -31,8 +31,8 @@ type meteredCopies interface {
 	StoredBytes(group ident.GroupID) (bytes int64, ok bool)
 }
 
-// stored returns how many bytes of store packs a group's points take on this node; 0 while that is not known.
-func (s *store) stored(group ident.GroupID) uint64 {
+// storedBytes returns how many bytes of store packs a group's points take on this node; 0 while that is not known.
+func (s *store) storedBytes(group ident.GroupID) uint64 {
 	if c, ok := s.copies.(meteredCopies); ok {
 		if bytes, known := c.StoredBytes(group); known {
 			return uint64(max(bytes, 0))
@@ -45,8 +45,8 @@ func (s *store) hasQuota(group ident.GroupID) bool {
 	return consensus.View(s.raft, func(st *meta.State) bool { return st.QuotaOf(group) > 0 })
 }
 
-// overQuota returns rpc.ErrQuota while the group has here what it may.
-func (s *store) overQuota(group ident.GroupID) error {
+// checkQuota returns rpc.ErrQuota while the group has here what it may.
+func (s *store) checkQuota(group ident.GroupID) error {
 	quota, name := consensus.Try(s.raft, func(st *meta.State) (uint64, string) {
 		quota := st.QuotaOf(group)
 		if quota == 0 {
@@ -61,7 +61,7 @@ func (s *store) overQuota(group ident.GroupID) error {
 	if quota == 0 {
 		return nil
 	}
-	stored := s.stored(group)
+	stored := s.storedBytes(group)
 	if stored < quota {
 		return nil
 	}

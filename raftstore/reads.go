@@ -29,7 +29,7 @@ const (
 type readService struct {
 	raft   *consensus.Server
 	copies copies
-	remote *otherReplicas
+	remote *remoteReplicas
 	log    *slog.Logger
 }
 
@@ -181,5 +181,5 @@ func serveAt[Rep any](ctx context.Context, s *readService, m *rpc.Point, here fu
 	} else if port.Forwarded(ctx) {
 		return none, err
 	}
-	return elsewhere(ctx, s.remote, p, err, there)
+	return askReplicas(ctx, s.remote, p, err, there)
 }

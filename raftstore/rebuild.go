@@ -25,7 +25,7 @@ func RebuildIndex(ctx context.Context, dataDir string, e Encryption, b Bucket, l
 		return out, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	r, err := openRemains(ctx, dataDir, f, e, b, log)
+	r, err := openSource(ctx, dataDir, f, e, b, log)
 	if err != nil {
 		return out, err
 	}
@@ -33,41 +33,41 @@ func RebuildIndex(ctx context.Context, dataDir string, e Encryption, b Bucket, l
 	return r.rebuildIndex(ctx, false, report)
 }
 
-// remains is what is left of a node that does not run: its store packs, and what the bucket tells.
-type remains struct {
-	dir   string
-	opt   replica.Options
-	pasts *pasts // nil: there is no bucket
+// source is what is left of a node that does not run: its store packs, and what the bucket tells.
+type source struct {
+	dir       string
+	opt       replica.Options
+	manifests *manifests // nil: there is no bucket
 }
 
-func openRemains(ctx context.Context, dataDir string, f consensus.FolderIdentity, e Encryption, b Bucket, log *slog.Logger) (*remains, error) {
+func openSource(ctx context.Context, dataDir string, f consensus.FolderIdentity, e Encryption, b Bucket, log *slog.Logger) (*source, error) {
 	ring, err := openKeys(ctx, filepath.Join(dataDir, "keys"), e, log)
 	if err != nil {
 		return nil, err
 	}
-	r := &remains{dir: dataDir, opt: replica.Options{Dir: filepath.Join(dataDir, "replica"), Keys: ring, Logger: log}}
+	r := &source{dir: dataDir, opt: replica.Options{Dir: filepath.Join(dataDir, "replica"), Keys: ring, Logger: log}}
 	if !b.set() {
 		return r, nil
 	}
 	via, err := b.connect(f, nil, log)
 	if err == nil {
-		r.pasts, err = openPasts(ctx, via, ring, log)
+		r.manifests, err = openManifests(ctx, via, ring, log)
 	}
 	return r, err
 }
 
-func (r *remains) close() {
-	if r.pasts != nil {
-		r.pasts.close()
+func (r *source) close() {
+	if r.manifests != nil {
+		r.manifests.close()
 	}
 }
 
 // rebuildIndex makes the index anew; see replica.RebuildIndex for again.
-func (r *remains) rebuildIndex(ctx context.Context, again bool, report func(done, of int64)) (index.Rebuilt, error) {
-	if r.pasts == nil {
+func (r *source) rebuildIndex(ctx context.Context, again bool, report func(done, of int64)) (index.Rebuilt, error) {
+	if r.manifests == nil {
 		return replica.RebuildIndex(ctx, r.opt, nil, again, report)
 	}
-	out, err := replica.RebuildIndex(ctx, r.opt, r.pasts.index, again, report)
-	out.Damaged = append(out.Damaged, r.pasts.silent...)
+	out, err := replica.RebuildIndex(ctx, r.opt, r.manifests.index, again, report)
+	out.Damaged = append(out.Damaged, r.manifests.unreadable...)
 	return out, err
 }

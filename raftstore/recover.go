@@ -55,13 +55,13 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	if !opt.Bucket.set() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Objects.Bucket().IsZero() }) {
 		return out, ErrBucketNeeded
 	}
-	r, err := openRemains(ctx, opt.DataDir, f.Identity, opt.Encryption, opt.Bucket, opt.Logger)
+	r, err := openSource(ctx, opt.DataDir, f.Identity, opt.Encryption, opt.Bucket, opt.Logger)
 	if err != nil {
 		return out, err
 	}
 	defer r.close()
-	if r.pasts != nil {
-		known = slices.Concat(r.pasts.told, known)
+	if r.manifests != nil {
+		known = slices.Concat(r.manifests.states, known)
 	}
 	if k, _ := meta.NewestRoster(known).Find(self.Key); k.Standing == meta.Revoked {
 		return out, ErrOwnKeyRevoked
@@ -80,13 +80,13 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 }
 
 // state is what the node goes on with: the points that its index has.
-func (r *remains) state(ctx context.Context, left *meta.Remnant) (*meta.State, error) {
+func (r *source) state(ctx context.Context, left *meta.Remnant) (*meta.State, error) {
 	left.Objects = map[uint32]bool{}
 	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: r.opt.Logger})
 	if err != nil {
 		return nil, err
 	}
-	left.Points, err = leftPoints(db)
+	left.Points, err = survivingPoints(db)
 	for no, u := range db.Packs.All() {
 		if storepack.IsShared(no) && u.Live > 0 {
 			left.Objects[no&^storepack.Shared] = true
@@ -95,17 +95,17 @@ func (r *remains) state(ctx context.Context, left *meta.Remnant) (*meta.State, e
 	if err = errors.Join(err, db.Close()); err != nil {
 		return nil, err
 	}
-	if r.pasts != nil {
-		left.Told, left.Bucket = r.pasts.told, ident.NewUUID()
+	if r.manifests != nil {
+		left.Told, left.Bucket = r.manifests.states, ident.NewUUID()
 		// From here on nodes of the old cluster, should one still run, find a bucket that is not theirs.
-		if err := r.pasts.bucket.Rename(ctx, left.Bucket); err != nil {
+		if err := r.manifests.bucket.Rename(ctx, left.Bucket); err != nil {
 			return nil, err
 		}
 	}
 	return left.State()
 }
 
-func leftPoints(db *index.DB) ([]meta.LeftPoint, error) {
+func survivingPoints(db *index.DB) ([]meta.LeftPoint, error) {
 	groups, err := db.Points.Groups()
 	var out []meta.LeftPoint
 	for _, g := range groups {

@@ -69,11 +69,11 @@ func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	later := g.next("").Point()
 	later.Timeline.UUID = ident.NewUUID()
 	session := &meta.OpenSession{Group: g.group, Gateway: g.id}
-	wantErr(t, behind.welcome(session, &rpc.OpenSessionRequest{KnownHead: rpc.FromPoint(later)}), rpc.ErrNotLeader)
+	wantErr(t, behind.checkHistory(session, &rpc.OpenSessionRequest{KnownHead: rpc.FromPoint(later)}), rpc.ErrNotLeader)
 	session.Gateway = ident.NewUUID()
-	wantErr(t, behind.welcome(session, &rpc.OpenSessionRequest{}), rpc.ErrNotLeader)
+	wantErr(t, behind.checkHistory(session, &rpc.OpenSessionRequest{}), rpc.ErrNotLeader)
 	for _, term := range []uint64{g.term - 1, g.term + 1} {
-		_, _, err := behind.check(term, g.next(""))
+		_, _, err := behind.checkCommit(term, g.next(""))
 		wantErr(t, err, rpc.ErrNotLeader)
 	}
 }
@@ -137,7 +137,7 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 	if _, err := g.send(next); err == nil {
 		t.Fatal("the first attempt was answered")
 	}
-	n.services.wire.acks.forget(next.Packs)
+	n.services.packs.acks.forget(next.Packs)
 	if err := n.store.packs.Delete(p.ID); err != nil {
 		t.Fatal(err)
 	}

@@ -27,11 +27,11 @@ type reporter struct {
 	store    *store
 	contacts *contact.Book
 	log      *slog.Logger
-	strays   *strays
+	orphans  *orphanTracker
 
 	dataDir      string
 	reserveBytes int64
-	strayAge     time.Duration
+	orphanAge    time.Duration
 	keepLastSet  bool
 }
 
@@ -41,8 +41,8 @@ func (rp *reporter) report() *peer.ReportReply {
 	index, _ := rp.raft.Applied()
 	r := &peer.ReportReply{AppliedIndex: index, Packs: uint64(used.WirePacks + used.Packs), PackBytes: uint64(used.WirePackBytes + used.PackBytes),
 		Level: members.Level, WireFormat: members.FormatMax, KeepLastSet: rp.keepLastSet}
-	r.DiskBytes, r.FreeBytes = diskRoom(rp.dataDir)
-	for _, id := range rp.strayPacks() {
+	r.DiskBytes, r.FreeBytes = diskSpace(rp.dataDir)
+	for _, id := range rp.orphanPacks() {
 		r.Strays = append(r.Strays, id[:])
 	}
 	rp.reportObjects(r)
@@ -55,7 +55,7 @@ func (rp *reporter) report() *peer.ReportReply {
 		}
 	}
 	for _, g := range rp.store.followed() {
-		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.verified(g), Pinned: pins[g], Held: rp.store.stored(g)}
+		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.verified(g), Pinned: pins[g], Held: rp.store.storedBytes(g)}
 		if c, ok := rp.store.copies.(catchingUp); ok {
 			addLack(m, c.Lack(g))
 		}
@@ -69,7 +69,7 @@ type catchingUp interface {
 	Lack(ident.GroupID) replica.Lack
 }
 
-var _ catchingUp = ownCopies{}
+var _ catchingUp = localCopies{}
 
 // reportedErrorMax bounds the characters of a group's error: a report has to fit one message.
 const reportedErrorMax = 500
@@ -109,9 +109,9 @@ func BucketAdvice(err error) string {
 	case errors.Is(err, errOtherBucket), errors.Is(err, bucket.ErrNoBucket):
 		return "correct s3.url, or bring the bucket back; only if it is lost for good, make an empty one, stop all nodes, and run on one of them: " +
 			"weir provider recover --force --config FILE"
-	case errors.Is(err, errForgotten):
+	case errors.Is(err, errUnknownGroups):
 		return "stop all nodes, and run on one of them: weir provider recover --force --config FILE"
-	case errors.Is(err, errUnnamed), errors.Is(err, keys.ErrKey):
+	case errors.Is(err, errNoIdentity), errors.Is(err, keys.ErrKey):
 		return "give all nodes the same s3 and encryption settings, and restart them one after the other"
 	case errors.Is(err, bucket.ErrRefused):
 		return "give the node keys that may read, write, list and delete in the bucket, and restart it; weir doctor --config FILE tries them"

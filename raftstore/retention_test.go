@@ -17,12 +17,12 @@ type stateModel struct {
 	t     testing.TB
 	s     *meta.State
 	g     *testGateway
-	turns thinning
+	turns retentionScans
 }
 
 func newStateModel(t testing.TB) *stateModel {
 	g := &testGateway{group: ident.GroupID{UUID: ident.NewUUID()}, volume: ident.VolumeID{UUID: ident.NewUUID()}, timeline: ident.Timeline{UUID: ident.NewUUID()}}
-	m := &stateModel{t: t, s: meta.New(), g: g, turns: thinning{}}
+	m := &stateModel{t: t, s: meta.New(), g: g, turns: retentionScans{}}
 	m.apply(&meta.Init{Cluster: ident.ClusterID{UUID: ident.NewUUID()}, Replicas: 1, KeepLast: DefaultKeepLast},
 		&meta.SetNode{Node: meta.Node{Name: "n1", ID: "n1/1", Address: "n1:1"}}, &meta.OpenSession{Group: g.group, Gateway: ident.NewUUID()})
 	return m
@@ -87,7 +87,7 @@ func TestOldDefaultGoesWhereThereIsRoom(t *testing.T) {
 	} {
 		m := newStateModel(t)
 		m.apply(&meta.SetQuota{Group: m.g.group, Bytes: x.quota}, &meta.Upgrade{Level: members.Level, Default: members.DefaultRule})
-		if got := len(adoptions(m.s, func(string) members.Report { return x.report })); got != x.want {
+		if got := len(defaultRuleUpgrades(m.s, func(string) members.Report { return x.report })); got != x.want {
 			t.Errorf("%s: %d groups take the default", name, got)
 		}
 	}
@@ -100,7 +100,7 @@ func TestOldNodeDoesNotJoinAnUpgradedCluster(t *testing.T) {
 }
 
 func TestManyPointsAreWalkedSeldom(t *testing.T) {
-	const points, rounds = 20 * walkedPerRound, 105
+	const points, rounds = 20 * scannedPerRound, 105
 	m, now := newStateModel(t), time.Now()
 	m.fill(points, now)
 	walks, gone := 0, 0
@@ -109,7 +109,7 @@ func TestManyPointsAreWalkedSeldom(t *testing.T) {
 		n := m.round()
 		walks, gone = walks+min(n, 1), gone+n
 	}
-	if walks*points > rounds*walkedPerRound || gone != rounds {
+	if walks*points > rounds*scannedPerRound || gone != rounds {
 		t.Errorf("%d walks in %d rounds deleted %d points", walks, rounds, gone)
 	}
 	if m.apply(&meta.SetRule{Group: m.g.group, Rule: meta.Rule{Last: 1, Daily: 1}}); m.round()+m.round() != points-1 {

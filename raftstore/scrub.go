@@ -28,8 +28,8 @@ type scrubService struct {
 	now    func() time.Time
 	log    *slog.Logger
 
-	scrubbing scrubTurn
-	scrubs    *scrubs
+	slot     slot
+	schedule *schedule
 }
 
 // Scrub implements rpc.PointsServer.
@@ -37,10 +37,10 @@ func (s *scrubService) Scrub(ctx context.Context, r *rpc.ScrubRequest) (*rpc.Scr
 	if r.GetBytesPerSecond() > math.MaxInt64 {
 		return nil, fmt.Errorf("%w: %d bytes per second", rpc.ErrBadRequest, r.GetBytesPerSecond())
 	}
-	if !s.scrubbing.ask(ctx) {
+	if !s.slot.acquire(ctx) {
 		return nil, fmt.Errorf("%w: node %s is scrubbing already; wait until that scrub has ended", rpc.ErrInUse, s.raft.Name())
 	}
-	defer s.scrubbing.end()
+	defer s.slot.release()
 	if !r.GetEverywhere() || port.Forwarded(ctx) {
 		return &rpc.ScrubReply{Nodes: []*rpc.NodeScrub{s.scrub(ctx, int64(r.GetBytesPerSecond()))}}, nil
 	}
@@ -71,20 +71,20 @@ func (s *scrubService) Scrubbed(ctx context.Context, r *rpc.ScrubbedRequest) (*r
 		reply, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.ScrubReply, error) {
 			return rpc.NewPointsClient(cc).Scrubbed(ctx, &rpc.ScrubbedRequest{})
 		})
-		return only(node, reply, err)
+		return singleResult(node, reply, err)
 	})
 }
 
 // lastScrub is what the last scrub of this node has found.
 func (s *scrubService) lastScrub() *rpc.NodeScrub {
-	if last := s.scrubs.last(); last != nil {
+	if last := s.schedule.last(); last != nil {
 		return last
 	}
 	return &rpc.NodeScrub{Node: s.raft.Name()}
 }
 
-// only is what a node has answered about itself; one that could not be asked is told as such.
-func only(node meta.Node, reply *rpc.ScrubReply, err error) *rpc.NodeScrub {
+// singleResult is what a node has answered about itself; one that could not be asked is told as such.
+func singleResult(node meta.Node, reply *rpc.ScrubReply, err error) *rpc.NodeScrub {
 	if err == nil && len(reply.GetNodes()) == 1 {
 		return reply.GetNodes()[0]
 	}
@@ -99,17 +99,17 @@ func (s *scrubService) scrubNode(ctx context.Context, node meta.Node, r *rpc.Scr
 	reply, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.ScrubReply, error) {
 		return rpc.NewPointsClient(cc).Scrub(ctx, &rpc.ScrubRequest{BytesPerSecond: r.GetBytesPerSecond()})
 	})
-	return only(node, reply, err)
+	return singleResult(node, reply, err)
 }
 
 // scrub scrubs this node, and keeps what that has found.
 func (s *scrubService) scrub(ctx context.Context, bytesPerSecond int64) *rpc.NodeScrub {
 	rep, err := s.copies.Scrub(ctx, bytesPerSecond)
-	return s.scrubbed(ctx, rep, err)
+	return s.finish(ctx, rep, err)
 }
 
-// scrubbed tells what a scrub of this node has found, and keeps it unless the scrub was cut off: what was due then still is.
-func (s *scrubService) scrubbed(ctx context.Context, rep replica.ScrubReport, err error) *rpc.NodeScrub {
+// finish tells what a scrub of this node has found, and keeps it unless the scrub was cut off: what was due then still is.
+func (s *scrubService) finish(ctx context.Context, rep replica.ScrubReport, err error) *rpc.NodeScrub {
 	out := &rpc.NodeScrub{Node: s.raft.Name(), Packs: uint64(rep.Packs), Bytes: uint64(rep.Bytes), Omitted: uint64(rep.Omitted),
 		Repaired: uint64(rep.Repaired), Ended: s.now().UnixNano()}
 	if err != nil {
@@ -123,7 +123,7 @@ func (s *scrubService) scrubbed(ctx context.Context, rep replica.ScrubReport, er
 		s.log.Error("scrub: stored content is damaged", "volume", m.VolumeName, "offset", d.Off, "length", d.Len, "points", len(d.Points), "err", d.Err)
 	}
 	if ctx.Err() == nil {
-		s.scrubs.ended(out)
+		s.schedule.record(out)
 	}
 	return out
 }
@@ -162,18 +162,18 @@ func nameAt(e meta.Entry, id ident.VolumeID) string {
 	return ""
 }
 
-// keepScrubbed has this node scrub itself when it is time: what is on its own disk.
-func (s *scrubService) keepScrubbed() {
-	look := min(max(s.scrubs.every/4, scrubLookMin), scrubLookMax)
-	for s.scrubs.every > 0 && backoff.Sleep(s.ctx, look) == nil {
+// runSchedule has this node scrub itself when it is time: what is on its own disk.
+func (s *scrubService) runSchedule() {
+	look := min(max(s.schedule.every/4, checkIntervalMin), checkIntervalMax)
+	for s.schedule.every > 0 && backoff.Sleep(s.ctx, look) == nil {
 		ctx, yield := context.WithCancel(s.ctx)
-		if !s.scrubs.isDue() || !s.scrubbing.schedule(yield) {
+		if !s.schedule.isDue() || !s.slot.acquireScheduled(yield) {
 			yield()
 			continue
 		}
 		rep, err := s.copies.ScrubLocal(ctx, scrubRate)
-		r := s.scrubbed(ctx, rep, err)
-		s.scrubbing.end()
+		r := s.finish(ctx, rep, err)
+		s.slot.release()
 		if ctx.Err() == nil {
 			s.log.Info("scrubbed by schedule", "packs", r.GetPacks(), "bytes", r.GetBytes(), "damages", len(r.GetDamages()),
 				"repaired", r.GetRepaired(), "err", r.GetError())

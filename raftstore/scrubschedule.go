@@ -20,21 +20,21 @@ import (
 
 // How a node scrubs itself.
 const (
-	scrubRate    = 32 << 20 // bytes per second: what hosts need of the disk comes first
-	scrubLookMax = time.Minute
-	scrubLookMin = 100 * time.Millisecond
+	scrubRate        = 32 << 20 // bytes per second: what hosts need of the disk comes first
+	checkIntervalMax = time.Minute
+	checkIntervalMin = 100 * time.Millisecond
 )
 
-// scrubs is when this node scrubs itself, and what its last scrub has found; both are kept over restarts. Safe for concurrent use.
-type scrubs struct {
+// schedule is when this node scrubs itself, and what its last scrub has found; both are kept over restarts. Safe for concurrent use.
+type schedule struct {
 	path  string
 	every time.Duration // 0: never by itself
 	now   func() time.Time
 	log   *slog.Logger
 
-	mu   sync.Mutex
-	due  time.Time
-	seen *rpc.NodeScrub // nil: none
+	mu         sync.Mutex
+	due        time.Time
+	lastResult *rpc.NodeScrub // nil: none
 }
 
 // scrubRecord is the content of the file.
@@ -43,21 +43,21 @@ type scrubRecord struct {
 	Last []byte `json:"last,omitempty"` // rpc.NodeScrub
 }
 
-// openScrubs reads what was kept. A file that can not be read only means that the next scrub finds all of it again.
-func openScrubs(path string, every time.Duration, now func() time.Time, log *slog.Logger) *scrubs {
-	s := &scrubs{path: path, every: every, now: now, log: log}
+// openSchedule reads what was kept. A file that can not be read only means that the next scrub finds all of it again.
+func openSchedule(path string, every time.Duration, now func() time.Time, log *slog.Logger) *schedule {
+	s := &schedule{path: path, every: every, now: now, log: log}
 	var r scrubRecord
 	b, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(b, &r)
 	}
 	if err == nil && len(r.Last) > 0 {
-		s.seen = &rpc.NodeScrub{}
-		err = proto.Unmarshal(r.Last, s.seen)
+		s.lastResult = &rpc.NodeScrub{}
+		err = proto.Unmarshal(r.Last, s.lastResult)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("what the last scrub has found is forgotten", "file", path, "err", err)
-		r, s.seen = scrubRecord{}, nil
+		r, s.lastResult = scrubRecord{}, nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,11 +68,11 @@ func openScrubs(path string, every time.Duration, now func() time.Time, log *slo
 	return s
 }
 
-func (s *scrubs) saveLocked() {
+func (s *schedule) saveLocked() {
 	r := scrubRecord{Due: s.due.UnixNano()}
 	var err error
-	if s.seen != nil {
-		r.Last, err = proto.Marshal(s.seen)
+	if s.lastResult != nil {
+		r.Last, err = proto.Marshal(s.lastResult)
 	}
 	var b []byte
 	if err == nil {
@@ -87,7 +87,7 @@ func (s *scrubs) saveLocked() {
 }
 
 // isDue reports whether the node should scrub itself now. A clock that was set back postpones a scrub by one period at most.
-func (s *scrubs) isDue() bool {
+func (s *schedule) isDue() bool {
 	if s.every <= 0 {
 		return false
 	}
@@ -100,43 +100,43 @@ func (s *scrubs) isDue() bool {
 	return !now.Before(s.due)
 }
 
-// ended keeps what a scrub has found, whoever began it. What one has found that failed does not count, but it counts as one: it is not
+// record keeps what a scrub has found, whoever began it. What one has found that failed does not count, but it counts as one: it is not
 // tried again at once.
-func (s *scrubs) ended(n *rpc.NodeScrub) {
+func (s *schedule) record(n *rpc.NodeScrub) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.every > 0 {
 		s.due = s.now().Add(s.every)
 	}
 	if n.GetError() == "" || len(n.GetDamages()) > 0 {
-		s.seen = n
+		s.lastResult = n
 	}
 	s.saveLocked()
 }
 
 // last is what the last scrub has found; it must not be changed.
-func (s *scrubs) last() *rpc.NodeScrub {
+func (s *schedule) last() *rpc.NodeScrub {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return proto.CloneOf(s.seen) // the server may cut its lists
+	return proto.CloneOf(s.lastResult) // the server may cut its lists
 }
 
-// scrubYieldPoll is how often a scrub that was asked for looks whether the one of the schedule has ended.
-const scrubYieldPoll = 20 * time.Millisecond
+// preemptPoll is how often a scrub that was asked for looks whether the one of the schedule has ended.
+const preemptPoll = 20 * time.Millisecond
 
-// scrubTurn has a node do one scrub at a time, and one that somebody asks for before one of the schedule, which may take hours. Safe
+// slot has a node do one scrub at a time, and one that somebody asks for before one of the schedule, which may take hours. Safe
 // for concurrent use.
-type scrubTurn struct {
-	mu    sync.Mutex
-	taken bool
-	yield context.CancelFunc // ends the scrub of the schedule that has the turn; nil: one that was asked for has it, or none
+type slot struct {
+	mu      sync.Mutex
+	taken   bool
+	preempt context.CancelFunc // ends the scrub of the schedule that has the turn; nil: one that was asked for has it, or none
 }
 
-// ask takes the turn; false while another scrub that was asked for has it, or when ctx ends. One of the schedule gives way.
-func (t *scrubTurn) ask(ctx context.Context) bool {
+// acquire takes the turn; false while another scrub that was asked for has it, or when ctx ends. One of the schedule gives way.
+func (t *slot) acquire(ctx context.Context) bool {
 	for {
 		t.mu.Lock()
-		free, yield := !t.taken, t.yield
+		free, yield := !t.taken, t.preempt
 		t.taken = true
 		t.mu.Unlock()
 		if free {
@@ -146,26 +146,26 @@ func (t *scrubTurn) ask(ctx context.Context) bool {
 			return false
 		}
 		yield()
-		if backoff.Sleep(ctx, scrubYieldPoll) != nil {
+		if backoff.Sleep(ctx, preemptPoll) != nil {
 			return false
 		}
 	}
 }
 
-// schedule takes the turn if nobody has it; yield has the scrub end early.
-func (t *scrubTurn) schedule(yield context.CancelFunc) bool {
+// acquireScheduled takes the turn if nobody has it; yield has the scrub end early.
+func (t *slot) acquireScheduled(yield context.CancelFunc) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.taken {
 		return false
 	}
-	t.taken, t.yield = true, yield
+	t.taken, t.preempt = true, yield
 	return true
 }
 
-// end gives the turn back.
-func (t *scrubTurn) end() {
+// release gives the turn back.
+func (t *slot) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.taken, t.yield = false, nil
+	t.taken, t.preempt = false, nil
 }

@@ -16,7 +16,7 @@ import (
 func TestScrubsAreDue(t *testing.T) {
 	path, log := filepath.Join(t.TempDir(), "scrubs"), slog.New(slog.DiscardHandler)
 	now := time.Unix(1e9, 0)
-	open := func() *scrubs { return openScrubs(path, time.Hour, func() time.Time { return now }, log) }
+	open := func() *schedule { return openSchedule(path, time.Hour, func() time.Time { return now }, log) }
 	s := open()
 	due := s.due
 	if due.Before(now) || due.After(now.Add(time.Hour)) {
@@ -30,8 +30,8 @@ func TestScrubsAreDue(t *testing.T) {
 	if s = open(); !s.isDue() {
 		t.Error("a restart has postponed it")
 	}
-	s.ended(&rpc.NodeScrub{Node: "n", Ended: 7, Damages: []*rpc.Damage{{Offset: 4096, Length: 8192}}})
-	s.ended(&rpc.NodeScrub{Node: "n", Ended: 8, Error: "cut off"})
+	s.record(&rpc.NodeScrub{Node: "n", Ended: 7, Damages: []*rpc.Damage{{Offset: 4096, Length: 8192}}})
+	s.record(&rpc.NodeScrub{Node: "n", Ended: 8, Error: "cut off"})
 	if s = open(); s.isDue() || s.last().GetEnded() != 7 || s.last().GetDamages()[0].GetLength() != 8192 {
 		t.Errorf("after a scrub: due %v, last %v", s.due, s.last())
 	}
@@ -48,7 +48,7 @@ func TestScrubsAreDue(t *testing.T) {
 	if s = open(); s.last() != nil || s.isDue() {
 		t.Errorf("a file that is no record: due %v, last %v", s.due, s.last())
 	}
-	never := openScrubs(filepath.Join(t.TempDir(), "scrubs"), 0, time.Now, log)
+	never := openSchedule(filepath.Join(t.TempDir(), "scrubs"), 0, time.Now, log)
 	if never.isDue() {
 		t.Error("due although it is switched off")
 	}
@@ -57,31 +57,31 @@ func TestScrubsAreDue(t *testing.T) {
 // TestScrubTurn: a scrub of the schedule gives way to one that is asked for, and to nobody else; what is asked for gives way to
 // nothing.
 func TestScrubTurn(t *testing.T) {
-	var turn scrubTurn
+	var turn slot
 	scheduled, yield := context.WithCancel(t.Context())
 	defer yield()
-	if !turn.schedule(yield) || turn.schedule(yield) {
+	if !turn.acquireScheduled(yield) || turn.acquireScheduled(yield) {
 		t.Fatal("the schedule has the turn not once")
 	}
 	if scheduled.Err() != nil {
 		t.Fatal("it gives way to another of the schedule")
 	}
 	got := make(chan bool)
-	go func() { got <- turn.ask(t.Context()) }()
+	go func() { got <- turn.acquire(t.Context()) }()
 	<-scheduled.Done()
-	turn.end()
+	turn.release()
 	if !<-got {
 		t.Error("what is asked for is refused beside the schedule")
 	}
-	if turn.ask(t.Context()) || turn.schedule(yield) {
+	if turn.acquire(t.Context()) || turn.acquireScheduled(yield) {
 		t.Error("two scrubs at once")
 	}
-	turn.end()
+	turn.release()
 	stuck, stop := context.WithCancel(t.Context())
-	if !turn.schedule(stop) { // it does not end although it should
+	if !turn.acquireScheduled(stop) { // it does not end although it should
 		t.Fatal("the turn was not given back")
 	}
-	if turn.ask(stuck) {
+	if turn.acquire(stuck) {
 		t.Error("a second scrub beside one that has not ended")
 	}
 }

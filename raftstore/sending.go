@@ -7,16 +7,16 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// sending bounds the bytes of packs that are on their way to each replica. Safe for concurrent use.
-type sending struct {
+// sendLimiter bounds the bytes of packs that are on their way to each replica. Safe for concurrent use.
+type sendLimiter struct {
 	mu    sync.Mutex
 	peers map[string]*semaphore.Weighted
 }
 
-func newSending() *sending { return &sending{peers: make(map[string]*semaphore.Weighted)} }
+func newSendLimiter() *sendLimiter { return &sendLimiter{peers: make(map[string]*semaphore.Weighted)} }
 
-// take waits until bytes may be sent to a node, or ctx ends. release must be called when they have been.
-func (s *sending) take(ctx context.Context, node string, bytes int64) (release func(), err error) {
+// acquire waits until bytes may be sent to a node, or ctx ends. release must be called when they have been.
+func (s *sendLimiter) acquire(ctx context.Context, node string, bytes int64) (release func(), err error) {
 	s.mu.Lock()
 	w := s.peers[node]
 	if w == nil {

@@ -24,7 +24,7 @@ const (
 
 // services are the parts that answer calls about groups.
 type services struct {
-	wire     *packService
+	packs    *packService
 	sessions *sessionService
 	lending  *lendingService
 	points   *pointService
@@ -38,23 +38,23 @@ type services struct {
 
 func (n *Node) newServices() (s services) {
 	o, m, st := &n.opt, n.members, n.store
-	s.wire = &packService{ctx: n.ctx, wg: &n.wg, raft: n.raft, peers: n.peers, packs: st.packs, removal: st.removal, fault: o.fault, log: n.log,
-		acks: newAckCache(), sending: newSending()}
-	s.sessions = &sessionService{raft: n.raft, reports: m.Reports, levels: m.Levels, wire: s.wire, now: o.Now, fault: o.fault, log: n.log}
-	s.lending = &lendingService{raft: n.raft, copies: st.copies, wire: s.wire, lenders: newLenders(), lending: o.Lending, encrypted: st.keys != nil}
+	s.packs = &packService{ctx: n.ctx, wg: &n.wg, raft: n.raft, peers: n.peers, packs: st.packs, deleter: st.deleter, fault: o.fault, log: n.log,
+		acks: newAckCache(), limiter: newSendLimiter()}
+	s.sessions = &sessionService{raft: n.raft, reports: m.Reports, levels: m.Levels, packs: s.packs, now: o.Now, fault: o.fault, log: n.log}
+	s.lending = &lendingService{raft: n.raft, copies: st.copies, packs: s.packs, lenders: newLenders(), lending: o.Lending, encrypted: st.keys != nil}
 	s.points = &pointService{raft: n.raft, reports: m.Reports, levels: m.Levels, store: st}
 	s.reads = &readService{raft: n.raft, copies: st.copies, remote: st.remote, log: n.log}
 	s.locks = &lockService{raft: n.raft, reports: m.Reports, levels: m.Levels, reads: s.reads, inBucket: st.bucket != nil}
 	s.disks = &diskService{raft: n.raft, levels: m.Levels, peers: n.peers, copies: st.copies, log: n.log}
 	s.scrubs = &scrubService{ctx: n.ctx, raft: n.raft, peers: n.peers, copies: st.copies, now: o.Now, log: n.log,
-		scrubs: openScrubs(n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)}
+		schedule: openSchedule(n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)}
 	s.clones = &cloneService{raft: n.raft, peers: n.peers, clones: o.Clones}
 	s.status = &statusService{raft: n.raft, reports: m.Reports, copies: st.copies, contacts: n.contacts, reunion: n.raft.Reunion}
 	return s
 }
 
 // serve answers gRPC. A service of the protocol is put together of the parts that have its methods; one that lacks any does not compile.
-func (n *Node) serve(report *reporter, objects *objectKeeper) {
+func (n *Node) serve(report *reporter, objects *objectCollector) {
 	s, m := n.services, n.members
 	g := &gate{ctx: n.ctx, raft: n.raft, admission: m.Admission, reports: m.Reports, levels: m.Levels, clones: s.clones, audit: n.opt.Audit, log: n.log}
 	n.server = grpc.NewServer(append(rpc.ServerOptions(),
@@ -72,7 +72,7 @@ func (n *Node) serve(report *reporter, objects *objectKeeper) {
 		*diskService
 		*statusService
 		*members.Membership
-	}{nil, s.sessions, s.wire, s.points, s.reads, s.disks, s.status, m.Membership})
+	}{nil, s.sessions, s.packs, s.points, s.reads, s.disks, s.status, m.Membership})
 	rpc.RegisterPointsServer(n.server, struct {
 		rpc.UnsafePointsServer
 		*pointService
@@ -89,13 +89,13 @@ func (n *Node) serve(report *reporter, objects *objectKeeper) {
 		peer.UnsafePeerServer
 		*packService
 		*reporter
-		*objectKeeper
+		*objectCollector
 		*members.Enrolment
 		*consensus.Reunion
-	}{nil, s.wire, report, objects, m.Enrolment, n.raft.Reunion})
+	}{nil, s.packs, report, objects, m.Enrolment, n.raft.Reunion})
 	rpc.RegisterClonesServer(n.server, s.clones)
 	rpc.RegisterLendingServer(n.server, s.lending)
-	rpc.RegisterBulkServer(n.server, s.wire)
+	rpc.RegisterBulkServer(n.server, s.packs)
 	rpc.RegisterRightsServer(n.server, m.Rights)
 	n.wg.Go(func() {
 		if err := n.server.Serve(n.port.RPC); err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {

@@ -19,12 +19,12 @@ type sessionService struct {
 	raft    *consensus.Server
 	reports *members.Reports
 	levels  *members.Levels
-	wire    *packService
+	packs   *packService
 	now     func() time.Time
 	fault   func(step) error
 	log     *slog.Logger
 
-	opening groupLocks // from the look at whom a group belongs to until it belongs to somebody else
+	ownership groupLocks // from the look at whom a group belongs to until it belongs to somebody else
 }
 
 func (s *sessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequest) (*rpc.OpenSessionReply, error) {
@@ -59,14 +59,14 @@ func (s *sessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 // grant gives a gateway a term of its own, if it may have one. Only the leader does, for each group one at a time, so that nobody
 // takes it between the look at it and the grant.
 func (s *sessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
-	defer s.opening.lock(cmd.Group)()
+	defer s.ownership.lock(cmd.Group)()
 	if err := s.checkOwner(cmd, r); err != nil {
 		return meta.Result{}, err
 	}
-	if err := stillAllowed(ctx); err != nil {
+	if err := recheck(ctx); err != nil {
 		return meta.Result{}, err
 	}
-	if err := s.welcome(cmd, r); err != nil {
+	if err := s.checkHistory(cmd, r); err != nil {
 		return meta.Result{}, err
 	}
 	return s.raft.Propose(cmd)
@@ -91,9 +91,9 @@ func (s *sessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionReq
 	return nil
 }
 
-// welcome refuses a gateway whose history is not the group's, before a term is granted to it: whoever owns the group
+// checkHistory refuses a gateway whose history is not the group's, before a term is granted to it: whoever owns the group
 // goes on.
-func (s *sessionService) welcome(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
+func (s *sessionService) checkHistory(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
 	known, err := rpc.ToPoint(r.GetKnownHead())
 	if err != nil {
 		return fmt.Errorf("known head: %w", err)
@@ -107,7 +107,7 @@ func (s *sessionService) welcome(cmd *meta.OpenSession, r *rpc.OpenSessionReques
 			err = st.MayContinue(cmd, known, sent, r.GetApart(), r.GetTerm())
 		}
 		if _, unknown := st.Group(cmd.Group); err == nil && unknown != nil {
-			err = roomForGroup(st, cmd.GatewayName)
+			err = checkGroupLimit(st, cmd.GatewayName)
 		}
 		if errors.Is(err, rpc.ErrOwned) && st.Forgot(cmd, r.GetTerm()) {
 			err = fmt.Errorf("%w: this gateway had session %d; now %v", rpc.ErrForgotten, r.GetTerm(), err)
@@ -138,7 +138,7 @@ func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
 	return cmd, meta.CheckText("gateway name", cmd.GatewayName)
 }
 
-func roomForGroup(st *meta.State, gateway string) error {
+func checkGroupLimit(st *meta.State, gateway string) error {
 	if st.GroupCount() >= rpc.MaxGroups {
 		return fmt.Errorf("%w: a cluster has at most %d groups; delete one", rpc.ErrFull, rpc.MaxGroups)
 	}

@@ -38,7 +38,7 @@ func (s *statusService) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.
 	if n := len(r.GetGateway().GetMore()); n > rpc.MaxGatewayGroups {
 		return nil, fmt.Errorf("%w: a report on %d groups, at most %d", rpc.ErrBadRequest, n, rpc.MaxGatewayGroups)
 	}
-	hearGateway(s.contacts, port.Caller(ctx), r)
+	recordGatewayCall(s.contacts, port.Caller(ctx), r)
 	st, err := s.describe(ctx, port.Caller(ctx).Key.Bearer, r)
 	if s.reunion.Removed() {
 		return nil, s.raft.NotLeader() // it would describe a cluster of the past, without a majority
@@ -93,8 +93,8 @@ func (g describedGroup) content() (key []byte, m proto.Message) {
 	return strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status
 }
 
-// justHeard is the age up to which a gateway's latest call counts as one of now for who watches the status. Gateways call once a second.
-const justHeard = 1500 * time.Millisecond
+// recentContact is the age up to which a gateway's latest call counts as one of now for who watches the status. Gateways call once a second.
+const recentContact = 1500 * time.Millisecond
 
 // groups describes the groups that q asks for.
 func (s *statusService) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.ReportReply) (out []describedGroup) {
@@ -113,7 +113,7 @@ func (s *statusService) groups(who meta.Bearer, q *rpc.StatusRequest, reports []
 			heard, known := contacts[g.GatewayName]
 			if !known {
 				heard = s.contacts.Of(g.GatewayName, listened)
-				if who == (meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}) || q.GetWatch() && heard.Age < justHeard {
+				if who == (meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}) || q.GetWatch() && heard.Age < recentContact {
 					heard.Age = 0 // its milliseconds would make each group a changed one
 				}
 				contacts[g.GatewayName] = heard
@@ -162,8 +162,8 @@ func groupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	return m
 }
 
-// hearGateway notes a call for the status, if a gateway makes it.
-func hearGateway(book *contact.Book, who port.Identity, r *rpc.StatusRequest) {
+// recordGatewayCall notes a call for the status, if a gateway makes it.
+func recordGatewayCall(book *contact.Book, who port.Identity, r *rpc.StatusRequest) {
 	switch {
 	case who.Role != rights.Gateway:
 	case r.GetGateway() == nil:

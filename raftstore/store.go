@@ -16,14 +16,14 @@ import (
 // store owns the content in the data folder, and says whether there is room for more. It reads the State, and proposes nothing.
 type store struct {
 	raft   *consensus.Server
-	remote *otherReplicas
+	remote *remoteReplicas
 	bucket *clusterBucket // nil: no bucket is configured
 	opt    *Options
 	folder *consensus.Folder
 
 	keys    *keys.Ring // nil: nothing here is, or ever was, encrypted
 	packs   *packs.Store
-	removal *wireRemoval
+	deleter *packDeleter
 	copies  copies
 }
 
@@ -77,19 +77,19 @@ func (s *store) open(ctx context.Context, log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := s.ringCurrent(); err != nil {
+	if err := s.checkWirePackKeys(); err != nil {
 		return err
 	}
-	if s.removal, err = openWireRemoval(s.folder.Path("freed"), meteredPacks{stagedPacks{s.packs, s}, s}, log); err != nil {
+	if s.deleter, err = openPackDeleter(s.folder.Path("freed"), quotaPacks{backlogPacks{s.packs, s}, s}, log); err != nil {
 		return err
 	}
 	s.copies, err = s.opt.copies(s)
 	return err
 }
 
-// leaveFullDisk has nobody wait any more for room on a full disk for the snapshot index: calls that are answered would, and the
+// stopWaitingForSpace has nobody wait any more for room on a full disk for the snapshot index: calls that are answered would, and the
 // stop for them. With room nothing changes.
-func (s *store) leaveFullDisk() {
+func (s *store) stopWaitingForSpace() {
 	if c, ok := s.copies.(leaver); ok {
 		c.Leave()
 	}
@@ -100,8 +100,8 @@ func (s *store) close() (err error) {
 	if s.copies != nil {
 		err = s.copies.Close()
 	}
-	if s.removal != nil {
-		s.removal.close()
+	if s.deleter != nil {
+		s.deleter.close()
 	}
 	if s.packs != nil {
 		err = errors.Join(err, s.packs.Close())

@@ -10,22 +10,22 @@ import (
 )
 
 const (
-	// strayAge is how long a pack that no point needs is left alone: a gateway may be about to commit it. One that
+	// packOrphanAge is how long a pack that no point needs is left alone: a gateway may be about to commit it. One that
 	// takes longer is asked to send the pack again.
-	strayAge = time.Hour
+	packOrphanAge = time.Hour
 )
 
-// strays finds wire packs that no point needs: put and never committed, or left over when a deletion was passed over.
+// orphanTracker finds wire packs that no point needs: put and never committed, or left over when a deletion was passed over.
 // Safe for concurrent use.
-type strays struct {
+type orphanTracker struct {
 	mu   sync.Mutex
 	seen map[pack.ID]time.Time // unneeded packs, and when they were first found so
 }
 
-func newStrays() *strays { return &strays{seen: make(map[pack.ID]time.Time)} }
+func newOrphanTracker() *orphanTracker { return &orphanTracker{seen: make(map[pack.ID]time.Time)} }
 
 // find returns packs that have been here unneeded for at least age, at most limit of them.
-func (s *strays) find(have []pack.Ref, needed func(pack.ID) bool, now time.Time, age time.Duration, limit int) []pack.ID {
+func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now time.Time, age time.Duration, limit int) []pack.ID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := make(map[pack.ID]time.Time)
@@ -47,12 +47,12 @@ func (s *strays) find(have []pack.Ref, needed func(pack.ID) bool, now time.Time,
 	return old
 }
 
-// strayPacks lists this node's strays for the leader.
-func (rp *reporter) strayPacks() []pack.ID {
+// orphanPacks lists this node's strays for the leader.
+func (rp *reporter) orphanPacks() []pack.ID {
 	var old []pack.ID
 	have := rp.store.packs.List()
 	rp.raft.Read(func(st *meta.State) {
-		old = rp.strays.find(have, st.Packs.Referenced, time.Now(), rp.strayAge, members.StraysPerReport)
+		old = rp.orphans.find(have, st.Packs.Referenced, time.Now(), rp.orphanAge, members.StraysPerReport)
 	})
 	return old
 }

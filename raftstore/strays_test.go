@@ -18,7 +18,7 @@ func TestStraysAreOldAndUnneeded(t *testing.T) {
 	}
 	needed := map[pack.ID]bool{ids[0]: true}
 	isNeeded := func(id pack.ID) bool { return needed[id] }
-	s := newStrays()
+	s := newOrphanTracker()
 	now := time.Unix(1000, 0)
 	if got := s.find(refs[:3], isNeeded, now, time.Hour, 10); len(got) > 0 {
 		t.Errorf("strays at first sight: %v", got)
@@ -40,7 +40,7 @@ func TestStraysAreOldAndUnneeded(t *testing.T) {
 // that can be committed.
 func TestStraysAreCollected(t *testing.T) {
 	c := newTestCluster(t)
-	c.strayAge = time.Millisecond
+	c.orphanAge = time.Millisecond
 	c.startNodes(3)
 	g := c.gateway()
 	g.mustOpen()

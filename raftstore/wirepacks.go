@@ -25,13 +25,13 @@ import (
 )
 
 const (
-	spreadTimeout = 30 * time.Second // for one pack to one replica
-	askTimeout    = 5 * time.Second
-	lagTimeout    = 10 * time.Second // for a follower to learn of a session that the leader granted
-	packsPerAsk   = 1 << 15
-	methodPutPack = "/weir.v1.Bulk/PutPack"
-	freedKey      = "weir-freed" // trailer of a forwarded PutPack: index of the acknowledgement
-	bytesPerPeer  = 64 << 20     // of packs on their way to one replica
+	transferTimeout = 30 * time.Second // for one pack to one replica
+	queryTimeout    = 5 * time.Second
+	lagTimeout      = 10 * time.Second // for a follower to learn of a session that the leader granted
+	packsPerQuery   = 1 << 15
+	methodPutPack   = "/weir.v1.Bulk/PutPack"
+	freedKey        = "weir-freed" // trailer of a forwarded PutPack: index of the acknowledgement
+	bytesPerPeer    = 64 << 20     // of packs on their way to one replica
 )
 
 // packService brings wire packs to a quorum of their group's replicas. It guards who has acknowledged which, and the bytes on their way.
@@ -41,12 +41,12 @@ type packService struct {
 	raft    *consensus.Server
 	peers   *port.Peers
 	packs   *packs.Store
-	removal *wireRemoval
+	deleter *packDeleter
 	fault   func(step) error
 	log     *slog.Logger
 
 	acks    *ackCache
-	sending *sending
+	limiter *sendLimiter
 }
 
 // replicasFor returns the placement of a group for a session term. A node that lags waits until it knows the term. A leader that does not
@@ -80,7 +80,7 @@ func (s *packService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 			return nil, err
 		}
 		began := time.Now()
-		freed, err := s.removal.put(r.Group, r.ID, r.Data)
+		freed, err := s.deleter.put(r.Group, r.ID, r.Data)
 		if err == nil {
 			err = s.fault(stepStored)
 		}
@@ -102,7 +102,7 @@ func (s *packService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 	if _, err := check(r.Data, r.ID); err != nil {
 		return nil, err
 	}
-	acks, spent, err := s.spread(ctx, p, r)
+	acks, spent, err := s.replicate(ctx, p, r)
 	if err != nil {
 		return nil, err
 	}
@@ -115,19 +115,19 @@ func (s *packService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 	return reply, nil
 }
 
-type outcome struct {
+type sendResult struct {
 	ack  meta.Ack
 	disk time.Duration // what the replica's disk took
 	err  error
 }
 
-// spread brings a pack to a group's replicas and returns when a quorum of them has it on stable storage, with their
+// replicate brings a pack to a group's replicas and returns when a quorum of them has it on stable storage, with their
 // acknowledgements and with what was waited for. What is under way to the others then goes on.
-func (s *packService) spread(ctx context.Context, p meta.Replicas, r *rpc.PutPackRequest) (ackList, rpc.Spent, error) {
+func (s *packService) replicate(ctx context.Context, p meta.Replicas, r *rpc.PutPackRequest) (ackList, rpc.Spent, error) {
 	began := time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := make(chan outcome, len(p))
+	results := make(chan sendResult, len(p))
 	for _, to := range p {
 		s.wg.Add(1)
 		go func() {
@@ -136,7 +136,7 @@ func (s *packService) spread(ctx context.Context, p meta.Replicas, r *rpc.PutPac
 			if err == nil {
 				s.acks.add(r.ID, meta.Ack{Node: to.ID, Freed: freed})
 			}
-			results <- outcome{meta.Ack{Node: to.ID, Freed: freed}, disk, err}
+			results <- sendResult{meta.Ack{Node: to.ID, Freed: freed}, disk, err}
 		}()
 	}
 	var acks ackList
@@ -156,24 +156,24 @@ func (s *packService) spread(ctx context.Context, p meta.Replicas, r *rpc.PutPac
 			return nil, rpc.Spent{}, ctx.Err()
 		}
 		if p.Enough(have) {
-			return acks, waited(time.Since(began), last), nil
+			return acks, splitWait(time.Since(began), last), nil
 		}
 		if !p.Enough(^failed) {
 			break
 		}
 	}
-	return nil, rpc.Spent{}, tooFew(errs)
+	return nil, rpc.Spent{}, quorumError(errs)
 }
 
-// waited divides a time between the disk of the replica that was waited for and the way to it.
-func waited(took, disk time.Duration) rpc.Spent {
+// splitWait divides a time between the disk of the replica that was waited for and the way to it.
+func splitWait(took, disk time.Duration) rpc.Spent {
 	disk = min(disk, took)
 	return rpc.Spent{Disk: disk, Quorum: took - disk}
 }
 
-// tooFew names what kept replicas from a quorum. That one is full, the group at its quota, or the pack not what it says, must reach
+// quorumError names what kept replicas from a quorum. That one is full, the group at its quota, or the pack not what it says, must reach
 // the gateway, and not be taken for replicas that are away.
-func tooFew(errs []error) error {
+func quorumError(errs []error) error {
 	err := errors.Join(errs...)
 	for _, kind := range []error{packs.ErrFull, rpc.ErrFull, rpc.ErrQuota, rpc.ErrStaleTerm, pack.ErrCorrupt} {
 		if errors.Is(err, kind) {
@@ -188,15 +188,15 @@ func tooFew(errs []error) error {
 func (s *packService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequest) (freed uint64, disk time.Duration, err error) {
 	if to.ID == s.raft.ID() {
 		began := time.Now()
-		freed, err = s.removal.put(r.Group, r.ID, r.Data)
+		freed, err = s.deleter.put(r.Group, r.ID, r.Data)
 		return freed, time.Since(began), err
 	}
-	release, err := s.sending.take(ctx, to.ID, int64(len(r.Data)))
+	release, err := s.limiter.acquire(ctx, to.ID, int64(len(r.Data)))
 	if err != nil {
 		return 0, 0, err
 	}
 	defer release()
-	ctx, cancel := context.WithTimeout(s.ctx, spreadTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, transferTimeout)
 	defer cancel()
 	var trailer metadata.MD
 	_, err = port.Call(ctx, s.peers, to.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PutPackReply, error) {
@@ -231,8 +231,8 @@ func (s *packService) FetchPack(ctx context.Context, r *rpc.FetchPackRequest) (*
 
 // Has implements peer.PeerServer.
 func (s *packService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasReply, error) {
-	if len(r.GetPacks()) > packsPerAsk {
-		return nil, fmt.Errorf("%w: %d packs asked for at once, at most %d", rpc.ErrBadRequest, len(r.GetPacks()), packsPerAsk)
+	if len(r.GetPacks()) > packsPerQuery {
+		return nil, fmt.Errorf("%w: %d packs asked for at once, at most %d", rpc.ErrBadRequest, len(r.GetPacks()), packsPerQuery)
 	}
 	ids := make([]pack.ID, len(r.GetPacks()))
 	for i, b := range r.GetPacks() {
@@ -242,20 +242,20 @@ func (s *packService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasRep
 		}
 		ids[i] = id
 	}
-	have, freed, err := s.removal.has(ctx, ids, r.GetFreed())
+	have, freed, err := s.deleter.has(ctx, ids, r.GetFreed())
 	return &peer.HasReply{Have: have, Freed: freed}, err
 }
 
-// ask finds out which replicas have the packs that t misses, and enters it in t. It returns as soon as each pack is
+// queryReplicas finds out which replicas have the packs that t misses, and enters it in t. It returns as soon as each pack is
 // known to be on a quorum, or all nodes have answered or failed.
-func (s *packService) ask(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
+func (s *packService) queryReplicas(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
 	type answer struct {
 		node  meta.Node
 		have  []bool
 		freed uint64
 		err   error
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	want := t.Missing()
 	answers := make(chan answer, len(t.Replicas))
@@ -263,7 +263,7 @@ func (s *packService) ask(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
 		s.wg.Add(1)
 		go func() {
 			defer s.wg.Done()
-			have, freed, err := s.askNode(ctx, node, refs, want, t.Floor())
+			have, freed, err := s.queryNode(ctx, node, refs, want, t.Floor())
 			answers <- answer{node, have, freed, err}
 		}()
 	}
@@ -284,10 +284,10 @@ func (s *packService) ask(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
 	}
 }
 
-// askNode asks one node for the packs of refs that want lists, once it has carried out deletions up to floor.
-func (s *packService) askNode(ctx context.Context, node meta.Node, refs []pack.Ref, want []int, floor uint64) (have []bool, freed uint64, err error) {
+// queryNode asks one node for the packs of refs that want lists, once it has carried out deletions up to floor.
+func (s *packService) queryNode(ctx context.Context, node meta.Node, refs []pack.Ref, want []int, floor uint64) (have []bool, freed uint64, err error) {
 	freed = 1<<64 - 1
-	for part := range slices.Chunk(want, packsPerAsk) {
+	for part := range slices.Chunk(want, packsPerQuery) {
 		ids := make([]pack.ID, len(part))
 		raw := make([][]byte, len(part))
 		for i, w := range part {
@@ -297,7 +297,7 @@ func (s *packService) askNode(ctx context.Context, node meta.Node, refs []pack.R
 		var got []bool
 		var at uint64
 		if node.ID == s.raft.ID() {
-			if got, at, err = s.removal.has(ctx, ids, floor); err != nil {
+			if got, at, err = s.deleter.has(ctx, ids, floor); err != nil {
 				return nil, 0, err
 			}
 		} else {
@@ -343,7 +343,7 @@ func (s *packService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	s.ask(ctx, refs, t)
+	s.queryReplicas(ctx, refs, t)
 	reply := &rpc.HavePacksReply{}
 	for _, i := range t.Missing() {
 		reply.Missing = append(reply.Missing, uint32(i))
@@ -370,8 +370,8 @@ func (s *packService) checkHead(ctx context.Context, group ident.GroupID, m *rpc
 	return fmt.Errorf("%w: point %s", rpc.ErrUnknown, known)
 }
 
-// gather finds out which replicas have the packs of a commit; rpc.ErrMissing when those of one are no quorum.
-func (s *packService) gather(ctx context.Context, c *chain.Commit) (*meta.Tally, error) {
+// collectAcks finds out which replicas have the packs of a commit; rpc.ErrMissing when those of one are no quorum.
+func (s *packService) collectAcks(ctx context.Context, c *chain.Commit) (*meta.Tally, error) {
 	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(c.Group, c.Packs) })
 	if err != nil {
 		return nil, err
@@ -380,7 +380,7 @@ func (s *packService) gather(ctx context.Context, c *chain.Commit) (*meta.Tally,
 		t.Count(i, s.acks.get(ref.ID)...)
 	}
 	if len(t.Missing()) > 0 {
-		s.ask(ctx, c.Packs, t)
+		s.queryReplicas(ctx, c.Packs, t)
 	}
 	if missing := t.Missing(); len(missing) > 0 {
 		return nil, fmt.Errorf("%w: %d of %d packs, first is %s", rpc.ErrMissing, len(missing), len(c.Packs), c.Packs[missing[0]].ID)
@@ -388,5 +388,5 @@ func (s *packService) gather(ctx context.Context, c *chain.Commit) (*meta.Tally,
 	return t, nil
 }
 
-// committed forgets who has acknowledged packs.
-func (s *packService) committed(refs []pack.Ref) { s.acks.forget(refs) }
+// forgetAcks forgets who has acknowledged packs.
+func (s *packService) forgetAcks(refs []pack.Ref) { s.acks.forget(refs) }

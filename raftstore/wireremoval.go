@@ -16,17 +16,17 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// wireRemoval carries out deletions of packs in log order. See the package comment.
-type wireRemoval struct {
+// packDeleter carries out deletions of packs in log order. See the package comment.
+type packDeleter struct {
 	store packStore
 	path  string // file with done, 8 bytes little-endian
 	log   *slog.Logger
 
-	// gate is locked for reading from before a pack is stored, or looked up, until done has been read for the
+	// packsMu is locked for reading from before a pack is stored, or looked up, until done has been read for the
 	// acknowledgement; and for writing while packs are deleted and done moves on.
-	gate sync.RWMutex
-	done uint64        // log index; durable
-	news chan struct{} // closed when done moves on
+	packsMu  sync.RWMutex
+	done     uint64        // log index; durable
+	advanced chan struct{} // closed when done moves on
 
 	mu     sync.Mutex
 	queue  []deletion
@@ -41,14 +41,14 @@ type deletion struct {
 }
 
 const (
-	// deletionsPerGate bounds how long packs can not be stored because others are deleted.
-	deletionsPerGate = 64
-	// removalRetry is how long deletions that could not be recorded as done wait: the disk is full, most likely.
-	removalRetry = time.Second
+	// deletionsPerLock bounds how long packs can not be stored because others are deleted.
+	deletionsPerLock = 64
+	// deletionRetry is how long deletions that could not be recorded as done wait: the disk is full, most likely.
+	deletionRetry = time.Second
 )
 
-func openWireRemoval(path string, store packStore, log *slog.Logger) (*wireRemoval, error) {
-	r := &wireRemoval{store: store, path: path, log: log, wake: make(chan struct{}, 1), news: make(chan struct{})}
+func openPackDeleter(path string, store packStore, log *slog.Logger) (*packDeleter, error) {
+	r := &packDeleter{store: store, path: path, log: log, wake: make(chan struct{}, 1), advanced: make(chan struct{})}
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -65,7 +65,7 @@ func openWireRemoval(path string, store packStore, log *slog.Logger) (*wireRemov
 }
 
 // delete queues a deletion that stands in the log at index; one that was carried out before is ignored.
-func (r *wireRemoval) delete(index uint64, packs []pack.ID) {
+func (r *packDeleter) delete(index uint64, packs []pack.ID) {
 	r.mu.Lock()
 	r.queue = append(r.queue, deletion{index, packs})
 	r.mu.Unlock()
@@ -74,16 +74,16 @@ func (r *wireRemoval) delete(index uint64, packs []pack.ID) {
 
 // skip says that all deletions up to index have been passed over: the State came in a snapshot. Packs that they named
 // may still be here; they are whole, and are collected as packs that nobody needs.
-func (r *wireRemoval) skip(index uint64) { r.delete(index, nil) }
+func (r *packDeleter) skip(index uint64) { r.delete(index, nil) }
 
-func (r *wireRemoval) signal() {
+func (r *packDeleter) signal() {
 	select {
 	case r.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (r *wireRemoval) close() {
+func (r *packDeleter) close() {
 	r.mu.Lock()
 	r.closed = true
 	r.mu.Unlock()
@@ -91,7 +91,7 @@ func (r *wireRemoval) close() {
 	r.wg.Wait()
 }
 
-func (r *wireRemoval) run() {
+func (r *packDeleter) run() {
 	defer r.wg.Done()
 	for range r.wake {
 		r.mu.Lock()
@@ -104,24 +104,24 @@ func (r *wireRemoval) run() {
 		if len(queue) == 0 {
 			continue
 		}
-		if last := queue[len(queue)-1].index; !r.carryOut(queue) {
+		if last := queue[len(queue)-1].index; !r.execute(queue) {
 			r.mu.Lock()
 			r.queue = slices.Insert(r.queue, 0, deletion{index: last})
 			r.mu.Unlock()
-			time.AfterFunc(removalRetry, r.signal)
+			time.AfterFunc(deletionRetry, r.signal)
 		}
 	}
 }
 
-// carryOut deletes, and reports whether that is recorded. Until it is, nothing that was deleted, or is not remembered as
+// execute deletes, and reports whether that is recorded. Until it is, nothing that was deleted, or is not remembered as
 // that, can be acknowledged anew.
-func (r *wireRemoval) carryOut(queue []deletion) bool {
+func (r *packDeleter) execute(queue []deletion) bool {
 	for _, d := range queue {
 		if d.index <= r.done {
 			continue
 		}
 		for len(d.packs) > 0 {
-			n := min(len(d.packs), deletionsPerGate)
+			n := min(len(d.packs), deletionsPerLock)
 			r.deleteSome(d.packs[:n])
 			d.packs = d.packs[n:]
 		}
@@ -136,17 +136,17 @@ func (r *wireRemoval) carryOut(queue []deletion) bool {
 		r.log.Warn("deletions are not recorded as done", "index", last, "err", err)
 		return false
 	}
-	r.gate.Lock()
+	r.packsMu.Lock()
 	r.done = last
-	close(r.news)
-	r.news = make(chan struct{})
-	r.gate.Unlock()
+	close(r.advanced)
+	r.advanced = make(chan struct{})
+	r.packsMu.Unlock()
 	return true
 }
 
-func (r *wireRemoval) deleteSome(ids []pack.ID) {
-	r.gate.Lock()
-	defer r.gate.Unlock()
+func (r *packDeleter) deleteSome(ids []pack.ID) {
+	r.packsMu.Lock()
+	defer r.packsMu.Unlock()
 	for _, id := range ids {
 		if err := r.store.Delete(id); err != nil {
 			r.log.Warn("delete pack", "pack", id, "err", err)
@@ -155,26 +155,26 @@ func (r *wireRemoval) deleteSome(ids []pack.ID) {
 }
 
 // put stores a pack and returns the index for its acknowledgement.
-func (r *wireRemoval) put(group ident.GroupID, id pack.ID, b []byte) (freed uint64, err error) {
-	r.gate.RLock()
-	defer r.gate.RUnlock()
+func (r *packDeleter) put(group ident.GroupID, id pack.ID, b []byte) (freed uint64, err error) {
+	r.packsMu.RLock()
+	defer r.packsMu.RUnlock()
 	return r.done, r.store.Put(group, id, b)
 }
 
 // has tells which packs are here once deletions up to atLeast were carried out, and the index for the acknowledgement.
-func (r *wireRemoval) has(ctx context.Context, ids []pack.ID, atLeast uint64) (have []bool, freed uint64, err error) {
-	r.gate.RLock()
+func (r *packDeleter) has(ctx context.Context, ids []pack.ID, atLeast uint64) (have []bool, freed uint64, err error) {
+	r.packsMu.RLock()
 	for r.done < atLeast {
-		news := r.news
-		r.gate.RUnlock()
+		news := r.advanced
+		r.packsMu.RUnlock()
 		select {
 		case <-news:
 		case <-ctx.Done():
 			return nil, 0, fmt.Errorf("deletions up to log index %d are not carried out: %w", atLeast, ctx.Err())
 		}
-		r.gate.RLock()
+		r.packsMu.RLock()
 	}
-	defer r.gate.RUnlock()
+	defer r.packsMu.RUnlock()
 	have = make([]bool, len(ids))
 	for i, id := range ids {
 		have[i] = r.store.Has(id)

@@ -40,7 +40,7 @@ func TestDeletionsAreRecordedLater(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	warned := make(chan struct{}, 100)
 	log := slog.New(slog.NewTextHandler(onWrite(func() { warned <- struct{}{} }), nil))
-	r, err := openWireRemoval(filepath.Join(dir, "freed"), noPacks{}, log)
+	r, err := openPackDeleter(filepath.Join(dir, "freed"), noPacks{}, log)
 	if err != nil {
 		t.Fatal(err)
 	}
