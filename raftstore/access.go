@@ -30,7 +30,7 @@ func DialAs(n *Node) (*rpc.Client, error) {
 // Device returns a volume at a point as a read-only device, from this node's copy. Errors: replica.ErrNotIngested when
 // the copy does not have the point, replica.ErrNoVolume.
 func (n *Node) Device(p ident.Point, v ident.VolumeID) (target.Device, error) {
-	rd, err := n.store.copies.Point(p)
+	rd, err := n.store.Copies.Point(p)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (n *Node) ApplyReplicationFactor(ctx context.Context) error {
 // Status describes the cluster as this node knows it. Other nodes are asked for their part; one that does not answer
 // within two seconds is unreachable.
 func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
-	return n.services.status.describe(ctx, meta.Bearer{}, nil)
+	return n.services.status.Describe(ctx, meta.Bearer{}, nil)
 }
 
 // BucketErr returns what keeps this node from using the bucket; nil if nothing does, or there is none.
@@ -107,4 +107,4 @@ func (n *Node) BucketUse() *BucketUse { return n.store.BucketUse() }
 func (n *Node) ProbeBucket(ctx context.Context) error { return n.store.ProbeBucket(ctx) }
 
 // StoreUsage returns what this node's data folder has. It reads no disk.
-func (n *Node) StoreUsage() StoreUsage { return n.store.StoreUsage() }
+func (n *Node) StoreUsage() StoreUsage { return n.store.Usage() }

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/cloud"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
@@ -23,7 +24,7 @@ func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change fu
 	c := newTestCluster(t)
 	c.real = true
 	c.bucket = func(string) Bucket {
-		b := Bucket{client: client, LiftAfter: 20 * time.Millisecond, CacheBytes: -1}
+		b := Bucket{Client: client, LiftAfter: 20 * time.Millisecond, CacheBytes: -1}
 		if change != nil {
 			change(&b)
 		}
@@ -36,7 +37,7 @@ func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change fu
 func (c *testCluster) inBucket() {
 	c.t.Helper()
 	for name, n := range c.nodes {
-		testenv.Until(c.t, "the store packs of "+name+" are in the bucket", func() bool { return n.store.copies.(bucketCopies).LocalBytes() == 0 })
+		testenv.Until(c.t, "the store packs of "+name+" are in the bucket", func() bool { return n.store.Copies.LocalBytes() == 0 })
 	}
 }
 
@@ -100,7 +101,7 @@ func TestBucket(t *testing.T) {
 func TestBucketIsFreed(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
-	c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.orphanAge, b.orphanInterval = time.Minute, time.Second })
+	c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.OrphanAge, b.OrphanInterval = time.Minute, time.Second })
 	w := newWriter(t, c.gateway(), 512<<10, testenv.Seed(t))
 	w.mustOpen()
 	w.keepLast(1)
@@ -158,7 +159,7 @@ func TestBucketAway(t *testing.T) {
 	}
 	mem.Away(false)
 	c.inBucket()
-	testenv.Until(t, "nodes take packs again", func() bool { return c.nodes[c.leader()].store.checkBacklog() == nil })
+	testenv.Until(t, "nodes take packs again", func() bool { return c.nodes[c.leader()].store.CheckBacklog() == nil })
 	for name, n := range c.nodes {
 		testenv.Until(t, name+" is content", func() bool { return n.BucketErr() == nil })
 	}
@@ -178,13 +179,13 @@ func TestOtherBucket(t *testing.T) {
 	wrong := c.follower()
 	c.stop(wrong)
 	opt := c.options(wrong)
-	opt.Bucket.client = other
+	opt.Bucket.Client = other
 	c.openWith(wrong, opt)
 	n := c.nodes[wrong]
 	testenv.Until(t, "the node knows of the cluster's bucket", func() bool {
 		return !consensus.View(n.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero()
 	})
-	if err := n.ProbeBucket(t.Context()); !errors.Is(err, errOtherBucket) {
+	if err := n.ProbeBucket(t.Context()); !errors.Is(err, cloud.ErrOtherBucket) {
 		t.Errorf("probe of another bucket: %v", err)
 	}
 	if _, err := w.read(n, head); err == nil || errors.Is(err, rpc.ErrDamaged) {

@@ -28,5 +28,5 @@ func TestBucketLargeEpoch(t *testing.T) {
 	}
 	w.sameEverywhere(c, commit.Point())
 	c.inBucket()
-	testenv.Until(t, "the node takes packs again", func() bool { return c.nodes["n1"].store.checkBacklog() == nil })
+	testenv.Until(t, "the node takes packs again", func() bool { return c.nodes["n1"].store.CheckBacklog() == nil })
 }

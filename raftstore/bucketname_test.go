@@ -21,7 +21,7 @@ func TestBucketIsNamedOnce(t *testing.T) {
 	wrong, other := c.follower(), buckettest.New()
 	c.stop(wrong)
 	opt := c.options(wrong)
-	opt.Bucket.client = other
+	opt.Bucket.Client = other
 	c.openWith(wrong, opt)
 	testenv.Until(t, "the node looks for an identity", func() bool { return other.Count("get") > 2 })
 	if names := other.Names(""); len(names) > 0 && c.leader() != wrong {

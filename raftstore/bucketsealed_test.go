@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/tests/testenv"
@@ -104,7 +105,7 @@ func TestSealedBucket(t *testing.T) {
 // readableWith looks whether an empty ring can take in all keys of a bucket.
 func readableWith(t *testing.T, s *buckettest.Server, e Encryption) error {
 	t.Helper()
-	ring, err := e.open(t.Context(), t.TempDir(), false, slog.New(slog.DiscardHandler))
+	ring, err := e.Open(t.Context(), t.TempDir(), false, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +147,7 @@ func foreign(t *testing.T, c *testCluster, w *writer, e Encryption) {
 // comes into the bucket.
 func TestSealedBucketSteps(t *testing.T) {
 	t.Parallel()
-	for _, at := range []step{stepBeforeKeyUpload, stepAfterKeyUpload, stepBeforeObjectUpload, stepAfterObjectUpload, stepObjectRegistered} {
+	for _, at := range []fault.Step{fault.BeforeKeyUpload, fault.AfterKeyUpload, fault.BeforeObjectUpload, fault.AfterObjectUpload, fault.ObjectRegistered} {
 		t.Run(string(at), func(t *testing.T) {
 			t.Parallel()
 			mem := buckettest.New()
@@ -155,7 +156,7 @@ func TestSealedBucketSteps(t *testing.T) {
 			file := keystest.File(t, "1")
 			c.encryption = func(string) Encryption { return Encryption{KeyFile: file} }
 			c.bucket = func(string) Bucket {
-				return Bucket{client: bucket.Client(mem), LiftAfter: 20 * time.Millisecond, CacheBytes: -1}
+				return Bucket{Client: bucket.Client(mem), LiftAfter: 20 * time.Millisecond, CacheBytes: -1}
 			}
 			died := c.arm("n1", at)
 			c.startNodes(1)

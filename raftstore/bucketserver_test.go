@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
@@ -20,7 +21,7 @@ func onServer(s *buckettest.Server) func(*Bucket) {
 	keys := s.Keys()
 	return func(b *Bucket) {
 		b.LiftAfter = 200 * time.Millisecond
-		b.client, b.Address, b.Credentials = nil, s.URL(), keys
+		b.Client, b.Address, b.Credentials = nil, s.URL(), keys
 	}
 }
 
@@ -101,7 +102,7 @@ func (c *testCluster) collected() {
 	testenv.Until(c.t, "the bucket holds what is needed and nothing else", func() bool {
 		known := c.objects()
 		for _, n := range c.nodes {
-			u, err := n.store.copies.(bucketCopies).ObjectUse(func(ident.GroupID) bool { return true }, 100)
+			u, err := n.store.Copies.ObjectUse(func(ident.GroupID) bool { return true }, 100)
 			if err != nil || len(u.Dead)+len(u.Confirmed)+len(u.Needed)+u.Past > 0 {
 				return false
 			}
@@ -147,7 +148,7 @@ func damageAndScrub(t *testing.T, c *testCluster, w *writer, s *buckettest.Serve
 // readsAsNamed reads each block of the head at a node: exactly those that were named can not be read.
 func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 	t.Helper()
-	p, err := n.store.copies.Point(w.head)
+	p, err := n.store.Copies.Point(w.head)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,20 +168,20 @@ func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 // every point stays readable, and nothing is left in the bucket that nobody knows of.
 func TestBucketSteps(t *testing.T) {
 	t.Parallel()
-	for _, at := range []step{stepBeforeObjectUpload, stepAfterObjectUpload, stepObjectRegistered, stepBeforeManifestUpload, stepAfterManifestUpload, stepBeforeObjectDelete, stepAfterObjectDelete} {
+	for _, at := range []fault.Step{fault.BeforeObjectUpload, fault.AfterObjectUpload, fault.ObjectRegistered, fault.BeforeManifestUpload, fault.AfterManifestUpload, fault.BeforeObjectDelete, fault.AfterObjectDelete} {
 		t.Run(string(at), func(t *testing.T) {
 			t.Parallel()
 			mem := buckettest.New()
-			c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.orphanAge, b.orphanInterval = time.Minute, time.Second })
+			c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.OrphanAge, b.OrphanInterval = time.Minute, time.Second })
 			w := newWriter(t, c.gateway(), 512<<10, testenv.Seed(t))
 			w.mustOpen()
 			w.keepLast(1)
 			leader := c.leader()
 			who := leader // deletes
-			if at != stepBeforeObjectDelete && at != stepAfterObjectDelete {
+			if at != fault.BeforeObjectDelete && at != fault.AfterObjectDelete {
 				for name, n := range c.nodes {
-					testenv.Until(t, "the group is placed", func() bool { return n.store.bucket.Rank(w.group) >= 0 })
-					if n.store.bucket.Rank(w.group) == 0 {
+					testenv.Until(t, "the group is placed", func() bool { return n.bucket.Rank(w.group) >= 0 })
+					if n.bucket.Rank(w.group) == 0 {
 						who = name
 					}
 				}

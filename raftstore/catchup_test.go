@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/raftstore/rights"
@@ -73,7 +74,7 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 			w.sameEverywhere(c, head)
 			c.thinned(w.group, 4)
 			for _, e := range consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []meta.Entry { return s.PointsOf(w.group).List(0) }) {
-				r, err := n.store.copies.Point(e.Point)
+				r, err := n.store.Copies.Point(e.Point)
 				got := make([]byte, len(w.now))
 				if err == nil {
 					err = r.ReadAt(w.volume, got, 0)
@@ -88,7 +89,7 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 
 // lacking is a node's content that says of each group what it is told to.
 type lacking struct {
-	copies
+	store.Copies
 	lack atomic.Pointer[replica.Lack]
 }
 
@@ -99,8 +100,8 @@ func (c *testCluster) startLacking(name string, gaps ...replica.Gap) *lacking {
 	c.t.Helper()
 	opt, content := c.options(name), &lacking{}
 	content.lack.Store(&replica.Lack{Gaps: gaps})
-	opt.copies = func(n *store) (_ copies, err error) {
-		content.copies, err = c.openFakeCopies(n)
+	opt.copies = func(n *Node) (_ store.Copies, err error) {
+		content.Copies, err = c.openFakeCopies(n)
 		return content, err
 	}
 	if err := c.openWith(name, opt).WaitReady(c.t.Context()); err != nil {
@@ -216,7 +217,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 		t.Fatalf("the autopilot removes the node: %v", err)
 	}
 	for _, n := range c.nodes {
-		if l, ok := n.store.copies.(*lacking); ok {
+		if l, ok := n.store.Copies.(*lacking); ok {
 			l.lack.Store(&replica.Lack{})
 		}
 	}
@@ -257,7 +258,7 @@ func TestNowhereTakesAllAnswers(t *testing.T) {
 	w.sameEverywhere(c, unknown)
 	unknown.End++
 	ask := func() error {
-		_, err := c.nodes["n1"].store.remote.Extents(t.Context(), unknown, w.volume, 0, 1)
+		_, err := c.nodes["n1"].remote.Extents(t.Context(), unknown, w.volume, 0, 1)
 		return err
 	}
 	wantErr(t, ask(), replica.ErrNowhere)
@@ -280,7 +281,7 @@ func TestPeerListsChanges(t *testing.T) {
 	w.sameEverywhere(c, last)
 	c.balanced()
 	size := int64(len(w.now))
-	x, err := c.nodes["n1"].store.remote.Changes(t.Context(), last, first, w.volume, 0, size)
+	x, err := c.nodes["n1"].remote.Changes(t.Context(), last, first, w.volume, 0, size)
 	if err != nil || x.End != size || x.Omitted != 0 {
 		t.Fatalf("%+v, %v", x, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/raftstore/port/porttest"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -60,8 +61,8 @@ type testCluster struct {
 	signers        []string // nodes that have the authority's key
 
 	mu     sync.Mutex
-	faults map[string]func(step) error // by node
-	fakes  map[string]*fakeDisk        // by server ID
+	faults map[string]func(fault.Step) error // by node
+	fakes  map[string]*fakeDisk              // by server ID
 }
 
 func newTestCluster(t testing.TB) *testCluster {
@@ -110,7 +111,7 @@ func (c *testCluster) options(name string) Options {
 		Name: name, DataDir: filepath.Join(c.dir, name), TLS: c.ca.Issue(rights.Node, name),
 		Logger: testLogger(c.t), orphanAge: c.orphanAge, voterGoneAfter: c.voterGoneAfter, copies: c.openFakeCopies,
 		clock: func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) },
-		fault: func(s step) error {
+		fault: func(s fault.Step) error {
 			c.mu.Lock()
 			f := c.faults[name]
 			c.mu.Unlock()
@@ -192,12 +193,12 @@ func (c *testCluster) close() {
 }
 
 // arm makes a node die at a step: the call there is not answered, and died is closed so that the test stops the node.
-func (c *testCluster) arm(name string, at step) (died chan struct{}) {
+func (c *testCluster) arm(name string, at fault.Step) (died chan struct{}) {
 	died = make(chan struct{})
 	var once sync.Once
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.faults = map[string]func(step) error{name: func(s step) error {
+	c.faults = map[string]func(fault.Step) error{name: func(s fault.Step) error {
 		if s != at {
 			return nil
 		}

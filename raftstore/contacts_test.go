@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/internal/status"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -53,7 +54,7 @@ func TestGatewaysThatAreNotAwaited(t *testing.T) {
 	want := func(what string, told *contact.Report, state contact.State) {
 		t.Helper()
 		silent := contact.Contact{State: contact.Silent, Call: contact.Call{Report: told}}
-		got := consensus.View(n.raft, func(s *meta.State) *rpc.Contact { return groupContact(s, s.Groups()[0], silent) })
+		got := consensus.View(n.raft, func(s *meta.State) *rpc.Contact { return status.GroupContact(s, s.Groups()[0], silent) })
 		if got.GetState() != string(state) {
 			t.Errorf("%s: %s, want %s", what, got.GetState(), state)
 		}

@@ -126,7 +126,7 @@ func (w *writer) sameOn(c *testCluster, p ident.Point, names ...string) {
 	w.t.Helper()
 	for _, name := range names {
 		n := c.nodes[name]
-		testenv.Until(w.t, name+" takes the head in", func() bool { return n.store.copies.Verified(w.group) == p })
+		testenv.Until(w.t, name+" takes the head in", func() bool { return n.store.Copies.Verified(w.group) == p })
 		got, err := w.read(n, p)
 		if err != nil || !bytes.Equal(got, w.now) {
 			w.t.Fatalf("%s: content differs at %s: %v", name, p, err)
@@ -205,7 +205,7 @@ func TestNewNodeCopies(t *testing.T) {
 	w.sameEverywhere(c, head)
 	testenv.Until(t, "wire packs are released and deleted everywhere", func() bool {
 		for _, n := range c.nodes {
-			if count, _ := n.store.packs.Usage(); count > 0 {
+			if count, _ := n.store.Packs.Usage(); count > 0 {
 				return false
 			}
 		}

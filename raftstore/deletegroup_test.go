@@ -41,7 +41,7 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 	})
 	c.start(away)
 	for name, n := range c.nodes {
-		testenv.Until(t, name+" has no point of it", func() bool { return n.store.copies.Verified(gone.group).IsZero() })
+		testenv.Until(t, name+" has no point of it", func() bool { return n.store.Copies.Verified(gone.group).IsZero() })
 	}
 	stays.sameEverywhere(c, stays.epoch(""))
 	c.inBucket()

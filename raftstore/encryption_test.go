@@ -69,7 +69,7 @@ func TestEncryptedCluster(t *testing.T) {
 	w.sameEverywhere(c, head)
 	head = w.epoch("")
 	w.sameEverywhere(c, head)
-	r, err := c.nodes[down].store.copies.Scrub(t.Context(), 0)
+	r, err := c.nodes[down].store.Copies.Scrub(t.Context(), 0)
 	if err != nil || len(r.Damages)+len(r.Locked) > 0 || r.Packs == 0 {
 		t.Errorf("scrub: %+v, %v", r, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/gatewaytest"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -22,7 +23,7 @@ import (
 // waypoint is a step of an epoch's way, at the gateway or at a node.
 type waypoint struct {
 	gateway gatewaytest.Step
-	node    step
+	node    fault.Step
 }
 
 func (p waypoint) String() string { return string(p.gateway) + string(p.node) }
@@ -31,14 +32,14 @@ func (p waypoint) String() string { return string(p.gateway) + string(p.node) }
 var way = []waypoint{
 	{gateway: gatewaytest.Seal},
 	{gateway: gatewaytest.Package},
-	{node: stepStored},
+	{node: fault.Stored},
 	{gateway: gatewaytest.PutPack},
 	{gateway: gatewaytest.Intent},
-	{node: stepReceived},
-	{node: stepPut},
-	{node: stepCounted},
-	{node: stepProposed},
-	{node: stepCommitted},
+	{node: fault.Received},
+	{node: fault.Put},
+	{node: fault.Counted},
+	{node: fault.Proposed},
+	{node: fault.Committed},
 	{gateway: gatewaytest.Answered},
 	{gateway: gatewaytest.Acknowledge},
 	{gateway: gatewaytest.Acknowledged},
@@ -163,9 +164,9 @@ func (w *walk) arm(at waypoint, dies, victim string, reached, gone chan struct{}
 		return
 	}
 	var once sync.Once
-	faults := map[string]func(step) error{}
+	faults := map[string]func(fault.Step) error{}
 	for name := range w.cluster.nodes {
-		faults[name] = func(s step) error {
+		faults[name] = func(s fault.Step) error {
 			if s != at.node {
 				return nil
 			}

@@ -86,7 +86,7 @@ func TestExplainPoint(t *testing.T) {
 	q = &rpc.ExplainPointRequest{Point: rpc.FromPoint(points[2]), Volume: w.volume.UUID[:]}
 	n := c.nodes[c.leader()]
 	testenv.Until(t, "the node forgets a point", func() bool {
-		_, err := n.store.copies.Point(points[1])
+		_, err := n.store.Copies.Point(points[1])
 		return err != nil
 	})
 	r, err := w.explain(n, q)
@@ -115,10 +115,10 @@ func TestExplainPasses(t *testing.T) {
 	q := &rpc.ExplainPointRequest{Point: rpc.FromPoint(commit.Point()), Volume: g.volume.UUID[:]}
 	w := &writer{testGateway: g}
 	for _, n := range c.nodes {
-		testenv.Until(t, "nodes take the point in", func() bool { return n.store.copies.Verified(g.group) == commit.Point() })
+		testenv.Until(t, "nodes take the point in", func() bool { return n.store.Copies.Verified(g.group) == commit.Point() })
 	}
 	n := c.nodes[c.follower()]
-	f := n.store.copies.(*fakeCopies)
+	f := n.store.Copies.(*fakeCopies)
 	f.mu.Lock()
 	delete(f.verified, g.group)
 	f.mu.Unlock()

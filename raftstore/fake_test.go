@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/target"
@@ -18,7 +19,7 @@ import (
 
 // fakeCopies takes points in without decoding them: a point is verified once all of its packs are here.
 type fakeCopies struct {
-	n      *store
+	n      *Node
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -36,7 +37,7 @@ type fakeDisk struct {
 	numbers  map[ident.GroupID]uint64
 }
 
-func (c *testCluster) openFakeCopies(n *store) (copies, error) {
+func (c *testCluster) openFakeCopies(n *Node) (store.Copies, error) {
 	c.mu.Lock()
 	disk := c.fakes[n.raft.ID()]
 	if disk == nil {
@@ -77,10 +78,10 @@ func (f *fakeCopies) take(e replica.Entry) {
 		return
 	}
 	for _, ref := range e.Commit.Packs {
-		for !f.n.packs.Has(ref.ID) && f.ctx.Err() == nil && !f.released(e) {
-			b, err := f.n.remote.fetch(f.ctx, e.Commit.Group, ref.ID)
+		for !f.n.store.Packs.Has(ref.ID) && f.ctx.Err() == nil && !f.released(e) {
+			b, err := f.n.remote.FetchPack(f.ctx, e.Commit.Group, ref.ID)
 			if err == nil {
-				err = f.n.packs.Put(e.Commit.Group, ref.ID, b)
+				err = f.n.store.Packs.Put(e.Commit.Group, ref.ID, b)
 			}
 			if err != nil && backoff.Sleep(f.ctx, 20*time.Millisecond) != nil {
 				return
@@ -122,7 +123,7 @@ func (f *fakeCopies) Forget(ident.GroupID, ...uint64) {}
 
 func (f *fakeCopies) SetDisks([]replica.DiskSpec) {}
 
-func (f *fakeCopies) Point(p ident.Point) (reader, error) {
+func (f *fakeCopies) Point(p ident.Point) (store.PointReader, error) {
 	if f.panics.Load() {
 		panic("asked for")
 	}
@@ -206,4 +207,22 @@ func (f *fakeCopies) Scrub(context.Context, int64) (replica.ScrubReport, error) 
 
 func (f *fakeCopies) ScrubLocal(context.Context, int64) (replica.ScrubReport, error) {
 	return replica.ScrubReport{}, nil
+}
+
+// fakeCopies have no store packs, so they use no bucket and have nothing to deduplicate against.
+
+func (*fakeCopies) SetObjects([]replica.BucketObject)              {}
+func (*fakeCopies) ChangeObjects([]replica.BucketObject, []uint32) {}
+func (*fakeCopies) Groups() []ident.GroupID                        { return nil }
+func (*fakeCopies) Empty() bool                                    { return true }
+func (*fakeCopies) Lack(ident.GroupID) replica.Lack                { return replica.Lack{} }
+func (*fakeCopies) StoredBytes(ident.GroupID) (int64, bool)        { return 0, false }
+func (*fakeCopies) NewLender() *replica.Lender                     { return nil }
+func (*fakeCopies) BucketErr() error                               { return nil }
+func (*fakeCopies) LocalBytes() int64                              { return 0 }
+func (*fakeCopies) Untold() int                                    { return 0 }
+func (*fakeCopies) Leave()                                         {}
+
+func (*fakeCopies) ObjectUse(func(ident.GroupID) bool, int) (replica.Objects, error) {
+	return replica.Objects{}, nil
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	wal "github.com/hashicorp/raft-wal"
+
+	"github.com/weirstor/weir/raftstore/internal/store"
 )
 
 // Power went while a cluster was being founded, when the first term was stored and its members were not: the next start
@@ -17,7 +19,7 @@ func TestFoundingCutOff(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	w, err := wal.Open(dir, wal.WithSegmentSize(segmentBytesMax))
+	w, err := wal.Open(dir, wal.WithSegmentSize(store.SegmentBytes(0)))
 	if err != nil {
 		t.Fatal(err)
 	}

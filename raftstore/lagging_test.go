@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
@@ -18,7 +19,7 @@ import (
 
 // gated holds up its node when the agreed list of disks changes: as long as the gate is shut, the node applies nothing.
 type gated struct {
-	copies
+	store.Copies
 	mu   sync.Mutex
 	open chan struct{}
 }
@@ -30,7 +31,7 @@ func (g *gated) SetDisks(specs []replica.DiskSpec) {
 	if open != nil {
 		<-open
 	}
-	g.copies.SetDisks(specs)
+	g.Copies.SetDisks(specs)
 }
 
 // shut shuts the gate and returns what opens it again.
@@ -54,9 +55,9 @@ func startGated(t *testing.T, nodes int) (*testCluster, map[string]*gated) {
 	for i := range nodes {
 		name := fmt.Sprintf("n%d", i+1)
 		opt := c.options(name)
-		opt.copies = func(n *store) (copies, error) {
-			real, err := n.openCopies()
-			gates[name] = &gated{copies: real}
+		opt.copies = func(n *Node) (store.Copies, error) {
+			real, err := n.store.OpenCopies()
+			gates[name] = &gated{Copies: real}
 			return gates[name], err
 		}
 		if err := c.openWith(name, opt).WaitReady(t.Context()); err != nil {

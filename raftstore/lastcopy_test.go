@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -15,7 +16,7 @@ import (
 
 // stalled is a node's content that takes nothing in while it is stopped.
 type stalled struct {
-	copies
+	store.Copies
 	mu      sync.Mutex
 	stopped bool
 	waiting []replica.Entry
@@ -28,7 +29,7 @@ func (s *stalled) Advance(e replica.Entry) {
 		s.waiting = append(s.waiting, e)
 		return
 	}
-	s.copies.Advance(e)
+	s.Copies.Advance(e)
 }
 
 func (s *stalled) stop(yes bool) {
@@ -38,7 +39,7 @@ func (s *stalled) stop(yes bool) {
 		return
 	}
 	for _, e := range s.waiting {
-		s.copies.Advance(e)
+		s.Copies.Advance(e)
 	}
 	s.waiting = nil
 }
@@ -50,9 +51,9 @@ func startStalling(t *testing.T, nodes int) (*testCluster, map[string]*stalled) 
 	for i := range nodes {
 		name := fmt.Sprintf("n%d", i+1)
 		opt := c.options(name)
-		opt.copies = func(n *store) (copies, error) {
+		opt.copies = func(n *Node) (store.Copies, error) {
 			fake, err := c.openFakeCopies(n)
-			contents[name] = &stalled{copies: fake}
+			contents[name] = &stalled{Copies: fake}
 			return contents[name], err
 		}
 		if err := c.openWith(name, opt).WaitReady(t.Context()); err != nil {

@@ -77,7 +77,7 @@ func (g *borrowingGateway) shows(c *testCluster, want []byte) {
 	g.t.Helper()
 	head := g.Commit()
 	for name, n := range c.nodes {
-		testenv.Until(g.t, name+" has verified the point", func() bool { return n.store.copies.Verified(g.Group()) == head })
+		testenv.Until(g.t, name+" has verified the point", func() bool { return n.store.Copies.Verified(g.Group()) == head })
 		d, err := n.Device(head, g.Volume())
 		if err != nil {
 			g.t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -85,7 +86,8 @@ func TestLockRoom(t *testing.T) {
 		return r.GetRoom(), err
 	}
 	r, err := set(w.group, 0, true)
-	if err != nil || r.Content != 8*mib || (r.Daily+mib/8)/(mib/4) != 8 || r.Least != 18*mib || r.Advised != 42*mib || lockDays(n.raft, w.group) != 0 {
+	days := consensus.View(n.raft, func(s *meta.State) uint32 { g, _ := s.Group(w.group); return g.LockDays })
+	if err != nil || r.Content != 8*mib || (r.Daily+mib/8)/(mib/4) != 8 || r.Least != 18*mib || r.Advised != 42*mib || days != 0 {
 		t.Fatalf("room %v, %v", r, err)
 	}
 	for _, quota := range []uint64{0, r.Least - 1, 1 << 60} {
@@ -100,7 +102,7 @@ func TestLockRoom(t *testing.T) {
 
 	locked := w.head
 	for range 3 {
-		ahead.Add(int64(120 * day))
+		ahead.Add(int64(120 * 24 * time.Hour))
 		w.epoch("")
 		if _, err := n.raft.Propose(&meta.SetRetention{Group: w.group, KeepLast: 1}); err != nil {
 			t.Fatal(err)
@@ -109,27 +111,5 @@ func TestLockRoom(t *testing.T) {
 	}
 	if p := w.points()[0]; p.GetPoint().GetEnd() != uint64(locked.End) || p.GetLockedSeconds() < 9*86400 {
 		t.Errorf("the oldest point is %v", p)
-	}
-}
-
-func TestLockClockCountsOnlyWhatItSaw(t *testing.T) {
-	m := newStateModel(t)
-	var clock lockClock
-	now := time.Now()
-	pass := func(d time.Duration) {
-		for end := now.Add(d); now.Before(end); now = now.Add(1500 * time.Millisecond) {
-			m.apply(clock.tick(m.s, now, func(ident.GroupID) uint64 { return 0 })...)
-		}
-	}
-	m.commit(now)
-	if pass(time.Hour); len(clock.tick(m.s, now.Add(time.Hour), nil)) > 0 {
-		t.Error("a tick without a lock")
-	}
-	m.apply(&meta.SetLock{Group: m.g.group, Days: 3, Quota: 1})
-	pass(5 * time.Hour)
-	clock, now = lockClock{}, now.Add(100*time.Hour) // another leader, after the cluster stood still
-	pass(5 * time.Hour)
-	if left := m.s.PointsOf(m.g.group).LockedFor(1); left < 62*time.Hour || left > 62*time.Hour+2*tickInterval {
-		t.Errorf("after 10 of 72 hours %v are left", left)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/leader"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
@@ -108,7 +109,7 @@ func TestManyGroups(t *testing.T) {
 	q.Gateway.More = []*rpc.GroupLag{{Group: groups[2].group.UUID[:], LagMs: 7}}
 	look("one has committed, one lags", 1200)
 	entries := n.raft.Core().LastIndex()
-	time.Sleep(roundInterval * 3 / 2)
+	time.Sleep(leader.RoundInterval * 3 / 2)
 	if more := n.raft.Core().LastIndex() - entries; more > 0 {
 		t.Errorf("%d entries for idle groups", more)
 	}
@@ -117,35 +118,6 @@ func TestManyGroups(t *testing.T) {
 	q.Only = groups[2].group.UUID[:]
 	if r, err := rpc.NewProviderClient(link).Status(t.Context(), q); len(r.GetGroups()) != 1 || r.Groups[0].GetContact().GetLagMs() != 7 {
 		t.Errorf("the one that lags: %v, %v", r, err)
-	}
-}
-
-func TestGroupsOfAGatewayAreLimited(t *testing.T) {
-	m := newStateModel(t)
-	for range rpc.MaxGatewayGroups {
-		wantErr(t, checkGroupLimit(m.s, "gw"), nil)
-		m.apply(&meta.OpenSession{Group: ident.GroupID{UUID: ident.NewUUID()}, Gateway: ident.UUID{1}, GatewayName: "gw"})
-	}
-	wantErr(t, checkGroupLimit(m.s, "gw"), rpc.ErrFull)
-	wantErr(t, checkGroupLimit(m.s, "other"), nil)
-}
-
-// The points of an idle group are not looked at, and go all the same when a pin or a disk lets them.
-func TestIdleGroupIsNotWalked(t *testing.T) {
-	m, now := newStateModel(t), time.Now()
-	m.commit(now)
-	pin := meta.Pin{ID: ident.NewUUID(), Point: m.g.head, Owner: "node/n1"}
-	m.apply(&meta.AddPin{Pin: pin})
-	m.fill(100, now)
-	g := m.s.Groups()[0]
-	shown := func() { m.turns.excess(m.s, g, deletesPerEntry, func(uint64) bool { return true }) }
-	if allocs := testing.AllocsPerRun(10, shown); allocs > 10 {
-		t.Errorf("%v allocations in a round", allocs)
-	}
-	m.apply(&meta.RemovePin{ID: pin.ID})
-	shown()
-	if gone := m.round(); gone != 1 {
-		t.Errorf("%d points went, want 1", gone)
 	}
 }
 

@@ -146,7 +146,7 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 			if _, err := rpc.NewProviderClient(g.cl).WaitPoint(g.ctx(), &rpc.WaitPointRequest{Point: rpc.FromPoint(g.head)}); err != nil {
 				t.Fatal(err)
 			}
-			if err := n.store.copies.WaitApplied(t.Context(), g.head); err != nil {
+			if err := n.store.Copies.WaitApplied(t.Context(), g.head); err != nil {
 				t.Fatal(err)
 			}
 			if i%(1<<13) == 0 {

@@ -123,7 +123,7 @@ func TestNewAddress(t *testing.T) {
 		delete(c.addrs, "unused")
 		g.cl = c.client()
 		last, _ := g.commit("")
-		testenv.Until(t, "the moved node follows", func() bool { return node.store.copies.Verified(g.group) == last.Point() })
+		testenv.Until(t, "the moved node follows", func() bool { return node.store.Copies.Verified(g.group) == last.Point() })
 		c.close()
 		clear(c.nodes)
 	}

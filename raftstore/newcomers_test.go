@@ -205,3 +205,9 @@ func TestSnapshotKeepsTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestOldNodeDoesNotJoinAnUpgradedCluster(t *testing.T) {
+	c := startCluster(t, 1)
+	_, err := rpc.NewProviderClient(c.clientAs(c.ca.Issue(rights.Node, "old"))).Join(t.Context(), &rpc.JoinRequest{Id: "old/1", Name: "old", Address: "127.0.0.1:1"})
+	wantErr(t, err, rpc.ErrTooOld)
+}

@@ -14,6 +14,10 @@ import (
 
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/internal/cloud"
+	"github.com/weirstor/weir/raftstore/internal/leader"
+	"github.com/weirstor/weir/raftstore/internal/status"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/port"
 )
@@ -29,7 +33,9 @@ type Node struct {
 	peers    *port.Peers
 	raft     *consensus.Server
 	contacts *contact.Book
-	store    *store
+	remote   *store.RemoteReplicas
+	bucket   *cloud.Bucket // nil: no bucket is configured
+	store    *store.Store
 	members  *members.Parts
 	services services
 	server   *grpc.Server
@@ -68,31 +74,34 @@ func (n *Node) open() error {
 	}
 	o := &n.opt
 	n.keepContacts()
-	n.store = &store{opt: o, raft: n.raft, folder: n.folder, remote: &remoteReplicas{raft: n.raft, peers: n.peers}}
-	report := &reporter{raft: n.raft, store: n.store, contacts: n.contacts, log: n.log, orphans: newOrphanTracker(),
-		dataDir: o.DataDir, reserveBytes: o.ReserveBytes, orphanAge: o.orphanAge, keepLastSet: o.keepLastSet}
+	n.remote = store.NewRemoteReplicas(n.raft, n.peers)
+	n.store = store.New(n.raft, n.folder, n.remote, store.Options{
+		PackBytesMax: o.PackBytesMax, ReserveBytes: o.ReserveBytes, MemoryBytes: o.MemoryBytes, Encryption: o.Encryption,
+		DiskPlace: o.DiskPlace, DiskPlaces: o.DiskPlaces, Logger: o.Logger,
+	})
+	report := status.NewReporter(n.raft, n.store, n.contacts, status.ReporterOptions{
+		DataDir: o.DataDir, ReserveBytes: o.ReserveBytes, OrphanAge: o.orphanAge, KeepLastSet: o.keepLastSet,
+	}, n.log)
 	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
 		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
 		VoterGoneAfter: o.voterGoneAfter, AuthorityCertificate: o.AuthorityCertificate, Authority: o.Authority, Renew: o.Renew, Issued: o.Issued,
-		Noted: n.folder.NotedRoster(), Report: report.report, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
+		Noted: n.folder.NotedRoster(), Report: report.Local, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
 	})
 	n.members = m
-	objects := &objectCollector{raft: n.raft, reports: m.Reports, levels: m.Levels, settings: o.Bucket, fault: o.fault, log: n.log}
-	if o.Bucket.set() {
-		b, err := o.Bucket.open(n.folder, n.log)
-		if err != nil {
+	objects := cloud.NewCollector(n.raft, m.Reports, m.Levels, o.fault, n.log)
+	if o.Bucket.Enabled() {
+		var err error
+		if n.bucket, err = cloud.Open(o.Bucket, n.folder, n.peers, objects); err != nil {
 			return err
 		}
-		objects.bucket = &clusterBucket{Bucket: b, raft: n.raft, peers: n.peers, fault: o.fault, register: objects.Share}
-		n.store.bucket = objects.bucket
 	}
-	if err := n.store.open(n.ctx, n.log); err != nil {
+	if err := n.store.Open(n.ctx, n.bucket, func() (store.Copies, error) { return o.copies(n) }, n.log); err != nil {
 		return err
 	}
-	keeper := &housekeeper{raft: n.raft, membership: m.Membership, reports: m.Reports, objects: objects, log: n.log}
+	keeper := leader.New(n.raft, m.Membership, m.Reports, objects, n.log)
 	err := n.raft.Start(consensus.Hooks{
-		Observer: newApplyNotifier(o.Name, n.store.deleter, n.store.copies, n.log), Admit: m.Admission.Stream, Empty: n.store.empty,
-		TakeOffice: m.Membership.Establish, Lead: keeper.run, Proposed: o.proposed,
+		Observer: store.NewApplyNotifier(o.Name, n.store.Deleter, n.store.Copies, n.log), Admit: m.Admission.Stream, Empty: n.store.Copies.Empty,
+		TakeOffice: m.Membership.Establish, Lead: keeper.Run, Proposed: o.proposed,
 	})
 	if err != nil {
 		return err
@@ -101,7 +110,7 @@ func (n *Node) open() error {
 	n.serve(report, objects)
 	n.wg.Go(m.Enrolment.Serve)
 	n.wg.Go(m.Membership.Enter)
-	n.wg.Go(n.services.scrubs.runSchedule)
+	n.wg.Go(n.services.scrubs.RunSchedule)
 	return nil
 }
 
@@ -120,11 +129,11 @@ func (n *Node) openPort() (err error) {
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}
-	o.ReserveBytes = Reserve(o.DataDir, o.ReserveBytes)
+	o.ReserveBytes = store.Reserve(o.DataDir, o.ReserveBytes)
 	n.port, n.peers = port.New(ln, o.TLS, self.Cluster, o.AuthorityCertificate, n.log), port.NewPeers(o.TLS)
 	n.raft = consensus.New(n.ctx, n.folder, n.port, consensus.Options{
 		Identity: self, Address: cmp.Or(o.Advertise, ln.Addr().String()), TLS: o.TLS, Bootstrap: o.Bootstrap, Join: o.Join,
-		SegmentBytes: segmentOf(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Fault: o.termFault, Logger: n.log,
+		SegmentBytes: store.SegmentBytes(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Fault: o.termFault, Logger: n.log,
 	})
 	return nil
 }
@@ -163,12 +172,12 @@ func (n *Node) close() []error {
 	if n.raft == nil {
 		return nil
 	}
-	n.store.stopWaitingForSpace()
+	n.store.StopWaitingForSpace()
 	if n.raft.Elected() && len(n.raft.Voters()) > 1 {
 		n.members.Membership.HandOver()
 	}
 	defer n.raft.Withdraw()()
 	n.stopServing()
 	n.wg.Wait()
-	return []error{n.raft.Close(), ignoreClosed(n.port.Close()), n.store.close(), n.peers.Close(), n.folder.Close()}
+	return []error{n.raft.Close(), ignoreClosed(n.port.Close()), n.store.Close(), n.peers.Close(), n.folder.Close()}
 }

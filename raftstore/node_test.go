@@ -57,7 +57,7 @@ func TestThreeNodes(t *testing.T) {
 	c.start(leader)
 	last, _ := g.commit("")
 	testenv.Until(t, "the node that was away catches up", func() bool {
-		return c.nodes[leader].store.copies.Verified(g.group) == last.Point()
+		return c.nodes[leader].store.Copies.Verified(g.group) == last.Point()
 	})
 }
 

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -9,9 +10,13 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // Defaults of Options.
@@ -71,8 +76,8 @@ type Options struct {
 	Now    func() time.Time // the wall clock, for times that are written down; default time.Now
 	Logger *slog.Logger     // default: discard
 
-	copies func(*store) (copies, error) // opens the node's copy of groups; tests replace it
-	fault  func(step) error             // called at each step of a commit; tests make it fail
+	copies func(*Node) (store.Copies, error) // opens the node's copy of groups; tests replace it
+	fault  fault.Hook                        // called at each step of a commit; tests make it fail
 
 	termFault func() error // called before Raft writes a term or a vote; tests make it fail
 
@@ -85,30 +90,6 @@ type Options struct {
 	raftStall      time.Duration // default port.RaftStallMax
 }
 
-// step is a position in the course of a commit where a node may die.
-type step string
-
-const (
-	stepReceived  step = "commit received"
-	stepStored    step = "forwarded pack stored"
-	stepPut       step = "packs put"
-	stepCounted   step = "acknowledgements counted"
-	stepProposed  step = "commit proposed"
-	stepCommitted step = "committed, not answered"
-
-	stepBeforeKeyUpload      step = "data key to be stored"
-	stepAfterKeyUpload       step = "data key stored"
-	stepBeforeObjectUpload   step = "object to be stored"
-	stepAfterObjectUpload    step = "object stored"
-	stepObjectRegistered     step = "object agreed on"
-	stepBeforeManifestUpload step = "past to be stored"
-	stepAfterManifestUpload  step = "part of a past stored"
-	stepBeforeObjectDelete   step = "object to be deleted"
-	stepAfterObjectDelete    step = "object deleted"
-)
-
-func noFault(step) error { return nil }
-
 func (o *Options) complete() error {
 	switch {
 	case o.Name == "" || o.DataDir == "":
@@ -120,7 +101,7 @@ func (o *Options) complete() error {
 	case o.ReplicationFactor < 0 || o.ReplicationFactor > 15:
 		return fmt.Errorf("%w: replication factor %d is not in 1..15", port.ErrOptions, o.ReplicationFactor)
 	}
-	if err := o.Lending.check(); err != nil {
+	if err := o.Lending.Check(); err != nil {
 		return err
 	}
 	if o.ReplicationFactor == 0 {
@@ -133,21 +114,18 @@ func (o *Options) complete() error {
 	case o.KeepLast < 0:
 		o.KeepLast = 0
 	}
-	if o.orphanAge == 0 {
-		o.orphanAge = packOrphanAge
-	}
 	if o.voterGoneAfter == 0 {
 		o.voterGoneAfter = members.VoterGoneAfter
 	}
 	if o.raftStall == 0 {
 		o.raftStall = port.RaftStallMax
 	}
-	o.Bucket.complete()
+	o.Bucket.SetDefaults()
 	if o.fault == nil {
-		o.fault = noFault
+		o.fault = fault.None
 	}
 	if o.copies == nil {
-		o.copies = (*store).openCopies
+		o.copies = func(n *Node) (store.Copies, error) { return n.store.OpenCopies() }
 	}
 	if o.Audit == nil {
 		o.Audit = noAudit{}
@@ -167,7 +145,16 @@ func (o *Options) complete() error {
 // proposed is the fault at stepProposed.
 func (o *Options) proposed(k meta.Kind) error {
 	if k == meta.KindCommit || k == meta.KindShiftedCommit || k == meta.KindDeltaCommit {
-		return o.fault(stepProposed)
+		return o.fault(fault.Proposed)
 	}
 	return nil
 }
+
+// DefaultRule returns the retention rule of new groups, unless Options.KeepLast says otherwise.
+func DefaultRule() *rpc.RetentionRule { return convert.FromRetention(members.DefaultRule) }
+
+type noAudit struct{}
+
+func (noAudit) Begin(context.Context, port.Change) (func(error), error) { return func(error) {}, nil }
+
+func (noAudit) Refused(port.Change, error) {}

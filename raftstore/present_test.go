@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
@@ -16,7 +17,7 @@ import (
 
 // listing are copies that remember which disks they were ever told to keep.
 type listing struct {
-	copies
+	store.Copies
 	mu   sync.Mutex
 	told bool
 	ever []replica.DiskSpec
@@ -26,7 +27,7 @@ func (l *listing) SetDisks(specs []replica.DiskSpec) {
 	l.mu.Lock()
 	l.told, l.ever = true, append(l.ever, specs...)
 	l.mu.Unlock()
-	l.copies.SetDisks(specs)
+	l.Copies.SetDisks(specs)
 }
 
 // TestDisksOfThePast has a node hear of a disk and, hundreds of entries later, that it was detached: since it has lost Raft's folder, and since
@@ -60,9 +61,9 @@ func TestDisksOfThePast(t *testing.T) {
 		last, _ := g.commit("")
 		l := &listing{}
 		opt := c.options(at)
-		opt.copies = func(n *store) (copies, error) {
+		opt.copies = func(n *Node) (store.Copies, error) {
 			var err error
-			l.copies, err = c.openFakeCopies(n)
+			l.Copies, err = c.openFakeCopies(n)
 			return l, err
 		}
 		c.openWith(at, opt)
@@ -86,23 +87,27 @@ func TestLeftGroupIsForgotten(t *testing.T) {
 	w.sameEverywhere(c, w.epoch(""))
 	n := c.nodes["n1"]
 	unknown := ident.GroupID{UUID: ident.NewUUID()}
-	l := newApplyNotifier("another", n.store.deleter, leftCopies{n.store.copies.(localCopies), []ident.GroupID{w.group, unknown}}, n.log)
+	got := map[ident.GroupID][]replica.Entry{}
+	l := store.NewApplyNotifier("another", n.store.Deleter, leftCopies{n.store.Copies, []ident.GroupID{w.group, unknown}, got}, n.log)
 	n.raft.Read(l.Restored)
-	got := l.take(true).kept
+	l.Take(true)()
 	if kept, told := got[w.group]; !told || len(kept) > 0 {
 		t.Errorf("of a group that was left the copies hear %v, %v", kept, told)
 	}
 	if _, told := got[unknown]; told {
 		t.Error("a group that the cluster does not know is forgotten")
 	}
-	if !slices.Contains(n.store.copies.(localCopies).Groups(), w.group) {
+	if !slices.Contains(n.store.Copies.Groups(), w.group) {
 		t.Error("the copies do not name their groups")
 	}
 }
 
 type leftCopies struct {
-	localCopies
+	store.Copies
 	groups []ident.GroupID
+	kept   map[ident.GroupID][]replica.Entry
 }
 
 func (l leftCopies) Groups() []ident.GroupID { return l.groups }
+
+func (l leftCopies) Reconcile(g ident.GroupID, kept []replica.Entry) { l.kept[g] = kept }

@@ -44,10 +44,10 @@ func (w *writer) balanced(c *testCluster, p ident.Point, quota uint64) (least, m
 	least = ^uint64(0)
 	for name, n := range c.nodes {
 		testenv.Until(w.t, name+" knows what the group holds", func() bool {
-			return n.store.copies.Verified(w.group) == p && n.store.storedBytes(w.group) > 0 &&
+			return n.store.Copies.Verified(w.group) == p && n.store.StoredBytes(w.group) > 0 &&
 				consensus.View(n.raft, func(s *meta.State) uint64 { return s.QuotaOf(w.group) }) == quota
 		})
-		least, most = min(least, n.store.storedBytes(w.group)), max(most, n.store.storedBytes(w.group))
+		least, most = min(least, n.store.StoredBytes(w.group)), max(most, n.store.StoredBytes(w.group))
 	}
 	return least, most
 }

@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/internal/recovery"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/port"
 )
 
@@ -52,70 +50,27 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, f.Path("raft")))
 	}
 	known := f.Notes()
-	if !opt.Bucket.set() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Objects.Bucket().IsZero() }) {
+	if !opt.Bucket.Enabled() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Objects.Bucket().IsZero() }) {
 		return out, ErrBucketNeeded
 	}
-	r, err := openSource(ctx, opt.DataDir, f.Identity, opt.Encryption, opt.Bucket, opt.Logger)
+	r, err := recovery.Open(ctx, opt.DataDir, f.Identity, opt.Encryption, opt.Bucket, opt.Logger)
 	if err != nil {
 		return out, err
 	}
-	defer r.close()
-	if r.manifests != nil {
-		known = slices.Concat(r.manifests.states, known)
-	}
+	defer r.Close()
+	known = slices.Concat(r.States(), known)
 	if k, _ := meta.NewestRoster(known).Find(self.Key); k.Standing == meta.Revoked {
 		return out, ErrOwnKeyRevoked
 	}
-	if out.Rebuilt, err = r.rebuildIndex(ctx, true, report); err != nil {
+	if out.Rebuilt, err = r.RebuildIndex(ctx, true, report); err != nil {
 		return out, err
 	}
 	address := cmp.Or(opt.Advertise, opt.Listen)
-	s, err := r.state(ctx, &meta.Remnant{Cluster: f.Identity.Cluster, Replicas: uint32(opt.ReplicationFactor), KeepLast: uint32(opt.KeepLast),
+	s, err := r.State(ctx, &meta.Remnant{Cluster: f.Identity.Cluster, Replicas: uint32(opt.ReplicationFactor), KeepLast: uint32(opt.KeepLast),
 		Node: meta.Node{Name: opt.Name, ID: f.Identity.Server(), Address: address}, KeepLastSet: opt.keepLastSet, Noted: f.Notes(), Key: self.Key})
 	if err != nil {
 		return out, err
 	}
 	out.Groups = s.Groups()
 	return out, f.FoundFrom(s, address)
-}
-
-// state is what the node goes on with: the points that its index has.
-func (r *source) state(ctx context.Context, left *meta.Remnant) (*meta.State, error) {
-	left.Objects = map[uint32]bool{}
-	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: r.opt.Logger})
-	if err != nil {
-		return nil, err
-	}
-	left.Points, err = survivingPoints(db)
-	for no, u := range db.Packs.All() {
-		if storepack.IsShared(no) && u.Live > 0 {
-			left.Objects[no&^storepack.Shared] = true
-		}
-	}
-	if err = errors.Join(err, db.Close()); err != nil {
-		return nil, err
-	}
-	if r.manifests != nil {
-		left.Told, left.Bucket = r.manifests.states, ident.NewUUID()
-		// From here on nodes of the old cluster, should one still run, find a bucket that is not theirs.
-		if err := r.manifests.bucket.Rename(ctx, left.Bucket); err != nil {
-			return nil, err
-		}
-	}
-	return left.State()
-}
-
-func survivingPoints(db *index.DB) ([]meta.LeftPoint, error) {
-	groups, err := db.Points.Groups()
-	var out []meta.LeftPoint
-	for _, g := range groups {
-		err = errors.Join(err, db.Points.Numbers(g, func(number uint64, _ bool) error {
-			p, err := db.Points.Point(g, number)
-			if err == nil {
-				out = append(out, meta.LeftPoint{Group: g, Number: number, Commit: string(p.Commit)})
-			}
-			return err
-		}))
-	}
-	return out, err
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/port"
@@ -45,7 +47,7 @@ func TestStaleGatewayIsFenced(t *testing.T) {
 	wantErr(t, err, rpc.ErrStaleTerm)
 	wantErr(t, old.open(false), rpc.ErrOwned)
 	for name, n := range c.nodes {
-		if n.store.packs.Has(p.ID) {
+		if n.store.Packs.Has(p.ID) {
 			t.Errorf("%s stored a pack of the stale session", name)
 		}
 	}
@@ -62,25 +64,26 @@ func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
-	behind := c.nodes[c.follower()].services.sessions
+	follower := c.nodes[c.follower()]
+	behind := follower.services.sessions
 	testenv.Until(t, "the follower knows the group", func() bool {
-		return consensus.View(behind.raft, func(s *meta.State) bool { return s.PointsOf(g.group).Head().Point == g.head })
+		return consensus.View(follower.raft, func(s *meta.State) bool { return s.PointsOf(g.group).Head().Point == g.head })
 	})
 	later := g.next("").Point()
 	later.Timeline.UUID = ident.NewUUID()
 	session := &meta.OpenSession{Group: g.group, Gateway: g.id}
-	wantErr(t, behind.checkHistory(session, &rpc.OpenSessionRequest{KnownHead: rpc.FromPoint(later)}), rpc.ErrNotLeader)
+	wantErr(t, behind.CheckHistory(session, &rpc.OpenSessionRequest{KnownHead: rpc.FromPoint(later)}), rpc.ErrNotLeader)
 	session.Gateway = ident.NewUUID()
-	wantErr(t, behind.checkHistory(session, &rpc.OpenSessionRequest{}), rpc.ErrNotLeader)
+	wantErr(t, behind.CheckHistory(session, &rpc.OpenSessionRequest{}), rpc.ErrNotLeader)
 	for _, term := range []uint64{g.term - 1, g.term + 1} {
-		_, _, err := behind.checkCommit(term, g.next(""))
+		_, _, err := behind.CheckCommit(term, g.next(""))
 		wantErr(t, err, rpc.ErrNotLeader)
 	}
 }
 
 // heldCopies holds up what Raft agrees on, from the first point of a group on until it is released.
 type heldCopies struct {
-	copies
+	store.Copies
 	group ident.GroupID
 	free  chan struct{}
 }
@@ -89,7 +92,7 @@ func (h *heldCopies) Advance(e replica.Entry) {
 	if e.Commit.Group == h.group {
 		<-h.free
 	}
-	h.copies.Advance(e)
+	h.Copies.Advance(e)
 }
 
 // TestMissingMeansNotCommitted: a commit whose answer was lost is still under way when the gateway asks again, and no node
@@ -100,8 +103,8 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 	release := sync.OnceFunc(func() { close(held.free) })
 	defer release()
 	opt := c.options("n1")
-	opt.copies = func(n *store) (_ copies, err error) {
-		held.copies, err = c.openFakeCopies(n)
+	opt.copies = func(n *Node) (_ store.Copies, err error) {
+		held.Copies, err = c.openFakeCopies(n)
 		return held, err
 	}
 	n := c.openWith("n1", opt)
@@ -123,25 +126,25 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 		return consensus.View(n.raft, func(s *meta.State) bool { return !s.PointsOf(other.group).Head().Point.IsZero() })
 	})
 	next := g.next("", p)
-	fault := func(at step, do func() error) {
+	failOnce := func(at fault.Step, do func() error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.faults = map[string]func(step) error{"n1": func(s step) error {
+		c.faults = map[string]func(fault.Step) error{"n1": func(s fault.Step) error {
 			if s != at {
 				return nil
 			}
 			return do()
 		}}
 	}
-	fault(stepProposed, func() error { return errors.New("the answer is lost") })
+	failOnce(fault.Proposed, func() error { return errors.New("the answer is lost") })
 	if _, err := g.send(next); err == nil {
 		t.Fatal("the first attempt was answered")
 	}
-	n.services.packs.acks.forget(next.Packs)
-	if err := n.store.packs.Delete(p.ID); err != nil {
+	n.services.packs.ForgetAcks(next.Packs)
+	if err := n.store.Packs.Delete(p.ID); err != nil {
 		t.Fatal(err)
 	}
-	fault(stepPut, func() error { release(); return nil })
+	failOnce(fault.Put, func() error { release(); return nil })
 	if _, err := g.send(next); err != nil {
 		t.Errorf("the commit that was agreed on is answered: %v", err)
 	}
@@ -393,11 +396,11 @@ func TestPanicIsContained(t *testing.T) {
 	if _, err := g.send(p); err != nil {
 		t.Fatal(err)
 	}
-	n.store.copies.(*fakeCopies).panics.Store(true)
+	n.store.Copies.(*fakeCopies).panics.Store(true)
 	_, err = rpc.NewProviderClient(cc).ReadPoint(t.Context(), &rpc.ReadPointRequest{Point: rpc.FromPoint(p.Point()), Volume: g.volume.UUID[:], Length: 1})
 	if status.Code(err) != codes.Internal {
 		t.Errorf("error is %v, want Internal", err)
 	}
-	n.store.copies.(*fakeCopies).panics.Store(false)
+	n.store.Copies.(*fakeCopies).panics.Store(false)
 	g.commit("")
 }

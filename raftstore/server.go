@@ -9,6 +9,15 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/clones"
+	"github.com/weirstor/weir/raftstore/internal/cloud"
+	"github.com/weirstor/weir/raftstore/internal/commit"
+	"github.com/weirstor/weir/raftstore/internal/dedup"
+	"github.com/weirstor/weir/raftstore/internal/gate"
+	"github.com/weirstor/weir/raftstore/internal/points"
+	"github.com/weirstor/weir/raftstore/internal/scrub"
+	"github.com/weirstor/weir/raftstore/internal/standby"
+	"github.com/weirstor/weir/raftstore/internal/status"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/port"
@@ -16,69 +25,65 @@ import (
 )
 
 const (
-	callsAtOncePerConn = 2048             // each group of a gateway may wait for a point while others commit
-	callTimeout        = 60 * time.Second // for callers that set no deadline
-	waitTimeout        = 10 * time.Minute // the same for WaitPoint and VerifyDisk
+	callsAtOncePerConn = 2048 // each group of a gateway may wait for a point while others commit
 	stopTimeout        = time.Second
 )
 
 // services are the parts that answer calls about groups.
 type services struct {
-	packs    *packService
-	sessions *sessionService
-	lending  *lendingService
-	points   *pointService
-	reads    *readService
-	locks    *lockService
-	disks    *diskService
-	scrubs   *scrubService
-	clones   *cloneService
-	status   *statusService
+	packs    *commit.PackService
+	sessions *commit.SessionService
+	lending  *dedup.Service
+	points   *points.PointService
+	reads    *points.ReadService
+	locks    *points.LockService
+	disks    *standby.DiskService
+	scrubs   *scrub.Service
+	clones   *clones.Service
+	status   *status.Service
 }
 
 func (n *Node) newServices() (s services) {
 	o, m, st := &n.opt, n.members, n.store
-	s.packs = &packService{ctx: n.ctx, wg: &n.wg, raft: n.raft, peers: n.peers, packs: st.packs, deleter: st.deleter, fault: o.fault, log: n.log,
-		acks: newAckCache(), limiter: newSendLimiter()}
-	s.sessions = &sessionService{raft: n.raft, reports: m.Reports, levels: m.Levels, packs: s.packs, now: o.Now, fault: o.fault, log: n.log}
-	s.lending = &lendingService{raft: n.raft, copies: st.copies, packs: s.packs, lenders: newLenders(), lending: o.Lending, encrypted: st.keys != nil}
-	s.points = &pointService{raft: n.raft, reports: m.Reports, levels: m.Levels, store: st}
-	s.reads = &readService{raft: n.raft, copies: st.copies, remote: st.remote, log: n.log}
-	s.locks = &lockService{raft: n.raft, reports: m.Reports, levels: m.Levels, reads: s.reads, inBucket: st.bucket != nil}
-	s.disks = &diskService{raft: n.raft, levels: m.Levels, peers: n.peers, copies: st.copies, log: n.log}
-	s.scrubs = &scrubService{ctx: n.ctx, raft: n.raft, peers: n.peers, copies: st.copies, now: o.Now, log: n.log,
-		schedule: openSchedule(n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)}
-	s.clones = &cloneService{raft: n.raft, peers: n.peers, clones: o.Clones}
-	s.status = &statusService{raft: n.raft, reports: m.Reports, copies: st.copies, contacts: n.contacts, reunion: n.raft.Reunion}
+	s.packs = commit.NewPackService(n.ctx, &n.wg, n.raft, n.peers, st, o.fault, n.log)
+	s.sessions = commit.NewSessionService(n.raft, m.Reports, m.Levels, s.packs, o.Now, o.fault, n.log)
+	s.lending = dedup.New(n.raft, st.Copies, s.packs, o.Lending, st.Keys != nil)
+	s.points = points.NewPointService(n.raft, m.Reports, m.Levels, st)
+	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, n.log)
+	s.locks = points.NewLockService(n.raft, m.Reports, m.Levels, s.reads, st.HasBucket())
+	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, n.log)
+	s.scrubs = scrub.New(n.ctx, n.raft, n.peers, st.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)
+	s.clones = clones.New(n.raft, n.peers, o.Clones)
+	s.status = status.New(n.raft, m.Reports, st.Copies, n.contacts)
 	return s
 }
 
 // serve answers gRPC. A service of the protocol is put together of the parts that have its methods; one that lacks any does not compile.
-func (n *Node) serve(report *reporter, objects *objectCollector) {
+func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	s, m := n.services, n.members
-	g := &gate{ctx: n.ctx, raft: n.raft, admission: m.Admission, reports: m.Reports, levels: m.Levels, clones: s.clones, audit: n.opt.Audit, log: n.log}
+	g := gate.New(n.ctx, n.raft, m, s.clones, n.opt.Audit, n.log)
 	n.server = grpc.NewServer(append(rpc.ServerOptions(),
 		grpc.Creds(port.Credentials{TransportCredentials: credentials.NewTLS(n.opt.TLS)}),
 		grpc.MaxConcurrentStreams(callsAtOncePerConn),
-		grpc.UnaryInterceptor(g.intercept),
+		grpc.UnaryInterceptor(g.Intercept),
 		grpc.WaitForHandlers(true),
 	)...)
 	rpc.RegisterProviderServer(n.server, struct {
 		rpc.UnsafeProviderServer
-		*sessionService
-		*packService
-		*pointService
-		*readService
-		*diskService
-		*statusService
+		*commit.SessionService
+		*commit.PackService
+		*points.PointService
+		*points.ReadService
+		*standby.DiskService
+		*status.Service
 		*members.Membership
 	}{nil, s.sessions, s.packs, s.points, s.reads, s.disks, s.status, m.Membership})
 	rpc.RegisterPointsServer(n.server, struct {
 		rpc.UnsafePointsServer
-		*pointService
-		*lockService
-		*diskService
-		*scrubService
+		*points.PointService
+		*points.LockService
+		*standby.DiskService
+		*scrub.Service
 	}{nil, s.points, s.locks, s.disks, s.scrubs})
 	rpc.RegisterClusterServer(n.server, struct {
 		rpc.UnsafeClusterServer
@@ -87,9 +92,9 @@ func (n *Node) serve(report *reporter, objects *objectCollector) {
 	}{nil, m.Membership, m.Enrolment})
 	peer.RegisterPeerServer(n.server, struct {
 		peer.UnsafePeerServer
-		*packService
-		*reporter
-		*objectCollector
+		*commit.PackService
+		*status.Reporter
+		*cloud.Collector
 		*members.Enrolment
 		*consensus.Reunion
 	}{nil, s.packs, report, objects, m.Enrolment, n.raft.Reunion})

@@ -50,11 +50,9 @@ func TestTakenFromOneGateway(t *testing.T) {
 func TestOpeningWaitsForItsOwnGroup(t *testing.T) {
 	c := startCluster(t, 1)
 	slow, other := c.gateway(), c.gateway()
-	unlock := c.nodes["n1"].services.sessions.ownership.lock(slow.group)
+	unlock := c.nodes["n1"].services.sessions.LockGroup(slow.group)
 	other.mustOpen()
 	unlock()
 	slow.mustOpen()
-	if n := len(c.nodes["n1"].services.sessions.ownership.locks); n != 0 {
-		t.Errorf("%d locks are left", n)
-	}
+	c.nodes["n1"].services.sessions.LockGroup(slow.group)() // the service has released it
 }

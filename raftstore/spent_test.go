@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -32,11 +33,11 @@ func TestSpentOnSlowDisks(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
 	g.mustOpen()
-	lead, faults := c.leader(), map[string]func(step) error{}
+	lead, faults := c.leader(), map[string]func(fault.Step) error{}
 	for n := range c.nodes {
 		if n != lead {
-			faults[n] = func(s step) error {
-				if s == stepStored {
+			faults[n] = func(s fault.Step) error {
+				if s == fault.Stored {
 					time.Sleep(slow)
 				}
 				return nil

@@ -1,40 +1,11 @@
 package raftstore
 
 import (
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/tests/testenv"
 )
-
-func TestStraysAreOldAndUnneeded(t *testing.T) {
-	var ids []pack.ID
-	var refs []pack.Ref
-	for i := range 4 {
-		id := pack.ID{pack.AlgSHA256, byte(i)}
-		ids, refs = append(ids, id), append(refs, pack.Ref{ID: id})
-	}
-	needed := map[pack.ID]bool{ids[0]: true}
-	isNeeded := func(id pack.ID) bool { return needed[id] }
-	s := newOrphanTracker()
-	now := time.Unix(1000, 0)
-	if got := s.find(refs[:3], isNeeded, now, time.Hour, 10); len(got) > 0 {
-		t.Errorf("strays at first sight: %v", got)
-	}
-	needed[ids[1]] = true
-	if got := s.find(refs, isNeeded, now.Add(time.Hour), time.Hour, 10); !slices.Equal(got, ids[2:3]) {
-		t.Errorf("after an hour %v, want the third alone", got)
-	}
-	needed[ids[1]] = false // needed in between: its hour begins anew
-	if got := s.find(refs, isNeeded, now.Add(time.Hour), 0, 1); len(got) != 1 {
-		t.Errorf("limited to one: %v", got)
-	}
-	if got := s.find(refs[3:], isNeeded, now.Add(2*time.Hour), time.Hour, 10); !slices.Equal(got, ids[3:]) {
-		t.Errorf("after two hours %v, want the fourth", got)
-	}
-}
 
 // TestStraysAreCollected puts packs that are never committed: they go, on every node, and one that is put again after
 // that can be committed.
@@ -50,7 +21,7 @@ func TestStraysAreCollected(t *testing.T) {
 	}
 	testenv.Until(t, "the stray is gone everywhere", func() bool {
 		for _, n := range c.nodes {
-			if n.store.packs.Has(p.ID) {
+			if n.store.Packs.Has(p.ID) {
 				return false
 			}
 		}

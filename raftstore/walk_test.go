@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
@@ -18,18 +19,18 @@ func TestCommitWalk(t *testing.T) {
 	points := 0
 	for _, dies := range []struct {
 		leader bool
-		at     step
+		at     fault.Step
 		inline bool
 	}{
-		{true, stepReceived, true},
-		{true, stepPut, true},
-		{true, stepCounted, true},
-		{true, stepCounted, false},
-		{true, stepCommitted, true},
-		{true, stepCommitted, false},
-		{true, stepStored, false},
-		{false, stepStored, true},
-		{false, stepStored, false},
+		{true, fault.Received, true},
+		{true, fault.Put, true},
+		{true, fault.Counted, true},
+		{true, fault.Counted, false},
+		{true, fault.Committed, true},
+		{true, fault.Committed, false},
+		{true, fault.Stored, false},
+		{false, fault.Stored, true},
+		{false, fault.Stored, false},
 	} {
 		victim := c.follower()
 		if dies.leader {
@@ -72,7 +73,7 @@ func TestCommitWalk(t *testing.T) {
 		}
 		points++
 		for name, n := range c.nodes {
-			testenv.Until(t, name+" has the point", func() bool { return n.store.copies.Verified(g.group) == next.Point() })
+			testenv.Until(t, name+" has the point", func() bool { return n.store.Copies.Verified(g.group) == next.Point() })
 		}
 		if n := len(g.points()); n != points {
 			t.Fatalf("%d points, want %d", n, points)

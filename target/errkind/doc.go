@@ -4,7 +4,7 @@
 //
 // Intermediate layers wrap the error with %w and do not translate it, and errors.Is(err, errkind.Invalid) tests its
 // kind. The kind is translated only where the error leaves the process: to a gRPC reason at a node's port
-// (raftstore/errors.go), and to a problem response at the admin port (appliance/errors.go). There, an error without a
+// (raftstore/internal/convert), and to a problem response at the admin port (appliance/errors.go). There, an error without a
 // kind is reported as an internal error.
 //
 // gRPC reasons are more specific than kinds, so a node's port translates only NotFound, Invalid, Damaged, Full and

@@ -1,0 +1,92 @@
+package clones
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Service brings calls about clones to the node that they name, and there to Options.Clones.
+type Service struct {
+	rpc.UnsafeClonesServer
+	raft   *consensus.Server
+	peers  *port.Peers
+	server Server
+}
+
+// New returns a Service. server is nil if this node serves no clones.
+func New(raft *consensus.Server, peers *port.Peers, server Server) *Service {
+	return &Service{raft: raft, peers: peers, server: server}
+}
+
+// Server serves points of the cluster for writing at this node.
+type Server interface {
+	ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error)
+	FindClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error)
+	FillClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error)
+	DeleteClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.DeleteCloneReply, error)
+}
+
+// AccessSetter is Clones that follow the access rules of their volumes.
+type AccessSetter interface {
+	SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error)
+}
+
+// SetAccess implements rpc.ClonesServer.
+func (s *Service) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
+	return atNode(ctx, s, r, func(c Server, ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
+		if a, ok := c.(AccessSetter); ok {
+			return a.SetAccess(ctx, r)
+		}
+		return nil, fmt.Errorf("%w: node %s keeps no access rules", rpc.ErrBadRequest, s.raft.Name())
+	}, rpc.ClonesClient.SetAccess)
+}
+
+// ServeClone implements rpc.ClonesServer.
+func (s *Service) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
+	return atNode(ctx, s, r, Server.ServeClone, rpc.ClonesClient.ServeClone)
+}
+
+// FindClone implements rpc.ClonesServer.
+func (s *Service) FindClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error) {
+	return atNode(ctx, s, r, Server.FindClone, rpc.ClonesClient.FindClone)
+}
+
+// FillClone implements rpc.ClonesServer.
+func (s *Service) FillClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error) {
+	return atNode(ctx, s, r, Server.FillClone, rpc.ClonesClient.FillClone)
+}
+
+// DeleteClone implements rpc.ClonesServer.
+func (s *Service) DeleteClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.DeleteCloneReply, error) {
+	return atNode(ctx, s, r, Server.DeleteClone, rpc.ClonesClient.DeleteClone)
+}
+
+// atNode has a call answered by the node that it names: this one, or one that it is passed on to.
+func atNode[Req interface{ GetNode() string }, Rep any](ctx context.Context, s *Service, r Req,
+	here func(Server, context.Context, Req) (Rep, error),
+	there func(rpc.ClonesClient, context.Context, Req, ...grpc.CallOption) (Rep, error)) (Rep, error) {
+	var none Rep
+	name := r.GetNode()
+	if name == "" || name == s.raft.Name() {
+		if s.server == nil {
+			return none, fmt.Errorf("%w: node %s serves no clones", rpc.ErrBadRequest, s.raft.Name())
+		}
+		return here(s.server, ctx, r)
+	}
+	if port.Forwarded(ctx) {
+		return none, fmt.Errorf("%w: node %s was asked for a clone of node %s", rpc.ErrUnknown, s.raft.Name(), name)
+	}
+	node, err := s.raft.Node(name)
+	if err != nil {
+		return none, err
+	}
+	return port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (Rep, error) {
+		return there(rpc.NewClonesClient(cc), ctx, r)
+	})
+}

@@ -1,0 +1,459 @@
+package cloud
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/bucket"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/past"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// Config says where the nodes of a cluster keep their store packs together. All nodes of a cluster have the same one.
+type Config struct {
+	Address      string        // http[s]://HOST[:PORT]/BUCKET[/PREFIX]; "": none
+	Region       string        // default: the one that the server names
+	CAFile       string        // certificates of the server's authority, PEM; default: those of the system
+	Credentials  string        // file with the keys; default: the environment
+	Role         bool          // the keys are those of the machine's role
+	RoleEndpoint string        // as in bucket.Account
+	CacheBytes   int64         // of local disk, for what was read; default 1 GiB; below 0: none
+	LiftAfter    time.Duration // how long a store pack that is not full waits for the bucket; default 1 min
+	LocalMax     int64         // bytes of content that may wait on a node for the bucket; default 8 GiB
+
+	Client         bucket.Client // tests replace it
+	OrphanAge      time.Duration // default objectStrayAge
+	OrphanInterval time.Duration // default objectStrayEvery
+}
+
+// What is done with objects that nobody has agreed on.
+const (
+	orphanAgeDefault      = 24 * time.Hour // they may be about to be agreed on, before
+	orphanIntervalDefault = time.Hour      // they are looked for
+)
+
+func (b *Config) Enabled() bool { return b.Address != "" || b.Client != nil }
+
+func (b *Config) SetDefaults() {
+	if b.CacheBytes == 0 {
+		b.CacheBytes = 1 << 30
+	}
+	if b.LocalMax <= 0 {
+		b.LocalMax = 8 << 30
+	}
+	if b.OrphanAge <= 0 {
+		b.OrphanAge = orphanAgeDefault
+	}
+	if b.OrphanInterval <= 0 {
+		b.OrphanInterval = orphanIntervalDefault
+	}
+}
+
+// Bucket is the cluster's bucket as this node uses it.
+type Bucket struct {
+	remote *bucket.Bucket
+
+	raft     *consensus.Server
+	peers    *port.Peers
+	fault    fault.Hook
+	config   Config
+	register func(context.Context, *peer.ShareRequest) (*peer.ShareReply, error) // at this node, when it leads
+
+	mu sync.Mutex
+	id ident.UUID // of the bucket, once it was read
+}
+
+// registerTimeout limits the call that asks the leader to register an object.
+const registerTimeout = 60 * time.Second
+
+// Open prepares the bucket for use, with a cache in the data directory, and makes collector its Collector. It sends no request,
+// so a node can start while the bucket is unreachable.
+func Open(c Config, dir *consensus.Folder, peers *port.Peers, collector *Collector) (_ *Bucket, err error) {
+	var cache *bucket.Cache
+	if c.CacheBytes > 0 {
+		if cache, err = bucket.OpenCache(dir.Path("cache"), c.CacheBytes); err != nil {
+			return nil, err
+		}
+	}
+	remote, err := c.Connect(dir.Identity, cache, collector.log)
+	if err != nil {
+		return nil, err
+	}
+	collector.bucket = &Bucket{remote: remote, raft: collector.raft, peers: peers, fault: collector.fault, config: c, register: collector.Share}
+	return collector.bucket, nil
+}
+
+// Config returns the configuration that the bucket was opened with.
+func (p *Bucket) Config() Config { return p.config }
+
+// Stats returns the counters of this node's requests. It sends none.
+func (p *Bucket) Stats() bucket.Stats { return p.remote.Stats() }
+
+// Probe checks the bucket's identity, and then writes, reads and deletes a test object.
+func (p *Bucket) Probe(ctx context.Context) error {
+	if _, err := p.identify(ctx); err != nil {
+		return err
+	}
+	return p.remote.Probe(ctx)
+}
+
+// Cached implements replica.Bucket.
+func (p *Bucket) Cached(id pack.ID, off, n uint32) []byte { return p.remote.Cached(id, off, n) }
+
+// Keep implements replica.Bucket.
+func (p *Bucket) Keep(id pack.ID, off uint32, content []byte) { p.remote.Keep(id, off, content) }
+
+// Past implements replica.Bucket.
+func (p *Bucket) Past(ctx context.Context, name string) ([]byte, error) {
+	return p.remote.Past(ctx, name)
+}
+
+// Pasts implements replica.Bucket.
+func (p *Bucket) Pasts(ctx context.Context, prefix string) ([]string, error) {
+	return p.remote.Pasts(ctx, prefix)
+}
+
+var _ replica.Bucket = (*Bucket)(nil)
+
+// Connect returns the part of the bucket that belongs to the cluster of a node's folder. It makes no call.
+func (b *Config) Connect(f consensus.FolderIdentity, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
+	client, name, prefix := b.Client, "", ""
+	if client == nil {
+		a, err := bucket.ParseAddress(b.Address)
+		if err != nil {
+			return nil, err
+		}
+		account, err := bucket.Account{File: b.Credentials, Role: b.Role, RoleEndpoint: b.RoleEndpoint}.Credentials()
+		if err != nil {
+			return nil, err
+		}
+		if client, err = bucket.NewS3(bucket.S3Options{Address: a, Keys: account, Region: b.Region, CAFile: b.CAFile}); err != nil {
+			return nil, err
+		}
+		name, prefix = a.Bucket, a.Prefix
+	}
+	return bucket.New(bucket.Options{Client: client, Cluster: f.Cluster, Node: f.Name, Name: name, Prefix: prefix, Cache: cache, Logger: log})
+}
+
+// identify returns the identity of the bucket, which it compares with the one that the cluster has agreed on. Only a
+// cluster that has nothing in a bucket yet gives one an identity.
+func (p *Bucket) identify(ctx context.Context) (ident.UUID, error) {
+	if consensus.View(p.raft, (*meta.State).Cluster).IsZero() {
+		return ident.UUID{}, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
+	}
+	agreed := consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() })
+	p.mu.Lock()
+	id := p.id
+	p.mu.Unlock()
+	if id.IsZero() || !agreed.IsZero() && id != agreed {
+		var err error
+		if agreed.IsZero() {
+			id, err = p.awaitIdentity(ctx)
+		} else {
+			id, err = p.remote.Identity(ctx, false)
+		}
+		if errors.Is(err, bucket.ErrNotFound) {
+			return id, fmt.Errorf("%w: it has no identity, the store packs of this cluster are in bucket %s", ErrOtherBucket, agreed)
+		}
+		if err != nil {
+			return id, err
+		}
+		p.mu.Lock()
+		p.id = id
+		p.mu.Unlock()
+	}
+	if !agreed.IsZero() && id != agreed {
+		return id, fmt.Errorf("%w: it is %s, the store packs of this cluster are in %s", ErrOtherBucket, id, agreed)
+	}
+	return id, nil
+}
+
+// refreshIdentity is identity of a bucket that may have been given to another cluster since: before anything is deleted there, or told of
+// groups.
+func (p *Bucket) refreshIdentity(ctx context.Context) (ident.UUID, error) {
+	p.mu.Lock()
+	p.id = ident.UUID{}
+	p.mu.Unlock()
+	return p.identify(ctx)
+}
+
+// errUnknownGroups says that this cluster knows nothing of what it has in the bucket, and would take it for rubbish.
+var errUnknownGroups = fmt.Errorf("%w: it tells of groups of this cluster, which has forgotten them: weir provider recover brings them back", bucket.ErrRefused)
+
+// How often, and how long, a node looks whether the leader has given the bucket its identity.
+const (
+	identityPoll = 200 * time.Millisecond
+	identityWait = 10 * bucketInterval
+)
+
+// errNoIdentity says that the leader of the cluster has not been at this bucket.
+var errNoIdentity = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrAway)
+
+// assignIdentity gives a bucket that the cluster has not agreed on yet its identity. Only the leader does, so that a node with the address of
+// another bucket finds none there; with the first object Raft makes it the cluster's.
+func (p *Bucket) assignIdentity(ctx context.Context) error {
+	p.mu.Lock()
+	known := !p.id.IsZero()
+	p.mu.Unlock()
+	if known || !consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero() {
+		return nil
+	}
+	if err := errors.Join(p.checkGroupsKnown(ctx), p.raft.Consistent(ctx)); err != nil {
+		return err
+	}
+	id, err := p.remote.Identity(ctx, consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero())
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.id = id
+	return err
+}
+
+// awaitIdentity waits for the identity that the leader gives.
+func (p *Bucket) awaitIdentity(ctx context.Context) (ident.UUID, error) {
+	if err := p.checkGroupsKnown(ctx); err != nil {
+		return ident.UUID{}, err
+	}
+	for range identityWait / identityPoll {
+		if id, err := p.remote.Identity(ctx, false); !errors.Is(err, bucket.ErrNotFound) {
+			return id, err
+		}
+		if err := backoff.Sleep(ctx, identityPoll); err != nil {
+			return ident.UUID{}, err
+		}
+	}
+	return ident.UUID{}, errNoIdentity
+}
+
+// checkGroupsKnown returns errForgotten when the bucket tells of groups that this cluster does not know.
+func (p *Bucket) checkGroupsKnown(ctx context.Context) error {
+	groups, err := past.Groups(ctx, p.remote)
+	for _, g := range groups {
+		if consensus.View(p.raft, func(s *meta.State) bool { _, err := s.Group(g); return err != nil && !s.Deleted(g) }) {
+			return errUnknownGroups
+		}
+	}
+	return err
+}
+
+// ErrOtherBucket says that what is configured is not where the cluster's store packs are. What it lacks is not lost.
+var ErrOtherBucket = fmt.Errorf("%w: this is not the bucket of the cluster", bucket.ErrRefused)
+
+// Fetch implements replica.Bucket. That another bucket lacks an object says nothing.
+func (p *Bucket) Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error) {
+	if _, err := p.identify(ctx); err != nil {
+		return nil, err
+	}
+	return p.remote.Fetch(ctx, id, off, n)
+}
+
+// Check implements replica.Bucket.
+func (p *Bucket) Check(ctx context.Context, id pack.ID, size uint32) error {
+	if _, err := p.identify(ctx); err != nil {
+		return err
+	}
+	return p.remote.Check(ctx, id, size)
+}
+
+// Put implements replica.Bucket.
+func (p *Bucket) Put(ctx context.Context, content []byte) (pack.ID, error) {
+	if _, err := p.identify(ctx); err != nil {
+		return pack.ID{}, err
+	}
+	if err := p.fault(fault.BeforeObjectUpload); err != nil {
+		return pack.ID{}, err
+	}
+	id, err := p.remote.Put(ctx, content)
+	if err == nil {
+		err = p.fault(fault.AfterObjectUpload)
+	}
+	return id, err
+}
+
+// Keys implements replica.Bucket.
+func (p *Bucket) Keys(ctx context.Context) ([]keys.ID, error) {
+	if _, err := p.identify(ctx); err != nil {
+		return nil, err
+	}
+	return p.remote.Keys(ctx)
+}
+
+// Key implements replica.Bucket.
+func (p *Bucket) Key(ctx context.Context, id keys.ID) ([]byte, error) {
+	if _, err := p.identify(ctx); err != nil {
+		return nil, err
+	}
+	return p.remote.Key(ctx, id)
+}
+
+// PutKey implements replica.Bucket.
+func (p *Bucket) PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh bool) error {
+	if _, err := p.identify(ctx); err != nil {
+		return err
+	}
+	if err := p.fault(fault.BeforeKeyUpload); err != nil {
+		return err
+	}
+	err := p.remote.PutKey(ctx, id, wrapped, fresh)
+	if err == nil {
+		err = p.fault(fault.AfterKeyUpload)
+	}
+	return err
+}
+
+// About implements replica.Bucket: by a snapshot of what the State knows of the group.
+func (p *Bucket) About(g ident.GroupID) ([]byte, error) {
+	if !p.raft.Running() {
+		return nil, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
+	}
+	s, err := consensus.Try(p.raft, func(s *meta.State) (*meta.State, error) { return s.Only(g) })
+	if err != nil {
+		return nil, err
+	}
+	var b bytes.Buffer
+	_, err = s.WriteTo(&b)
+	return b.Bytes(), err
+}
+
+// PutPast implements replica.Bucket.
+func (p *Bucket) PutPast(ctx context.Context, name string, content []byte) error {
+	if _, err := p.refreshIdentity(ctx); err != nil {
+		return err
+	}
+	if err := p.fault(fault.BeforeManifestUpload); err != nil {
+		return err
+	}
+	err := p.remote.PutPast(ctx, name, content)
+	if err == nil {
+		err = p.fault(fault.AfterManifestUpload)
+	}
+	return err
+}
+
+// DeletePast implements replica.Bucket.
+func (p *Bucket) DeletePast(ctx context.Context, name string) error {
+	if _, err := p.refreshIdentity(ctx); err != nil {
+		return err
+	}
+	return p.remote.DeletePast(ctx, name)
+}
+
+// Add implements replica.Bucket.
+func (p *Bucket) Add(ctx context.Context, g ident.GroupID, o storepack.Object) (uint32, error) {
+	id, err := p.identify(ctx)
+	if err != nil {
+		return 0, err
+	}
+	req := &peer.ShareRequest{Bucket: id[:], Group: g.UUID[:], Id: o.ID[:], Size: o.Size, Catalogue: o.Catalogue, Newest: o.Newest}
+	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
+	defer cancel()
+	var r *peer.ShareReply
+	switch addr := p.raft.LeaderAddress(); addr {
+	case "":
+		return 0, fmt.Errorf("%w: no leader is known", rpc.ErrNoQuorum)
+	case p.raft.Address():
+		r, err = p.register(ctx, req)
+	default:
+		r, err = port.Call(ctx, p.peers, addr, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.ShareReply, error) {
+			return peer.NewPeerClient(cc).Share(ctx, req)
+		})
+	}
+	if err == nil {
+		err = p.fault(fault.ObjectRegistered)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("have object %s agreed on: %w", o.ID, err)
+	}
+	return r.GetNumber() | storepack.Shared, nil
+}
+
+// Self implements replica.Bucket.
+func (p *Bucket) Self() ident.UUID { return p.raft.FolderID() }
+
+// Rank implements replica.Bucket: the replicas of a group in an order of its own.
+func (p *Bucket) Rank(g ident.GroupID) int {
+	info, err := consensus.Try(p.raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
+	if err != nil {
+		return -1
+	}
+	rank := func(name string) uint64 {
+		h := fnv.New64a()
+		_, _ = h.Write(g.UUID[:]) // a hash never fails
+		_, _ = h.Write([]byte(name))
+		return h.Sum64()
+	}
+	names := slices.Clone(info.Replicas)
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) })
+	return slices.Index(names, p.raft.Name())
+}
+
+// Advice says what to do about an error of BucketErr.
+func Advice(err error) string {
+	const meanwhile = "; it is tried again by itself, and content waits on the nodes"
+	switch {
+	case bucket.ClockRefused(err):
+		return "set the clock of the node, or that of the S3 server (chrony, systemd-timesyncd)" + meanwhile
+	case errors.Is(err, ErrOtherBucket), errors.Is(err, bucket.ErrNoBucket):
+		return "correct s3.url, or bring the bucket back; only if it is lost for good, make an empty one, stop all nodes, and run on one of them: " +
+			"weir provider recover --force --config FILE"
+	case errors.Is(err, errUnknownGroups):
+		return "stop all nodes, and run on one of them: weir provider recover --force --config FILE"
+	case errors.Is(err, errNoIdentity), errors.Is(err, keys.ErrKey):
+		return "give all nodes the same s3 and encryption settings, and restart them one after the other"
+	case errors.Is(err, bucket.ErrRefused):
+		return "give the node keys that may read, write, list and delete in the bucket, and restart it; weir doctor --config FILE tries them"
+	}
+	return "look at the S3 server and at the network" + meanwhile
+}
+
+// checkObject looks whether the bucket of the identity, which must be this node's, has an object whole.
+func (p *Bucket) checkObject(ctx context.Context, id ident.UUID, o meta.Object) error {
+	if p == nil {
+		return fmt.Errorf("%w: no bucket is configured here; all nodes need the same", rpc.ErrBadRequest)
+	}
+	own, err := p.identify(ctx)
+	if err != nil {
+		return err
+	}
+	if own != id {
+		return fmt.Errorf("%w: bucket %s, here %s is configured; all nodes need the same", rpc.ErrForeign, id, own)
+	}
+	size, err := p.remote.Stat(ctx, o.ID)
+	if errors.Is(err, bucket.ErrNotFound) {
+		return fmt.Errorf("%w: object %s is not in the bucket", rpc.ErrMissing, o.ID)
+	}
+	if err == nil && size != int64(o.Size) {
+		return fmt.Errorf("%w: object %s has %d bytes in the bucket, want %d", rpc.ErrMissing, o.ID, size, o.Size)
+	}
+	return err
+}
+
+// encrypted looks whether an object is encrypted, which nodes of older builds take for damage.
+func (p *Bucket) encrypted(ctx context.Context, o meta.Object) (bool, error) {
+	n := uint32(storepack.FrameTypeBytes)
+	if o.Catalogue > o.Size || o.Size-o.Catalogue < n {
+		return false, fmt.Errorf("%w: object %s of %d bytes has no catalogue at %d", rpc.ErrBadRequest, o.ID, o.Size, o.Catalogue)
+	}
+	head, err := p.remote.Fetch(ctx, o.ID, o.Catalogue, n)
+	return err == nil && storepack.IsBound(head), err
+}

@@ -1,0 +1,276 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/bucket"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/past"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+const (
+	objectsPerRound = 256 // that are deleted, or banned, at a time
+	bucketInterval  = time.Second
+)
+
+// Collector is the leader's part in the bucket: it has objects agreed on, and deletes those that nobody needs. An object goes
+//
+//	stored -Share-> agreed <-markObjects-> condemned -deleteObjects-> gone
+//	stored -deleteStrays-> banned, gone
+type Collector struct {
+	raft    *consensus.Server
+	reports *members.Reports
+	levels  *members.Levels
+	bucket  *Bucket // nil: no bucket is configured
+	fault   fault.Hook
+	log     *slog.Logger
+}
+
+// NewCollector returns a Collector without a bucket, which refuses objects and deletes nothing. Open gives it one.
+func NewCollector(raft *consensus.Server, reports *members.Reports, levels *members.Levels, hook fault.Hook, log *slog.Logger) *Collector {
+	return &Collector{raft: raft, reports: reports, levels: levels, fault: hook, log: log}
+}
+
+// Share implements peer.PeerServer. The leader looks itself whether the object is in the bucket, before it proposes it.
+func (k *Collector) Share(ctx context.Context, r *peer.ShareRequest) (*peer.ShareReply, error) {
+	if err := k.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	o := meta.Object{Size: r.GetSize(), Catalogue: r.GetCatalogue(), Newest: r.GetNewest()}
+	id, err := rpc.ToUUID(r.GetBucket())
+	if err == nil {
+		o.Group, err = rpc.ToGroup(r.GetGroup())
+	}
+	if err == nil {
+		o.ID, err = rpc.ToPackID(r.GetId())
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
+		return nil, err
+	}
+	err = k.bucket.checkObject(ctx, id, o)
+	var encrypted bool
+	if err == nil {
+		encrypted, err = k.bucket.encrypted(ctx, o)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("leader %s: %w", k.raft.Name(), err)
+	}
+	if encrypted {
+		if err := k.levels.RequireLevel(ctx, members.LevelEncrypted); err != nil {
+			return nil, err
+		}
+	}
+	made, err := k.raft.Propose(&meta.AddObject{Bucket: id, Object: o})
+	if err != nil {
+		return nil, err
+	}
+	return &peer.ShareReply{Number: made.Object.Number}, nil
+}
+
+func contains(l []uint32, no uint32) bool {
+	_, ok := slices.BinarySearch(l, no)
+	return ok
+}
+
+// unanimous lists the objects of which all nodes that follow their group have said the same, and have said it lately.
+func (k *Collector) unanimous(s *meta.State, pick func(members.ObjectReport) []uint32, fits func(meta.Object) bool) []meta.Object {
+	any, by := k.reports.ObjectsSaid(pick)
+	var out []meta.Object
+	for _, no := range any {
+		o, ok := s.Objects.Numbered(no)
+		if !ok || !fits(o) || s.Deleted(o.Group) { // see clearDeleted
+			continue
+		}
+		all := true
+		for _, node := range s.Members.All() {
+			if s.Follows(node.Name, o.Group) && !contains(by[node.ID], no) {
+				all = false
+			}
+		}
+		if all {
+			out = append(out, o)
+		}
+	}
+	return out
+}
+
+// MarkObjects condemns objects that no node refers to, and spares condemned ones that one does refer to.
+func (k *Collector) MarkObjects() []meta.Command {
+	condemn, spare := &meta.MarkObjects{Mark: meta.Condemn}, &meta.MarkObjects{Mark: meta.Spare}
+	k.raft.Read(func(s *meta.State) {
+		dead := func(r members.ObjectReport) []uint32 { return r.Dead }
+		for _, o := range k.unanimous(s, dead, func(o meta.Object) bool { return !o.Condemned }) {
+			condemn.Numbers = append(condemn.Numbers, o.Number)
+		}
+		needed, _ := k.reports.ObjectsSaid(func(r members.ObjectReport) []uint32 { return r.Needed })
+		for _, no := range needed {
+			if o, ok := s.Objects.Numbered(no); ok && o.Condemned && !s.Deleted(o.Group) {
+				spare.Numbers = append(spare.Numbers, no)
+			}
+		}
+	})
+	var cmds []meta.Command
+	for _, m := range []*meta.MarkObjects{condemn, spare} {
+		if len(m.Numbers) > 0 {
+			cmds = append(cmds, m)
+		}
+	}
+	return cmds
+}
+
+// Start deletes from the bucket, while this node leads, what is not needed any more. The function that it returns
+// waits until that has ended.
+func (k *Collector) Start(ctx context.Context) (wait func()) {
+	if k.bucket == nil {
+		return func() {}
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		looked, cleared := time.Now(), 0
+		for goOn := true; goOn; goOn = backoff.Sleep(ctx, bucketInterval) == nil {
+			if err := k.bucket.assignIdentity(ctx); err != nil { // calls that fail show in BucketErr
+				k.log.Debug("naming the bucket", "err", err)
+			}
+			err := k.deleteObjects(ctx)
+			if deleted := consensus.View(k.raft, (*meta.State).DeletedGroups); err == nil && len(deleted) > cleared {
+				if err = k.purgeGroups(ctx, deleted); err == nil {
+					cleared = len(deleted)
+				}
+			}
+			if err == nil && time.Since(looked) >= k.bucket.config.OrphanInterval {
+				err = k.deleteOrphans(ctx)
+				looked, cleared = time.Now(), 0 // a node that lagged may have told of a deleted group again
+			}
+			if err != nil && ctx.Err() == nil {
+				k.log.Warn("deleting from the bucket", "err", err)
+			}
+		}
+	})
+	return wg.Wait
+}
+
+// deleteObjects deletes condemned objects that all nodes have confirmed, and has them forgotten. After a crash the next
+// leader does it again: no node refers to them, and nobody stores anything under their names.
+func (k *Collector) deleteObjects(ctx context.Context) error {
+	var todo []meta.Object
+	k.raft.Read(func(s *meta.State) {
+		confirmed := func(r members.ObjectReport) []uint32 { return r.Confirmed }
+		todo = k.unanimous(s, confirmed, func(o meta.Object) bool { return o.Condemned })
+	})
+	return k.drop(ctx, todo)
+}
+
+// drop deletes as many condemned objects as a round takes, and has them forgotten.
+func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
+	todo = todo[:min(len(todo), objectsPerRound)]
+	if len(todo) == 0 {
+		return nil
+	}
+	if _, err := k.bucket.refreshIdentity(ctx); err != nil {
+		return err
+	}
+	drop := &meta.MarkObjects{Mark: meta.Drop}
+	var failed error
+	for _, o := range todo {
+		if failed = k.fault(fault.BeforeObjectDelete); failed == nil {
+			failed = k.bucket.remote.Delete(ctx, o.ID)
+		}
+		if failed == nil {
+			failed = k.fault(fault.AfterObjectDelete)
+		}
+		if failed != nil {
+			break
+		}
+		drop.Numbers = append(drop.Numbers, o.Number)
+	}
+	if len(drop.Numbers) == 0 {
+		return failed
+	}
+	_, err := k.raft.Propose(drop)
+	return errors.Join(failed, err)
+}
+
+// errListFull ends a listing.
+var errListFull = errors.New("enough objects were found")
+
+// deleteOrphans deletes objects that were stored and never agreed on. They are banned first, so that nobody can agree on
+// them meanwhile.
+func (k *Collector) deleteOrphans(ctx context.Context) error {
+	if _, err := k.bucket.refreshIdentity(ctx); err != nil {
+		return err
+	}
+	if err := k.bucket.checkGroupsKnown(ctx); err != nil { // what looks like strays may be all that is left of a group
+		return err
+	}
+	ban := &meta.BanObjects{}
+	err := k.bucket.remote.List(ctx, func(f bucket.Found) error {
+		if f.Age < k.bucket.config.OrphanAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Knows(f.ID) }) {
+			return nil
+		}
+		if ban.IDs = append(ban.IDs, f.ID); len(ban.IDs) == objectsPerRound {
+			return errListFull
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errListFull) || len(ban.IDs) == 0 {
+		return err
+	}
+	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
+		return err
+	}
+	r, err := k.raft.Propose(ban)
+	if err != nil {
+		return err
+	}
+	return k.deleteBanned(ctx, r.Banned)
+}
+
+func (k *Collector) deleteBanned(ctx context.Context, ids []pack.ID) error {
+	for _, id := range ids {
+		if err := k.bucket.remote.Delete(ctx, id); err != nil {
+			return err
+		}
+	}
+	k.log.Info("objects that nobody needs were deleted from the bucket", "count", len(ids))
+	return nil
+}
+
+// purgeGroups takes deleted groups out of the bucket. What it tells of them goes first, so that a recovery finds no point without its
+// content. No node is asked: none reads such a group.
+func (k *Collector) purgeGroups(ctx context.Context, deleted []ident.GroupID) error {
+	told, err := past.Groups(ctx, k.bucket)
+	if err != nil {
+		return err
+	}
+	for _, g := range deleted {
+		if slices.Contains(told, g) {
+			if err := past.Delete(ctx, k.bucket, g); err != nil {
+				return err
+			}
+		}
+		objects := consensus.View(k.raft, func(s *meta.State) []meta.Object { return s.Objects.Of(g) })
+		for some := range slices.Chunk(objects, objectsPerRound) {
+			if err := k.drop(ctx, some); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

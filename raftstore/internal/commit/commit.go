@@ -1,0 +1,179 @@
+package commit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// acksRounds is how often acknowledgements are gathered anew because packs were deleted meanwhile.
+const acksRounds = 4
+
+// Commit implements rpc.ProviderServer.
+func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitReply, error) {
+	arrived := s.now().UnixNano()
+	group, err := rpc.ToGroup(r.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(group).Head() })
+	c, whole, err := head.Next(r.GetCommit())
+	if err != nil {
+		return nil, err
+	}
+	if group != c.Group {
+		return nil, fmt.Errorf("%w: commit of group %s sent for %s", rpc.ErrBadRequest, c.Group, group)
+	}
+	if err := s.fault(fault.Received); err != nil {
+		return nil, err
+	}
+	made, repeat, err := s.CheckCommit(r.GetTerm(), c)
+	if err != nil {
+		return nil, err
+	}
+	if !repeat {
+		p, err := consensus.Try(s.raft, func(st *meta.State) (meta.Replicas, error) { return st.ReplicasOf(c.Group) })
+		if err != nil {
+			return nil, err
+		}
+		spent, err := s.putInline(ctx, p, c, r)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.fault(fault.Put); err != nil {
+			return nil, err
+		}
+		began := time.Now()
+		shift := consensus.View(s.raft, func(st *meta.State) int64 { return st.ShiftFor(c.Group, c.Time, r.GetClock(), arrived) })
+		made, err = s.commit(ctx, r.GetTerm(), c, whole, shift)
+		if errors.Is(err, rpc.ErrMissing) {
+			made, err = s.findCommitted(r.GetTerm(), c, err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		spent.Add(s.raftWait(time.Since(began)))
+		rpc.SetSpent(ctx, spent)
+		s.packs.ForgetAcks(c.Packs)
+	}
+	if err := s.fault(fault.Committed); err != nil {
+		return nil, err
+	}
+	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true}, nil
+}
+
+// CheckCommit tells what the State says of a commit; see meta.State.Check.
+func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
+	s.raft.Read(func(st *meta.State) { made, repeat, err = st.Check(term, c) })
+	return made, repeat, s.raft.Refusal(err)
+}
+
+// findCommitted returns the point that c has made all the same, or missing, an rpc.ErrMissing. A gateway that is told so packages
+// anew, and must know that no earlier attempt of the commit, whose answer was lost, is still under way: it would be agreed
+// on beside the new one, and the group's history would have parted from the gateway's.
+func (s *SessionService) findCommitted(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
+	if err := s.raft.Barrier(); err != nil {
+		s.log.Info("a commit that lacks packs may be under way", "point", c.Point(), "err", err)
+		return meta.Entry{}, s.raft.NotLeader()
+	}
+	made, repeat, err := s.CheckCommit(term, c)
+	if err == nil && !repeat {
+		err = missing
+	}
+	return made, err
+}
+
+// raftWait says what the time that it took to agree was waited for: other nodes, or the disk of the only one.
+func (s *SessionService) raftWait(took time.Duration) rpc.Spent {
+	alone := false
+	s.raft.Read(func(st *meta.State) { alone = len(st.Members.All()) == 1 })
+	if alone {
+		return rpc.Spent{Disk: took}
+	}
+	return rpc.Spent{Quorum: took}
+}
+
+// putInline brings the packs that came with the commit to a quorum, and tells what was waited for.
+func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chain.Commit, r *rpc.CommitRequest) (rpc.Spent, error) {
+	named := make(map[pack.ID]bool, len(c.Packs))
+	for _, ref := range c.Packs {
+		named[ref.ID] = true
+	}
+	ids := make([]pack.ID, len(r.GetPacks()))
+	for i, b := range r.GetPacks() {
+		if ids[i] = pack.Sum(b); !named[ids[i]] {
+			return rpc.Spent{}, fmt.Errorf("%w: pack %s came with a commit that does not name it", rpc.ErrBadRequest, ids[i])
+		}
+	}
+	type put struct {
+		spent rpc.Spent
+		err   error
+	}
+	puts := make(chan put, len(ids))
+	for i, id := range ids {
+		b := r.GetPacks()[i]
+		go func() {
+			_, spent, err := s.packs.replicate(ctx, p, &rpc.PutPackRequest{Group: c.Group, Term: r.GetTerm(), ID: id, Data: b})
+			puts <- put{spent, err}
+		}()
+	}
+	var err error
+	var longest rpc.Spent // they run side by side
+	for range ids {
+		one := <-puts
+		err = errors.Join(err, one.err)
+		if one.spent.Disk+one.spent.Quorum > longest.Disk+longest.Quorum {
+			longest = one.spent
+		}
+	}
+	return longest, err
+}
+
+// commit gathers the acknowledgements of c's packs and has it agreed on.
+func (s *SessionService) commit(ctx context.Context, term uint64, c *chain.Commit, data []byte, shift int64) (meta.Entry, error) {
+	for round := 1; ; round++ {
+		t, err := s.packs.collectAcks(ctx, c)
+		if err != nil {
+			return meta.Entry{}, err
+		}
+		if err := s.fault(fault.Counted); err != nil {
+			return meta.Entry{}, err
+		}
+		acks, masks := t.Proof()
+		r, err := s.propose(c, meta.Commit{Group: c.Group, Term: term, Data: data, Acks: acks, Masks: masks}, shift)
+		if errors.Is(err, meta.ErrOldAcks) && round < acksRounds {
+			continue
+		}
+		return r.Point, err
+	}
+}
+
+// propose has cmd, which carries c whole, agreed on in the shortest form that all members apply. The time is to be corrected by shift
+// nanoseconds.
+func (s *SessionService) propose(c *chain.Commit, cmd meta.Commit, shift int64) (meta.Result, error) {
+	head, level := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, uint32) { return st.PointsOf(c.Group).Head(), st.Level() })
+	shifted := meta.ShiftedCommit{Commit: cmd, Shift: shift}
+	if level >= meta.LevelDeltas && head.Point == c.Previous {
+		delta := &meta.DeltaCommit{ShiftedCommit: shifted}
+		if delta.Data = chain.Delta(cmd.Data, []byte(head.Data)); chain.IsDelta(delta.Data) {
+			if r, err := s.raft.Propose(delta); !errors.Is(err, meta.ErrDelta) { // else an earlier attempt may have made the point
+				return r, err
+			}
+		}
+	}
+	if shift == 0 {
+		return s.raft.Propose(&cmd)
+	}
+	return s.raft.Propose(&shifted)
+}

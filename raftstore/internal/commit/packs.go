@@ -1,0 +1,403 @@
+package commit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/internal/store"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+const (
+	queryTimeout  = 5 * time.Second
+	lagTimeout    = 10 * time.Second // for a follower to learn of a session that the leader granted
+	packsPerQuery = 1 << 15
+	methodPutPack = "/weir.v1.Bulk/PutPack"
+	freedKey      = "weir-freed" // trailer of a forwarded PutPack: index of the acknowledgement
+	bytesPerPeer  = 64 << 20     // of packs on their way to one replica
+)
+
+// PackService brings wire packs to a quorum of their group's replicas. It guards who has acknowledged which, and the bytes on their way.
+type PackService struct {
+	ctx     context.Context // ends with the node
+	wg      *sync.WaitGroup // the node waits for it
+	raft    *consensus.Server
+	peers   *port.Peers
+	packs   *packs.Store
+	deleter *store.PackDeleter
+	fault   fault.Hook
+	log     *slog.Logger
+
+	acks    *ackCache
+	limiter *sendLimiter
+}
+
+// NewPackService returns a PackService for an open Store. Its transfers run in wg and end with ctx.
+func NewPackService(ctx context.Context, wg *sync.WaitGroup, raft *consensus.Server, peers *port.Peers, st *store.Store,
+	hook fault.Hook, log *slog.Logger,
+) *PackService {
+	return &PackService{
+		ctx: ctx, wg: wg, raft: raft, peers: peers, fault: hook, log: log,
+		packs: st.Packs, deleter: st.Deleter, acks: newAckCache(), limiter: newSendLimiter(),
+	}
+}
+
+// ReplicasFor returns the placement of a group for a session term. A node that lags waits until it knows the term. A leader that does not
+// know it was put back to before it, and says so: rpc.ErrUnknown. The gateway would ask for ever otherwise.
+func (s *PackService) ReplicasFor(ctx context.Context, group ident.GroupID, term uint64) (meta.Replicas, error) {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+	known := consensus.View(s.raft, func(st *meta.State) bool { return !errors.Is(st.CheckTerm(group, term), rpc.ErrUnknown) })
+	mayLag := known || s.raft.Consistent(ctx) != nil
+	var p meta.Replicas
+	err := s.raft.Wait(ctx, func(st *meta.State) (bool, error) {
+		err := st.CheckTerm(group, term)
+		if errors.Is(err, rpc.ErrUnknown) && mayLag {
+			return false, nil
+		}
+		if err == nil {
+			p, err = st.ReplicasOf(group)
+		}
+		return err == nil, err
+	})
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("%w: node %s knows no session term %d of group %s", rpc.ErrNoQuorum, s.raft.Name(), term, group)
+	}
+	return p, err
+}
+
+// PutPack implements rpc.BulkServer.
+func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.PutPackReply, error) {
+	if r.Forwarded {
+		if err := port.RequireNode(ctx); err != nil {
+			return nil, err
+		}
+		began := time.Now()
+		freed, err := s.deleter.Put(r.Group, r.ID, r.Data)
+		if err == nil {
+			err = s.fault(fault.Stored)
+		}
+		if err != nil {
+			return nil, err
+		}
+		rpc.SetSpent(ctx, rpc.Spent{Disk: time.Since(began)})
+		return &rpc.PutPackReply{Nodes: []string{s.raft.Name()}},
+			grpc.SetTrailer(ctx, metadata.Pairs(freedKey, strconv.FormatUint(freed, 10)))
+	}
+	p, err := s.ReplicasFor(ctx, r.Group, r.Term)
+	if err != nil {
+		return nil, err
+	}
+	check := pack.Open
+	if len(p) == 1 && p[0].ID == s.raft.ID() { // storing it checks the content, once
+		check = func(b []byte, _ pack.ID) (pack.Kind, error) { return pack.KindOf(b) }
+	}
+	if _, err := check(r.Data, r.ID); err != nil {
+		return nil, err
+	}
+	acks, spent, err := s.replicate(ctx, p, r)
+	if err != nil {
+		return nil, err
+	}
+	rpc.SetSpent(ctx, spent)
+	reply := &rpc.PutPackReply{}
+	for _, a := range acks {
+		i := slices.IndexFunc(p, func(at meta.Node) bool { return at.ID == a.Node })
+		reply.Nodes = append(reply.Nodes, p[i].Name)
+	}
+	return reply, nil
+}
+
+type sendResult struct {
+	ack  meta.Ack
+	disk time.Duration // what the replica's disk took
+	err  error
+}
+
+// replicate brings a pack to a group's replicas and returns when a quorum of them has it on stable storage, with their
+// acknowledgements and with what was waited for. What is under way to the others then goes on.
+func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.PutPackRequest) (ackList, rpc.Spent, error) {
+	began := time.Now()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan sendResult, len(p))
+	for _, to := range p {
+		s.wg.Add(1)
+		go func() {
+			defer s.wg.Done()
+			freed, disk, err := s.send(ctx, to, r)
+			if err == nil {
+				s.acks.add(r.ID, meta.Ack{Node: to.ID, Freed: freed})
+			}
+			results <- sendResult{meta.Ack{Node: to.ID, Freed: freed}, disk, err}
+		}()
+	}
+	var acks ackList
+	var errs []error
+	var last time.Duration  // the disk of the replica that answered last
+	var have, failed uint64 // sets of replicas
+	for range p {
+		select {
+		case o := <-results:
+			if o.err == nil {
+				acks, last, have = append(acks, o.ack), o.disk, have|p.Bit(o.ack.Node)
+			} else {
+				failed |= p.Bit(o.ack.Node)
+				errs = append(errs, fmt.Errorf("%s: %w", o.ack.Node, o.err))
+			}
+		case <-ctx.Done():
+			return nil, rpc.Spent{}, ctx.Err()
+		}
+		if p.Enough(have) {
+			return acks, splitWait(time.Since(began), last), nil
+		}
+		if !p.Enough(^failed) {
+			break
+		}
+	}
+	return nil, rpc.Spent{}, quorumError(errs)
+}
+
+// splitWait divides a time between the disk of the replica that was waited for and the way to it.
+func splitWait(took, disk time.Duration) rpc.Spent {
+	disk = min(disk, took)
+	return rpc.Spent{Disk: disk, Quorum: took - disk}
+}
+
+// quorumError names what kept replicas from a quorum. That one is full, the group at its quota, or the pack not what it says, must reach
+// the gateway, and not be taken for replicas that are away.
+func quorumError(errs []error) error {
+	err := errors.Join(errs...)
+	for _, kind := range []error{packs.ErrFull, rpc.ErrFull, rpc.ErrQuota, rpc.ErrStaleTerm, pack.ErrCorrupt} {
+		if errors.Is(err, kind) {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: %w", rpc.ErrNoQuorum, err)
+}
+
+// send brings a pack to one replica, and tells what the replica's disk took. Before anything is sent it gives up with ctx,
+// after that only with the node.
+func (s *PackService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequest) (freed uint64, disk time.Duration, err error) {
+	if to.ID == s.raft.ID() {
+		began := time.Now()
+		freed, err = s.deleter.Put(r.Group, r.ID, r.Data)
+		return freed, time.Since(began), err
+	}
+	release, err := s.limiter.acquire(ctx, to.ID, int64(len(r.Data)))
+	if err != nil {
+		return 0, 0, err
+	}
+	defer release()
+	ctx, cancel := context.WithTimeout(s.ctx, store.TransferTimeout)
+	defer cancel()
+	var trailer metadata.MD
+	_, err = port.Call(ctx, s.peers, to.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PutPackReply, error) {
+		q := &rpc.PutPackRequest{Group: r.Group, Term: r.Term, ID: r.ID, Forwarded: true, Data: r.Data}
+		out := new(rpc.PutPackReply)
+		return out, cc.Invoke(ctx, methodPutPack, q, out, grpc.Trailer(&trailer))
+	})
+	if err != nil {
+		return 0, 0, err
+	}
+	if v := trailer.Get(freedKey); len(v) == 1 {
+		freed, err = strconv.ParseUint(v[0], 10, 64)
+	}
+	return freed, rpc.SpentOf(trailer).Disk, err
+}
+
+// FetchPack implements rpc.BulkServer: a wire pack that this node has.
+func (s *PackService) FetchPack(ctx context.Context, r *rpc.FetchPackRequest) (*rpc.PackData, error) {
+	if err := port.RequireNode(ctx); err != nil {
+		return nil, err
+	}
+	id, err := rpc.ToPackID(r.GetId())
+	if err != nil {
+		return nil, err
+	}
+	b, err := s.packs.Get(id)
+	if err != nil {
+		return nil, err
+	}
+	return &rpc.PackData{Data: b}, nil
+}
+
+// Has implements peer.PeerServer.
+func (s *PackService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasReply, error) {
+	if len(r.GetPacks()) > packsPerQuery {
+		return nil, fmt.Errorf("%w: %d packs asked for at once, at most %d", rpc.ErrBadRequest, len(r.GetPacks()), packsPerQuery)
+	}
+	ids := make([]pack.ID, len(r.GetPacks()))
+	for i, b := range r.GetPacks() {
+		id, err := rpc.ToPackID(b)
+		if err != nil {
+			return nil, err
+		}
+		ids[i] = id
+	}
+	have, freed, err := s.deleter.Has(ctx, ids, r.GetFreed())
+	return &peer.HasReply{Have: have, Freed: freed}, err
+}
+
+// queryReplicas finds out which replicas have the packs that t misses, and enters it in t. It returns as soon as each pack is
+// known to be on a quorum, or all nodes have answered or failed.
+func (s *PackService) queryReplicas(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
+	type answer struct {
+		node  meta.Node
+		have  []bool
+		freed uint64
+		err   error
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	want := t.Missing()
+	answers := make(chan answer, len(t.Replicas))
+	for _, node := range t.Replicas {
+		s.wg.Add(1)
+		go func() {
+			defer s.wg.Done()
+			have, freed, err := s.queryNode(ctx, node, refs, want, t.Floor())
+			answers <- answer{node, have, freed, err}
+		}()
+	}
+	for range t.Replicas {
+		a := <-answers
+		if a.err != nil {
+			s.log.Debug("asking for packs", "at", a.node.Name, "err", a.err)
+			continue
+		}
+		for i, have := range a.have {
+			if have {
+				t.Count(want[i], meta.Ack{Node: a.node.ID, Freed: a.freed})
+			}
+		}
+		if len(t.Missing()) == 0 {
+			return
+		}
+	}
+}
+
+// queryNode asks one node for the packs of refs that want lists, once it has carried out deletions up to floor.
+func (s *PackService) queryNode(ctx context.Context, node meta.Node, refs []pack.Ref, want []int, floor uint64) (have []bool, freed uint64, err error) {
+	freed = 1<<64 - 1
+	for part := range slices.Chunk(want, packsPerQuery) {
+		ids := make([]pack.ID, len(part))
+		raw := make([][]byte, len(part))
+		for i, w := range part {
+			ids[i] = refs[w].ID
+			raw[i] = refs[w].ID[:]
+		}
+		var got []bool
+		var at uint64
+		if node.ID == s.raft.ID() {
+			if got, at, err = s.deleter.Has(ctx, ids, floor); err != nil {
+				return nil, 0, err
+			}
+		} else {
+			r, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.HasReply, error) {
+				return peer.NewPeerClient(cc).Has(ctx, &peer.HasRequest{Packs: raw, Freed: floor})
+			})
+			if err != nil {
+				return nil, 0, err
+			}
+			got, at = r.GetHave(), r.GetFreed()
+		}
+		if len(got) != len(part) {
+			return nil, 0, fmt.Errorf("%s answered for %d packs of %d", node.Name, len(got), len(part))
+		}
+		have, freed = append(have, got...), min(freed, at)
+	}
+	return have, freed, nil
+}
+
+// HavePacks implements rpc.ProviderServer.
+func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*rpc.HavePacksReply, error) {
+	group, err := rpc.ToGroup(r.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	if len(r.GetPacks()) > chain.MaxPacks {
+		return nil, fmt.Errorf("%w: %d packs", rpc.ErrBadRequest, len(r.GetPacks()))
+	}
+	refs := make([]pack.Ref, len(r.GetPacks()))
+	for i, m := range r.GetPacks() {
+		if refs[i].ID, err = rpc.ToPackID(m.GetId()); err != nil {
+			return nil, err
+		}
+		refs[i].Size = m.GetSize()
+	}
+	if _, err := s.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
+		return nil, err
+	}
+	if len(refs) == 0 {
+		return &rpc.HavePacksReply{}, s.checkHead(ctx, group, r.GetKnownHead())
+	}
+	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(group, refs) })
+	if err != nil {
+		return nil, err
+	}
+	s.queryReplicas(ctx, refs, t)
+	reply := &rpc.HavePacksReply{}
+	for _, i := range t.Missing() {
+		reply.Missing = append(reply.Missing, uint32(i))
+	}
+	return reply, nil
+}
+
+// checkHead refuses an idle session whose gateway knows of a later point than the cluster: rpc.ErrUnknown. A cluster that was put back within
+// a session still has its term.
+func (s *PackService) checkHead(ctx context.Context, group ident.GroupID, m *rpc.Point) error {
+	known, err := rpc.ToPoint(m)
+	if err != nil {
+		return fmt.Errorf("known head: %w", err)
+	}
+	behind := func() bool {
+		return consensus.View(s.raft, func(st *meta.State) bool { return st.PointsOf(group).Head().Point.Behind(known) })
+	}
+	if !behind() {
+		return nil
+	}
+	if err := s.raft.Consistent(ctx); err != nil || !behind() { // this node may only lag
+		return err
+	}
+	return fmt.Errorf("%w: point %s", rpc.ErrUnknown, known)
+}
+
+// collectAcks finds out which replicas have the packs of a commit; rpc.ErrMissing when those of one are no quorum.
+func (s *PackService) collectAcks(ctx context.Context, c *chain.Commit) (*meta.Tally, error) {
+	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(c.Group, c.Packs) })
+	if err != nil {
+		return nil, err
+	}
+	for i, ref := range c.Packs {
+		t.Count(i, s.acks.get(ref.ID)...)
+	}
+	if len(t.Missing()) > 0 {
+		s.queryReplicas(ctx, c.Packs, t)
+	}
+	if missing := t.Missing(); len(missing) > 0 {
+		return nil, fmt.Errorf("%w: %d of %d packs, first is %s", rpc.ErrMissing, len(missing), len(c.Packs), c.Packs[missing[0]].ID)
+	}
+	return t, nil
+}
+
+// ForgetAcks forgets who has acknowledged packs.
+func (s *PackService) ForgetAcks(refs []pack.Ref) { s.acks.forget(refs) }

@@ -1,0 +1,163 @@
+package commit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/internal/gate"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// SessionService gives gateways their terms, and makes points of their commits. It guards each group's turn to change its owner.
+type SessionService struct {
+	raft    *consensus.Server
+	reports *members.Reports
+	levels  *members.Levels
+	packs   *PackService
+	now     func() time.Time
+	fault   fault.Hook
+	log     *slog.Logger
+
+	ownership groupLocks // from the look at whom a group belongs to until it belongs to somebody else
+}
+
+// NewSessionService returns a new SessionService.
+func NewSessionService(raft *consensus.Server, reports *members.Reports, levels *members.Levels, packs *PackService,
+	now func() time.Time, hook fault.Hook, log *slog.Logger,
+) *SessionService {
+	return &SessionService{raft: raft, reports: reports, levels: levels, packs: packs, now: now, fault: hook, log: log}
+}
+
+// LockGroup waits until no other call is changing the owner of the group, and blocks such calls until unlock is called.
+func (s *SessionService) LockGroup(g ident.GroupID) (unlock func()) { return s.ownership.lock(g) }
+
+// OpenSession implements rpc.ProviderServer.
+func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequest) (*rpc.OpenSessionReply, error) {
+	cmd, err := openCommand(r)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	granted, err := s.grant(ctx, cmd, r)
+	if err != nil {
+		return nil, err
+	}
+	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(cmd.Group).Head() })
+	cluster := s.raft.Cluster()
+	reply := &rpc.OpenSessionReply{
+		Cluster: cluster.UUID[:], Term: granted.Term, Head: rpc.FromPoint(head.Point), FormatMax: s.levels.GroupFormat(ctx),
+	}
+	if !head.Point.IsZero() {
+		c, err := head.Commit()
+		if err != nil {
+			return nil, fmt.Errorf("head of group %s: %w", cmd.Group, err)
+		}
+		reply.Volumes = convert.FromAllVolumes(c.Volumes)
+	}
+	s.log.Info("session opened", "group", cmd.Group, "gateway", cmd.GatewayName, "term", granted.Term,
+		"head", head.Point, "takeover", cmd.Takeover)
+	return reply, nil
+}
+
+// grant gives a gateway a term of its own, if it may have one. Only the leader does, for each group one at a time, so that nobody
+// takes it between the look at it and the grant.
+func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
+	defer s.LockGroup(cmd.Group)()
+	if err := s.checkOwner(cmd, r); err != nil {
+		return meta.Result{}, err
+	}
+	if err := gate.Recheck(ctx); err != nil {
+		return meta.Result{}, err
+	}
+	if err := s.CheckHistory(cmd, r); err != nil {
+		return meta.Result{}, err
+	}
+	return s.raft.Propose(cmd)
+}
+
+// checkOwner refuses to take a group from another gateway than the caller means: rpc.ErrOwned.
+func (s *SessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
+	if len(r.GetHolder()) == 0 {
+		return nil
+	}
+	want, err := rpc.ToUUID(r.GetHolder())
+	if err != nil {
+		return fmt.Errorf("holder: %w", err)
+	}
+	if err := s.raft.Barrier(); err != nil { // a grant whose outcome was not known may have been agreed on
+		return s.raft.NotLeader()
+	}
+	have, name := consensus.Try(s.raft, func(st *meta.State) (ident.UUID, string) { return st.Owner(cmd.Group) })
+	if !have.IsZero() && have != want && have != cmd.Gateway { // nobody's, or its own: an answer was lost
+		return fmt.Errorf("%w: group %s belongs to %s (%s), not to %s any more", rpc.ErrOwned, cmd.Group, name, have, want)
+	}
+	return nil
+}
+
+// CheckHistory refuses a gateway whose history is not the group's, before a term is granted to it: whoever owns the group
+// goes on.
+func (s *SessionService) CheckHistory(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
+	known, err := rpc.ToPoint(r.GetKnownHead())
+	if err != nil {
+		return fmt.Errorf("known head: %w", err)
+	}
+	sent, err := rpc.ToPoint(r.GetSent())
+	if err != nil {
+		return fmt.Errorf("sent point: %w", err)
+	}
+	s.raft.Read(func(st *meta.State) {
+		if err = st.MayOpen(cmd); err == nil && !r.GetReplace() {
+			err = st.MayContinue(cmd, known, sent, r.GetApart(), r.GetTerm())
+		}
+		if _, unknown := st.Group(cmd.Group); err == nil && unknown != nil {
+			err = checkGroupLimit(st, cmd.GatewayName)
+		}
+		if errors.Is(err, rpc.ErrOwned) && st.Forgot(cmd, r.GetTerm()) {
+			err = fmt.Errorf("%w: this gateway had session %d; now %v", rpc.ErrForgotten, r.GetTerm(), err)
+		}
+	})
+	return s.raft.Refusal(err)
+}
+
+func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
+	cmd := &meta.OpenSession{GroupName: r.GetGroupName(), GatewayName: r.GetGatewayName(), Takeover: r.GetTakeover()}
+	var err error
+	if cmd.Group, err = rpc.ToGroup(r.GetGroup()); err != nil {
+		return nil, err
+	}
+	if cmd.Gateway, err = rpc.ToUUID(r.GetGateway()); err != nil {
+		return nil, fmt.Errorf("gateway: %w", err)
+	}
+	if len(r.GetCluster()) > 0 {
+		u, err := rpc.ToUUID(r.GetCluster())
+		if err != nil {
+			return nil, fmt.Errorf("cluster: %w", err)
+		}
+		cmd.Cluster = ident.ClusterID{UUID: u}
+	}
+	if err := meta.CheckText("group name", cmd.GroupName); err != nil {
+		return nil, err
+	}
+	return cmd, meta.CheckText("gateway name", cmd.GatewayName)
+}
+
+func checkGroupLimit(st *meta.State, gateway string) error {
+	if st.GroupCount() >= rpc.MaxGroups {
+		return fmt.Errorf("%w: a cluster has at most %d groups; delete one", rpc.ErrFull, rpc.MaxGroups)
+	}
+	if st.GroupCount() >= rpc.MaxGatewayGroups && len(st.OwnedBy(gateway)) >= rpc.MaxGatewayGroups {
+		return fmt.Errorf("%w: gateway %s has %d groups here, which is the limit; delete one at the provider", rpc.ErrFull, gateway, rpc.MaxGatewayGroups)
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package convert
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+func ToVolume(b []byte) (ident.VolumeID, error) {
+	u, err := rpc.ToUUID(b)
+	if err != nil {
+		return ident.VolumeID{}, fmt.Errorf("volume: %w", err)
+	}
+	return ident.VolumeID{UUID: u}, nil
+}
+
+// ToPoint reads a point that must be there.
+func ToPoint(m *rpc.Point) (ident.Point, error) {
+	p, err := rpc.ToPoint(m)
+	if err == nil && p.IsZero() {
+		err = fmt.Errorf("%w: no point given", rpc.ErrBadRequest)
+	}
+	return p, err
+}
+
+// FromVolumes leaves out the copies of volumes that are on their way into the group.
+func FromVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
+	return slices.DeleteFunc(FromAllVolumes(volumes), func(v *rpc.VolumeState) bool { return ident.Arriving(v.GetName()) })
+}
+
+func FromAllVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
+	out := make([]*rpc.VolumeState, len(volumes))
+	for i, v := range volumes {
+		state := v.State.Bytes()
+		m := &rpc.VolumeState{
+			Volume: v.Volume.UUID[:], Name: v.Name, Size: v.Size, BlockSize: uint32(v.BlockSize), StateHash: state[:],
+			Partial: v.Partial,
+		}
+		for _, c := range v.Counts {
+			m.Classes = append(m.Classes, &rpc.ClassCount{
+				Chunks: c.Chunks, HostBytes: c.HostBytes, WireBytes: c.WireBytes, ShareBytes: c.ShareBytes,
+			})
+		}
+		out[i] = m
+	}
+	return out
+}
+
+func FromExtents(extents []target.Extent) []*rpc.Extent {
+	out := make([]*rpc.Extent, len(extents))
+	for i, e := range extents {
+		out[i] = &rpc.Extent{Offset: e.Off, Length: e.Len, Kind: uint32(e.Kind)}
+	}
+	return out
+}
+
+func ToExtents(extents []*rpc.Extent) []target.Extent {
+	out := make([]target.Extent, len(extents))
+	for i, e := range extents {
+		out[i] = target.Extent{Off: e.GetOffset(), Len: e.GetLength(), Kind: target.ExtentKind(e.GetKind())}
+	}
+	return out
+}
+
+func DiskSpec(d meta.Disk) replica.DiskSpec {
+	return replica.DiskSpec{
+		ID: d.ID, Group: d.Group, Volume: d.Volume, Kind: disk.Kind(d.Kind), Place: d.Place, Policy: disk.Policy(d.Policy),
+	}
+}
+
+func FromRetention(r meta.Rule) *rpc.RetentionRule {
+	return &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
+}

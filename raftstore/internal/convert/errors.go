@@ -1,0 +1,35 @@
+package convert
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
+)
+
+// Translate puts the error that stands for its kind on the wire before err, unless it has that.
+func Translate(err error) error {
+	if errors.Is(err, storepack.ErrUnreachable) && !errors.Is(err, packs.ErrFull) && !errors.Is(err, rpc.ErrBucketAway) {
+		err = fmt.Errorf("%w: %w", rpc.ErrBucketAway, err)
+	}
+	var medium *target.MediumError // of what is stored here, even when a pack that does not check is the reason
+	if errors.As(err, &medium) && !errors.Is(err, rpc.ErrDamaged) {
+		return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
+	}
+	for _, t := range []struct{ from, to error }{
+		{errkind.Full, rpc.ErrFull},
+		{errkind.NotFound, rpc.ErrUnknown},
+		{errkind.Damaged, rpc.ErrDamaged},
+		{errkind.Invalid, rpc.ErrBadRequest}, {target.ErrOutOfRange, rpc.ErrBadRequest},
+		{errkind.NotHere, rpc.ErrNotIngested},
+	} {
+		if errors.Is(err, t.from) && !errors.Is(err, t.to) {
+			return fmt.Errorf("%w: %w", t.to, err)
+		}
+	}
+	return err
+}

@@ -1,0 +1,216 @@
+package dedup
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/lend"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Copies is the part of the node's local copies that offers content for deduplication.
+type Copies interface {
+	NewLender() *replica.Lender // nil: these copies offer no content for deduplication
+}
+
+// Packs checks session terms and stores wire packs on a quorum. commit.PackService implements it.
+type Packs interface {
+	ReplicasFor(ctx context.Context, group ident.GroupID, term uint64) (meta.Replicas, error)
+	PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.PutPackReply, error)
+}
+
+// Service lets a gateway name content that the cluster has instead of sending it. It owns the indexes of what can be lent.
+type Service struct {
+	rpc.UnsafeLendingServer
+	raft      *consensus.Server
+	copies    Copies
+	packs     Packs
+	lenders   *lenders
+	scope     Scope
+	encrypted bool
+}
+
+// New returns a Service. encrypted says whether the node has a key ring.
+func New(raft *consensus.Server, copies Copies, packs Packs, scope Scope, encrypted bool) *Service {
+	return &Service{raft: raft, copies: copies, packs: packs, scope: scope, encrypted: encrypted, lenders: newLenders()}
+}
+
+// Scope says which groups may borrow content of which others, instead of having it sent.
+type Scope string
+
+// The settings of Lending.
+const (
+	ScopeCluster Scope = "cluster" // all groups of all gateways; the default
+	ScopeGateway Scope = "gateway" // groups of the same gateway
+	ScopeOff     Scope = "off"
+)
+
+// Check returns port.ErrOptions if l is neither empty nor a known Scope.
+func (l Scope) Check() error {
+	if !slices.Contains([]Scope{"", ScopeCluster, ScopeGateway, ScopeOff}, l) {
+		return fmt.Errorf("%w: lending is %q, want %q, %q or %q", port.ErrOptions, l, ScopeCluster, ScopeGateway, ScopeOff)
+	}
+	return nil
+}
+
+// lenders are what the node lends, by domain.
+type lenders struct {
+	secret [32]byte // of this run of the node; makes challenges
+
+	mu sync.Mutex
+	by map[string]*replica.Lender
+}
+
+func newLenders() *lenders {
+	l := &lenders{by: map[string]*replica.Lender{}}
+	rand.Read(l.secret[:])
+	return l
+}
+
+// challenge is what a proof for a session is keyed by. Another run of the node, and another session, has another one.
+func (l *lenders) challenge(group ident.GroupID, term uint64) []byte {
+	h := hmac.New(sha256.New, l.secret[:])
+	h.Write(group.UUID[:])
+	h.Write(binary.LittleEndian.AppendUint64(nil, term))
+	return h.Sum(nil)[:lend.ChallengeBytes]
+}
+
+// of returns the lender of a domain; nil if the node keeps no copies that can be lent.
+func (l *lenders) of(domain string, c Copies) *replica.Lender {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.by[domain] == nil {
+		lender := c.NewLender()
+		if lender == nil {
+			return nil
+		}
+		l.by[domain] = lender
+		for _, o := range l.by {
+			o.Share(len(l.by))
+		}
+	}
+	return l.by[domain]
+}
+
+// domain names what a group may borrow from, and lists the groups in it. A node with a key ring encrypts each group with a key of
+// its own: there, groups do not share.
+func (s *Service) domain(ctx context.Context, group ident.GroupID) (name string, groups []ident.GroupID, err error) {
+	s.raft.Read(func(st *meta.State) {
+		var g meta.Group
+		if g, err = st.Group(group); err != nil {
+			return
+		}
+		switch {
+		case s.scope == ScopeOff:
+		case s.encrypted, s.scope == ScopeGateway && (g.GatewayName == "" || g.GatewayName != port.Caller(ctx).Name):
+			name, groups = "group/"+group.String(), []ident.GroupID{group}
+		default:
+			name = string(ScopeCluster)
+			if s.scope == ScopeGateway {
+				name = "gateway/" + g.GatewayName
+			}
+			for _, o := range st.Groups() {
+				if s.scope != ScopeGateway || o.GatewayName == g.GatewayName {
+					groups = append(groups, o.ID)
+				}
+			}
+		}
+	})
+	return name, groups, err
+}
+
+// Find implements rpc.LendingServer.
+func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply, error) {
+	group, err := rpc.ToGroup(r.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	b := r.GetLeaves()
+	if len(b)%8 != 0 || len(b)/8 > lend.LeavesMax {
+		return nil, fmt.Errorf("%w: %d bytes of leaves, at most %d", rpc.ErrBadRequest, len(b), 8*lend.LeavesMax)
+	}
+	if _, err := s.packs.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
+		return nil, err
+	}
+	name, groups, err := s.domain(ctx, group)
+	if err != nil || name == "" {
+		return &rpc.FindReply{}, err
+	}
+	lender := s.lenders.of(name, s.copies)
+	if lender == nil {
+		return &rpc.FindReply{}, nil
+	}
+	leaves := make([]leaf.Leaf, len(b)/8)
+	for i := range leaves {
+		leaves[i] = leaf.Leaf(binary.LittleEndian.Uint64(b[8*i:]))
+	}
+	places, err := lender.Find(ctx, group, groups, leaves)
+	if err != nil {
+		return nil, err
+	}
+	return &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm()), Runs: lend.AppendFound(nil, places)}, nil
+}
+
+// PutBorrowed implements rpc.LendingServer. The pack is whole, checked and on a quorum of replicas when it is acknowledged:
+// from then on it depends on nothing that it borrowed.
+func (s *Service) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequest) (*rpc.PutBorrowedReply, error) {
+	group, err := rpc.ToGroup(r.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	id, err := rpc.ToPackID(r.GetId())
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.packs.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
+		return nil, err
+	}
+	b, err := s.assemble(ctx, group, r)
+	if err != nil {
+		return nil, err
+	}
+	if pack.Sum(b) != id {
+		return nil, fmt.Errorf("%w: what pack %s borrows is not what its gateway has", rpc.ErrMissing, id)
+	}
+	reply, err := s.packs.PutPack(ctx, &rpc.PutPackRequest{Group: group, Term: r.GetTerm(), ID: id, Data: b})
+	return &rpc.PutBorrowedReply{Nodes: reply.GetNodes()}, err
+}
+
+// assemble puts a pack together. Whatever of it is not here is rpc.ErrMissing: the gateway sends the pack whole.
+func (s *Service) assemble(ctx context.Context, group ident.GroupID, r *rpc.PutBorrowedRequest) ([]byte, error) {
+	name, groups, err := s.domain(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	lender := s.lenders.of(name, s.copies)
+	if name == "" || lender == nil || !hmac.Equal(r.GetChallenge(), s.lenders.challenge(group, r.GetTerm())) {
+		return nil, fmt.Errorf("%w: node %s lends nothing that was found by another run or node", rpc.ErrMissing, s.raft.Name())
+	}
+	proof := lend.Proof(s.raft.Cluster(), group, r.GetChallenge())
+	b, err := lend.Join(int(r.GetSize()), r.GetLiterals(), r.GetParts(), proof, func(from pack.Location, b []byte) error {
+		if err := lender.Read(groups, from, b); err != nil {
+			return fmt.Errorf("%w: %w", rpc.ErrMissing, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if !hmac.Equal(proof.Sum(nil), r.GetProof()) {
+		return nil, fmt.Errorf("%w: what is borrowed is not what the gateway has", rpc.ErrMissing)
+	}
+	return b, nil
+}

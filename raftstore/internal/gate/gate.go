@@ -1,0 +1,210 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+const (
+	callTimeout = 60 * time.Second // for callers that set no deadline
+	waitTimeout = 10 * time.Minute // the same for WaitPoint and VerifyDisk
+	ownerPoll   = 250 * time.Millisecond
+	// ownerAliveAfter is how long after another gateway asked for its group a owner has to be heard to count as running. Its last calls
+	// may be under way when it dies.
+	ownerAliveAfter = 3 * time.Second
+)
+
+// CloneFinder finds a clone at the node that serves it.
+type CloneFinder interface {
+	FindClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error)
+}
+
+// Gate judges each call by the table of rights, and has changes and refusals written to the audit log.
+type Gate struct {
+	ctx       context.Context // ends with the node
+	raft      *consensus.Server
+	admission *members.Admission
+	reports   *members.Reports
+	levels    *members.Levels
+	log       *slog.Logger
+	clones    CloneFinder
+	audit     port.Audit
+}
+
+// New returns a Gate. All calls are canceled when ctx ends.
+func New(ctx context.Context, raft *consensus.Server, m *members.Parts, clones CloneFinder, audit port.Audit, log *slog.Logger) *Gate {
+	return &Gate{
+		ctx: ctx, raft: raft, clones: clones, audit: audit, log: log, admission: m.Admission, reports: m.Reports, levels: m.Levels,
+	}
+}
+
+// recheckKey carries what judges a call again that the gate has let through.
+type recheckKey struct{}
+
+func (g *Gate) handle(ctx context.Context, method string, req any, handle grpc.UnaryHandler) (any, error) {
+	m, c := rights.Of(method), rights.Call{Caller: port.Caller(ctx).Key.Bearer, Request: req}
+	if err := g.allow(ctx, method, &c); err != nil {
+		if errors.Is(err, rpc.ErrDenied) || errors.Is(err, rpc.ErrOwned) {
+			g.audit.Refused(g.change(ctx, method, c), err)
+		}
+		return nil, err
+	}
+	reply, err := g.audited(context.WithValue(ctx, recheckKey{}, func() error { return g.decide(m, c) }), method, m.AuditOf(req), c, handle)
+	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Bearer {
+		return nil, &rpc.NotLeader{} // said of this node, which has passed the call on: the caller is to ask a member
+	}
+	if err == nil && c.Caller.Role == rights.Gateway {
+		g.raft.Read(func(s *meta.State) { rights.Narrow(s, c.Caller, reply) })
+	}
+	return reply, err
+}
+
+func (g *Gate) allow(ctx context.Context, method string, c *rights.Call) (err error) {
+	m, who := rights.Of(method), port.Caller(ctx)
+	if method != peer.Peer_Here_FullMethodName || g.admission.Peer(who) != nil {
+		joining := method == rpc.Provider_Join_FullMethodName || method == rpc.Cluster_Lead_FullMethodName
+		if err := g.admission.Call(ctx, who, joining); err != nil {
+			return err
+		}
+	}
+	if port.Forwarded(ctx) && who.Role != rights.Node {
+		return fmt.Errorf("%w: only nodes pass calls on", rpc.ErrDenied)
+	}
+	if err := m.Who.Allow(c.Caller); err != nil || who.Role != rights.Gateway {
+		return err
+	}
+	if c.Clone, err = g.clone(ctx, c.Request); err != nil {
+		return err
+	}
+	if consensus.View(g.raft, func(s *meta.State) error { return m.Allow(s, *c) }) == nil {
+		return nil
+	}
+	// A follower may not know yet whose a group is, and gateways take a refusal as final: only the leader gives one.
+	if err := g.raft.Consistent(ctx); err != nil {
+		return err
+	}
+	err = g.decide(m, *c)
+	if taken := (*rights.Taken)(nil); errors.As(err, &taken) {
+		if err := g.awaitGone(ctx, taken); err != nil {
+			return err
+		}
+		c.Gone = taken.Owner
+		return g.decide(m, *c)
+	}
+	return err
+}
+
+// decide asks the table at the leader.
+func (g *Gate) decide(m rights.Method, c rights.Call) error {
+	if err := consensus.View(g.raft, func(s *meta.State) error { return m.Allow(s, c) }); !errors.Is(err, rights.ErrNoObject) {
+		return err
+	}
+	return nil
+}
+
+// awaitGone returns nil when the owner has stopped or is silent, and taken when it is heard to run. It takes up to
+// contact.SilentAfter, so that a restore that is begun right after an outage needs no second try.
+func (g *Gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
+	for asked := time.Now(); ; {
+		switch c := g.reports.Contact(ctx, taken.Owner); {
+		case c.Gone():
+			return nil
+		case c.State == contact.Heard && time.Since(asked)-c.Age > ownerAliveAfter:
+			return taken
+		case c.State == contact.Unknown && g.levels.RequireLevel(ctx, members.LevelLocks) != nil:
+			return nil // a member of an earlier build does not tell whom it hears, and gives the group to anybody
+		}
+		if backoff.Sleep(ctx, ownerPoll) != nil {
+			return fmt.Errorf("%w: whether gateway %s runs is not known yet", rpc.ErrNoQuorum, taken.Owner)
+		}
+	}
+}
+
+// clone finds the clone that a request names, at its node; nil when there is none.
+func (g *Gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
+	find, _ := req.(*rpc.FindCloneRequest)
+	if r, ok := req.(*rpc.ServeCloneRequest); ok && r.GetName() != "" {
+		find = &rpc.FindCloneRequest{Node: r.GetNode(), Name: r.GetName()}
+	}
+	if find == nil {
+		return nil, nil
+	}
+	c, err := g.clones.FindClone(ctx, find)
+	if errors.Is(err, rpc.ErrUnknown) && req != any(find) {
+		return nil, nil
+	}
+	return c, err
+}
+
+// Recheck judges a call again that has waited for its group's turn: another gateway may have taken the group meanwhile.
+func Recheck(ctx context.Context) error {
+	if judge, ok := ctx.Value(recheckKey{}).(func() error); ok {
+		return judge()
+	}
+	return nil // the node's own
+}
+
+// Intercept surrounds every call: who calls and whether they may, for how long at most, what its error means, and no panic gets out.
+func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			g.log.Error("call panicked", "method", info.FullMethod, "panic", r, "stack", string(debug.Stack()))
+			reply, err = nil, rpc.ToStatus(fmt.Errorf("%s failed inside node %s", info.FullMethod, g.raft.Name()))
+		}
+	}()
+	ctx, err = port.Identify(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(fmt.Errorf("%w: %w", rpc.ErrBadRequest, err))
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(g.ctx, cancel)()
+	if _, ok := ctx.Deadline(); !ok {
+		limit := callTimeout
+		if slices.Contains([]string{rpc.Provider_WaitPoint_FullMethodName, rpc.Provider_VerifyDisk_FullMethodName,
+			rpc.Points_RepairDisk_FullMethodName}, info.FullMethod) {
+			limit = waitTimeout
+		}
+		var done context.CancelFunc
+		ctx, done = context.WithTimeout(ctx, limit)
+		defer done()
+	}
+	reply, err = g.handle(ctx, info.FullMethod, req, handle)
+	rpc.TellBook(ctx, g.raft.Addresses)
+	if err != nil {
+		return nil, g.statusOf(err)
+	}
+	return reply, nil
+}
+
+// statusOf is rpc.ToStatus for what calls return, those included that end because the node or the caller does.
+func (g *Gate) statusOf(err error) error {
+	if g.ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return status.Errorf(codes.Unavailable, "node %s is closing", g.raft.Name())
+	}
+	st := rpc.ToStatus(convert.Translate(err))
+	if status.Code(st) == codes.Internal && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
+		return status.FromContextError(err).Err()
+	}
+	return st
+}

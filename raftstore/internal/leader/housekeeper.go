@@ -1,0 +1,160 @@
+package leader
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// Housekeeping is done at most once in houseInterval, for all groups together.
+const (
+	RoundInterval   = time.Second
+	deletesPerEntry = 4096
+	prunesPerRound  = 8 // while more points are to be deleted than fit an entry
+	// lagMax is how many points a replica may lag before wire packs are released without it. It takes the
+	// content from another replica then.
+	lagMax = 1024
+	// promotionLag is how many points a node that joins a group may lag when it becomes a replica.
+	promotionLag = 2
+	// movesMax bounds the Raft entries of one round.
+	movesMax = 64
+)
+
+// Objects is the garbage collection of the bucket. cloud.Collector implements it.
+type Objects interface {
+	Start(ctx context.Context) (wait func())
+	MarkObjects() []meta.Command
+}
+
+// Housekeeper does a round each second while the node leads: retention, release of wire packs, clocks of locks, moves of replicas.
+// What it remembers ends with the lead.
+type Housekeeper struct {
+	raft       *consensus.Server
+	membership *members.Membership
+	reports    *members.Reports
+	log        *slog.Logger
+	objects    Objects
+}
+
+// New returns a new Housekeeper.
+func New(raft *consensus.Server, membership *members.Membership, reports *members.Reports, objects Objects, log *slog.Logger) *Housekeeper {
+	return &Housekeeper{raft: raft, membership: membership, reports: reports, objects: objects, log: log}
+}
+
+// releasable returns the number up to which a group's wire packs are not needed any more: all that have or join it have
+// verified it, or a quorum has and the others lag far.
+func (h *Housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
+	quorum := h.reports.QuorumVerified(g.ID, g.Replicas, nodes)
+	all := quorum
+	for _, name := range slices.Concat(g.Replicas, g.Joining) {
+		all = min(all, h.reports.Verified(nodes[name], g.ID))
+	}
+	if g.Number > lagMax {
+		return max(all, min(quorum, g.Number-lagMax))
+	}
+	return all
+}
+
+// Run runs while this node leads.
+func (h *Housekeeper) Run(ctx context.Context) {
+	defer h.objects.Start(ctx)()
+	locks, walks := &lockClock{}, retentionScans{}
+	for backoff.Sleep(ctx, RoundInterval) == nil {
+		h.membership.Tend(ctx)
+		if err := h.prune(ctx, walks); err != nil {
+			h.log.Info("housekeeping", "err", err)
+		}
+		cmds := consensus.View(h.raft, func(s *meta.State) []meta.Command {
+			return append(locks.tick(s, time.Now(), h.reports.Stored), defaultRuleUpgrades(s, h.reports.Last)...)
+		})
+		cmds = append(cmds, h.moves()...)
+		cmds = append(cmds, h.objects.MarkObjects()...)
+		if drop := h.reports.TakeStrays(); len(drop.Packs) > 0 {
+			cmds = append(cmds, drop)
+		}
+		for _, cmd := range cmds {
+			if ctx.Err() != nil {
+				return
+			}
+			if _, err := h.raft.Propose(cmd); err != nil {
+				h.log.Info("housekeeping", "kind", cmd.Kind(), "err", err)
+				break
+			}
+		}
+	}
+}
+
+// prune deletes and releases what can be, as far as it comes in one round.
+func (h *Housekeeper) prune(ctx context.Context, walks retentionScans) error {
+	for range prunesPerRound {
+		cmd, more := h.planPrune(walks)
+		if len(cmd.Groups) == 0 || ctx.Err() != nil {
+			return nil
+		}
+		if _, err := h.raft.Propose(cmd); err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// moves carries groups on to the nodes that they should be on: a node that has taken in a group becomes a replica of it,
+// and a replica too many leaves once the others have what it had. A new replica may lack the last points: their wire
+// packs are on a quorum of the others.
+func (h *Housekeeper) moves() []meta.Command {
+	var cmds []meta.Command
+	h.raft.Read(func(s *meta.State) {
+		nodes := members.NodeIDs(s)
+		for _, g := range s.Groups() {
+			if len(cmds) == movesMax {
+				return
+			}
+			if p := h.move(s, g, nodes); p != nil {
+				cmds = append(cmds, p)
+			}
+		}
+	})
+	return cmds
+}
+
+func (h *Housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string) *meta.Assign {
+	if p := s.Relief(g.ID); p != nil {
+		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Assigned || h.reports.Stranded(s, g, p.After) > 0 {
+			return nil
+		}
+		return p
+	}
+	for _, name := range g.Joining {
+		if at := h.reports.Verified(nodes[name], g.ID); at >= g.Released && at+promotionLag >= g.Number {
+			return s.Promotion(g.ID, name)
+		}
+	}
+	return nil
+}
+
+// planPrune decides what can be deleted and released; more says that not all of that fitted the entry.
+func (h *Housekeeper) planPrune(walks retentionScans) (cmd *meta.Prune, more bool) {
+	cmd = &meta.Prune{}
+	budget := deletesPerEntry
+	h.raft.Read(func(s *meta.State) {
+		nodes := members.NodeIDs(s)
+		for _, g := range s.Groups() {
+			t := meta.PruneGroup{Group: g.ID}
+			if r := h.releasable(g, nodes); r > g.Released {
+				t.Release = r
+			}
+			t.Delete = walks.excess(s, g, budget, func(number uint64) bool { return h.reports.Shown(g.ID, number) })
+			budget -= len(t.Delete)
+			if t.Release > 0 || len(t.Delete) > 0 {
+				cmd.Groups = append(cmd.Groups, t)
+			}
+		}
+	})
+	return cmd, budget == 0
+}

@@ -1,0 +1,157 @@
+package points
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Bounds of the points in an answer, in bytes: for those who ask on, and for builds that take the answer for all there is.
+const (
+	pageBytesMax  = 1<<20 - 1<<12
+	wholeBytesMax = 8 << 20
+)
+
+// pagePointsMax bounds the points in an answer for those who ask on, brief as they may be: each is decoded while no entry is applied.
+const pagePointsMax = 1000
+
+// What an outline has.
+const (
+	outlinePoints = 500
+	outlineNames  = 40
+)
+
+// Points implements rpc.ProviderServer.
+func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.PointsReply, error) {
+	var only ident.GroupID
+	var err error
+	if len(r.GetGroup()) > 0 {
+		if only, err = rpc.ToGroup(r.GetGroup()); err != nil {
+			return nil, err
+		}
+	} else if r.GetBefore() != 0 || r.GetCalled() != "" {
+		return nil, fmt.Errorf("%w: points before a number, or by name or end, are those of a group", rpc.ErrBadRequest)
+	}
+	if len(r.GetCalled()) > chain.MaxNameSize {
+		return nil, fmt.Errorf("%w: name of %d bytes, at most %d", rpc.ErrBadRequest, len(r.GetCalled()), chain.MaxNameSize)
+	}
+	if err := s.raft.Consistent(ctx); err != nil {
+		return nil, err
+	}
+	groups := []ident.GroupID{only}
+	if len(r.GetGroup()) == 0 {
+		groups = groups[:0]
+		for _, g := range consensus.View(s.raft, (*meta.State).Groups) {
+			groups = append(groups, g.ID)
+		}
+	}
+	p := newPage(r)
+	for _, g := range groups {
+		verified := s.local.Verified(g)
+		if _, err := consensus.Try(s.raft, func(st *meta.State) (struct{}, error) { return struct{}{}, p.add(st, g, verified) }); err != nil {
+			return nil, err
+		}
+	}
+	return p.reply, nil
+}
+
+// page is an answer to a PointsRequest that is being made.
+type page struct {
+	request *rpc.PointsRequest
+	limit   int // points of a group; 0: as many as fit
+	left    int // bytes
+	reply   *rpc.PointsReply
+}
+
+func newPage(r *rpc.PointsRequest) *page {
+	if !r.GetPaged() {
+		return &page{request: r, limit: int(r.GetLimit()), left: wholeBytesMax, reply: &rpc.PointsReply{}}
+	}
+	limit := pagePointsMax
+	if r.GetLimit() != 0 {
+		limit = min(limit, int(r.GetLimit()))
+	}
+	return &page{request: r, limit: limit, left: pageBytesMax, reply: &rpc.PointsReply{}}
+}
+
+// add adds the points of a group that are asked for and fit, oldest first.
+func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
+	g, err := st.Group(id)
+	if err != nil {
+		return err
+	}
+	p.reply.Newest = g.Number
+	if p.request.GetCalled() != "" {
+		e, err := st.PointsOf(id).Called(p.request.GetCalled())
+		if errors.Is(err, rpc.ErrUnknown) {
+			return nil
+		}
+		if err == nil {
+			_, err = p.put(st, e, verified)
+		}
+		return err
+	}
+	if p.request.GetOutline() {
+		points, named := st.PointsOf(id).Outline(outlinePoints, outlineNames)
+		p.reply.Kept, p.reply.Named = uint64(g.Points), uint64(named)
+		for i := 0; i < len(points) && err == nil; i++ {
+			_, err = p.put(st, points[i], verified)
+		}
+		return err
+	}
+	first := len(p.reply.Points)
+	var failed error
+	st.PointsOf(id).Back(p.request.GetBefore(), func(e meta.Entry) bool {
+		if p.limit > 0 && len(p.reply.Points)-first == p.limit {
+			p.reply.More = true
+			return false
+		}
+		var fits bool
+		fits, failed = p.put(st, e, verified)
+		return fits && failed == nil
+	})
+	slices.Reverse(p.reply.Points[first:])
+	return failed
+}
+
+// put adds a point if it fits. The first one always does: a point has at most some thousand volumes.
+func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, err error) {
+	info, err := fromEntry(e)
+	if err != nil {
+		return false, err
+	}
+	info.Verified = e.Number <= verified
+	info.LockedSeconds = uint64(st.PointsOf(e.Point.Group).LockedFor(e.Number).Seconds())
+	if p.request.GetBrief() {
+		info.Volumes = nil
+	}
+	size := proto.Size(info) + 8 // with its tag and length
+	if size > p.left && len(p.reply.Points) > 0 {
+		p.reply.More = true
+		return false, nil
+	}
+	p.left -= size
+	p.reply.Points = append(p.reply.Points, info)
+	return true, nil
+}
+
+func fromEntry(e meta.Entry) (*rpc.PointInfo, error) {
+	c, err := e.Commit()
+	if err != nil {
+		return nil, fmt.Errorf("point %s: %w", e.Point, err)
+	}
+	return &rpc.PointInfo{
+		Point: rpc.FromPoint(e.Point), Number: e.Number, Name: e.Name, Time: e.Time,
+		Volumes: convert.FromVolumes(c.Volumes), PackBytes: uint64(c.PackBytes()),
+	}, nil
+}

@@ -1,0 +1,177 @@
+package points
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Verifier returns the number of the newest point of a group that this node has verified.
+type Verifier interface {
+	Verified(group ident.GroupID) uint64
+}
+
+// PointService lists, names, pins and deletes points, and sets the rules that keep them. All of that is in the State.
+type PointService struct {
+	raft    *consensus.Server
+	reports *members.Reports
+	levels  *members.Levels
+	local   Verifier
+}
+
+// NewPointService returns a new PointService.
+func NewPointService(raft *consensus.Server, reports *members.Reports, levels *members.Levels, local Verifier) *PointService {
+	return &PointService{raft: raft, reports: reports, levels: levels, local: local}
+}
+
+// NamePoint implements rpc.ProviderServer.
+func (s *PointService) NamePoint(ctx context.Context, r *rpc.NamePointRequest) (*rpc.NamePointReply, error) {
+	p, err := convert.ToPoint(r.GetPoint())
+	if err != nil {
+		return nil, err
+	}
+	if len(r.GetName()) > chain.MaxNameSize {
+		return nil, fmt.Errorf("%w: name of %d bytes, at most %d", rpc.ErrBadRequest, len(r.GetName()), chain.MaxNameSize)
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	_, err = s.raft.Propose(&meta.NamePoint{Point: p, Name: r.GetName()})
+	return &rpc.NamePointReply{}, err
+}
+
+// DeletePoints implements rpc.ProviderServer.
+func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequest) (*rpc.DeletePointsReply, error) {
+	if len(r.GetPoints()) > deletesMax {
+		return nil, fmt.Errorf("%w: %d points, at most %d at once", rpc.ErrBadRequest, len(r.GetPoints()), deletesMax)
+	}
+	cmd := &meta.DeletePoints{}
+	for _, m := range r.GetPoints() {
+		p, err := convert.ToPoint(m)
+		if err != nil {
+			return nil, err
+		}
+		cmd.Points = append(cmd.Points, p)
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	for _, p := range cmd.Points {
+		number := consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
+		if s.reports.Shown(p.Group, number) {
+			return nil, fmt.Errorf("%w: a disk shows point %s", rpc.ErrInUse, p)
+		}
+	}
+	done, err := s.raft.Propose(cmd)
+	return &rpc.DeletePointsReply{Deleted: uint64(len(done.Forgotten))}, err
+}
+
+// SetRetention implements rpc.ProviderServer.
+func (s *PointService) SetRetention(ctx context.Context, r *rpc.SetRetentionRequest) (*rpc.SetRetentionReply, error) {
+	group, err := rpc.ToGroup(r.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	_, err = s.raft.Propose(&meta.SetRetention{Group: group, KeepLast: r.GetKeepLast()})
+	return &rpc.SetRetentionReply{}, err
+}
+
+// SetRule implements rpc.PointsServer.
+func (s *PointService) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc.SetRuleReply, error) {
+	group, err := rpc.ToGroup(r.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	cmd := meta.SetRule{Group: group, Rule: toRetention(r.GetRule())}
+	if cmd.Rule.Minutely == 0 {
+		_, err = s.raft.Propose(&cmd)
+	} else if err = s.levels.RequireInForce(ctx, members.LevelLocks); err == nil {
+		_, err = s.raft.Propose(&meta.SetMinuteRule{SetRule: cmd})
+	}
+	return &rpc.SetRuleReply{}, err
+}
+
+// Rule implements rpc.PointsServer.
+func (s *PointService) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleReply, error) {
+	group, err := rpc.ToGroup(r.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.raft.Consistent(ctx); err != nil {
+		return nil, err
+	}
+	rule, drops := consensus.Try(s.raft, func(st *meta.State) (meta.Rule, []uint64) {
+		rule := st.RuleOf(group)
+		if r.GetInstead() != nil {
+			rule = toRetention(r.GetInstead())
+		}
+		return rule, st.ExcessBy(group, rule, math.MaxInt, s.diskShows(group))
+	})
+	listed := min(len(drops), deletesMax)
+	return &rpc.RuleReply{Rule: convert.FromRetention(rule), Drops: drops[:listed], Unlisted: uint64(len(drops) - listed)}, nil
+}
+
+// diskShows reports of points of a group whether a disk shows them, as far as is known.
+func (s *PointService) diskShows(group ident.GroupID) func(number uint64) bool {
+	return func(number uint64) bool { return s.reports.Shown(group, number) }
+}
+
+func toRetention(m *rpc.RetentionRule) meta.Rule {
+	return meta.Rule{Last: m.GetLast(), Minutely: m.GetMinutely(), Hourly: m.GetHourly(), Daily: m.GetDaily(), Weekly: m.GetWeekly(),
+		Monthly: m.GetMonthly(), Yearly: m.GetYearly()}
+}
+
+// Together implements rpc.PointsServer.
+func (s *PointService) Together(ctx context.Context, r *rpc.TogetherRequest) (*rpc.TogetherReply, error) {
+	p, err := convert.ToPoint(r.GetPoint())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.raft.Consistent(ctx); err != nil {
+		return nil, err
+	}
+	groups, err := consensus.Try(s.raft, func(st *meta.State) ([][]byte, error) { return together(st, p) })
+	return &rpc.TogetherReply{Groups: groups}, err
+}
+
+// together lists the other groups with a point of p's name that was sealed with p's time. Gateways choose both, so only groups count of
+// which one gateway has had both.
+func together(st *meta.State, p ident.Point) (groups [][]byte, err error) {
+	own, err := st.Group(p.Group)
+	if err != nil {
+		return nil, err
+	}
+	e, err := st.Find(p)
+	if err != nil || e.Name == "" {
+		return nil, err
+	}
+	sealed, err := e.Commit()
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range st.Groups() {
+		if g.ID == own.ID || g.GatewayName != own.GatewayName && !st.HasOwned(g.ID, own.GatewayName) && !st.HasOwned(own.ID, g.GatewayName) {
+			continue
+		}
+		if o, err := st.PointsOf(g.ID).Called(e.Name); err == nil {
+			if c, err := o.Commit(); err == nil && c.Time == sealed.Time && c.Name == sealed.Name {
+				groups = append(groups, g.ID.UUID[:])
+			}
+		}
+	}
+	return groups, nil
+}

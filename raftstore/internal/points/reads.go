@@ -1,0 +1,197 @@
+package points
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/internal/store"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// Limits of what one call may ask for.
+const (
+	readBytesMax   = 4 << 20
+	leavesMax      = 1 << 18
+	deletesMax     = 1 << 14
+	extentBytesMax = 1 << 40
+	extentsMax     = 1 << 19 // of an answer
+	extentsStep    = 16 << 30
+)
+
+// Copies is the part of the node's local copies that opens points for reading.
+type Copies interface {
+	Point(p ident.Point) (store.PointReader, error)
+}
+
+// ReadService reads points: from this node's copies, else from another replica. It changes nothing.
+type ReadService struct {
+	raft   *consensus.Server
+	copies Copies
+	remote *store.RemoteReplicas
+	log    *slog.Logger
+}
+
+// NewReadService returns a new ReadService.
+func NewReadService(raft *consensus.Server, copies Copies, remote *store.RemoteReplicas, log *slog.Logger) *ReadService {
+	return &ReadService{raft: raft, copies: copies, remote: remote, log: log}
+}
+
+// ReadPoint implements rpc.ProviderServer.
+func (s *ReadService) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest) (*rpc.ReadPointReply, error) {
+	v, err := convert.ToVolume(r.GetVolume())
+	if err != nil {
+		return nil, err
+	}
+	if r.GetOffset() < 0 || r.GetLength() > readBytesMax {
+		return nil, fmt.Errorf("%w: %d bytes at %d, at most %d", rpc.ErrBadRequest, r.GetLength(), r.GetOffset(), readBytesMax)
+	}
+	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.ReadPointReply, error) {
+		b := make([]byte, r.GetLength())
+		err := rd.ReadAt(v, b, r.GetOffset())
+		return &rpc.ReadPointReply{Data: b}, err
+	}, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ReadPointReply, error) {
+		return c.ReadPoint(ctx, r)
+	})
+}
+
+// PointExtents implements rpc.ProviderServer.
+func (s *ReadService) PointExtents(ctx context.Context, r *rpc.PointExtentsRequest) (*rpc.PointExtentsReply, error) {
+	v, err := convert.ToVolume(r.GetVolume())
+	if err != nil {
+		return nil, err
+	}
+	if r.GetOffset() < 0 || r.GetLength() < 0 || r.GetLength() > extentBytesMax {
+		return nil, fmt.Errorf("%w: %d bytes at %d", rpc.ErrBadRequest, r.GetLength(), r.GetOffset())
+	}
+	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.PointExtentsReply, error) {
+		l, err := extentsOf(rd, v, r.GetOffset(), r.GetLength(), int(r.GetLimit()))
+		return &rpc.PointExtentsReply{Extents: convert.FromExtents(l)}, err
+	}, func(ctx context.Context, c rpc.ProviderClient) (*rpc.PointExtentsReply, error) {
+		return c.PointExtents(ctx, r)
+	})
+}
+
+// extentsOf describes a range by at most limit extents, the last of which is called data when there would be more. It looks at no more
+// than it describes.
+func extentsOf(rd store.PointReader, v ident.VolumeID, off, n int64, limit int) ([]target.Extent, error) {
+	if limit <= 0 || limit > extentsMax {
+		limit = extentsMax
+	}
+	var out []target.Extent
+	for end := off + n; off < end && len(out) <= limit; off += extentsStep {
+		list, err := rd.Extents(v, off, min(extentsStep, end-off))
+		if err != nil {
+			return nil, err
+		}
+		if last := len(out) - 1; last >= 0 && len(list) > 0 && out[last].Kind == list[0].Kind {
+			out[last].Len += list[0].Len
+			list = list[1:]
+		}
+		if out = append(out, list...); len(out) > limit || len(out) == limit && off+extentsStep < end {
+			last := &out[limit-1]
+			last.Len, last.Kind = end-last.Off, target.Data
+			return out[:limit], nil
+		}
+	}
+	return out, nil
+}
+
+// Leaves implements rpc.ProviderServer.
+func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.LeavesReply, error) {
+	v, err := convert.ToVolume(r.GetVolume())
+	if err != nil {
+		return nil, err
+	}
+	if r.GetCount() > leavesMax || r.GetFirst() > 1<<50 {
+		return nil, fmt.Errorf("%w: %d leaves at %d, at most %d", rpc.ErrBadRequest, r.GetCount(), r.GetFirst(), leavesMax)
+	}
+	var failed error // of reading the bytes here, which another replica's bytes must not hide
+	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.LeavesReply, error) {
+		leavesOf := rd.Leaves
+		if r.GetRead() {
+			leavesOf = func(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+				return readLeaves(ctx, rd, v, first, count)
+			}
+		}
+		l, err := leavesOf(v, r.GetFirst(), int(r.GetCount()))
+		if r.GetRead() {
+			failed = err
+		}
+		b := make([]byte, 0, 8*len(l))
+		for _, x := range l {
+			b = binary.LittleEndian.AppendUint64(b, uint64(x))
+		}
+		return &rpc.LeavesReply{Leaves: b}, err
+	}, func(ctx context.Context, c rpc.ProviderClient) (*rpc.LeavesReply, error) {
+		if failed != nil {
+			return nil, failed
+		}
+		return c.Leaves(ctx, r)
+	})
+}
+
+// readStep is how many blocks readLeaves reads at a time.
+const readStep = 256
+
+// readLeaves hashes the bytes that are stored for count blocks, the last of which may be short.
+func readLeaves(ctx context.Context, rd store.PointReader, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	d, err := rd.Device(v)
+	if err != nil {
+		return nil, err
+	}
+	off, size := int64(first)*leaf.BlockSize, d.Size()
+	if err := target.CheckRange(off, max(0, min(int64(count)*leaf.BlockSize, size-off)), size); err != nil {
+		return nil, err
+	}
+	out := make([]leaf.Leaf, 0, count)
+	buf := make([]byte, min(count, readStep)*leaf.BlockSize)
+	for len(out) < count && off < size {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		p := buf[:min(int64(len(buf)), int64(count-len(out))*leaf.BlockSize, size-off)]
+		if err := rd.ReadAt(v, p, off); err != nil {
+			return nil, err
+		}
+		off += int64(len(p))
+		for ; len(p) > 0; p = p[min(leaf.BlockSize, len(p)):] {
+			out = append(out, leaf.Of(p[:min(leaf.BlockSize, len(p))]))
+		}
+	}
+	return out, nil
+}
+
+// serveAt answers a call about a point from the copy at this node, or passes it on to the group's replicas one after
+// the other. A call that was passed on is not passed on again.
+func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here func(store.PointReader) (Rep, error),
+	there func(context.Context, rpc.ProviderClient) (Rep, error),
+) (Rep, error) {
+	var none Rep
+	p, err := convert.ToPoint(m)
+	if err != nil {
+		return none, err
+	}
+	rd, err := s.copies.Point(p)
+	if err == nil {
+		var rep Rep
+		if rep, err = here(rd); err == nil {
+			return rep, nil
+		}
+		if port.Forwarded(ctx) || !errors.Is(convert.Translate(err), rpc.ErrDamaged) {
+			return none, err
+		}
+		s.log.Error("copy of a point can not be read, asking another replica", "point", p, "err", err)
+	} else if port.Forwarded(ctx) {
+		return none, err
+	}
+	return store.AskReplicas(ctx, s.remote, p, err, there)
+}

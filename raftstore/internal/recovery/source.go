@@ -1,0 +1,106 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/internal/cloud"
+	"github.com/weirstor/weir/raftstore/internal/store"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica"
+)
+
+// Source is what is left of a node that does not run: its store packs, and what the bucket tells.
+type Source struct {
+	opt       replica.Options
+	manifests *manifests // nil: there is no bucket
+}
+
+// Open opens the key ring in dataDir, and reads the manifests if b is enabled. The caller must hold the lock of dataDir.
+func Open(ctx context.Context, dataDir string, f consensus.FolderIdentity, e store.Encryption, b cloud.Config, log *slog.Logger) (*Source, error) {
+	ring, err := store.OpenKeys(ctx, filepath.Join(dataDir, "keys"), e, log)
+	if err != nil {
+		return nil, err
+	}
+	r := &Source{opt: replica.Options{Dir: filepath.Join(dataDir, "replica"), Keys: ring, Logger: log}}
+	if !b.Enabled() {
+		return r, nil
+	}
+	via, err := b.Connect(f, nil, log)
+	if err == nil {
+		r.manifests, err = openManifests(ctx, via, ring, log)
+	}
+	return r, err
+}
+
+// States returns one State for each group that the bucket has a readable manifest of.
+func (r *Source) States() []*meta.State {
+	if r.manifests == nil {
+		return nil
+	}
+	return r.manifests.states
+}
+
+// Close releases the manifests.
+func (r *Source) Close() {
+	if r.manifests != nil {
+		r.manifests.close()
+	}
+}
+
+// RebuildIndex makes the index anew; see replica.RebuildIndex for again.
+func (r *Source) RebuildIndex(ctx context.Context, again bool, report func(done, of int64)) (index.Rebuilt, error) {
+	if r.manifests == nil {
+		return replica.RebuildIndex(ctx, r.opt, nil, again, report)
+	}
+	out, err := replica.RebuildIndex(ctx, r.opt, r.manifests.index, again, report)
+	out.Damaged = append(out.Damaged, r.manifests.unreadable...)
+	return out, err
+}
+
+// State is what the node goes on with: the points that its index has.
+func (r *Source) State(ctx context.Context, left *meta.Remnant) (*meta.State, error) {
+	left.Objects = map[uint32]bool{}
+	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: r.opt.Logger})
+	if err != nil {
+		return nil, err
+	}
+	left.Points, err = survivingPoints(db)
+	for no, u := range db.Packs.All() {
+		if storepack.IsShared(no) && u.Live > 0 {
+			left.Objects[no&^storepack.Shared] = true
+		}
+	}
+	if err = errors.Join(err, db.Close()); err != nil {
+		return nil, err
+	}
+	if r.manifests != nil {
+		left.Told, left.Bucket = r.manifests.states, ident.NewUUID()
+		// From here on nodes of the old cluster, should one still run, find a bucket that is not theirs.
+		if err := r.manifests.bucket.Rename(ctx, left.Bucket); err != nil {
+			return nil, err
+		}
+	}
+	return left.State()
+}
+
+func survivingPoints(db *index.DB) ([]meta.LeftPoint, error) {
+	groups, err := db.Points.Groups()
+	var out []meta.LeftPoint
+	for _, g := range groups {
+		err = errors.Join(err, db.Points.Numbers(g, func(number uint64, _ bool) error {
+			p, err := db.Points.Point(g, number)
+			if err == nil {
+				out = append(out, meta.LeftPoint{Group: g, Number: number, Commit: string(p.Commit)})
+			}
+			return err
+		}))
+	}
+	return out, err
+}

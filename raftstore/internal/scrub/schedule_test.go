@@ -1,0 +1,87 @@
+package scrub
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// TestScrubsAreDue follows the schedule of a node's scrubs over restarts, a scrub that was cut off, a clock that is set back, and a
+// file that can not be read.
+func TestScrubsAreDue(t *testing.T) {
+	path, log := filepath.Join(t.TempDir(), "scrubs"), slog.New(slog.DiscardHandler)
+	now := time.Unix(1e9, 0)
+	open := func() *schedule { return openSchedule(path, time.Hour, func() time.Time { return now }, log) }
+	s := open()
+	due := s.due
+	if due.Before(now) || due.After(now.Add(time.Hour)) {
+		t.Fatalf("the first is due at %v", due)
+	}
+	now = due.Add(-time.Nanosecond)
+	if open().isDue() {
+		t.Error("due before its time")
+	}
+	now = due
+	if s = open(); !s.isDue() {
+		t.Error("a restart has postponed it")
+	}
+	s.record(&rpc.NodeScrub{Node: "n", Ended: 7, Damages: []*rpc.Damage{{Offset: 4096, Length: 8192}}})
+	s.record(&rpc.NodeScrub{Node: "n", Ended: 8, Error: "cut off"})
+	if s = open(); s.isDue() || s.last().GetEnded() != 7 || s.last().GetDamages()[0].GetLength() != 8192 {
+		t.Errorf("after a scrub: due %v, last %v", s.due, s.last())
+	}
+	now = now.Add(-1000 * time.Hour)
+	if s.isDue() {
+		t.Error("due with a clock that was set back")
+	}
+	if now = now.Add(time.Hour); !s.isDue() {
+		t.Error("a clock that was set back keeps the node from scrubbing")
+	}
+	if err := os.WriteFile(path, []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if s = open(); s.last() != nil || s.isDue() {
+		t.Errorf("a file that is no record: due %v, last %v", s.due, s.last())
+	}
+	never := openSchedule(filepath.Join(t.TempDir(), "scrubs"), 0, time.Now, log)
+	if never.isDue() {
+		t.Error("due although it is switched off")
+	}
+}
+
+// TestScrubTurn: a scrub of the schedule gives way to one that is asked for, and to nobody else; what is asked for gives way to
+// nothing.
+func TestScrubTurn(t *testing.T) {
+	var turn slot
+	scheduled, yield := context.WithCancel(t.Context())
+	defer yield()
+	if !turn.acquireScheduled(yield) || turn.acquireScheduled(yield) {
+		t.Fatal("the schedule has the turn not once")
+	}
+	if scheduled.Err() != nil {
+		t.Fatal("it gives way to another of the schedule")
+	}
+	got := make(chan bool)
+	go func() { got <- turn.acquire(t.Context()) }()
+	<-scheduled.Done()
+	turn.release()
+	if !<-got {
+		t.Error("what is asked for is refused beside the schedule")
+	}
+	if turn.acquire(t.Context()) || turn.acquireScheduled(yield) {
+		t.Error("two scrubs at once")
+	}
+	turn.release()
+	stuck, stop := context.WithCancel(t.Context())
+	if !turn.acquireScheduled(stop) { // it does not end although it should
+		t.Fatal("the turn was not given back")
+	}
+	if turn.acquire(stuck) {
+		t.Error("a second scrub beside one that has not ended")
+	}
+}

@@ -1,0 +1,200 @@
+package scrub
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// Copies is the part of the node's local copies that checks and repairs stored content.
+type Copies interface {
+	Scrub(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
+	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
+	Mend(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
+}
+
+// Service has stored content checked and mended. It guards the turn of the one scrub at a time, and the outcome of the last.
+type Service struct {
+	ctx    context.Context // ends with the node
+	raft   *consensus.Server
+	peers  *port.Peers
+	copies Copies
+	now    func() time.Time
+	log    *slog.Logger
+
+	slot     slot
+	schedule *schedule
+}
+
+// New returns a Service that keeps its schedule and its last result in the file at path. every is the interval between
+// scheduled scrubs; 0 turns them off.
+func New(ctx context.Context, raft *consensus.Server, peers *port.Peers, copies Copies, path string, every time.Duration,
+	now func() time.Time, log *slog.Logger,
+) *Service {
+	return &Service{
+		ctx: ctx, raft: raft, peers: peers, copies: copies, now: now, log: log, schedule: openSchedule(path, every, now, log),
+	}
+}
+
+// Scrub implements rpc.PointsServer.
+func (s *Service) Scrub(ctx context.Context, r *rpc.ScrubRequest) (*rpc.ScrubReply, error) {
+	if r.GetBytesPerSecond() > math.MaxInt64 {
+		return nil, fmt.Errorf("%w: %d bytes per second", rpc.ErrBadRequest, r.GetBytesPerSecond())
+	}
+	if !s.slot.acquire(ctx) {
+		return nil, fmt.Errorf("%w: node %s is scrubbing already; wait until that scrub has ended", rpc.ErrInUse, s.raft.Name())
+	}
+	defer s.slot.release()
+	if !r.GetEverywhere() || port.Forwarded(ctx) {
+		return &rpc.ScrubReply{Nodes: []*rpc.NodeScrub{s.scrub(ctx, int64(r.GetBytesPerSecond()))}}, nil
+	}
+	return s.ofAllNodes(ctx, func(node meta.Node) *rpc.NodeScrub { return s.scrubNode(ctx, node, r) })
+}
+
+// ofAllNodes asks for a scrub of each node at once.
+func (s *Service) ofAllNodes(ctx context.Context, of func(meta.Node) *rpc.NodeScrub) (*rpc.ScrubReply, error) {
+	nodes := s.raft.Nodes()
+	out := make([]*rpc.NodeScrub, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		wg.Go(func() { out[i] = of(node) })
+	}
+	wg.Wait()
+	return &rpc.ScrubReply{Nodes: out}, ctx.Err()
+}
+
+// Scrubbed implements rpc.PointsServer.
+func (s *Service) Scrubbed(ctx context.Context, r *rpc.ScrubbedRequest) (*rpc.ScrubReply, error) {
+	if !r.GetEverywhere() || port.Forwarded(ctx) {
+		return &rpc.ScrubReply{Nodes: []*rpc.NodeScrub{s.lastScrub()}}, nil
+	}
+	return s.ofAllNodes(ctx, func(node meta.Node) *rpc.NodeScrub {
+		if node.ID == s.raft.ID() {
+			return s.lastScrub()
+		}
+		reply, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.ScrubReply, error) {
+			return rpc.NewPointsClient(cc).Scrubbed(ctx, &rpc.ScrubbedRequest{})
+		})
+		return singleResult(node, reply, err)
+	})
+}
+
+// lastScrub is what the last scrub of this node has found.
+func (s *Service) lastScrub() *rpc.NodeScrub {
+	if last := s.schedule.last(); last != nil {
+		return last
+	}
+	return &rpc.NodeScrub{Node: s.raft.Name()}
+}
+
+// singleResult is what a node has answered about itself; one that could not be asked is told as such.
+func singleResult(node meta.Node, reply *rpc.ScrubReply, err error) *rpc.NodeScrub {
+	if err == nil && len(reply.GetNodes()) == 1 {
+		return reply.GetNodes()[0]
+	}
+	return &rpc.NodeScrub{Node: node.Name, Error: fmt.Sprintf("can not be asked: %v", err)}
+}
+
+// scrubNode scrubs one node of the cluster; one that can not be reached is reported as such.
+func (s *Service) scrubNode(ctx context.Context, node meta.Node, r *rpc.ScrubRequest) *rpc.NodeScrub {
+	if node.ID == s.raft.ID() {
+		return s.scrub(ctx, int64(r.GetBytesPerSecond()))
+	}
+	reply, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.ScrubReply, error) {
+		return rpc.NewPointsClient(cc).Scrub(ctx, &rpc.ScrubRequest{BytesPerSecond: r.GetBytesPerSecond()})
+	})
+	return singleResult(node, reply, err)
+}
+
+// scrub scrubs this node, and keeps what that has found.
+func (s *Service) scrub(ctx context.Context, bytesPerSecond int64) *rpc.NodeScrub {
+	rep, err := s.copies.Scrub(ctx, bytesPerSecond)
+	return s.finish(ctx, rep, err)
+}
+
+// finish tells what a scrub of this node has found, and keeps it unless the scrub was cut off: what was due then still is.
+func (s *Service) finish(ctx context.Context, rep replica.ScrubReport, err error) *rpc.NodeScrub {
+	out := &rpc.NodeScrub{Node: s.raft.Name(), Packs: uint64(rep.Packs), Bytes: uint64(rep.Bytes), Omitted: uint64(rep.Omitted),
+		Repaired: uint64(rep.Repaired), Ended: s.now().UnixNano()}
+	if err != nil {
+		out.Error = err.Error()
+	} else if n := len(rep.Locked); n > 0 {
+		out.Error = fmt.Sprintf("%d packs or frames are encrypted with keys that are missing, and were not checked: %v", n, rep.Locked[0])
+	}
+	for _, d := range rep.Damages {
+		m := s.fromDamage(d)
+		out.Damages = append(out.Damages, m)
+		s.log.Error("scrub: stored content is damaged", "volume", m.VolumeName, "offset", d.Off, "length", d.Len, "points", len(d.Points), "err", d.Err)
+	}
+	if ctx.Err() == nil {
+		s.schedule.record(out)
+	}
+	return out
+}
+
+func (s *Service) fromDamage(d replica.Damage) *rpc.Damage {
+	m := &rpc.Damage{Group: d.Group.UUID[:], Volume: d.Volume.UUID[:], VolumeName: s.volumeName(d), Offset: d.Off, Length: d.Len,
+		Error: d.Err.Error()}
+	for _, p := range d.Points {
+		m.Ends = append(m.Ends, uint64(p.End))
+	}
+	return m
+}
+
+// volumeName returns the name that the volume had at the newest of the points.
+func (s *Service) volumeName(d replica.Damage) string {
+	if len(d.Points) == 0 {
+		return ""
+	}
+	e, err := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, error) { return st.Find(d.Points[len(d.Points)-1]) })
+	if err != nil {
+		return ""
+	}
+	return nameAt(e, d.Volume)
+}
+
+func nameAt(e meta.Entry, id ident.VolumeID) string {
+	c, err := e.Commit()
+	if err != nil {
+		return ""
+	}
+	for _, v := range c.Volumes {
+		if v.Volume == id {
+			return v.Name
+		}
+	}
+	return ""
+}
+
+// RunSchedule has this node scrub itself when it is time: what is on its own disk.
+func (s *Service) RunSchedule() {
+	look := min(max(s.schedule.every/4, checkIntervalMin), checkIntervalMax)
+	for s.schedule.every > 0 && backoff.Sleep(s.ctx, look) == nil {
+		ctx, yield := context.WithCancel(s.ctx)
+		if !s.schedule.isDue() || !s.slot.acquireScheduled(yield) {
+			yield()
+			continue
+		}
+		rep, err := s.copies.ScrubLocal(ctx, scrubRate)
+		r := s.finish(ctx, rep, err)
+		s.slot.release()
+		if ctx.Err() == nil {
+			s.log.Info("scrubbed by schedule", "packs", r.GetPacks(), "bytes", r.GetBytes(), "damages", len(r.GetDamages()),
+				"repaired", r.GetRepaired(), "err", r.GetError())
+		}
+		yield()
+	}
+}

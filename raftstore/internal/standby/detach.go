@@ -1,0 +1,108 @@
+package standby
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// RemoveDisk implements rpc.ProviderServer.
+func (s *DiskService) RemoveDisk(ctx context.Context, r *rpc.RemoveDiskRequest) (*rpc.RemoveDiskReply, error) {
+	id, err := rpc.ToUUID(r.GetId())
+	if err != nil {
+		return nil, fmt.Errorf("disk: %w", err)
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	d, there := consensus.Try(s.raft, func(st *meta.State) (meta.Disk, bool) { return st.Disks.Get(id) })
+	if was := r.GetWas(); !there && was != nil {
+		return &rpc.RemoveDiskReply{Still: s.awaitDetached(ctx, meta.Disk{ID: id, Node: was.GetNode(), Place: was.GetPlace()}, true)}, nil
+	}
+	if there && !r.GetForce() {
+		if m, err := s.diskAt(ctx, d); err == nil && m.GetDoubted() {
+			return nil, fmt.Errorf("%w: disk %s may not hold the point that it showed: its file was gone or exchanged, or somebody else has written to it; "+
+				"it can be detached when it is clean again%s", rpc.ErrInUse, d.Place, reasonSuffix(m.GetError()))
+		}
+	}
+	if _, err := s.raft.Propose(&meta.RemoveDisk{ID: id}); err != nil {
+		return nil, err
+	}
+	return &rpc.RemoveDiskReply{Still: s.awaitDetached(ctx, d, false)}, nil
+}
+
+func reasonSuffix(why string) string {
+	if why == "" {
+		return ""
+	}
+	return ": " + why
+}
+
+// diskAt asks a disk's node what it knows of the disk; nil: nothing. The node looks at the disk before it answers.
+func (s *DiskService) diskAt(ctx context.Context, d meta.Disk) (*rpc.DiskStatus, error) {
+	if d.Node != s.raft.Name() {
+		list, err := s.disksAt(ctx, d.Node, d.Group)
+		return list[d.ID], err
+	}
+	for _, st := range s.copies.Disks() {
+		if st.Spec.ID == d.ID {
+			return diskStatus(d, map[ident.UUID]replica.DiskStatus{d.ID: st}), nil
+		}
+	}
+	return nil, nil
+}
+
+// detachPoll is between two looks whether a node has heard that a disk follows no more.
+const detachPoll = 50 * time.Millisecond
+
+// detachTimeout is how long a node that answers may take to let go of a disk: it finishes the change that is under way.
+const detachTimeout = 20 * time.Second
+
+// awaitDetached waits until the node of a disk that was removed has let go of it, and says why it may not have, or that it left the disk
+// between two points; again: that was said before. A node that was removed from the cluster writes no more.
+func (s *DiskService) awaitDetached(ctx context.Context, d meta.Disk, again bool) string {
+	if _, member := consensus.Try(s.raft, func(st *meta.State) (meta.Node, bool) { return st.Members.Named(d.Node) }); !member {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, detachTimeout)
+	defer cancel()
+	silent, heard := time.Now().Add(port.PeerStatusTimeout), false
+	for {
+		m, err := s.diskAt(ctx, d)
+		switch {
+		case err == nil && m == nil:
+			return ""
+		case m.GetState() == string(disk.Detached) && again:
+			return ""
+		case m.GetState() == string(disk.Detached):
+			return "it shows no point: " + m.GetError()
+		}
+		heard = heard || err == nil
+		if !heard && time.Now().After(silent) || backoff.Sleep(ctx, detachPoll) != nil {
+			return fmt.Sprintf("node %s has not answered that it let go of it: it may go on writing to %s until it does", d.Node, d.Place)
+		}
+	}
+}
+
+// detachingDisks are those of this node that follow no more and that it has not let go yet, or has left between two points.
+func (s *DiskService) detachingDisks(follow []meta.Disk, own map[ident.UUID]replica.DiskStatus) []*rpc.DiskStatus {
+	var out []*rpc.DiskStatus
+	for id, st := range own {
+		if !slices.ContainsFunc(follow, func(d meta.Disk) bool { return d.ID == id }) {
+			spec := st.Spec
+			d := meta.Disk{ID: id, Group: spec.Group, Volume: spec.Volume, Node: s.raft.Name(), Kind: string(spec.Kind), Place: spec.Place, Policy: string(spec.Policy)}
+			out = append(out, diskStatus(d, own))
+		}
+	}
+	return out
+}

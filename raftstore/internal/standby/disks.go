@@ -1,0 +1,325 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/internal/watch"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Copies is the part of the node's local copies that writes to standby disks.
+type Copies interface {
+	Disks() []replica.DiskStatus
+	WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error
+	VerifyDisk(ctx context.Context, id ident.UUID) (replica.Report, error)
+	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.Report, known bool, err error)
+	RepairDisk(ctx context.Context, id ident.UUID) (disk.Repair, error)
+}
+
+// DiskService answers for standby disks. Which there are is in the State; how one is doing only its node's copies know.
+type DiskService struct {
+	levels *members.Levels
+	raft   *consensus.Server
+	peers  *port.Peers
+	copies Copies
+	log    *slog.Logger
+
+	editions watch.Editions[*rpc.DiskStatus]
+}
+
+// New returns a new DiskService.
+func New(raft *consensus.Server, levels *members.Levels, peers *port.Peers, copies Copies, log *slog.Logger) *DiskService {
+	return &DiskService{raft: raft, levels: levels, peers: peers, copies: copies, log: log}
+}
+
+// AddDisk implements rpc.ProviderServer.
+func (s *DiskService) AddDisk(ctx context.Context, r *rpc.AddDiskRequest) (*rpc.AddDiskReply, error) {
+	d, err := toDisk(r.GetDisk())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	if d.ID.IsZero() {
+		d.ID = ident.NewUUID()
+	}
+	if d.Node == "" {
+		d.Node = s.raft.Name()
+	}
+	if err := errors.Join(convert.DiskSpec(d).Valid(), disk.CheckName(d.Place)); err != nil {
+		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	}
+	_, err = s.raft.Propose(&meta.AddDisk{Disk: d})
+	return &rpc.AddDiskReply{Disk: fromDisk(d)}, err
+}
+
+// Disks implements rpc.ProviderServer: which disks there are the agreed list says, what state they are in their nodes.
+// Passed on by a node, it answers for this node's disks only. While nobody leads, it answers by the list that this node
+// knows.
+func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.DisksReply, error) {
+	var group ident.GroupID
+	if len(r.GetGroup()) > 0 {
+		var err error
+		if group, err = rpc.ToGroup(r.GetGroup()); err != nil {
+			return nil, err
+		}
+	}
+	if !port.Forwarded(ctx) {
+		var elsewhere *rpc.NotLeader
+		if err := s.raft.Consistent(ctx); err != nil && (!errors.As(err, &elsewhere) || elsewhere.Address != "") {
+			return nil, err
+		}
+	}
+	var disks []meta.Disk
+	others := make(map[string]bool)
+	for _, d := range consensus.View(s.raft, func(st *meta.State) []meta.Disk { return st.Disks.All() }) {
+		if !group.IsZero() && d.Group != group || port.Forwarded(ctx) && d.Node != s.raft.Name() {
+			continue
+		}
+		disks = append(disks, d)
+		if d.Node != s.raft.Name() {
+			others[d.Node] = true
+		}
+	}
+	own := make(map[ident.UUID]replica.DiskStatus)
+	for _, d := range s.copies.Disks() {
+		own[d.Spec.ID] = d
+	}
+	told := s.remoteDisks(ctx, others, group)
+	reply := &rpc.DisksReply{}
+	if port.Forwarded(ctx) {
+		reply.Disks = s.detachingDisks(disks, own)
+	}
+	for _, d := range disks {
+		if d.Node == s.raft.Name() {
+			reply.Disks = append(reply.Disks, diskStatus(d, own))
+		} else {
+			reply.Disks = append(reply.Disks, told[d.Node].status(d))
+		}
+	}
+	if r.GetWatch() {
+		s.keepChanged(port.Caller(ctx).Key.Bearer, r.GetSince(), reply)
+	}
+	return reply, nil
+}
+
+// keepChanged takes the disks out of an answer that its caller knows as they are.
+func (s *DiskService) keepChanged(who meta.Bearer, since uint64, r *rpc.DisksReply) {
+	if who.Role == rights.Gateway { // an edition has only what its caller gets to see
+		s.raft.Read(func(st *meta.State) { rights.Narrow(st, who, r) })
+	}
+	r.Disks, r.Edition, r.Changes = s.editions.Next(who, since, r.Disks, func(d *rpc.DiskStatus) ([]byte, proto.Message) {
+		return d.GetDisk().GetId(), d
+	})
+}
+
+func diskStatus(d meta.Disk, own map[ident.UUID]replica.DiskStatus) *rpc.DiskStatus {
+	m := &rpc.DiskStatus{Disk: fromDisk(d), State: string(disk.Fresh)}
+	if st, ok := own[d.ID]; ok {
+		m.State, m.Point = string(st.State), rpc.FromPoint(st.Point)
+		m.Conflicts, m.AppliedBytes = convert.FromExtents(st.Conflicts), uint64(max(0, st.AppliedBytes))
+		m.ChangeBytes, m.ChangedBytes = uint64(max(0, st.ChangeBytes)), uint64(max(0, st.ChangedBytes))
+		m.LastChangeMs, m.Doubted = uint64(st.LastChange.Milliseconds()), st.Doubted
+		m.Opened = st.Opened
+		if !st.Compared.IsZero() {
+			m.ComparedTime = st.Compared.UnixNano()
+		}
+		if st.Err != nil {
+			m.Error = st.Err.Error()
+		}
+	}
+	return m
+}
+
+// errNoMember says that the node of a disk has left the cluster.
+var errNoMember = errors.New("not a member")
+
+// nodeDisks is what a node tells of its disks, or why it tells nothing.
+type nodeDisks struct {
+	disks map[ident.UUID]*rpc.DiskStatus
+	err   error
+}
+
+// status returns what the node tells of a disk: one that it does not know yet is new, and failed when it does not answer.
+func (n nodeDisks) status(d meta.Disk) *rpc.DiskStatus {
+	if errors.Is(n.err, errNoMember) {
+		n.err = fmt.Errorf("its node %s was removed; weir disk detach %s, then add a disk at another node", d.Node, d.ID)
+	}
+	if n.err != nil {
+		return &rpc.DiskStatus{Disk: fromDisk(d), State: string(disk.Failed), Error: n.err.Error()}
+	}
+	if m := n.disks[d.ID]; m != nil {
+		return m
+	}
+	return &rpc.DiskStatus{Disk: fromDisk(d), State: string(disk.Fresh)}
+}
+
+// remoteDisks asks the nodes called names for their disks.
+func (s *DiskService) remoteDisks(ctx context.Context, names map[string]bool, group ident.GroupID) map[string]nodeDisks {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	out := make(map[string]nodeDisks)
+	for name := range names {
+		wg.Go(func() {
+			l, err := s.disksAt(ctx, name, group)
+			mu.Lock()
+			defer mu.Unlock()
+			out[name] = nodeDisks{l, err}
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+func (s *DiskService) disksAt(ctx context.Context, name string, group ident.GroupID) (map[ident.UUID]*rpc.DiskStatus, error) {
+	node, err := s.raft.Node(name)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNoMember, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
+	defer cancel()
+	q := &rpc.DisksRequest{}
+	if !group.IsZero() {
+		q.Group = group.UUID[:]
+	}
+	r, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.DisksReply, error) {
+		return rpc.NewProviderClient(cc).Disks(ctx, q)
+	})
+	out := make(map[ident.UUID]*rpc.DiskStatus)
+	for _, m := range r.GetDisks() {
+		id, bad := rpc.ToUUID(m.GetDisk().GetId())
+		if bad != nil {
+			return nil, fmt.Errorf("disk of node %s: %w", name, bad)
+		}
+		out[id] = m
+	}
+	return out, err
+}
+
+// VerifyDisk implements rpc.ProviderServer. It is answered by the disk's node.
+func (s *DiskService) VerifyDisk(ctx context.Context, r *rpc.VerifyDiskRequest) (*rpc.VerifyDiskReply, error) {
+	return atDisk(ctx, s, r.GetId(), func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.VerifyDiskReply, error) {
+		return rpc.NewProviderClient(cc).VerifyDisk(ctx, r)
+	}, func(ctx context.Context, d meta.Disk) (*rpc.VerifyDiskReply, error) {
+		return s.verifyDisk(ctx, d, r.GetUnlessKnown())
+	})
+}
+
+// atDisk answers for a disk: with own when it is this node's, else by asking its node with ask, once.
+func atDisk[Rep any](ctx context.Context, s *DiskService, id []byte, ask func(context.Context, grpc.ClientConnInterface) (*Rep, error),
+	own func(context.Context, meta.Disk) (*Rep, error)) (*Rep, error) {
+	uuid, err := rpc.ToUUID(id)
+	if err != nil {
+		return nil, fmt.Errorf("disk: %w", err)
+	}
+	d, ok := consensus.Try(s.raft, func(st *meta.State) (meta.Disk, bool) { return st.Disks.Get(uuid) })
+	switch {
+	case !ok:
+		return nil, fmt.Errorf("%w: disk %s", rpc.ErrUnknown, uuid)
+	case d.Node == s.raft.Name():
+		return own(ctx, d)
+	case port.Forwarded(ctx):
+		return nil, fmt.Errorf("%w: disk %s is at node %s", rpc.ErrUnknown, uuid, d.Node)
+	}
+	node, err := s.raft.Node(d.Node)
+	if err != nil {
+		return nil, err
+	}
+	return port.Call(ctx, s.peers, node.Address, ask)
+}
+
+func (s *DiskService) verifyDisk(ctx context.Context, d meta.Disk, unlessKnown bool) (*rpc.VerifyDiskReply, error) {
+	var rep replica.Report
+	var known bool
+	var err error
+	if unlessKnown {
+		rep, known, err = s.copies.VerifyUnlessKnown(ctx, d.ID)
+	} else {
+		rep, err = s.copies.VerifyDisk(ctx, d.ID)
+	}
+	if err != nil && !errors.Is(err, replica.ErrMismatch) {
+		return nil, err
+	}
+	m := fromReport(rep)
+	m.Known = known
+	return m, nil
+}
+
+func fromReport(rep replica.Report) *rpc.VerifyDiskReply {
+	want, got := rep.StateWant.Bytes(), rep.StateGot.Bytes()
+	return &rpc.VerifyDiskReply{
+		Point: rpc.FromPoint(rep.Point), Blocks: rep.Blocks, Differences: convert.FromExtents(rep.Differences),
+		StateHashWant: want[:], StateHashGot: got[:],
+	}
+}
+
+// RepairDisk implements rpc.PointsServer. It is answered by the disk's node.
+func (s *DiskService) RepairDisk(ctx context.Context, r *rpc.VerifyDiskRequest) (*rpc.RepairDiskReply, error) {
+	return atDisk(ctx, s, r.GetId(), func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.RepairDiskReply, error) {
+		return rpc.NewPointsClient(cc).RepairDisk(ctx, r)
+	}, s.repairDisk)
+}
+
+func (s *DiskService) repairDisk(ctx context.Context, d meta.Disk) (*rpc.RepairDiskReply, error) {
+	rep, err := s.copies.RepairDisk(ctx, d.ID)
+	if err != nil {
+		return nil, err
+	}
+	out := &rpc.RepairDiskReply{Found: fromReport(rep.Found), Saved: rep.Saved}
+	if rep.After.Blocks > 0 {
+		out.After = fromReport(rep.After)
+	}
+	if n := rep.Found.Differing; n > 0 {
+		s.log.Warn("disk was repaired", "disk", d.ID, "place", d.Place, "point", rep.Found.Point, "blocks", n, "saved", rep.Saved)
+	}
+	return out, nil
+}
+
+func fromDisk(d meta.Disk) *rpc.Disk {
+	return &rpc.Disk{
+		Id: d.ID[:], Group: d.Group.UUID[:], Volume: d.Volume.UUID[:], VolumeName: d.VolumeName, Node: d.Node,
+		Kind: d.Kind, Place: d.Place, Policy: d.Policy,
+	}
+}
+
+// toDisk reads a disk; its ID and node may be missing.
+func toDisk(m *rpc.Disk) (meta.Disk, error) {
+	d := meta.Disk{
+		VolumeName: m.GetVolumeName(), Node: m.GetNode(), Kind: m.GetKind(), Place: m.GetPlace(), Policy: m.GetPolicy(),
+	}
+	for _, s := range []string{d.VolumeName, d.Node, d.Kind, d.Place, d.Policy} {
+		if err := meta.CheckText("field of a disk", s); err != nil {
+			return d, err
+		}
+	}
+	var err error
+	if d.Group, err = rpc.ToGroup(m.GetGroup()); err != nil {
+		return d, err
+	}
+	if d.Volume, err = convert.ToVolume(m.GetVolume()); err != nil {
+		return d, err
+	}
+	if len(m.GetId()) > 0 {
+		if d.ID, err = rpc.ToUUID(m.GetId()); err != nil {
+			return d, fmt.Errorf("disk: %w", err)
+		}
+	}
+	return d, nil
+}

@@ -1,0 +1,125 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/internal/cloud"
+	"github.com/weirstor/weir/raftstore/internal/store"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/replica"
+)
+
+// ReporterOptions configure a Reporter.
+type ReporterOptions struct {
+	DataDir      string
+	ReserveBytes int64         // space of the file system that packs leave free
+	OrphanAge    time.Duration // how long a wire pack must be unreferenced before it is reported; default 1 h
+	KeepLastSet  bool          // the node's configuration sets the number of points to keep
+}
+
+// Reporter tells the leader, and who asks for the status, what this node stores. It guards since when wire packs are strays.
+type Reporter struct {
+	raft     *consensus.Server
+	store    *store.Store
+	contacts *contact.Book
+	log      *slog.Logger
+	orphans  *orphanTracker
+	opt      ReporterOptions
+}
+
+// NewReporter returns a Reporter. st must be open before the first report.
+func NewReporter(raft *consensus.Server, st *store.Store, contacts *contact.Book, opt ReporterOptions, log *slog.Logger) *Reporter {
+	return &Reporter{raft: raft, contacts: contacts, opt: opt, log: log, store: st, orphans: newOrphanTracker()}
+}
+
+// Local is what this node tells the leader, or itself.
+func (rp *Reporter) Local() *peer.ReportReply {
+	used := rp.store.Usage()
+	index, _ := rp.raft.Applied()
+	r := &peer.ReportReply{AppliedIndex: index, Packs: uint64(used.WirePacks + used.Packs), PackBytes: uint64(used.WirePackBytes + used.PackBytes),
+		Level: members.Level, WireFormat: members.FormatMax, KeepLastSet: rp.opt.KeepLastSet}
+	r.DiskBytes, r.FreeBytes = store.DiskSpace(rp.opt.DataDir)
+	for _, id := range rp.orphanPacks() {
+		r.Strays = append(r.Strays, id[:])
+	}
+	rp.reportObjects(r)
+	rp.reportFaults(r)
+	r.Calls, r.ListenedMs = members.FromCalls(rp.contacts.Calls()), proto.Int64(rp.contacts.Listened().Milliseconds())
+	pins := make(map[ident.GroupID][]uint64)
+	for _, d := range rp.store.Copies.Disks() {
+		if d.Number > 0 {
+			pins[d.Spec.Group] = append(pins[d.Spec.Group], d.Number)
+		}
+	}
+	for _, g := range rp.store.Followed() {
+		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g)}
+		addLack(m, rp.store.Copies.Lack(g))
+		r.Groups = append(r.Groups, m)
+	}
+	return r
+}
+
+// reportedErrorMax bounds the characters of a group's error: a report has to fit one message.
+const reportedErrorMax = 500
+
+func addLack(m *peer.GroupReport, l replica.Lack) {
+	m.Pinned, m.Behind = append(m.Pinned, l.Needs...), uint64(l.Behind)
+	if l.Err != nil {
+		m.Error = fmt.Sprintf("%.*s", reportedErrorMax, strings.ReplaceAll(strings.ToValidUTF8(l.Err.Error(), "?"), "\n", "; "))
+	}
+	for _, gap := range l.Gaps {
+		m.Gaps = append(m.Gaps, &peer.Gap{First: gap.First, Last: gap.Last})
+	}
+}
+
+// Report implements peer.PeerServer.
+func (rp *Reporter) Report(_ context.Context, r *peer.ReportRequest) (*peer.ReportReply, error) {
+	rp.contacts.Merge(members.ToCalls(r.GetCalls()))
+	return rp.Local(), nil
+}
+
+// reportFaults adds what keeps this node from storing points to a report that has the room on its disk.
+func (rp *Reporter) reportFaults(r *peer.ReportReply) {
+	// Packs are refused that would reach into the reserve, so a disk that Weir has filled stops a little short of it.
+	reserve := uint64(max(rp.opt.ReserveBytes, 0))
+	r.Full = r.DiskBytes > 0 && r.FreeBytes <= reserve+reserve/16
+	if err := rp.store.BucketErr(); err != nil {
+		r.BucketError, r.BucketAdvice = strings.ToValidUTF8(err.Error(), "?"), cloud.Advice(err)
+	}
+}
+
+// reportObjects adds to a report which objects nothing here refers to.
+func (rp *Reporter) reportObjects(r *peer.ReportReply) {
+	if !rp.store.HasBucket() {
+		return
+	}
+	follows := map[ident.GroupID]bool{}
+	for _, g := range rp.store.Followed() {
+		follows[g] = true
+	}
+	u, err := rp.store.Copies.ObjectUse(func(g ident.GroupID) bool { return follows[g] }, members.ObjectsPerReport)
+	if err != nil {
+		rp.log.Error("use of objects of the bucket", "err", err)
+		return
+	}
+	r.DeadObjects, r.ConfirmedObjects, r.NeededObjects = numbers(u.Dead), numbers(u.Confirmed), numbers(u.Needed)
+}
+
+func numbers(packs []uint32) []uint32 {
+	out := make([]uint32, len(packs))
+	for i, no := range packs {
+		out[i] = no &^ storepack.Shared
+	}
+	return out
+}

@@ -1,0 +1,194 @@
+package status
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/internal/watch"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Copies is the part of the node's local copies that reports how far each group is ingested.
+type Copies interface {
+	Verified(group ident.GroupID) ident.Point
+	Err(group ident.GroupID) error
+}
+
+// Service describes the cluster, and notes what gateways say of themselves when they ask.
+type Service struct {
+	raft     *consensus.Server
+	reports  *members.Reports
+	copies   Copies
+	contacts *contact.Book
+
+	editions watch.Editions[describedGroup]
+}
+
+// New returns a new Service.
+func New(raft *consensus.Server, reports *members.Reports, copies Copies, contacts *contact.Book) *Service {
+	return &Service{raft: raft, reports: reports, copies: copies, contacts: contacts}
+}
+
+// Status implements rpc.ProviderServer.
+func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.StatusReply, error) {
+	if n := len(r.GetGateway().GetMore()); n > rpc.MaxGatewayGroups {
+		return nil, fmt.Errorf("%w: a report on %d groups, at most %d", rpc.ErrBadRequest, n, rpc.MaxGatewayGroups)
+	}
+	recordGatewayCall(s.contacts, port.Caller(ctx), r)
+	st, err := s.Describe(ctx, port.Caller(ctx).Key.Bearer, r)
+	if s.raft.Reunion.Removed() {
+		return nil, s.raft.NotLeader() // it would describe a cluster of the past, without a majority
+	}
+	return st, err
+}
+
+// Describe describes the cluster as this node knows it. Other nodes are asked for their part; one that does not answer
+// within two seconds is unreachable.
+func (s *Service) Describe(ctx context.Context, who meta.Bearer, q *rpc.StatusRequest) (*rpc.StatusReply, error) {
+	cluster := s.raft.Cluster()
+	index, err := s.raft.Applied()
+	if err != nil {
+		return nil, err
+	}
+	addr, leader := s.raft.Core().LeaderWithID()
+	r := &rpc.StatusReply{
+		Cluster: cluster.UUID[:], Node: s.raft.Name(), Leader: port.NodeName(raft.Server{ID: leader}), LeaderAddress: string(addr),
+		AppliedIndex: index,
+	}
+	var reports []*peer.ReportReply
+	r.Nodes, reports = s.reports.NodeStatus(ctx, r.Leader)
+	if q.GetNoGroups() {
+		return r, nil
+	}
+	groups := s.groups(who, q, reports)
+	if q.GetWatch() {
+		groups, r.Edition, r.Changes = s.editions.Next(who, q.GetSince(), groups, describedGroup.content)
+	}
+	for _, g := range groups {
+		if !g.head.Point.IsZero() {
+			c, err := g.head.Commit()
+			if err != nil {
+				return nil, fmt.Errorf("head of group %s: %w", g.id, err)
+			}
+			g.status.Volumes = convert.FromVolumes(c.Volumes)
+		}
+		r.Groups = append(r.Groups, g.status)
+	}
+	return r, nil
+}
+
+// describedGroup is the status of a group but for its volumes, which are decoded only if it is sent.
+type describedGroup struct {
+	id     ident.GroupID
+	status *rpc.GroupStatus
+	head   meta.Entry // zero: there is none, or the caller may not see its volumes
+}
+
+// content is for editions. The head, which is in the status, stands for the volumes; a group whose volumes come into sight is a new one.
+func (g describedGroup) content() (key []byte, m proto.Message) {
+	return strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status
+}
+
+// recentContact is the age up to which a gateway's latest call counts as one of now for who watches the status. Gateways call once a second.
+const recentContact = 1500 * time.Millisecond
+
+// groups describes the groups that q asks for.
+func (s *Service) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.ReportReply) (out []describedGroup) {
+	stored, listened := members.MostStored(reports), members.Listened(reports)
+	contacts := make(map[string]contact.Contact)
+	s.raft.Read(func(st *meta.State) {
+		groups := st.Groups()
+		if len(q.GetOnly()) == 0 {
+			out = make([]describedGroup, 0, len(groups))
+		}
+		for _, g := range groups {
+			foreign := who.Role == rights.Gateway && !st.HasOwned(g.ID, who.Name)
+			if foreign && q.GetOwn() || len(q.GetOnly()) > 0 && !bytes.Equal(q.GetOnly(), g.ID.UUID[:]) {
+				continue
+			}
+			heard, known := contacts[g.GatewayName]
+			if !known {
+				heard = s.contacts.Of(g.GatewayName, listened)
+				if who == (meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}) || q.GetWatch() && heard.Age < recentContact {
+					heard.Age = 0 // its milliseconds would make each group a changed one
+				}
+				contacts[g.GatewayName] = heard
+			}
+			head := st.PointsOf(g.ID).Head()
+			d := describedGroup{id: g.ID, status: &rpc.GroupStatus{
+				Group: g.ID.UUID[:], Name: g.Name, Head: rpc.FromPoint(g.Head), HeadTime: head.Time, Number: g.Number, Term: g.Term,
+				Gateway: g.Gateway[:], GatewayName: g.GatewayName, KeepLast: g.KeepLast, Points: uint64(g.Points), Replicas: g.Replicas,
+				QuotaBytes: st.QuotaOf(g.ID), HeldBytes: stored[g.ID], Contact: GroupContact(st, g, heard), Kept: keptOf(st, g, stored[g.ID]),
+			}}
+			if !foreign {
+				d.head = head
+			}
+			out = append(out, d)
+		}
+	})
+	for _, g := range out {
+		g.status.Verified = rpc.FromPoint(s.copies.Verified(g.id))
+		if err := s.copies.Err(g.id); err != nil {
+			g.status.IngestError = err.Error()
+		}
+	}
+	return out
+}
+
+// GroupContact is what c, the contact with its gateway, means for a group.
+func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
+	m := &rpc.Contact{State: string(c.State)}
+	if c.Stamp != 0 {
+		m.AgeMs = proto.Int64(c.Age.Milliseconds())
+	}
+	said, told := c.Report.Of(g.ID.UUID)
+	// The sessions only suggest a cutover, so a gateway's own word comes first. A group that was recovered without its owner had none.
+	cutOver := said.Moved
+	if told {
+		m.LagMs = proto.Int64(said.Lag.Milliseconds())
+	} else {
+		cutOver = s.Left(g.ID) && !g.Gateway.IsZero()
+	}
+	switch {
+	case cutOver || chain.MayBeNobody(g.Gateway) && g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):
+		m.State = string(contact.Moved)
+	case s.Roster().Banned(meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}):
+		m.State = string(contact.Revoked)
+	}
+	return m
+}
+
+// recordGatewayCall notes a call for the status, if a gateway makes it.
+func recordGatewayCall(book *contact.Book, who port.Identity, r *rpc.StatusRequest) {
+	switch {
+	case who.Role != rights.Gateway:
+	case r.GetGateway() == nil:
+		book.Hear(who.Name, nil)
+	default:
+		book.Hear(who.Name, members.ToGatewayReport(r.GetGateway(), r.GetGateway().GetMore()))
+	}
+}
+
+// keptOf describes how far the points of a group reach, and its lock. It has so many bytes.
+func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
+	k := &rpc.Kept{Oldest: s.PointsOf(g.ID).Oldest(), LockDays: g.LockDays, LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
+		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted}
+	k.Growth, _ = s.PointsOf(g.ID).Growth(stored)
+	return k
+}

@@ -1,0 +1,166 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/replica"
+)
+
+// Encryption says how a node encrypts its packs at rest: by data keys that a key file or a command wraps. At most one of
+// KeyFile and Command is set. What was stored before stays in the clear, and readable.
+type Encryption struct {
+	KeyFile       string   // 64 hexadecimal digits, or 32 bytes
+	Command       []string // program and arguments; see keys.Command
+	OlderKeyFiles []string // unwrap what KeyFile or Command does not; the keys are wrapped anew at Open
+	OlderCommand  []string
+	Off           bool // new packs are in the clear; the keys only open what was encrypted before
+}
+
+func (e Encryption) set() bool { return e.KeyFile != "" || len(e.Command) > 0 }
+
+// wrapper returns what wraps new keys; nil if nothing does.
+func (e Encryption) wrapper() (keys.Wrapper, error) {
+	switch {
+	case e.KeyFile != "" && len(e.Command) > 0:
+		return nil, fmt.Errorf("%w: encryption by a key file or by a command, not both", port.ErrOptions)
+	case e.KeyFile != "":
+		return keys.OpenFile(e.KeyFile)
+	case len(e.Command) > 0:
+		return keys.NewCommand(e.Command)
+	}
+	return nil, nil
+}
+
+func (e Encryption) older() ([]keys.Wrapper, error) {
+	var out []keys.Wrapper
+	for _, path := range e.OlderKeyFiles {
+		w, err := keys.OpenFile(path)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, w)
+	}
+	if len(e.OlderCommand) > 0 {
+		w, err := keys.NewCommand(e.OlderCommand)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, w)
+	}
+	return out, nil
+}
+
+// Open opens the ring in dir; rewrap has every key wrapped anew.
+func (e Encryption) Open(ctx context.Context, dir string, rewrap bool, log *slog.Logger) (*keys.Ring, error) {
+	opt := keys.Options{Encrypt: !e.Off, Rewrap: rewrap, Logger: log}
+	w, err := e.wrapper()
+	if err != nil {
+		return nil, fmt.Errorf("encryption: %w", err)
+	}
+	if w != nil {
+		opt.Wrapper = w
+	}
+	if opt.Older, err = e.older(); err != nil {
+		return nil, fmt.Errorf("encryption: %w", err)
+	}
+	for _, w := range append([]keys.Wrapper{opt.Wrapper}, opt.Older...) {
+		if c, ok := w.(*keys.Command); ok {
+			c.Logger = log
+		}
+	}
+	return keys.Open(ctx, dir, opt)
+}
+
+// OpenKeys opens the ring of a node; nil if the node neither encrypts nor ever did.
+func OpenKeys(ctx context.Context, dir string, e Encryption, log *slog.Logger) (*keys.Ring, error) {
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && !e.set() {
+		return nil, nil
+	}
+	return e.Open(ctx, dir, false, log)
+}
+
+// checkStorePackKeys refuses to begin a new key ring, or to go on with an older copy, where store packs are encrypted with keys of one that
+// is gone: who brings that back would lose what was encrypted meanwhile.
+func (s *Store) checkStorePackKeys(set *replica.Set) error {
+	if s.Keys == nil || !s.Keys.Encrypting() && len(s.Keys.List()) == 0 {
+		return nil
+	}
+	err, state := set.MissingKey(), "an older copy"
+	if len(s.Keys.List()) == 0 {
+		state = "gone"
+	}
+	if err != nil {
+		return fmt.Errorf("the key ring %s is %s, and packs here are encrypted: bring the newest back, or empty the folder of the node "+
+			"and let it join again: %w", s.folder.Path("keys"), state, err)
+	}
+	return nil
+}
+
+// checkWirePackKeys refuses to start with a key ring that lacks keys of packs here, as one does that an older copy was put in the
+// place of: what such packs have would count as stored, and can not be read.
+func (s *Store) checkWirePackKeys() error {
+	if s.Keys == nil {
+		return nil
+	}
+	missing, err := s.Packs.MissingKey()
+	if err != nil {
+		return fmt.Errorf("%d packs here are encrypted with keys that the key ring %s does not have: it is an older copy; bring the newest back, "+
+			"or empty the folder of the node and let it join again: %w", missing, s.folder.Path("keys"), err)
+	}
+	return nil
+}
+
+// KeyRing is the key ring of a node that is not running, for the commands that look after it.
+type KeyRing struct {
+	*keys.Ring
+	lock *os.File
+}
+
+// OpenKeyRing opens the key ring in a node's data folder, and keeps a node from being opened there until Close. rewrap has
+// every data key wrapped anew. Errors: keys.ErrKey with group and key when one can not be unwrapped; fs.ErrNotExist when
+// the folder is not a node's.
+func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool, log *slog.Logger) (*KeyRing, error) {
+	if _, err := os.Stat(filepath.Join(dataDir, consensus.IdentityFile)); err != nil {
+		return nil, fmt.Errorf("%s is not the folder of a provider node: %w", dataDir, err)
+	}
+	lock, err := consensus.LockFolder(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	ring, err := e.Open(ctx, filepath.Join(dataDir, "keys"), rewrap, log)
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return &KeyRing{ring, lock}, nil
+}
+
+// RotateAll gives every group of the ring, or the one that is named, a new data key for new packs.
+func (r *KeyRing) RotateAll(ctx context.Context, only ident.GroupID) error {
+	done := map[ident.GroupID]bool{}
+	for _, k := range r.List() {
+		if done[k.Group] || !only.IsZero() && k.Group != only {
+			continue
+		}
+		done[k.Group] = true
+		if _, err := r.Rotate(ctx, k.Group); err != nil {
+			return err
+		}
+	}
+	if !only.IsZero() && !done[only] {
+		return fmt.Errorf("%w: group %s has none in this ring", keys.ErrKey, only)
+	}
+	return nil
+}
+
+// Close lets the node be opened.
+func (r *KeyRing) Close() error { return r.lock.Close() }

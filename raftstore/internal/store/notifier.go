@@ -1,0 +1,266 @@
+package store
+
+import (
+	"log/slog"
+	"sort"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica"
+)
+
+// ApplyNotifier carries what was agreed to this node's copy of groups. Agreed and Restored collect while the State is locked; take and tell hand
+// over afterwards.
+//
+// A node that starts, or was away, hears the past: the State is as it was, then command by command as it became. Until that is over the copies
+// are told nothing but what objects there are. A disk that was detached meanwhile would be written to otherwise, and points that are
+// younger than the State would be taken for deleted.
+type ApplyNotifier struct {
+	node    string
+	log     *slog.Logger
+	deleter *PackDeleter
+	copies  updateReceiver
+
+	state           *meta.State
+	entries         []replica.Entry
+	changed         map[ident.GroupID]bool
+	forgotten       []meta.Forgotten
+	disks           bool
+	following       map[ident.GroupID]bool
+	objects         objectUpdate
+	verifiedAtStart map[ident.GroupID]ident.Point // the newest points of the copies at the start; nil once the past is heard
+	swept           bool                          // copies of groups that this node left before it started are gone
+}
+
+// update is what the copies are told at a time, in this order: disks are let go before there are newer points for them.
+type update struct {
+	objects   objectUpdate
+	disks     []replica.DiskSpec
+	setDisks  bool
+	entries   []replica.Entry // of each group one after the other, up to its newest point
+	kept      map[ident.GroupID][]replica.Entry
+	forgotten []meta.Forgotten
+}
+
+// NewApplyNotifier returns an ApplyNotifier for the copies and the wire packs of the named node.
+func NewApplyNotifier(node string, r *PackDeleter, c Copies, log *slog.Logger) *ApplyNotifier {
+	had := map[ident.GroupID]ident.Point{}
+	for _, g := range c.Groups() {
+		had[g] = c.Verified(g)
+	}
+	return &ApplyNotifier{
+		node: node, log: log, deleter: r, copies: c, verifiedAtStart: had, state: meta.New(),
+		changed: make(map[ident.GroupID]bool), following: make(map[ident.GroupID]bool), disks: true,
+	}
+}
+
+// Agreed implements consensus.Observer.
+func (l *ApplyNotifier) Agreed(s *meta.State, index uint64, r meta.Result) {
+	l.state = s
+	if r.Commit != nil && l.following[r.Commit.Group] && !l.verifiedBeforeStart(r.Point.Point) {
+		l.entries = append(l.entries, replica.Entry{Number: r.Point.Number, Commit: r.Commit})
+	}
+	for _, g := range r.Changed {
+		l.changed[g] = true
+		if l.follows(g) && !l.following[g] {
+			l.start(g)
+		}
+	}
+	for _, f := range r.Forgotten {
+		if l.following[f.Group] {
+			l.forgotten = append(l.forgotten, f)
+		}
+	}
+	l.disks = l.disks || r.Disks
+	l.objects.agreed(s, r)
+	if len(r.Freed) > 0 {
+		l.deleter.delete(index, r.Freed)
+	}
+}
+
+func (l *ApplyNotifier) follows(g ident.GroupID) bool { return l.state.Follows(l.node, g) }
+
+// start begins to follow a group: from what may still have wire packs on.
+func (l *ApplyNotifier) start(g ident.GroupID) {
+	l.following[g] = true
+	l.changed[g] = true
+	chain := l.state.PointsOf(g).Chain()
+	l.entries = append(l.entries, l.decode(chain)...)
+}
+
+// Restored implements consensus.Observer.
+func (l *ApplyNotifier) Restored(s *meta.State) {
+	l.state = s
+	l.deleter.skip(s.Packs.Freed())
+	l.objects.restored(s)
+	l.entries, l.forgotten = nil, nil
+	for g := range l.following {
+		l.changed[g] = true
+	}
+	for _, g := range s.Groups() {
+		if l.follows(g.ID) {
+			l.start(g.ID)
+		}
+	}
+	l.disks = true
+}
+
+func (l *ApplyNotifier) decode(entries []meta.Entry) []replica.Entry {
+	out := make([]replica.Entry, 0, len(entries))
+	for _, e := range entries {
+		c, err := e.Commit()
+		if err != nil {
+			l.log.Error("commit of a point does not decode", "point", e.Point, "err", err)
+			continue
+		}
+		out = append(out, replica.Entry{Number: e.Number, Commit: c})
+	}
+	return out
+}
+
+// take returns what the copies may know now.
+func (l *ApplyNotifier) take(present bool) update {
+	n := update{objects: l.objects}
+	l.objects = objectUpdate{}
+	if !present {
+		return n
+	}
+	if n.setDisks = l.disks; l.disks {
+		n.disks = l.ownDisks()
+	}
+	n.entries, n.forgotten, n.kept = l.entries, l.forgotten, make(map[ident.GroupID][]replica.Entry, len(l.changed))
+	for g := range l.changed {
+		l.reconcile(g, n.kept)
+	}
+	l.sweep(n.kept)
+	l.disks, l.entries, l.forgotten = false, nil, nil
+	l.verifiedAtStart = nil
+	clear(l.changed)
+	return n
+}
+
+func (l *ApplyNotifier) deliver(n update) {
+	n.objects.deliver(l.copies)
+	if n.setDisks {
+		l.copies.SetDisks(n.disks)
+	}
+	begun := map[ident.GroupID]bool{}
+	for _, e := range n.entries {
+		if g := e.Commit.Group; !begun[g] {
+			begun[g] = true
+			l.deliverOlder(g, n.kept[g], e.Number)
+		}
+		l.copies.Advance(e)
+	}
+	for g, kept := range n.kept {
+		l.copies.Reconcile(g, kept)
+	}
+	for _, f := range n.forgotten {
+		l.copies.Forget(f.Group, f.Numbers...)
+	}
+}
+
+// deliverOlder tells of the kept points before the one with the number. They come first: copies take in no point that is older than one they know.
+func (l *ApplyNotifier) deliverOlder(g ident.GroupID, kept []replica.Entry, number uint64) {
+	if n := sort.Search(len(kept), func(i int) bool { return kept[i].Number >= number }); n > 0 {
+		l.copies.Reconcile(g, kept[:n])
+	}
+}
+
+// reconcile finds which points of a group are kept; of a group that is not followed any more, none.
+func (l *ApplyNotifier) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Entry) {
+	if !l.follows(g) {
+		if l.following[g] {
+			delete(l.following, g)
+			kept[g] = nil
+		}
+		return
+	}
+	history := l.state.PointsOf(g).History()
+	numbers := history.Numbers()
+	kept[g] = make([]replica.Entry, len(numbers))
+	for i, n := range numbers {
+		kept[g][i] = replica.Entry{Number: n, From: history}
+	}
+}
+
+// sweep has the copies forget, once, the groups that this node left without their hearing of it: it was stopped before. Those that
+// the State does not know stay.
+func (l *ApplyNotifier) sweep(kept map[ident.GroupID][]replica.Entry) {
+	if l.swept {
+		return
+	}
+	l.swept = true
+	for _, g := range l.copies.Groups() {
+		if _, err := l.state.Group(g); (err == nil || l.state.Deleted(g)) && !l.follows(g) {
+			kept[g] = nil
+		}
+	}
+}
+
+func (l *ApplyNotifier) ownDisks() []replica.DiskSpec {
+	var specs []replica.DiskSpec
+	for _, d := range l.state.Disks.All() {
+		if d.Node == l.node {
+			specs = append(specs, convert.DiskSpec(d))
+		}
+	}
+	return specs
+}
+
+// Take implements consensus.Observer.
+func (l *ApplyNotifier) Take(present bool) (tell func()) {
+	n := l.take(present)
+	return func() { l.deliver(n) }
+}
+
+// objectUpdate is what was agreed on objects of the bucket and not told to the node's copy yet.
+type objectUpdate struct {
+	all     bool // changed is everything
+	changed []replica.BucketObject
+	gone    []uint32
+}
+
+func bucketObject(o meta.Object) replica.BucketObject {
+	return replica.BucketObject{Group: o.Group, Condemned: o.Condemned, Object: storepack.Object{
+		Pack: o.Number | storepack.Shared, ID: o.ID, Size: o.Size, Catalogue: o.Catalogue, Newest: o.Newest}}
+}
+
+func (w *objectUpdate) agreed(s *meta.State, r meta.Result) {
+	if r.Object.Number != 0 && !r.Repeat {
+		w.changed = append(w.changed, bucketObject(r.Object))
+	}
+	for _, no := range r.Marked {
+		if o, ok := s.Objects.Numbered(no); ok {
+			w.changed = append(w.changed, bucketObject(o))
+		} else {
+			w.gone = append(w.gone, no|storepack.Shared)
+		}
+	}
+}
+
+func (w *objectUpdate) restored(s *meta.State) {
+	*w = objectUpdate{all: true}
+	for _, o := range s.Objects.All() {
+		w.changed = append(w.changed, bucketObject(o))
+	}
+}
+
+func (w *objectUpdate) deliver(c updateReceiver) {
+	switch {
+	case w.all:
+		c.SetObjects(w.changed)
+	case len(w.changed)+len(w.gone) > 0:
+		c.ChangeObjects(w.changed, w.gone)
+	}
+	*w = objectUpdate{}
+}
+
+// verifiedBeforeStart reports whether the copies had a point before the node started. A log that is heard again has thousands of those, too many to
+// keep decoded until its end.
+func (l *ApplyNotifier) verifiedBeforeStart(p ident.Point) bool {
+	had := l.verifiedAtStart[p.Group]
+	return had.Timeline == p.Timeline && p.End <= had.End
+}

@@ -1,0 +1,157 @@
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// TransferTimeout limits the transfer of one wire pack between two nodes.
+const TransferTimeout = 30 * time.Second
+
+// RemoteReplicas gets from the other replicas of a group what this node lacks: wire packs, and ranges of points.
+type RemoteReplicas struct {
+	raft  *consensus.Server
+	peers *port.Peers
+}
+
+// NewRemoteReplicas returns a new RemoteReplicas.
+func NewRemoteReplicas(raft *consensus.Server, peers *port.Peers) *RemoteReplicas {
+	return &RemoteReplicas{raft: raft, peers: peers}
+}
+
+var _ replica.ChangeLister = (*RemoteReplicas)(nil)
+
+func fromPeers[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, ask func(context.Context, rpc.ProviderClient) (Rep, error)) (Rep, error) {
+	return AskReplicas(ctx, r, p, fmt.Errorf("%w: point %s", replica.ErrNotIngested, p), ask)
+}
+
+// AskReplicas asks the other replicas of a point's group. why is what this node can not answer for. The error is replica.ErrNowhere too when all
+// have answered that they lack the point.
+func AskReplicas[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, why error,
+	ask func(context.Context, rpc.ProviderClient) (Rep, error),
+) (Rep, error) {
+	var none Rep
+	at, err := consensus.Try(r.raft, func(st *meta.State) (meta.Replicas, error) { return st.ReplicasOf(p.Group) })
+	if err != nil {
+		return none, err
+	}
+	nowhere := true
+	for _, node := range at {
+		if node.ID == r.raft.ID() {
+			continue
+		}
+		rep, err := port.Call(ctx, r.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (Rep, error) {
+			return ask(ctx, rpc.NewProviderClient(cc))
+		})
+		if err == nil {
+			return rep, nil
+		}
+		why, nowhere = errors.Join(why, fmt.Errorf("%s: %w", node.Name, err)), nowhere && errors.Is(err, rpc.ErrNotIngested)
+	}
+	if nowhere && errors.Is(why, replica.ErrNotIngested) {
+		why = errors.Join(why, replica.ErrNowhere)
+	}
+	return none, why
+}
+
+func (r *RemoteReplicas) ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error) {
+	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ReadPointReply, error) {
+		return c.ReadPoint(ctx, &rpc.ReadPointRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: uint32(n)})
+	})
+	return m.GetData(), err
+}
+
+func (r *RemoteReplicas) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.LeavesReply, error) {
+		return c.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count)})
+	})
+	if err != nil {
+		return nil, err
+	}
+	b := m.GetLeaves()
+	out := make([]leaf.Leaf, len(b)/8)
+	for i := range out {
+		out[i] = leaf.Leaf(binary.LittleEndian.Uint64(b[8*i:]))
+	}
+	return out, nil
+}
+
+func (r *RemoteReplicas) Extents(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) ([]target.Extent, error) {
+	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.PointExtentsReply, error) {
+		return c.PointExtents(ctx, &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: n})
+	})
+	return convert.ToExtents(m.GetExtents()), err
+}
+
+// Changes implements replica.ChangeLister.
+func (r *RemoteReplicas) Changes(ctx context.Context, p, since ident.Point, v ident.VolumeID, off, n int64) (replica.Explanation, error) {
+	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ExplainPointReply, error) {
+		return c.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Since: rpc.FromPoint(since), Volume: v.UUID[:], Offset: off, Length: n})
+	})
+	if err != nil {
+		return replica.Explanation{}, err
+	}
+	x := replica.Explanation{Since: since, Omitted: m.GetOmitted(), End: m.GetEnd()}
+	for _, c := range m.GetChunks() {
+		x.Changes = append(x.Changes, replica.Change{Off: c.GetOffset(), Len: c.GetLength(), Zero: c.GetZero()})
+	}
+	return x, nil
+}
+
+// FetchPack gets a wire pack from another node that has it. When none of the group's replicas can be asked now, the error
+// is theirs; when all were asked and none has it, packs.ErrNotFound.
+func (r *RemoteReplicas) FetchPack(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error) {
+	p, err := consensus.Try(r.raft, func(s *meta.State) (meta.Replicas, error) { return s.ReplicasOf(group) })
+	if err != nil {
+		return nil, err
+	}
+	var errs []error
+	for _, from := range p {
+		if from.ID == r.raft.ID() {
+			continue
+		}
+		b, err := r.fetchFrom(ctx, from, group, id)
+		if err == nil {
+			return b, nil
+		}
+		if !errors.Is(err, rpc.ErrUnknown) {
+			errs = append(errs, fmt.Errorf("%s: %w", from.Name, err))
+		}
+	}
+	if len(errs) == 0 {
+		return nil, fmt.Errorf("%w: %s, at no replica of group %s", packs.ErrNotFound, id, group)
+	}
+	return nil, fmt.Errorf("fetch pack %s: %w", id, errors.Join(errs...))
+}
+
+func (r *RemoteReplicas) fetchFrom(ctx context.Context, from meta.Node, group ident.GroupID, id pack.ID) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	defer cancel()
+	d, err := port.Call(ctx, r.peers, from.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PackData, error) {
+		return rpc.FetchPack(ctx, cc, &rpc.FetchPackRequest{Group: group.UUID[:], Id: id[:]})
+	})
+	if err != nil {
+		return nil, err
+	}
+	if _, err := pack.Open(d.Data, id); err != nil {
+		return nil, err
+	}
+	return d.Data, nil
+}

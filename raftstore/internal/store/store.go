@@ -1,0 +1,122 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/internal/cloud"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/replica"
+)
+
+// Options configure a Store. The fields are those of raftstore.Options with the same names.
+type Options struct {
+	PackBytesMax int64
+	ReserveBytes int64
+	MemoryBytes  int64
+	Encryption   Encryption
+	DiskPlace    func(path string) error
+	DiskPlaces   disk.Places
+	Logger       *slog.Logger
+}
+
+// Store owns the content in the data folder, and says whether there is room for more. It reads the State, and proposes nothing.
+type Store struct {
+	raft   *consensus.Server
+	remote *RemoteReplicas
+	bucket *cloud.Bucket // nil: no bucket is configured
+	opt    Options
+	folder *consensus.Folder
+
+	Keys    *keys.Ring // nil: nothing here is, or ever was, encrypted
+	Packs   *packs.Store
+	Deleter *PackDeleter
+	Copies  Copies
+}
+
+// New returns a Store that is not open yet.
+func New(raft *consensus.Server, dir *consensus.Folder, remote *RemoteReplicas, opt Options) *Store {
+	return &Store{raft: raft, folder: dir, remote: remote, opt: opt}
+}
+
+// Usage is what the data folder of a node has.
+type Usage struct {
+	WirePacks     int   // packs as gateways sent them, until every replica has taken them in
+	WirePackBytes int64 // their size
+	LandingBytes  int64 // files of the log that has the small ones of them
+
+	replica.Usage // store packs
+}
+
+// Usage returns what this node's data folder has. It reads no disk.
+func (s *Store) Usage() Usage {
+	u := Usage{Usage: s.Copies.Usage()}
+	u.WirePacks, u.WirePackBytes = s.Packs.Usage()
+	u.LandingBytes = s.Packs.LandingBytes()
+	return u
+}
+
+// Verified returns the number of the newest point of a group that this node has taken in and verified.
+func (s *Store) Verified(group ident.GroupID) uint64 {
+	p := s.Copies.Verified(group)
+	if p.IsZero() {
+		return 0
+	}
+	return consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
+}
+
+// Followed lists the groups of which this node keeps a copy.
+func (s *Store) Followed() []ident.GroupID {
+	return consensus.View(s.raft, func(st *meta.State) []ident.GroupID { return st.FollowedBy(s.raft.Name()) })
+}
+
+// Open opens the key ring and the wire packs, and then calls openCopies, which is OpenCopies except in tests. b is nil if no bucket is
+// configured. Close must be called even if Open fails.
+func (s *Store) Open(ctx context.Context, b *cloud.Bucket, openCopies func() (Copies, error), log *slog.Logger) (err error) {
+	s.bucket = b
+	if s.Keys, err = OpenKeys(ctx, s.folder.Path("keys"), s.opt.Encryption, log); err != nil {
+		return err
+	}
+	s.Packs, err = packs.Open(s.folder.Path("packs"), packs.Options{
+		BytesMax: s.opt.PackBytesMax, ReserveBytes: s.opt.ReserveBytes, Keys: s.Keys, Logger: log,
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.checkWirePackKeys(); err != nil {
+		return err
+	}
+	if s.Deleter, err = openPackDeleter(s.folder.Path("freed"), quotaPacks{backlogPacks{s.Packs, s}, s}, log); err != nil {
+		return err
+	}
+	s.Copies, err = openCopies()
+	return err
+}
+
+// StopWaitingForSpace has nobody wait any more for room on a full disk for the snapshot index: calls that are answered would, and the
+// stop for them. With room nothing changes.
+func (s *Store) StopWaitingForSpace() {
+	if s.Copies != nil {
+		s.Copies.Leave()
+	}
+}
+
+// Close closes as much as was opened.
+func (s *Store) Close() (err error) {
+	if s.Copies != nil {
+		err = s.Copies.Close()
+	}
+	if s.Deleter != nil {
+		s.Deleter.close()
+	}
+	if s.Packs != nil {
+		err = errors.Join(err, s.Packs.Close())
+	}
+	return err
+}
