@@ -1,8 +1,12 @@
 package raftstore
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/tests/testenv"
@@ -37,4 +41,27 @@ func TestVotePassesOn(t *testing.T) {
 	g.commit("")
 	c.start(gone)
 	testenv.Until(t, "the node that came back follows", func() bool { return c.nodes[gone].LeaderAddress() != "" })
+}
+
+// A non-voter that lost its disk joins again under its old name. Its removal frees no vote, so five nodes still vote.
+func TestReplacedNonVoterGetsNoVote(t *testing.T) {
+	c := startCluster(t, 6)
+	var nonVoter string
+	for _, m := range c.nodes[c.leader()].raft.Members() {
+		if m.Suffrage != raft.Voter {
+			nonVoter = port.NodeName(m)
+		}
+	}
+	if nonVoter == "" {
+		t.Fatal("all six nodes vote")
+	}
+	c.stop(nonVoter)
+	if err := os.RemoveAll(filepath.Join(c.dir, nonVoter)); err != nil {
+		t.Fatal(err)
+	}
+	c.start(nonVoter)
+	leader := c.nodes[c.leader()].raft
+	if members, voters := len(leader.Members()), len(leader.Voters()); members != 6 || voters != 5 {
+		t.Errorf("%d members and %d voters, want 6 and 5", members, voters)
+	}
 }

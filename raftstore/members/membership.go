@@ -98,14 +98,14 @@ func (ms *Membership) Admit(node meta.Node) error {
 	members := ms.raft.Members()
 	voters := 0
 	for _, m := range members {
-		if m.Suffrage == raft.Voter {
-			voters++
-		}
 		if port.NodeName(m) == node.Name && m.ID != raft.ServerID(node.ID) {
 			if err := ms.raft.Core().RemoveServer(m.ID, 0, consensus.ProposeTimeout).Error(); err != nil {
 				return fmt.Errorf("%w: putting out %s: %w", rpc.ErrNoQuorum, m.ID, err)
 			}
-			voters--
+			continue
+		}
+		if m.Suffrage == raft.Voter {
+			voters++
 		}
 	}
 	if err := ms.admitToRaft(node, members, voters); err != nil {
