@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
@@ -401,3 +402,26 @@ func (s *PackService) collectAcks(ctx context.Context, c *chain.Commit) (*meta.T
 
 // ForgetAcks forgets who has acknowledged packs.
 func (s *PackService) ForgetAcks(refs []pack.Ref) { s.acks.forget(refs) }
+
+// sendLimiter bounds the bytes of packs that are on their way to each replica. Safe for concurrent use.
+type sendLimiter struct {
+	mu    sync.Mutex
+	peers map[string]*semaphore.Weighted
+}
+
+func newSendLimiter() *sendLimiter { return &sendLimiter{peers: make(map[string]*semaphore.Weighted)} }
+
+// acquire waits until bytes may be sent to a node, or ctx ends. release must be called when they have been.
+func (s *sendLimiter) acquire(ctx context.Context, node string, bytes int64) (release func(), err error) {
+	s.mu.Lock()
+	w := s.peers[node]
+	if w == nil {
+		w = semaphore.NewWeighted(bytesPerPeer)
+		s.peers[node] = w
+	}
+	s.mu.Unlock()
+	if err := w.Acquire(ctx, bytes); err != nil {
+		return nil, err
+	}
+	return func() { w.Release(bytes) }, nil
+}

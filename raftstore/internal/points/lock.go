@@ -4,7 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"sync"
+	"time"
+
+	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
@@ -12,6 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -99,4 +105,143 @@ func (s *LockService) SetQuota(ctx context.Context, r *rpc.SetQuotaRequest) (*rp
 	}
 	_, err = s.raft.Propose(&meta.SetQuota{Group: group, Bytes: r.GetBytes()})
 	return &rpc.SetQuotaReply{}, err
+}
+
+const (
+	lockedFraction  = 0.8 // of a node's disk, that the quotas of locked groups may take together
+	advisedFraction = 0.7 // of the advised quota, that ordinary work fills: above it an alert tells
+	measureTimeout  = 20 * time.Second
+	day             = 24 * time.Hour
+)
+
+// lockSizer finds out, at the leader, how much room a lock of a group needs, and how much there is.
+type lockSizer struct {
+	s *LockService
+	g meta.Group
+}
+
+// measure counts on the worst that a break-in does: all content is written anew, and does not compress.
+func (l lockSizer) measure(ctx context.Context, days uint32) *rpc.LockRoom {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	newest, earlier := consensus.Try(l.s.raft, l.samples)
+	r := &rpc.LockRoom{Held: l.s.reports.Stored(l.g.ID)}
+	r.Content, _ = l.bytes(ctx, newest, nil)
+	if r.Held == 0 { // the nodes count still
+		r.Held = r.Content
+	}
+	if span := time.Duration(newest.Time - earlier.Time); span >= time.Hour && r.Content > 0 {
+		if changed, exact := l.bytes(ctx, newest, rpc.FromPoint(earlier.Point)); exact {
+			share := min(1, float64(changed)/float64(r.Content)*float64(day)/float64(min(span, day)))
+			r.Daily, r.DailyKnown = uint64(share*float64(min(r.Held, r.Content))), true
+		}
+	}
+	usual := r.Held + uint64(days)*r.Daily
+	r.Least, r.Advised = roundUp(r.Held+r.Content), roundUp(max(usual+r.Content, uint64(float64(usual)/advisedFraction)))
+	l.s.raft.Read(func(s *meta.State) { r.Most = l.maxQuota(s) })
+	return r
+}
+
+// roundUp returns the next size above n that is printed exactly, so that a figure which was read can be typed.
+func roundUp(n uint64) uint64 {
+	unit := uint64(1 << 20)
+	for n/unit >= 1<<10 {
+		unit <<= 10
+	}
+	if unit > 1<<20 && n/unit < 10 {
+		unit /= 2
+	}
+	return (n/unit + 1) * unit
+}
+
+// samples returns the newest point that can be read, and one that is about a day older, or the oldest one.
+func (l lockSizer) samples(s *meta.State) (newest, earlier meta.Entry) {
+	before := func(number uint64) (found meta.Entry) {
+		s.PointsOf(l.g.ID).Back(number, func(e meta.Entry) bool { found = e; return false })
+		return found
+	}
+	if newest = before(l.s.reports.QuorumVerified(l.g.ID, l.g.Replicas, members.NodeIDs(s)) + 1); newest.Number == 0 {
+		newest = before(0)
+	}
+	earlier = newest
+	for earlier.Number > 0 && newest.Time-earlier.Time < int64(day) {
+		step := (newest.Number - earlier.Number) / 16 // growing, for groups that keep every point
+		e := before(earlier.Number - min(step, earlier.Number-1))
+		if e.Number == 0 {
+			break
+		}
+		earlier = e
+	}
+	return newest, earlier
+}
+
+// bytes returns how much of a point's volumes has changed since another one or, without that, is not zero. A volume that can not be looked
+// at, or has not arrived whole, counts with its size; exact is false then.
+func (l lockSizer) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (sum uint64, exact bool) {
+	c, err := e.Commit()
+	if err != nil {
+		return 0, false // there is no point yet
+	}
+	exact = true
+	for _, v := range c.Volumes {
+		n, err := l.volumeBytes(ctx, rpc.FromPoint(e.Point), since, v)
+		if err != nil || v.Partial {
+			n, exact = uint64(v.Size), false
+		}
+		sum += n
+	}
+	return sum, exact
+}
+
+func (l lockSizer) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain.VolumeState) (sum uint64, err error) {
+	for off := int64(0); off < v.Size && ctx.Err() == nil; {
+		r, err := l.s.reads.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: p, Volume: v.Volume.UUID[:], Offset: off, Limit: 1, Since: since, Content: since == nil})
+		if err != nil {
+			return 0, err
+		}
+		for _, t := range r.GetTotals() {
+			sum += t.GetBytes()
+		}
+		off = r.GetEnd()
+	}
+	return sum, ctx.Err()
+}
+
+// maxQuota returns the largest quota that fits on each replica that has told of its disk.
+func (l lockSizer) maxQuota(s *meta.State) uint64 {
+	most, nodes := uint64(math.MaxInt64), members.NodeIDs(s)
+	if l.s.inBucket {
+		return most
+	}
+	for _, name := range l.g.Replicas {
+		r := l.s.reports.Last(nodes[name])
+		if r.DiskBytes == 0 {
+			continue
+		}
+		share, free := uint64(lockedFraction*float64(r.DiskBytes)), r.FreeBytes
+		for _, o := range s.Groups() {
+			if quota := s.QuotaOf(o.ID); o.ID != l.g.ID && o.LockDays > 0 && slices.Contains(o.Replicas, name) {
+				share -= min(share, quota)
+				free -= min(free, quota-min(quota, r.Stored[o.ID]))
+			}
+		}
+		most = min(most, share, free+r.Stored[l.g.ID])
+	}
+	return most
+}
+
+// quotaRefusal says why a quota will not do for a lock; empty: it will. Of a group that is locked already only a change for the worse is
+// refused: after a break-in room is short, and just then the lock has to be lengthened.
+func quotaRefusal(r *rpc.LockRoom, locked bool, before, quota uint64) string {
+	size := humanize.IBytes
+	switch {
+	case !locked && r.Least > r.Most:
+		return fmt.Sprintf("a lock needs a quota of %s, and the nodes have room for %s: give them larger disks", size(r.Least), size(r.Most))
+	case quota < r.Least && (!locked || quota < before):
+		return fmt.Sprintf("a lock needs a quota of at least %s: the group holds %s, and its content of %s may be written anew; %s are advised",
+			size(r.Least), size(r.Held), size(r.Content), size(r.Advised))
+	case quota > r.Most && (!locked || quota > before):
+		return fmt.Sprintf("a quota of %s does not fit: the nodes have room for %s beside other locked groups", size(quota), size(r.Most))
+	}
+	return ""
 }
