@@ -22,7 +22,7 @@ func (n *Node) Dial() (*rpc.Client, error) {
 	return rpc.Dial(rpc.ClientOptions{Addresses: []string{n.raft.Address()}, TLS: n.opt.TLS})
 }
 
-// DialAs returns a client of a node's cluster that has the node's identity, for a process that is a gateway too. The caller closes it.
+// DialAs returns a client with the node's identity, for a process that is also a gateway. The caller closes it.
 func DialAs(n *Node) (*rpc.Client, error) {
 	return n.Dial()
 }
@@ -37,12 +37,12 @@ func (n *Node) Device(p ident.Point, v ident.VolumeID) (target.Device, error) {
 	return rd.Device(v)
 }
 
-// Find returns what the node knows of a kept point; rpc.ErrUnknown when it knows none such.
+// Find returns a kept point, or rpc.ErrUnknown if this node does not know it.
 func (n *Node) Find(p ident.Point) (meta.Entry, error) {
 	return consensus.Try(n.raft, func(s *meta.State) (meta.Entry, error) { return s.Find(p) })
 }
 
-// Err returns why the node can not go on, nil while it can.
+// Err returns the error that has stopped the node, or nil while it is working.
 func (n *Node) Err() error {
 	_, err := n.raft.Applied()
 	return err
@@ -59,7 +59,7 @@ func (n *Node) TransferLeadership() error {
 // Name returns the node's name.
 func (n *Node) Name() string { return n.raft.Name() }
 
-// ID returns the node's server ID, which has the UUID of its data folder.
+// ID returns the node's Raft server ID, which contains the UUID of its data directory.
 func (n *Node) ID() string { return n.raft.ID() }
 
 // Address is where the node answers Raft and RPC, HOST:PORT as others reach it.
@@ -71,40 +71,40 @@ func (n *Node) Cluster() ident.ClusterID { return n.raft.Cluster() }
 // LeaderAddress returns where the leader answers, "" while none is known.
 func (n *Node) LeaderAddress() string { return n.raft.LeaderAddress() }
 
-// Leading reports whether this node leads the cluster and is ready to.
+// Leading reports whether this node is the leader and ready to handle calls.
 func (n *Node) Leading() bool { return n.raft.Leading() }
 
-// WaitReady returns when the cluster is founded, this node is a member of it and knows its leader.
+// WaitReady returns when the cluster exists, and this node is a member and knows the leader.
 func (n *Node) WaitReady(ctx context.Context) error { return n.raft.WaitReady(ctx) }
 
-// Removed reports whether the cluster has said that this node is no member any more.
+// Removed reports whether the cluster has notified this node that it is no longer a member.
 func (n *Node) Removed() bool { return n.raft.Reunion.Removed() }
 
-// Contact asks all members when they last heard a gateway. It takes two seconds if one of them is frozen.
+// Contact asks all members when a gateway last called them. It takes two seconds if a member does not answer.
 func (n *Node) Contact(ctx context.Context, gateway string) contact.Contact {
 	return n.members.Reports.Contact(ctx, gateway)
 }
 
-// ApplyReplicationFactor makes Options.ReplicationFactor that of a cluster which this node leads alone, so that one that was founded
-// with a single copy can grow. It is agreed on return.
+// ApplyReplicationFactor applies Options.ReplicationFactor to a cluster whose only member is this node, so that a cluster
+// that was created with a single copy can grow. The change is committed on return.
 func (n *Node) ApplyReplicationFactor(ctx context.Context) error {
 	return n.members.Membership.ApplyReplicationFactor(ctx)
 }
 
-// Status describes the cluster as this node knows it. Other nodes are asked for their part; one that does not answer
-// within two seconds is unreachable.
+// Status describes the cluster as this node knows it. It asks the other nodes for their reports. A node that does not
+// answer within two seconds counts as unreachable.
 func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
 	return n.services.status.Describe(ctx, meta.Bearer{}, nil)
 }
 
-// BucketErr returns what keeps this node from using the bucket; nil if nothing does, or there is none.
+// BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is configured.
 func (n *Node) BucketErr() error { return n.store.BucketErr() }
 
-// BucketUse returns what this node does with the bucket; nil if it has none. It makes no call.
+// BucketUse returns this node's use of the bucket, or nil if none is configured. It sends no request.
 func (n *Node) BucketUse() *BucketUse { return n.store.BucketUse() }
 
-// ProbeBucket writes, reads and deletes an object, and says what does not work. Without a bucket it is nil.
+// ProbeBucket writes, reads and deletes a test object. It returns nil if no bucket is configured.
 func (n *Node) ProbeBucket(ctx context.Context) error { return n.store.ProbeBucket(ctx) }
 
-// StoreUsage returns what this node's data folder has. It reads no disk.
+// StoreUsage describes the packs in this node's data directory. It does not read the disk.
 func (n *Node) StoreUsage() StoreUsage { return n.store.Usage() }

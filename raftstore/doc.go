@@ -1,58 +1,44 @@
-// Package raftstore is a node of the provider cluster. Nodes agree through Raft on metadata alone (package meta):
-// groups, session terms, points, retention, disks. Bulk data goes past Raft: a pack counts once a quorum of its group's
-// replicas has it on stable storage (package packs), and only then may a commit name it.
+// Package raftstore is a node of the provider cluster. The nodes use Raft only for metadata (package meta): groups, session
+// terms, recovery points, retention rules and standby disks. Bulk data bypasses Raft. A commit may name a pack only after a
+// quorum of its group's replicas has the pack on stable storage (package packs).
 //
 // # Parts
 //
-// A Node owns these and wires them, in node.go and server.go. A part calls only what its fields name, and none knows the Node.
+// This package only composes a Node from the following parts, in node.go and server.go. No part knows the Node.
 //
-//	port/            the one TCP port, who calls, connections to other nodes
-//	consensus/       Raft, and the agreed State (meta/)
-//	members/         who belongs to the cluster, how the nodes are doing, whose certificates count
-//	store            the content of the data folder: keys/, wire packs (packs/), the copies of groups (replica/), the bucket (bucket/)
-//	herald           tells the store what was agreed
-//	reporter         tells the leader what the store has
-//	housekeeper      the leader's round each second; objectKeeper is its part in the bucket
-//	gate             surrounds each call: rights (rights/), audit log, time limit, and the one translation of errors (errors.go)
-//	sessionService   terms and commits          packService    wire packs to a quorum
-//	pointService     lists, names, pins, rules  readService    content of points
-//	lockService      locks and quotas           diskService    standby disks
-//	lendingService   content that is not sent   cloneService   clones
-//	scrubService     scrubs and mending         statusService  the status
+//	port               the TCP port, the identity of callers, and connections to other nodes
+//	consensus          Raft and the replicated State
+//	members            membership, the health of nodes, and accepted certificates
+//	internal/store     the content of the data directory: keys, wire packs and the local copies of groups
+//	internal/cloud     the cluster's bucket and its garbage collection
+//	internal/gate      authorization, audit log, deadline and error translation for every call
+//	internal/commit    sessions, the replication of wire packs, and commits
+//	internal/dedup     references to content that the cluster already has
+//	internal/points    lists, names, pins, retention rules, locks, quotas and reads of points
+//	internal/standby   standby disks
+//	internal/clones    the routing of calls about clones
+//	internal/scrub     scrubs and repairs
+//	internal/status    node reports and the cluster's status
+//	internal/leader    the leader's housekeeping
+//	internal/recovery  the offline rebuild of the index and the State
 //
-// # The data folder
+// # The data directory
 //
-//	DATA/lock         locked while the node runs
-//	DATA/node.json    the identity of this folder: a folder that is lost comes back as a new server
-//	DATA/raft/        log (raft-wal), the mark of its end, and snapshots; beside the votes, the identity once more
-//	DATA/whereabouts.json  where other nodes said that they are, while Raft's configuration says otherwise
-//	DATA/gateways.json  when each gateway was last heard (package contact); it may be missing
-//	DATA/freed        log index up to which deletions of packs have been carried out
-//	DATA/keys/        data keys, wrapped, of a node that encrypts (package keys)
-//	DATA/packs/       wire packs (package packs)
-//	DATA/replica/     the local copy of groups and the state of disks (package replica)
-//	DATA/cache/       ranges of objects of the bucket, where store packs are kept in one (package bucket)
+//	lock              locked while the node runs
+//	node.json         the directory's identity; a node that loses its directory returns as a new Raft server
+//	raft/             the Raft log (raft-wal), its end marker, snapshots, votes, and a second copy of the identity
+//	whereabouts.json  addresses that other nodes announced and that differ from Raft's configuration
+//	gateways.json     the time of each gateway's last call (package contact); may be missing
+//	freed             the log index up to which deletions of wire packs have been executed
+//	scrubs            the time of the next scheduled scrub, and the result of the last scrub
+//	keys/             the wrapped data keys of a node that encrypts (package keys)
+//	packs/            wire packs (package packs)
+//	replica/          the local copies of groups and the state of standby disks (package replica)
+//	cache/            cached ranges of the bucket's objects (package bucket)
 //
-// # Who decides what
+// # Which node answers
 //
-// The leader answers calls that change or list metadata; others answer rpc.ErrNotLeader with its address. Any node
-// takes packs, and reads points or passes the read on to a replica that has them. The FSM (package meta) decides; the
-// leader only saves work by looking first. Retention, release of wire packs and deletion are the leader's
-// housekeeping, in one round each second for all groups.
-//
-// # Store packs in a bucket
-//
-// With Options.Bucket content goes from the nodes into objects of one bucket, once for the whole cluster (package replica,
-// docs/decisions/bucket.md). The State lists the objects. The leader alone deletes: what all nodes that follow a group have
-// confirmed that they need no more, and, banned first, what was stored and never agreed on.
-//
-// # Deletion of wire packs
-//
-// Wire packs are deleted everywhere by one Raft entry, which only names packs that no point needs. A node carries deletions
-// out in log order and says with each acknowledgement up to which index it has; a commit whose acknowledgements are
-// older than the last deletion is asked for again. So a pack that is put while an old copy of it is being deleted is
-// never counted on wrongly.
-//
-// The content of old points is not in these, but in store packs. Each node deletes one of those by itself when no kept point needs
-// a block of it (package replica).
+// The leader answers calls that change or list metadata. Other nodes return rpc.ErrNotLeader with the leader's address.
+// Any node accepts packs, and any node reads a point or forwards the read to a replica that has it. The state machine
+// (package meta) makes the final decision on each command; the leader's earlier checks only save work.
 package raftstore

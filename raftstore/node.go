@@ -22,8 +22,8 @@ import (
 	"github.com/weirstor/weir/raftstore/port"
 )
 
-// Node is one member of the provider cluster. It opens, wires and closes the parts that the package comment lists. All methods are safe
-// for concurrent use.
+// Node is one member of the provider cluster. It opens, connects and closes the parts that the package comment lists. All
+// methods are safe for concurrent use.
 type Node struct {
 	opt Options
 	log *slog.Logger
@@ -46,9 +46,9 @@ type Node struct {
 	once   sync.Once
 }
 
-// Open starts a node on its data folder and returns when it answers its port; WaitReady tells when the cluster works.
-// A new folder founds a cluster (Bootstrap), joins one (Join, in the background, until it succeeds), or waits to be
-// made a member.
+// Open starts a node on its data directory, and returns once the node answers on its port. Use WaitReady to wait for the
+// cluster. With a new directory, the node creates a cluster (Bootstrap), keeps trying in the background to join one (Join),
+// or waits to be added.
 func Open(opt Options) (*Node, error) {
 	if err := opt.complete(); err != nil {
 		return nil, errors.Join(err, closeListener(opt.Listener))
@@ -114,7 +114,7 @@ func (n *Node) open() error {
 	return nil
 }
 
-// openPort takes the folder and the port. The listener is the node's from here on, whatever fails.
+// openPort opens the data directory and the port. The node owns the listener from here on, even after a failure.
 func (n *Node) openPort() (err error) {
 	o, ln := &n.opt, n.opt.Listener
 	if ln == nil {
@@ -138,7 +138,7 @@ func (n *Node) openPort() (err error) {
 	return nil
 }
 
-// keepContacts opens the book of gateways, and keeps it until the node closes.
+// keepContacts loads the record of the gateways' last calls, and keeps saving it until the node closes.
 func (n *Node) keepContacts() {
 	path := n.folder.Path(contactsFile)
 	n.contacts = contact.NewBook(time.Now)
@@ -151,8 +151,8 @@ func (n *Node) keepContacts() {
 // contactsFile is where a node keeps its contact.Book.
 const contactsFile = "gateways.json"
 
-// Close stops the node: calls under way end, leadership is handed over where somebody can take it, and what was
-// acknowledged is on stable storage. It returns when nothing of the node runs any more.
+// Close stops the node. It ends running calls and transfers leadership if another node can take it. Everything that was
+// acknowledged is on stable storage. It returns when all of the node's goroutines have ended.
 func (n *Node) Close() error {
 	var errs []error
 	n.once.Do(func() { errs = n.close() })
@@ -166,7 +166,7 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// close takes down in the reverse order of open: first no new calls, then Raft, then what Raft drives.
+// close shuts down in the reverse order of open: first the server, then Raft, then the parts that Raft drives.
 func (n *Node) close() []error {
 	n.cancel()
 	if n.raft == nil {

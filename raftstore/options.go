@@ -22,58 +22,59 @@ import (
 // Defaults of Options.
 const (
 	DefaultReplicationFactor = 3
-	DefaultKeepLast          = members.OldKeepLast // until all members know DefaultRule
+	DefaultKeepLast          = members.OldKeepLast // applies until all members support DefaultRule
 )
 
 // Options configure a Node. Name, DataDir, TLS and one of Listener and Listen are required.
 type Options struct {
 	Name    string // must be the name in the node's certificate
-	DataDir string // made if absent; one Node at a time
+	DataDir string // created if absent; used by one Node at a time
 
 	Listener  net.Listener // bare TCP; closed by the Node
 	Listen    string       // HOST:PORT, used without Listener
 	Advertise string       // HOST:PORT at which others reach this node; default: the listener's address
 
-	// TLS is for both ends: Certificates has the node's own with its identity URI, ClientCAs and RootCAs the cluster's
-	// CA, ServerName the DNS name that every node's certificate carries. The Node sets the protocols and demands client
-	// certificates. It is not changed.
+	// TLS is used as client and as server. Certificates holds the node's certificate with its identity URI, ClientCAs and
+	// RootCAs hold the cluster's CA, and ServerName is the DNS name in every node's certificate. The Node sets the protocols and
+	// requires client certificates, without modifying this value.
 	TLS *tls.Config
 
-	// AuthorityCertificate is the certificate of the cluster's authority, DER: with it newcomers are let in by token.
-	// Authority is the authority itself, where its key is; some node must have it for tokens to be of use.
+	// AuthorityCertificate is the cluster's CA certificate in DER form. It enables enrollment by token. Authority signs
+	// certificates, and is set only on nodes that have the CA's key. Tokens need at least one such node.
 	AuthorityCertificate []byte
 	Authority            members.Authority
-	// Renew gives a certificate a later end, DER; Issued lists those that were issued by hand on this machine. Both are nil where
-	// the authority's key is not.
+	// Renew extends a certificate and returns it in DER form. Issued lists the certificates that were issued manually on this
+	// machine. Both are nil on a node without the CA's key.
 	Renew  func(*x509.Certificate) ([]byte, error)
 	Issued func() []*x509.Certificate
 
-	Audit port.Audit // is told of each change and who asked for it; nil: nobody is
+	Audit port.Audit // records each change and who requested it; may be nil
 
-	Bootstrap bool     // found a new cluster if the folder has none yet
-	Join      []string // HOST:PORT of members: to join, if the folder has no membership yet, else to find when all have moved
+	Bootstrap bool     // create a new cluster if the data directory has none yet
+	Join      []string // HOST:PORT of members, used to join and to find the cluster after all addresses have changed
 
-	ReplicationFactor int   // of a cluster founded here; default 3
-	KeepLast          int   // unnamed points that new groups of a cluster founded here keep; default: by DefaultRule; -1: all
+	ReplicationFactor int   // for a cluster created here; default 3
+	KeepLast          int   // unnamed points kept by new groups of a cluster created here; default: DefaultRule; -1: all
 	PackBytesMax      int64 // limit of the wire packs kept here; 0: none
-	ReserveBytes      int64 // space of the file system that packs leave free, at most an eighth of it; 0: none, and nothing is kept back
+	ReserveBytes      int64 // free space that packs leave, at most an eighth of the file system; 0: no reserve at all
 
-	MemoryBytes int64 // of which two thirds bound the caches, the index and points that are being taken in; default 384 MiB
+	MemoryBytes int64 // two thirds of this limit the caches, the index and the points being ingested; default 384 MiB
 
-	ScrubEvery time.Duration // how long after a scrub the node begins one by itself; 0: never
+	ScrubEvery time.Duration // time from the end of a scrub to the next scheduled one; 0: never
 
-	Lending Lending // which groups borrow content of which others; default: all
+	Lending Lending // which groups deduplicate against which others; default: all
 
 	Clones     Clones     // serves clones at this node; nil: it serves none
-	Encryption Encryption // of packs at rest; the zero value leaves them in the clear
-	Bucket     Bucket     // where store packs end up; the zero value leaves them on the nodes
+	Encryption Encryption // of packs at rest; the zero value does not encrypt
+	Bucket     Bucket     // where store packs are uploaded; the zero value keeps them on the nodes
 
-	// DiskPlace says why a path of this machine can not be a disk that follows, each time before it is opened; nil: all can.
+	// DiskPlace returns an error if a path on this machine must not be a standby disk. It is called before each open. nil allows
+	// all.
 	DiskPlace func(path string) error
-	// DiskPlaces are the places that the node's owner has given for disks.
+	// DiskPlaces are the locations that the node's administrator allows for standby disks.
 	DiskPlaces disk.Places
 
-	Now    func() time.Time // the wall clock, for times that are written down; default time.Now
+	Now    func() time.Time // the wall clock, for stored times; default time.Now
 	Logger *slog.Logger     // default: discard
 
 	copies func(*Node) (store.Copies, error) // opens the node's copy of groups; tests replace it
@@ -81,12 +82,12 @@ type Options struct {
 
 	termFault func() error // called before Raft writes a term or a vote; tests make it fail
 
-	clock func() time.Time // monotonic, for the silence of members; default time.Now
+	clock func() time.Time // monotonic clock that measures how long members are unreachable; default time.Now
 
 	keepLastSet bool // KeepLast was given
 
-	orphanAge      time.Duration // default strayAge
-	voterGoneAfter time.Duration // default voterGoneAfter
+	orphanAge      time.Duration // see status.ReporterOptions
+	voterGoneAfter time.Duration // default members.VoterGoneAfter
 	raftStall      time.Duration // default port.RaftStallMax
 }
 
@@ -142,7 +143,7 @@ func (o *Options) complete() error {
 	return nil
 }
 
-// proposed is the fault at stepProposed.
+// proposed calls the fault hook after a commit has been proposed.
 func (o *Options) proposed(k meta.Kind) error {
 	if k == meta.KindCommit || k == meta.KindShiftedCommit || k == meta.KindDeltaCommit {
 		return o.fault(fault.Proposed)

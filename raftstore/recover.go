@@ -15,25 +15,27 @@ import (
 	"github.com/weirstor/weir/raftstore/port"
 )
 
-// ErrRaftThere says that a node still has what its cluster has agreed on.
+// ErrRaftThere means that a node still has its Raft state.
 var ErrRaftThere = errors.New("what the cluster has agreed on is there")
 
-// ErrBucketNeeded says that Recover was not given the bucket of a cluster that has one: it would go on without the points there.
+// ErrBucketNeeded means that the cluster uses a bucket and Recover was not given it. The points in the bucket would be lost.
 var ErrBucketNeeded = errors.New("the cluster keeps its packs in a bucket, and none is given")
 
-// ErrOwnKeyRevoked says that Recover was given a certificate that no node which joins would accept.
+// ErrOwnKeyRevoked means that Recover was given a revoked certificate, which no joining node would accept.
 var ErrOwnKeyRevoked = errors.New("the cluster has revoked this node's certificate")
 
-// Recovered is what Recover has found.
+// Recovered is the result of Recover.
 type Recovered struct {
 	index.Rebuilt
 	Groups []meta.Group // with their newest points
 }
 
-// Recover makes a cluster of one node out of what is left of one whose agreement is lost: the node's store packs, and what the bucket
-// tells, if there is one. All other nodes of the cluster must be gone for good. Of opt what Open takes counts. The node must not run;
-// DataDir may be empty when there is a bucket. ErrRaftThere, unless aside says that Raft's folder is to be put aside. No pack is removed;
-// a call that was cut off is made again.
+// Recover creates a cluster of one node from the remains of a cluster that has lost its Raft state: the node's store packs
+// and, if there is a bucket, the manifests in it. All other nodes must be permanently gone, and this node must be stopped.
+// opt is the same as for Open. The data directory may be empty if there is a bucket.
+//
+// If the node still has Raft state, Recover returns ErrRaftThere, unless aside is set to move that state aside. It removes
+// no pack, and can be called again after an interruption.
 func Recover(ctx context.Context, opt Options, aside bool, report func(done, of int64)) (out Recovered, err error) {
 	if err := opt.complete(); err != nil {
 		return out, err
@@ -76,9 +78,9 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	return out, f.FoundFrom(s, address)
 }
 
-// RebuildIndex makes the snapshot index of a node that does not run anew from the store packs in its data folder, and from what its
-// bucket tells, if it has one. The old index is kept beside it (replica.IndexBefore). report is called with the bytes of packs read
-// so far and of all.
+// RebuildIndex rebuilds the snapshot index of a stopped node from the store packs in its data directory and, if it has a
+// bucket, from the manifests there. The old index is kept next to the new one (replica.IndexBefore). report is called with
+// the bytes of packs read so far and their total.
 func RebuildIndex(ctx context.Context, dataDir string, e Encryption, b Bucket, log *slog.Logger, report func(done, of int64)) (out index.Rebuilt, err error) {
 	f, err := consensus.ReadIdentity(dataDir)
 	if err != nil {

@@ -58,7 +58,8 @@ func (n *Node) newServices() (s services) {
 	return s
 }
 
-// serve answers gRPC. A service of the protocol is put together of the parts that have its methods; one that lacks any does not compile.
+// serve starts the gRPC server. The methods of one gRPC service are spread over several parts, so an anonymous struct
+// combines them for registration. A missing or ambiguous method is a compile error.
 func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	s, m := n.services, n.members
 	g := gate.New(n.ctx, n.raft, m, s.clones, n.opt.Audit, n.log)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Service brings calls about clones to the node that they name, and there to Options.Clones.
+// Service forwards each call about a clone to the node that the call names, and there to the Server.
 type Service struct {
 	rpc.UnsafeClonesServer
 	raft   *consensus.Server
@@ -24,7 +24,7 @@ func New(raft *consensus.Server, peers *port.Peers, server Server) *Service {
 	return &Service{raft: raft, peers: peers, server: server}
 }
 
-// Server serves points of the cluster for writing at this node.
+// Server serves writable clones of points at this node.
 type Server interface {
 	ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error)
 	FindClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error)
@@ -32,7 +32,7 @@ type Server interface {
 	DeleteClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.DeleteCloneReply, error)
 }
 
-// AccessSetter is Clones that follow the access rules of their volumes.
+// AccessSetter is implemented by a Server that enforces the access rules of its volumes.
 type AccessSetter interface {
 	SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error)
 }
@@ -67,7 +67,7 @@ func (s *Service) DeleteClone(ctx context.Context, r *rpc.FindCloneRequest) (*rp
 	return atNode(ctx, s, r, Server.DeleteClone, rpc.ClonesClient.DeleteClone)
 }
 
-// atNode has a call answered by the node that it names: this one, or one that it is passed on to.
+// atNode runs here if the request names this node or none, and otherwise forwards the call with there.
 func atNode[Req interface{ GetNode() string }, Rep any](ctx context.Context, s *Service, r Req,
 	here func(Server, context.Context, Req) (Rep, error),
 	there func(rpc.ClonesClient, context.Context, Req, ...grpc.CallOption) (Rep, error)) (Rep, error) {

@@ -30,7 +30,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Config says where the nodes of a cluster keep their store packs together. All nodes of a cluster have the same one.
+// Config configures the S3 bucket in which the nodes keep their store packs. All nodes of a cluster use the same bucket.
 type Config struct {
 	Address      string        // http[s]://HOST[:PORT]/BUCKET[/PREFIX]; "": none
 	Region       string        // default: the one that the server names
@@ -38,23 +38,25 @@ type Config struct {
 	Credentials  string        // file with the keys; default: the environment
 	Role         bool          // the keys are those of the machine's role
 	RoleEndpoint string        // as in bucket.Account
-	CacheBytes   int64         // of local disk, for what was read; default 1 GiB; below 0: none
-	LiftAfter    time.Duration // how long a store pack that is not full waits for the bucket; default 1 min
-	LocalMax     int64         // bytes of content that may wait on a node for the bucket; default 8 GiB
+	CacheBytes   int64         // size of the read cache on the local disk; default 1 GiB; negative: no cache
+	LiftAfter    time.Duration // how long a store pack that is not full waits before upload; default 1 min
+	LocalMax     int64         // bytes of content that may wait for upload on a node; default 8 GiB
 
-	Client         bucket.Client // tests replace it
-	OrphanAge      time.Duration // default objectStrayAge
-	OrphanInterval time.Duration // default objectStrayEvery
+	Client         bucket.Client // replaces the S3 client in tests
+	OrphanAge      time.Duration // default 24 h; set only by tests
+	OrphanInterval time.Duration // default 1 h; set only by tests
 }
 
-// What is done with objects that nobody has agreed on.
+// An orphan is an object that was uploaded but never registered in the State.
 const (
-	orphanAgeDefault      = 24 * time.Hour // they may be about to be agreed on, before
-	orphanIntervalDefault = time.Hour      // they are looked for
+	orphanAgeDefault      = 24 * time.Hour // a younger object may still be about to be registered
+	orphanIntervalDefault = time.Hour      // time between searches for orphans
 )
 
+// Enabled reports whether a bucket is configured.
 func (b *Config) Enabled() bool { return b.Address != "" || b.Client != nil }
 
+// SetDefaults fills in the fields that are zero.
 func (b *Config) SetDefaults() {
 	if b.CacheBytes == 0 {
 		b.CacheBytes = 1 << 30
@@ -70,7 +72,8 @@ func (b *Config) SetDefaults() {
 	}
 }
 
-// Bucket is the cluster's bucket as this node uses it.
+// Bucket is this node's access to the cluster's bucket. It checks that the configured bucket is the cluster's before it
+// trusts an answer or changes anything, and registers uploaded objects with the leader.
 type Bucket struct {
 	remote *bucket.Bucket
 
@@ -78,10 +81,10 @@ type Bucket struct {
 	peers    *port.Peers
 	fault    fault.Hook
 	config   Config
-	register func(context.Context, *peer.ShareRequest) (*peer.ShareReply, error) // at this node, when it leads
+	register func(context.Context, *peer.ShareRequest) (*peer.ShareReply, error) // used while this node is the leader
 
 	mu sync.Mutex
-	id ident.UUID // of the bucket, once it was read
+	id ident.UUID // the bucket's identity, once it has been read
 }
 
 // registerTimeout limits the call that asks the leader to register an object.
@@ -136,7 +139,7 @@ func (p *Bucket) Pasts(ctx context.Context, prefix string) ([]string, error) {
 
 var _ replica.Bucket = (*Bucket)(nil)
 
-// Connect returns the part of the bucket that belongs to the cluster of a node's folder. It makes no call.
+// Connect returns the part of the bucket that belongs to the cluster of a node's data directory. It sends no request.
 func (b *Config) Connect(f consensus.FolderIdentity, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
 	client, name, prefix := b.Client, "", ""
 	if client == nil {
@@ -156,8 +159,8 @@ func (b *Config) Connect(f consensus.FolderIdentity, cache *bucket.Cache, log *s
 	return bucket.New(bucket.Options{Client: client, Cluster: f.Cluster, Node: f.Name, Name: name, Prefix: prefix, Cache: cache, Logger: log})
 }
 
-// identify returns the identity of the bucket, which it compares with the one that the cluster has agreed on. Only a
-// cluster that has nothing in a bucket yet gives one an identity.
+// identify returns the bucket's identity, and fails if it differs from the one in the State. Only a cluster that has no
+// objects yet assigns an identity to a bucket.
 func (p *Bucket) identify(ctx context.Context) (ident.UUID, error) {
 	if consensus.View(p.raft, (*meta.State).Cluster).IsZero() {
 		return ident.UUID{}, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
@@ -189,8 +192,8 @@ func (p *Bucket) identify(ctx context.Context) (ident.UUID, error) {
 	return id, nil
 }
 
-// refreshIdentity is identity of a bucket that may have been given to another cluster since: before anything is deleted there, or told of
-// groups.
+// refreshIdentity is identify without the cached identity, because the bucket may have been given to another cluster since.
+// It is called before anything is deleted and before a manifest is written.
 func (p *Bucket) refreshIdentity(ctx context.Context) (ident.UUID, error) {
 	p.mu.Lock()
 	p.id = ident.UUID{}
@@ -198,20 +201,22 @@ func (p *Bucket) refreshIdentity(ctx context.Context) (ident.UUID, error) {
 	return p.identify(ctx)
 }
 
-// errUnknownGroups says that this cluster knows nothing of what it has in the bucket, and would take it for rubbish.
+// errUnknownGroups means that the bucket holds groups that this cluster does not know. Their objects would be mistaken for
+// orphans.
 var errUnknownGroups = fmt.Errorf("%w: it tells of groups of this cluster, which has forgotten them: weir provider recover brings them back", bucket.ErrRefused)
 
-// How often, and how long, a node looks whether the leader has given the bucket its identity.
+// How often and for how long a node checks whether the leader has assigned the bucket's identity.
 const (
 	identityPoll = 200 * time.Millisecond
 	identityWait = 10 * bucketInterval
 )
 
-// errNoIdentity says that the leader of the cluster has not been at this bucket.
+// errNoIdentity means that the cluster's leader has not used this bucket.
 var errNoIdentity = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrAway)
 
-// assignIdentity gives a bucket that the cluster has not agreed on yet its identity. Only the leader does, so that a node with the address of
-// another bucket finds none there; with the first object Raft makes it the cluster's.
+// assignIdentity gives the bucket an identity if the State has none yet. Only the leader does this, so a node that is
+// configured with a different bucket finds no identity there. Registering the first object records the identity in the
+// State.
 func (p *Bucket) assignIdentity(ctx context.Context) error {
 	p.mu.Lock()
 	known := !p.id.IsZero()
@@ -229,7 +234,7 @@ func (p *Bucket) assignIdentity(ctx context.Context) error {
 	return err
 }
 
-// awaitIdentity waits for the identity that the leader gives.
+// awaitIdentity waits until the leader has assigned the identity.
 func (p *Bucket) awaitIdentity(ctx context.Context) (ident.UUID, error) {
 	if err := p.checkGroupsKnown(ctx); err != nil {
 		return ident.UUID{}, err
@@ -245,7 +250,7 @@ func (p *Bucket) awaitIdentity(ctx context.Context) (ident.UUID, error) {
 	return ident.UUID{}, errNoIdentity
 }
 
-// checkGroupsKnown returns errForgotten when the bucket tells of groups that this cluster does not know.
+// checkGroupsKnown returns errUnknownGroups if the bucket has a manifest of a group that this cluster does not know.
 func (p *Bucket) checkGroupsKnown(ctx context.Context) error {
 	groups, err := past.Groups(ctx, p.remote)
 	for _, g := range groups {
@@ -256,10 +261,12 @@ func (p *Bucket) checkGroupsKnown(ctx context.Context) error {
 	return err
 }
 
-// ErrOtherBucket says that what is configured is not where the cluster's store packs are. What it lacks is not lost.
+// ErrOtherBucket means that the configured bucket is not the one with the cluster's store packs. An object that it lacks is
+// not lost.
 var ErrOtherBucket = fmt.Errorf("%w: this is not the bucket of the cluster", bucket.ErrRefused)
 
-// Fetch implements replica.Bucket. That another bucket lacks an object says nothing.
+// Fetch implements replica.Bucket. It checks the identity first, so that an object missing from the wrong bucket is not
+// reported as lost.
 func (p *Bucket) Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error) {
 	if _, err := p.identify(ctx); err != nil {
 		return nil, err
@@ -321,7 +328,7 @@ func (p *Bucket) PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh b
 	return err
 }
 
-// About implements replica.Bucket: by a snapshot of what the State knows of the group.
+// About implements replica.Bucket. It returns a snapshot of the group's part of the State.
 func (p *Bucket) About(g ident.GroupID) ([]byte, error) {
 	if !p.raft.Running() {
 		return nil, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
@@ -390,7 +397,7 @@ func (p *Bucket) Add(ctx context.Context, g ident.GroupID, o storepack.Object) (
 // Self implements replica.Bucket.
 func (p *Bucket) Self() ident.UUID { return p.raft.FolderID() }
 
-// Rank implements replica.Bucket: the replicas of a group in an order of its own.
+// Rank implements replica.Bucket. Each group orders its replicas differently, by a hash.
 func (p *Bucket) Rank(g ident.GroupID) int {
 	info, err := consensus.Try(p.raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
 	if err != nil {
@@ -407,7 +414,7 @@ func (p *Bucket) Rank(g ident.GroupID) int {
 	return slices.Index(names, p.raft.Name())
 }
 
-// Advice says what to do about an error of BucketErr.
+// Advice returns the remedy for an error that keeps a node from using the bucket.
 func Advice(err error) string {
 	const meanwhile = "; it is tried again by itself, and content waits on the nodes"
 	switch {
@@ -426,7 +433,8 @@ func Advice(err error) string {
 	return "look at the S3 server and at the network" + meanwhile
 }
 
-// checkObject looks whether the bucket of the identity, which must be this node's, has an object whole.
+// checkObject verifies that id is the identity of this node's bucket, and that the bucket has the object in its full size. p
+// may be nil.
 func (p *Bucket) checkObject(ctx context.Context, id ident.UUID, o meta.Object) error {
 	if p == nil {
 		return fmt.Errorf("%w: no bucket is configured here; all nodes need the same", rpc.ErrBadRequest)
@@ -448,7 +456,7 @@ func (p *Bucket) checkObject(ctx context.Context, id ident.UUID, o meta.Object) 
 	return err
 }
 
-// encrypted looks whether an object is encrypted, which nodes of older builds take for damage.
+// encrypted reports whether an object is encrypted. Nodes of older versions would treat such an object as damaged.
 func (p *Bucket) encrypted(ctx context.Context, o meta.Object) (bool, error) {
 	n := uint32(storepack.FrameTypeBytes)
 	if o.Catalogue > o.Size || o.Size-o.Catalogue < n {

@@ -23,14 +23,15 @@ import (
 )
 
 const (
-	objectsPerRound = 256 // that are deleted, or banned, at a time
+	objectsPerRound = 256 // number of objects that are deleted or banned in one batch
 	bucketInterval  = time.Second
 )
 
-// Collector is the leader's part in the bucket: it has objects agreed on, and deletes those that nobody needs. An object goes
+// Collector runs on the leader. It registers uploaded objects in the State and deletes those that nobody needs. An object
+// moves through these states:
 //
-//	stored -Share-> agreed <-markObjects-> condemned -deleteObjects-> gone
-//	stored -deleteStrays-> banned, gone
+//	uploaded -Share-> registered <-MarkObjects-> condemned -deleteObjects-> deleted
+//	uploaded -deleteOrphans-> banned, deleted
 type Collector struct {
 	raft    *consensus.Server
 	reports *members.Reports
@@ -45,7 +46,7 @@ func NewCollector(raft *consensus.Server, reports *members.Reports, levels *memb
 	return &Collector{raft: raft, reports: reports, levels: levels, fault: hook, log: log}
 }
 
-// Share implements peer.PeerServer. The leader looks itself whether the object is in the bucket, before it proposes it.
+// Share implements peer.PeerServer. It registers an object after checking that it is in the leader's bucket.
 func (k *Collector) Share(ctx context.Context, r *peer.ShareRequest) (*peer.ShareReply, error) {
 	if err := k.raft.RequireLeader(ctx); err != nil {
 		return nil, err
@@ -89,13 +90,14 @@ func contains(l []uint32, no uint32) bool {
 	return ok
 }
 
-// unanimous lists the objects of which all nodes that follow their group have said the same, and have said it lately.
+// unanimous returns the objects that satisfy fits and that every node following their group has listed in a recent report.
+// pick selects the list.
 func (k *Collector) unanimous(s *meta.State, pick func(members.ObjectReport) []uint32, fits func(meta.Object) bool) []meta.Object {
 	any, by := k.reports.ObjectsSaid(pick)
 	var out []meta.Object
 	for _, no := range any {
 		o, ok := s.Objects.Numbered(no)
-		if !ok || !fits(o) || s.Deleted(o.Group) { // see clearDeleted
+		if !ok || !fits(o) || s.Deleted(o.Group) { // see purgeGroups
 			continue
 		}
 		all := true
@@ -111,7 +113,8 @@ func (k *Collector) unanimous(s *meta.State, pick func(members.ObjectReport) []u
 	return out
 }
 
-// MarkObjects condemns objects that no node refers to, and spares condemned ones that one does refer to.
+// MarkObjects returns the commands that condemn objects that no node references, and that spare condemned objects that a
+// node does reference.
 func (k *Collector) MarkObjects() []meta.Command {
 	condemn, spare := &meta.MarkObjects{Mark: meta.Condemn}, &meta.MarkObjects{Mark: meta.Spare}
 	k.raft.Read(func(s *meta.State) {
@@ -135,8 +138,8 @@ func (k *Collector) MarkObjects() []meta.Command {
 	return cmds
 }
 
-// Start deletes from the bucket, while this node leads, what is not needed any more. The function that it returns
-// waits until that has ended.
+// Start deletes unneeded objects in the background until ctx ends, which it must when this node stops leading. The returned
+// function waits for the goroutine to exit.
 func (k *Collector) Start(ctx context.Context) (wait func()) {
 	if k.bucket == nil {
 		return func() {}
@@ -145,7 +148,7 @@ func (k *Collector) Start(ctx context.Context) (wait func()) {
 	wg.Go(func() {
 		looked, cleared := time.Now(), 0
 		for goOn := true; goOn; goOn = backoff.Sleep(ctx, bucketInterval) == nil {
-			if err := k.bucket.assignIdentity(ctx); err != nil { // calls that fail show in BucketErr
+			if err := k.bucket.assignIdentity(ctx); err != nil { // failed requests are reported by Store.BucketErr
 				k.log.Debug("naming the bucket", "err", err)
 			}
 			err := k.deleteObjects(ctx)
@@ -156,7 +159,7 @@ func (k *Collector) Start(ctx context.Context) (wait func()) {
 			}
 			if err == nil && time.Since(looked) >= k.bucket.config.OrphanInterval {
 				err = k.deleteOrphans(ctx)
-				looked, cleared = time.Now(), 0 // a node that lagged may have told of a deleted group again
+				looked, cleared = time.Now(), 0 // a lagging node may have uploaded a deleted group's manifest again
 			}
 			if err != nil && ctx.Err() == nil {
 				k.log.Warn("deleting from the bucket", "err", err)
@@ -166,8 +169,8 @@ func (k *Collector) Start(ctx context.Context) (wait func()) {
 	return wg.Wait
 }
 
-// deleteObjects deletes condemned objects that all nodes have confirmed, and has them forgotten. After a crash the next
-// leader does it again: no node refers to them, and nobody stores anything under their names.
+// deleteObjects deletes the condemned objects that all nodes have confirmed, and removes them from the State. The next
+// leader can safely repeat this after a crash: no node references them, and their names are never used again.
 func (k *Collector) deleteObjects(ctx context.Context) error {
 	var todo []meta.Object
 	k.raft.Read(func(s *meta.State) {
@@ -177,7 +180,7 @@ func (k *Collector) deleteObjects(ctx context.Context) error {
 	return k.drop(ctx, todo)
 }
 
-// drop deletes as many condemned objects as a round takes, and has them forgotten.
+// drop deletes up to objectsPerRound condemned objects, and removes them from the State.
 func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 	todo = todo[:min(len(todo), objectsPerRound)]
 	if len(todo) == 0 {
@@ -210,13 +213,13 @@ func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 // errListFull ends a listing.
 var errListFull = errors.New("enough objects were found")
 
-// deleteOrphans deletes objects that were stored and never agreed on. They are banned first, so that nobody can agree on
-// them meanwhile.
+// deleteOrphans deletes objects that were uploaded but never registered. It bans them first, so that they cannot be
+// registered in the meantime.
 func (k *Collector) deleteOrphans(ctx context.Context) error {
 	if _, err := k.bucket.refreshIdentity(ctx); err != nil {
 		return err
 	}
-	if err := k.bucket.checkGroupsKnown(ctx); err != nil { // what looks like strays may be all that is left of a group
+	if err := k.bucket.checkGroupsKnown(ctx); err != nil { // apparent orphans may be all that is left of a group
 		return err
 	}
 	ban := &meta.BanObjects{}
@@ -252,8 +255,8 @@ func (k *Collector) deleteBanned(ctx context.Context, ids []pack.ID) error {
 	return nil
 }
 
-// purgeGroups takes deleted groups out of the bucket. What it tells of them goes first, so that a recovery finds no point without its
-// content. No node is asked: none reads such a group.
+// purgeGroups removes deleted groups from the bucket. The manifest goes first, so that a recovery never finds a point
+// without its content. No confirmation is needed, because no node reads a deleted group.
 func (k *Collector) purgeGroups(ctx context.Context, deleted []ident.GroupID) error {
 	told, err := past.Groups(ctx, k.bucket)
 	if err != nil {

@@ -10,14 +10,14 @@ import (
 // ackCacheMax bounds the packs whose acknowledgements are remembered.
 const ackCacheMax = 1 << 16
 
-// ackCache remembers which nodes acknowledged packs that are not committed yet. It only saves asking them: a forgotten
-// pack is asked for. Safe for concurrent use.
+// ackCache remembers which nodes acknowledged packs that are not committed yet. It is only an optimization: the replicas are
+// asked about a pack that is not in it. It is safe for concurrent use.
 type ackCache struct {
 	mu    sync.Mutex
 	packs map[pack.ID]ackList
 }
 
-// ackList is what is known of one pack.
+// ackList holds the acknowledgements of one pack.
 type ackList []meta.Ack
 
 func newAckCache() *ackCache { return &ackCache{packs: make(map[pack.ID]ackList)} }

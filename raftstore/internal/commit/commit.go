@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// acksRounds is how often acknowledgements are gathered anew because packs were deleted meanwhile.
+// acksRounds limits how often acknowledgements are collected again because packs were deleted in the meantime.
 const acksRounds = 4
 
 // Commit implements rpc.ProviderServer.
@@ -73,15 +73,15 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true}, nil
 }
 
-// CheckCommit tells what the State says of a commit; see meta.State.Check.
+// CheckCommit validates a commit against the State. See meta.State.Check.
 func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
 	s.raft.Read(func(st *meta.State) { made, repeat, err = st.Check(term, c) })
 	return made, repeat, s.raft.Refusal(err)
 }
 
-// findCommitted returns the point that c has made all the same, or missing, an rpc.ErrMissing. A gateway that is told so packages
-// anew, and must know that no earlier attempt of the commit, whose answer was lost, is still under way: it would be agreed
-// on beside the new one, and the group's history would have parted from the gateway's.
+// findCommitted returns the point if an earlier attempt has committed c after all, and otherwise missing, which is an
+// rpc.ErrMissing. A gateway that receives that error builds a new commit, so no earlier attempt whose reply was lost may
+// still be in flight. It could be applied instead of the new one, and the group's history would diverge from the gateway's.
 func (s *SessionService) findCommitted(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
 	if err := s.raft.Barrier(); err != nil {
 		s.log.Info("a commit that lacks packs may be under way", "point", c.Point(), "err", err)
@@ -94,7 +94,7 @@ func (s *SessionService) findCommitted(term uint64, c *chain.Commit, missing err
 	return made, err
 }
 
-// raftWait says what the time that it took to agree was waited for: other nodes, or the disk of the only one.
+// raftWait attributes the duration of a Raft proposal to the quorum or, in a cluster of one node, to the disk.
 func (s *SessionService) raftWait(took time.Duration) rpc.Spent {
 	alone := false
 	s.raft.Read(func(st *meta.State) { alone = len(st.Members.All()) == 1 })
@@ -104,7 +104,7 @@ func (s *SessionService) raftWait(took time.Duration) rpc.Spent {
 	return rpc.Spent{Quorum: took}
 }
 
-// putInline brings the packs that came with the commit to a quorum, and tells what was waited for.
+// putInline replicates the packs that came with the commit, and returns the time spent.
 func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chain.Commit, r *rpc.CommitRequest) (rpc.Spent, error) {
 	named := make(map[pack.ID]bool, len(c.Packs))
 	for _, ref := range c.Packs {
@@ -129,7 +129,7 @@ func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 		}()
 	}
 	var err error
-	var longest rpc.Spent // they run side by side
+	var longest rpc.Spent // the transfers run concurrently
 	for range ids {
 		one := <-puts
 		err = errors.Join(err, one.err)
@@ -140,7 +140,7 @@ func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 	return longest, err
 }
 
-// commit gathers the acknowledgements of c's packs and has it agreed on.
+// commit collects the acknowledgements of c's packs and proposes c.
 func (s *SessionService) commit(ctx context.Context, term uint64, c *chain.Commit, data []byte, shift int64) (meta.Entry, error) {
 	for round := 1; ; round++ {
 		t, err := s.packs.collectAcks(ctx, c)
@@ -159,15 +159,15 @@ func (s *SessionService) commit(ctx context.Context, term uint64, c *chain.Commi
 	}
 }
 
-// propose has cmd, which carries c whole, agreed on in the shortest form that all members apply. The time is to be corrected by shift
-// nanoseconds.
+// propose proposes cmd, which holds the full encoding of c, in the shortest form that all members support. shift is the
+// correction of the commit's time, in nanoseconds.
 func (s *SessionService) propose(c *chain.Commit, cmd meta.Commit, shift int64) (meta.Result, error) {
 	head, level := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, uint32) { return st.PointsOf(c.Group).Head(), st.Level() })
 	shifted := meta.ShiftedCommit{Commit: cmd, Shift: shift}
 	if level >= meta.LevelDeltas && head.Point == c.Previous {
 		delta := &meta.DeltaCommit{ShiftedCommit: shifted}
 		if delta.Data = chain.Delta(cmd.Data, []byte(head.Data)); chain.IsDelta(delta.Data) {
-			if r, err := s.raft.Propose(delta); !errors.Is(err, meta.ErrDelta) { // else an earlier attempt may have made the point
+			if r, err := s.raft.Propose(delta); !errors.Is(err, meta.ErrDelta) { // on ErrDelta, an earlier attempt may have created the point
 				return r, err
 			}
 		}

@@ -29,14 +29,15 @@ import (
 
 const (
 	queryTimeout  = 5 * time.Second
-	lagTimeout    = 10 * time.Second // for a follower to learn of a session that the leader granted
+	lagTimeout    = 10 * time.Second // how long a follower waits to learn of a session that the leader granted
 	packsPerQuery = 1 << 15
 	methodPutPack = "/weir.v1.Bulk/PutPack"
 	freedKey      = "weir-freed" // trailer of a forwarded PutPack: index of the acknowledgement
-	bytesPerPeer  = 64 << 20     // of packs on their way to one replica
+	bytesPerPeer  = 64 << 20     // limit of the packs in flight to one replica
 )
 
-// PackService brings wire packs to a quorum of their group's replicas. It guards who has acknowledged which, and the bytes on their way.
+// PackService replicates wire packs to a quorum of their group's replicas. It tracks the acknowledgements and limits the
+// bytes in flight.
 type PackService struct {
 	ctx     context.Context // ends with the node
 	wg      *sync.WaitGroup // the node waits for it
@@ -61,8 +62,9 @@ func NewPackService(ctx context.Context, wg *sync.WaitGroup, raft *consensus.Ser
 	}
 }
 
-// ReplicasFor returns the placement of a group for a session term. A node that lags waits until it knows the term. A leader that does not
-// know it was put back to before it, and says so: rpc.ErrUnknown. The gateway would ask for ever otherwise.
+// ReplicasFor checks a session term and returns the group's replicas. A lagging node waits until it knows the term. A leader
+// that does not know the term was restored to an earlier state, and returns rpc.ErrUnknown so that the gateway does not
+// retry forever.
 func (s *PackService) ReplicasFor(ctx context.Context, group ident.GroupID, term uint64) (meta.Replicas, error) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
@@ -108,7 +110,7 @@ func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 		return nil, err
 	}
 	check := pack.Open
-	if len(p) == 1 && p[0].ID == s.raft.ID() { // storing it checks the content, once
+	if len(p) == 1 && p[0].ID == s.raft.ID() { // storing the pack verifies its content anyway
 		check = func(b []byte, _ pack.ID) (pack.Kind, error) { return pack.KindOf(b) }
 	}
 	if _, err := check(r.Data, r.ID); err != nil {
@@ -129,12 +131,12 @@ func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 
 type sendResult struct {
 	ack  meta.Ack
-	disk time.Duration // what the replica's disk took
+	disk time.Duration // time that the replica's disk took
 	err  error
 }
 
-// replicate brings a pack to a group's replicas and returns when a quorum of them has it on stable storage, with their
-// acknowledgements and with what was waited for. What is under way to the others then goes on.
+// replicate sends a pack to a group's replicas. When a quorum has it on stable storage, it returns their acknowledgements
+// and the time spent. Transfers to the other replicas that have already started continue.
 func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.PutPackRequest) (ackList, rpc.Spent, error) {
 	began := time.Now()
 	ctx, cancel := context.WithCancel(ctx)
@@ -153,7 +155,7 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 	}
 	var acks ackList
 	var errs []error
-	var last time.Duration  // the disk of the replica that answered last
+	var last time.Duration  // disk time of the replica that answered last
 	var have, failed uint64 // sets of replicas
 	for range p {
 		select {
@@ -177,14 +179,14 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 	return nil, rpc.Spent{}, quorumError(errs)
 }
 
-// splitWait divides a time between the disk of the replica that was waited for and the way to it.
+// splitWait divides the time of a transfer between the disk of the slowest replica in the quorum and the network.
 func splitWait(took, disk time.Duration) rpc.Spent {
 	disk = min(disk, took)
 	return rpc.Spent{Disk: disk, Quorum: took - disk}
 }
 
-// quorumError names what kept replicas from a quorum. That one is full, the group at its quota, or the pack not what it says, must reach
-// the gateway, and not be taken for replicas that are away.
+// quorumError explains why no quorum was reached. A full replica, an exceeded quota, a stale term and a corrupt pack must
+// reach the gateway as such, and not look like unreachable replicas.
 func quorumError(errs []error) error {
 	err := errors.Join(errs...)
 	for _, kind := range []error{packs.ErrFull, rpc.ErrFull, rpc.ErrQuota, rpc.ErrStaleTerm, pack.ErrCorrupt} {
@@ -195,8 +197,8 @@ func quorumError(errs []error) error {
 	return fmt.Errorf("%w: %w", rpc.ErrNoQuorum, err)
 }
 
-// send brings a pack to one replica, and tells what the replica's disk took. Before anything is sent it gives up with ctx,
-// after that only with the node.
+// send stores a pack on one replica, and returns the time that the replica's disk took. ctx cancels it only until the
+// transfer starts. After that, only a timeout or closing the node does.
 func (s *PackService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequest) (freed uint64, disk time.Duration, err error) {
 	if to.ID == s.raft.ID() {
 		began := time.Now()
@@ -225,7 +227,7 @@ func (s *PackService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequ
 	return freed, rpc.SpentOf(trailer).Disk, err
 }
 
-// FetchPack implements rpc.BulkServer: a wire pack that this node has.
+// FetchPack implements rpc.BulkServer. It returns a wire pack that is stored on this node.
 func (s *PackService) FetchPack(ctx context.Context, r *rpc.FetchPackRequest) (*rpc.PackData, error) {
 	if err := port.RequireNode(ctx); err != nil {
 		return nil, err
@@ -258,8 +260,8 @@ func (s *PackService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasRep
 	return &peer.HasReply{Have: have, Freed: freed}, err
 }
 
-// queryReplicas finds out which replicas have the packs that t misses, and enters it in t. It returns as soon as each pack is
-// known to be on a quorum, or all nodes have answered or failed.
+// queryReplicas asks the replicas for the packs that are missing in t, and records their answers in t. It returns as soon as
+// every pack is on a quorum, or all nodes have answered or failed.
 func (s *PackService) queryReplicas(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
 	type answer struct {
 		node  meta.Node
@@ -296,7 +298,8 @@ func (s *PackService) queryReplicas(ctx context.Context, refs []pack.Ref, t *met
 	}
 }
 
-// queryNode asks one node for the packs of refs that want lists, once it has carried out deletions up to floor.
+// queryNode asks one node whether it has the packs of refs that want selects. The node first executes deletions up to the
+// log index floor.
 func (s *PackService) queryNode(ctx context.Context, node meta.Node, refs []pack.Ref, want []int, floor uint64) (have []bool, freed uint64, err error) {
 	freed = 1<<64 - 1
 	for part := range slices.Chunk(want, packsPerQuery) {
@@ -363,8 +366,8 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 	return reply, nil
 }
 
-// checkHead refuses an idle session whose gateway knows of a later point than the cluster: rpc.ErrUnknown. A cluster that was put back within
-// a session still has its term.
+// checkHead returns rpc.ErrUnknown if the gateway of an idle session knows a later point than the cluster. The term does not
+// reveal this, because a cluster that was restored to an earlier state of the same session still has it.
 func (s *PackService) checkHead(ctx context.Context, group ident.GroupID, m *rpc.Point) error {
 	known, err := rpc.ToPoint(m)
 	if err != nil {
@@ -376,13 +379,13 @@ func (s *PackService) checkHead(ctx context.Context, group ident.GroupID, m *rpc
 	if !behind() {
 		return nil
 	}
-	if err := s.raft.Consistent(ctx); err != nil || !behind() { // this node may only lag
+	if err := s.raft.Consistent(ctx); err != nil || !behind() { // this node may just be lagging
 		return err
 	}
 	return fmt.Errorf("%w: point %s", rpc.ErrUnknown, known)
 }
 
-// collectAcks finds out which replicas have the packs of a commit; rpc.ErrMissing when those of one are no quorum.
+// collectAcks finds out which replicas have the packs of a commit. It returns rpc.ErrMissing if a pack is not on a quorum.
 func (s *PackService) collectAcks(ctx context.Context, c *chain.Commit) (*meta.Tally, error) {
 	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(c.Group, c.Packs) })
 	if err != nil {
@@ -400,10 +403,10 @@ func (s *PackService) collectAcks(ctx context.Context, c *chain.Commit) (*meta.T
 	return t, nil
 }
 
-// ForgetAcks forgets who has acknowledged packs.
+// ForgetAcks drops the cached acknowledgements of packs, once they are committed.
 func (s *PackService) ForgetAcks(refs []pack.Ref) { s.acks.forget(refs) }
 
-// sendLimiter bounds the bytes of packs that are on their way to each replica. Safe for concurrent use.
+// sendLimiter limits the bytes of packs in flight to each replica. It is safe for concurrent use.
 type sendLimiter struct {
 	mu    sync.Mutex
 	peers map[string]*semaphore.Weighted
@@ -411,7 +414,8 @@ type sendLimiter struct {
 
 func newSendLimiter() *sendLimiter { return &sendLimiter{peers: make(map[string]*semaphore.Weighted)} }
 
-// acquire waits until bytes may be sent to a node, or ctx ends. release must be called when they have been.
+// acquire waits until the given number of bytes may be sent to a node, or until ctx ends. The caller calls release after the
+// transfer.
 func (s *sendLimiter) acquire(ctx context.Context, node string, bytes int64) (release func(), err error) {
 	s.mu.Lock()
 	w := s.peers[node]

@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// SessionService gives gateways their terms, and makes points of their commits. It guards each group's turn to change its owner.
+// SessionService grants session terms to gateways, turns their commits into points, and deletes groups.
 type SessionService struct {
 	raft    *consensus.Server
 	reports *members.Reports
@@ -31,7 +31,7 @@ type SessionService struct {
 	fault   fault.Hook
 	log     *slog.Logger
 
-	ownership groupLocks // from the look at whom a group belongs to until it belongs to somebody else
+	ownership groupLocks // held from checking a group's owner until the change of owner is applied
 }
 
 // NewSessionService returns a new SessionService.
@@ -74,8 +74,8 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 	return reply, nil
 }
 
-// grant gives a gateway a term of its own, if it may have one. Only the leader does, for each group one at a time, so that nobody
-// takes it between the look at it and the grant.
+// grant grants a new term to a gateway if it is entitled to one. It runs on the leader under the group's lock, so that
+// nobody can take the group between the checks and the grant.
 func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
 	defer s.LockGroup(cmd.Group)()
 	if err := s.checkOwner(cmd, r); err != nil {
@@ -90,7 +90,8 @@ func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rp
 	return s.raft.Propose(cmd)
 }
 
-// checkOwner refuses to take a group from another gateway than the caller means: rpc.ErrOwned.
+// checkOwner returns rpc.ErrOwned if the group belongs to a different gateway than the one that the caller wants to take it
+// from.
 func (s *SessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
 	if len(r.GetHolder()) == 0 {
 		return nil
@@ -99,18 +100,18 @@ func (s *SessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionReq
 	if err != nil {
 		return fmt.Errorf("holder: %w", err)
 	}
-	if err := s.raft.Barrier(); err != nil { // a grant whose outcome was not known may have been agreed on
+	if err := s.raft.Barrier(); err != nil { // a grant with an unknown outcome may still be applied
 		return s.raft.NotLeader()
 	}
 	have, name := consensus.Try(s.raft, func(st *meta.State) (ident.UUID, string) { return st.Owner(cmd.Group) })
-	if !have.IsZero() && have != want && have != cmd.Gateway { // nobody's, or its own: an answer was lost
+	if !have.IsZero() && have != want && have != cmd.Gateway { // the caller owns it already if an earlier reply was lost
 		return fmt.Errorf("%w: group %s belongs to %s (%s), not to %s any more", rpc.ErrOwned, cmd.Group, name, have, want)
 	}
 	return nil
 }
 
-// CheckHistory refuses a gateway whose history is not the group's, before a term is granted to it: whoever owns the group
-// goes on.
+// CheckHistory refuses a gateway whose history differs from the group's. It runs before a term is granted, so that the
+// current owner is not fenced.
 func (s *SessionService) CheckHistory(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
 	known, err := rpc.ToPoint(r.GetKnownHead())
 	if err != nil {
@@ -183,7 +184,7 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	var deleted, served bool
 	cmd := &meta.DeleteGroup{Group: id}
 	s.raft.Read(func(st *meta.State) {
-		g, _ = st.Group(id) // Check says that there is none
+		g, _ = st.Group(id) // Check reports an unknown group
 		cmd.Term = g.Term
 		deleted, served, err = st.Deleted(id), !st.Left(id) && !st.PointsOf(id).Vacant(), cmd.Check(st)
 	})
@@ -209,7 +210,7 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 // groupLocks is a lock for each group. The zero value is ready.
 type groupLocks struct {
 	mu    sync.Mutex
-	locks map[ident.GroupID]*groupLock // those that somebody has or waits for
+	locks map[ident.GroupID]*groupLock // only those that are held or awaited
 }
 
 type groupLock struct {
@@ -217,7 +218,7 @@ type groupLock struct {
 	users int
 }
 
-// lock waits for the group's lock, and returns what gives it back.
+// lock waits for the group's lock, and returns the function that releases it.
 func (l *groupLocks) lock(g ident.GroupID) (unlock func()) {
 	l.mu.Lock()
 	if l.locks == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
+// ToVolume decodes a volume ID.
 func ToVolume(b []byte) (ident.VolumeID, error) {
 	u, err := rpc.ToUUID(b)
 	if err != nil {
@@ -21,7 +22,7 @@ func ToVolume(b []byte) (ident.VolumeID, error) {
 	return ident.VolumeID{UUID: u}, nil
 }
 
-// ToPoint reads a point that must be there.
+// ToPoint decodes a required point.
 func ToPoint(m *rpc.Point) (ident.Point, error) {
 	p, err := rpc.ToPoint(m)
 	if err == nil && p.IsZero() {
@@ -30,11 +31,12 @@ func ToPoint(m *rpc.Point) (ident.Point, error) {
 	return p, err
 }
 
-// FromVolumes leaves out the copies of volumes that are on their way into the group.
+// FromVolumes encodes volumes, except for those that are still being moved into the group.
 func FromVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
 	return slices.DeleteFunc(FromAllVolumes(volumes), func(v *rpc.VolumeState) bool { return ident.Arriving(v.GetName()) })
 }
 
+// FromAllVolumes encodes volumes, including those that are still being moved into the group.
 func FromAllVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
 	out := make([]*rpc.VolumeState, len(volumes))
 	for i, v := range volumes {
@@ -53,6 +55,7 @@ func FromAllVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
 	return out
 }
 
+// FromExtents encodes extents.
 func FromExtents(extents []target.Extent) []*rpc.Extent {
 	out := make([]*rpc.Extent, len(extents))
 	for i, e := range extents {
@@ -61,6 +64,7 @@ func FromExtents(extents []target.Extent) []*rpc.Extent {
 	return out
 }
 
+// ToExtents decodes extents.
 func ToExtents(extents []*rpc.Extent) []target.Extent {
 	out := make([]target.Extent, len(extents))
 	for i, e := range extents {
@@ -69,12 +73,14 @@ func ToExtents(extents []*rpc.Extent) []target.Extent {
 	return out
 }
 
+// DiskSpec converts a standby disk in the State to the form that package replica takes.
 func DiskSpec(d meta.Disk) replica.DiskSpec {
 	return replica.DiskSpec{
 		ID: d.ID, Group: d.Group, Volume: d.Volume, Kind: disk.Kind(d.Kind), Place: d.Place, Policy: disk.Policy(d.Policy),
 	}
 }
 
+// FromRetention encodes a retention rule.
 func FromRetention(r meta.Rule) *rpc.RetentionRule {
 	return &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Translate puts the error that stands for its kind on the wire before err, unless it has that.
+// Translate wraps err in the rpc error that represents its kind on the wire, unless err already matches it.
 func Translate(err error) error {
 	if errors.Is(err, storepack.ErrUnreachable) && !errors.Is(err, packs.ErrFull) && !errors.Is(err, rpc.ErrBucketAway) {
 		err = fmt.Errorf("%w: %w", rpc.ErrBucketAway, err)
 	}
-	var medium *target.MediumError // of what is stored here, even when a pack that does not check is the reason
+	var medium *target.MediumError // stored data is damaged, even if the cause is an invalid pack
 	if errors.As(err, &medium) && !errors.Is(err, rpc.ErrDamaged) {
 		return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
 	}

@@ -32,7 +32,8 @@ type Packs interface {
 	PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.PutPackReply, error)
 }
 
-// Service lets a gateway name content that the cluster has instead of sending it. It owns the indexes of what can be lent.
+// Service lets a gateway reference content that the cluster already has instead of sending it. It owns the indexes of that
+// content.
 type Service struct {
 	rpc.UnsafeLendingServer
 	raft      *consensus.Server
@@ -48,10 +49,10 @@ func New(raft *consensus.Server, copies Copies, packs Packs, scope Scope, encryp
 	return &Service{raft: raft, copies: copies, packs: packs, scope: scope, encrypted: encrypted, lenders: newLenders()}
 }
 
-// Scope says which groups may borrow content of which others, instead of having it sent.
+// Scope says which groups may deduplicate against the content of which others.
 type Scope string
 
-// The settings of Lending.
+// The values of Scope.
 const (
 	ScopeCluster Scope = "cluster" // all groups of all gateways; the default
 	ScopeGateway Scope = "gateway" // groups of the same gateway
@@ -66,9 +67,9 @@ func (l Scope) Check() error {
 	return nil
 }
 
-// lenders are what the node lends, by domain.
+// lenders holds one index for each deduplication domain.
 type lenders struct {
-	secret [32]byte // of this run of the node; makes challenges
+	secret [32]byte // keys the challenges; new in each run of the node
 
 	mu sync.Mutex
 	by map[string]*replica.Lender
@@ -80,7 +81,7 @@ func newLenders() *lenders {
 	return l
 }
 
-// challenge is what a proof for a session is keyed by. Another run of the node, and another session, has another one.
+// challenge returns the key for a session's proofs of possession. It differs between sessions and between runs of the node.
 func (l *lenders) challenge(group ident.GroupID, term uint64) []byte {
 	h := hmac.New(sha256.New, l.secret[:])
 	h.Write(group.UUID[:])
@@ -88,7 +89,7 @@ func (l *lenders) challenge(group ident.GroupID, term uint64) []byte {
 	return h.Sum(nil)[:lend.ChallengeBytes]
 }
 
-// of returns the lender of a domain; nil if the node keeps no copies that can be lent.
+// of returns the index of a domain, or nil if the copies offer no content for deduplication.
 func (l *lenders) of(domain string, c Copies) *replica.Lender {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,8 +106,8 @@ func (l *lenders) of(domain string, c Copies) *replica.Lender {
 	return l.by[domain]
 }
 
-// domain names what a group may borrow from, and lists the groups in it. A node with a key ring encrypts each group with a key of
-// its own: there, groups do not share.
+// domain returns the name of a group's deduplication domain and the groups in it. The name is empty if deduplication is off.
+// A node with a key ring encrypts each group with its own key, so there each group is its own domain.
 func (s *Service) domain(ctx context.Context, group ident.GroupID) (name string, groups []ident.GroupID, err error) {
 	s.raft.Read(func(st *meta.State) {
 		var g meta.Group
@@ -164,8 +165,8 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 	return &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm()), Runs: lend.AppendFound(nil, places)}, nil
 }
 
-// PutBorrowed implements rpc.LendingServer. The pack is whole, checked and on a quorum of replicas when it is acknowledged:
-// from then on it depends on nothing that it borrowed.
+// PutBorrowed implements rpc.LendingServer. When the pack is acknowledged, it is complete, verified and on a quorum of
+// replicas, and no longer depends on the content that it referenced.
 func (s *Service) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequest) (*rpc.PutBorrowedReply, error) {
 	group, err := rpc.ToGroup(r.GetGroup())
 	if err != nil {
@@ -189,7 +190,8 @@ func (s *Service) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequest) (*
 	return &rpc.PutBorrowedReply{Nodes: reply.GetNodes()}, err
 }
 
-// assemble puts a pack together. Whatever of it is not here is rpc.ErrMissing: the gateway sends the pack whole.
+// assemble builds a pack from literals and references. It returns rpc.ErrMissing if referenced content is not here. The
+// gateway then sends the whole pack.
 func (s *Service) assemble(ctx context.Context, group ident.GroupID, r *rpc.PutBorrowedRequest) ([]byte, error) {
 	name, groups, err := s.domain(ctx, group)
 	if err != nil {

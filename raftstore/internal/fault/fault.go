@@ -1,6 +1,6 @@
 package fault
 
-// Step is a position in the course of a commit where a node may die.
+// Step is a position in an operation at which tests make a node fail.
 type Step string
 
 // The steps of a commit, and those of the calls to the bucket.

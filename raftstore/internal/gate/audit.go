@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// audited has a call handled, and written to the audit log as its entry in the table says.
+// audited handles a call, and writes it to the audit log if its entry in the table of rights requires that.
 func (g *Gate) audited(ctx context.Context, method string, when rights.Audit, c rights.Call, handle grpc.UnaryHandler) (any, error) {
 	switch when {
 	case rights.Never:

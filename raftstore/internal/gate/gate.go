@@ -29,8 +29,8 @@ const (
 	callTimeout = 60 * time.Second // for callers that set no deadline
 	waitTimeout = 10 * time.Minute // the same for WaitPoint and VerifyDisk
 	ownerPoll   = 250 * time.Millisecond
-	// ownerAliveAfter is how long after another gateway asked for its group a owner has to be heard to count as running. Its last calls
-	// may be under way when it dies.
+	// ownerAliveAfter is how long after a takeover request the owner must still call to count as running. Its last calls may be
+	// in flight when it dies.
 	ownerAliveAfter = 3 * time.Second
 )
 
@@ -39,7 +39,7 @@ type CloneFinder interface {
 	FindClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error)
 }
 
-// Gate judges each call by the table of rights, and has changes and refusals written to the audit log.
+// Gate authorizes each call by the table in package rights, and writes changes and refusals to the audit log.
 type Gate struct {
 	ctx       context.Context // ends with the node
 	raft      *consensus.Server
@@ -58,7 +58,7 @@ func New(ctx context.Context, raft *consensus.Server, m *members.Parts, clones C
 	}
 }
 
-// recheckKey carries what judges a call again that the gate has let through.
+// recheckKey is the context key of the function that Recheck calls.
 type recheckKey struct{}
 
 func (g *Gate) handle(ctx context.Context, method string, req any, handle grpc.UnaryHandler) (any, error) {
@@ -71,7 +71,7 @@ func (g *Gate) handle(ctx context.Context, method string, req any, handle grpc.U
 	}
 	reply, err := g.audited(context.WithValue(ctx, recheckKey{}, func() error { return g.decide(m, c) }), method, m.AuditOf(req), c, handle)
 	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Bearer {
-		return nil, &rpc.NotLeader{} // said of this node, which has passed the call on: the caller is to ask a member
+		return nil, &rpc.NotLeader{} // this node was revoked and forwarded the call; the caller must ask a member
 	}
 	if err == nil && c.Caller.Role == rights.Gateway {
 		g.raft.Read(func(s *meta.State) { rights.Narrow(s, c.Caller, reply) })
@@ -99,7 +99,7 @@ func (g *Gate) allow(ctx context.Context, method string, c *rights.Call) (err er
 	if consensus.View(g.raft, func(s *meta.State) error { return m.Allow(s, *c) }) == nil {
 		return nil
 	}
-	// A follower may not know yet whose a group is, and gateways take a refusal as final: only the leader gives one.
+	// A follower may not know a group's owner yet, and gateways treat a refusal as final, so only the leader refuses.
 	if err := g.raft.Consistent(ctx); err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (g *Gate) allow(ctx context.Context, method string, c *rights.Call) (err er
 	return err
 }
 
-// decide asks the table at the leader.
+// decide applies the table of rights on the leader.
 func (g *Gate) decide(m rights.Method, c rights.Call) error {
 	if err := consensus.View(g.raft, func(s *meta.State) error { return m.Allow(s, c) }); !errors.Is(err, rights.ErrNoObject) {
 		return err
@@ -122,8 +122,8 @@ func (g *Gate) decide(m rights.Method, c rights.Call) error {
 	return nil
 }
 
-// awaitGone returns nil when the owner has stopped or is silent, and taken when it is heard to run. It takes up to
-// contact.SilentAfter, so that a restore that is begun right after an outage needs no second try.
+// awaitGone returns nil if the owner has stopped or is unreachable, and taken if it is running. It waits up to
+// contact.SilentAfter, so that a restore started right after an outage succeeds on the first attempt.
 func (g *Gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 	for asked := time.Now(); ; {
 		switch c := g.reports.Contact(ctx, taken.Owner); {
@@ -132,7 +132,7 @@ func (g *Gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 		case c.State == contact.Heard && time.Since(asked)-c.Age > ownerAliveAfter:
 			return taken
 		case c.State == contact.Unknown && g.levels.RequireLevel(ctx, members.LevelLocks) != nil:
-			return nil // a member of an earlier build does not tell whom it hears, and gives the group to anybody
+			return nil // members of earlier versions do not report contacts, and give the group to any gateway
 		}
 		if backoff.Sleep(ctx, ownerPoll) != nil {
 			return fmt.Errorf("%w: whether gateway %s runs is not known yet", rpc.ErrNoQuorum, taken.Owner)
@@ -140,7 +140,7 @@ func (g *Gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 	}
 }
 
-// clone finds the clone that a request names, at its node; nil when there is none.
+// clone looks up the clone that a request names, at the clone's node. It returns nil if there is none.
 func (g *Gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
 	find, _ := req.(*rpc.FindCloneRequest)
 	if r, ok := req.(*rpc.ServeCloneRequest); ok && r.GetName() != "" {
@@ -156,15 +156,17 @@ func (g *Gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
 	return c, err
 }
 
-// Recheck judges a call again that has waited for its group's turn: another gateway may have taken the group meanwhile.
+// Recheck authorizes the call in ctx again. Use it after waiting for a group's lock, because another gateway may have taken
+// the group in the meantime.
 func Recheck(ctx context.Context) error {
 	if judge, ok := ctx.Value(recheckKey{}).(func() error); ok {
 		return judge()
 	}
-	return nil // the node's own
+	return nil // a call from within this node
 }
 
-// Intercept surrounds every call: who calls and whether they may, for how long at most, what its error means, and no panic gets out.
+// Intercept is the gRPC interceptor for every call. It identifies and authorizes the caller, sets a default deadline,
+// translates the error and recovers from panics.
 func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -197,7 +199,8 @@ func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 	return reply, nil
 }
 
-// statusOf is rpc.ToStatus for what calls return, those included that end because the node or the caller does.
+// statusOf converts a call's error to a gRPC status. It also handles calls that end because the node closes or the caller
+// gives up.
 func (g *Gate) statusOf(err error) error {
 	if g.ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return status.Errorf(codes.Unavailable, "node %s is closing", g.raft.Name())

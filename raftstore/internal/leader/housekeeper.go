@@ -12,13 +12,13 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Housekeeping is done at most once in houseInterval, for all groups together.
+// Housekeeping runs at most once per RoundInterval, for all groups together.
 const (
 	RoundInterval   = time.Second
 	deletesPerEntry = 4096
-	prunesPerRound  = 8 // while more points are to be deleted than fit an entry
-	// lagMax is how many points a replica may lag before wire packs are released without it. It takes the
-	// content from another replica then.
+	prunesPerRound  = 8 // used when more points are due for deletion than fit in one entry
+	// lagMax is how many points a replica may lag before wire packs are released without it. It then copies the content from
+	// another replica.
 	lagMax = 1024
 	// promotionLag is how many points a node that joins a group may lag when it becomes a replica.
 	promotionLag = 2
@@ -32,8 +32,8 @@ type Objects interface {
 	MarkObjects() []meta.Command
 }
 
-// Housekeeper does a round each second while the node leads: retention, release of wire packs, clocks of locks, moves of replicas.
-// What it remembers ends with the lead.
+// Housekeeper runs a round each second while the node leads. A round applies retention rules, releases wire packs, advances
+// the clocks of retention locks and moves replicas. It keeps no state from one leadership to the next.
 type Housekeeper struct {
 	raft       *consensus.Server
 	membership *members.Membership
@@ -47,8 +47,8 @@ func New(raft *consensus.Server, membership *members.Membership, reports *member
 	return &Housekeeper{raft: raft, membership: membership, reports: reports, objects: objects, log: log}
 }
 
-// releasable returns the number up to which a group's wire packs are not needed any more: all that have or join it have
-// verified it, or a quorum has and the others lag far.
+// releasable returns the point number up to which a group's wire packs are no longer needed. Either all current and joining
+// replicas have verified that point, or a quorum has and the others lag by more than lagMax.
 func (h *Housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
 	quorum := h.reports.QuorumVerified(g.ID, g.Replicas, nodes)
 	all := quorum
@@ -61,7 +61,7 @@ func (h *Housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
 	return all
 }
 
-// Run runs while this node leads.
+// Run runs rounds until ctx ends, which it must when this node stops leading.
 func (h *Housekeeper) Run(ctx context.Context) {
 	defer h.objects.Start(ctx)()
 	locks, walks := &lockClock{}, retentionScans{}
@@ -90,7 +90,7 @@ func (h *Housekeeper) Run(ctx context.Context) {
 	}
 }
 
-// prune deletes and releases what can be, as far as it comes in one round.
+// prune deletes expired points and releases wire packs, in at most prunesPerRound Raft entries.
 func (h *Housekeeper) prune(ctx context.Context, walks retentionScans) error {
 	for range prunesPerRound {
 		cmd, more := h.planPrune(walks)
@@ -104,9 +104,9 @@ func (h *Housekeeper) prune(ctx context.Context, walks retentionScans) error {
 	return nil
 }
 
-// moves carries groups on to the nodes that they should be on: a node that has taken in a group becomes a replica of it,
-// and a replica too many leaves once the others have what it had. A new replica may lack the last points: their wire
-// packs are on a quorum of the others.
+// moves returns the commands that move groups towards their intended nodes. A joining node that has ingested a group becomes
+// a replica, and a surplus replica leaves once the others have its content. A new replica may lack the newest points,
+// because their wire packs are on a quorum of the others.
 func (h *Housekeeper) moves() []meta.Command {
 	var cmds []meta.Command
 	h.raft.Read(func(s *meta.State) {
@@ -138,7 +138,7 @@ func (h *Housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string)
 	return nil
 }
 
-// planPrune decides what can be deleted and released; more says that not all of that fitted the entry.
+// planPrune decides what to delete and release. more is true if not everything fit in the entry.
 func (h *Housekeeper) planPrune(walks retentionScans) (cmd *meta.Prune, more bool) {
 	cmd = &meta.Prune{}
 	budget := deletesPerEntry

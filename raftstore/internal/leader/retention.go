@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// defaultRuleUpgrades gives the default rule to groups that have the one of an earlier version, where room is not short: what was not kept can
-// not be had later, and more points do harm only by the room they take.
+// defaultRuleUpgrades switches groups from the default rule of an earlier version to the current one, if space allows. A
+// point that was not kept cannot be recovered later, whereas more points only cost space.
 func defaultRuleUpgrades(s *meta.State, lastReport func(id string) members.Report) (cmds []meta.Command) {
 	nodes := members.NodeIDs(s)
 	short := func(name string) bool {
@@ -25,29 +25,32 @@ func defaultRuleUpgrades(s *meta.State, lastReport func(id string) members.Repor
 	return cmds
 }
 
-// hasSpaceForAWeek reports whether 30 % of a node's disk are free, and a week of points of all its groups fits into half of that. The week is
-// taken for twice what the node stores: so it is when a quarter of all content is replaced each day.
+// hasSpaceForAWeek reports whether 30% of a node's disk is free, and a week of points of all its groups fits in half of the
+// free space. A week is estimated at twice the stored size, which holds if a quarter of all content is replaced each day.
 func hasSpaceForAWeek(r members.Report) bool {
 	return r.DiskBytes > 0 && r.FreeBytes >= r.DiskBytes/10*3 && 2*r.PackBytes <= r.FreeBytes/2
 }
 
-// scannedPerRound is how many points of a group the leader checks against the calendar in a round of housekeeping, on the mean.
+// scannedPerRound is how many points of a group the leader checks against a calendar rule per round, on average.
 const scannedPerRound = 256
 
-// retentionScans spaces the walks over all points that a rule with a calendar takes, so that a round costs the same however many points there are.
-// Points then stay a little longer: a round for each walkedPerRound points. It has the groups that wait.
+// retentionScans spaces out the scans of all points that a calendar rule needs, so that the average cost of a round does not
+// depend on the number of points. In exchange, an expired point stays one more round for every scannedPerRound points. It
+// maps each group to its next scan.
 type retentionScans map[ident.GroupID]nextScan
 
 type nextScan struct {
 	rule   meta.Rule
 	rounds int
-	idle   groupVersion // at which a walk has found nothing to delete, now or when a disk moves on; zero: it has
+	idle   groupVersion // no scan is needed while the group has this version, even if a disk advances; zero: one is
 }
 
-// groupVersion changes with all that decides which points of a group stay, but for its disks: commits, names, pins, locks.
+// groupVersion changes with everything that decides which points of a group are kept, except for its disks: commits, names,
+// pins and locks.
 type groupVersion struct{ number, descriptions uint64 }
 
-// excess is meta.State.Excess when it is the group's turn, or when its rule has changed. A group in which nothing happens has no turn.
+// excess returns meta.State.Excess if the group's scan is due or its rule has changed, and nil otherwise. An idle group is
+// never due.
 func (t retentionScans) excess(s *meta.State, g meta.Group, limit int, inUse func(uint64) bool) []uint64 {
 	rule, now := s.RuleOf(g.ID), groupVersion{g.Number, s.Descriptions()}
 	if r := t[g.ID]; r.rule == rule && (r.rounds > 0 || r.idle == now) {
@@ -68,17 +71,18 @@ func (t retentionScans) excess(s *meta.State, g meta.Group, limit int, inUse fun
 	return drop
 }
 
-// tickInterval is how often the leader moves the clocks of locks.
+// tickInterval is how often the leader advances the clocks of retention locks.
 const tickInterval = time.Minute
 
-// lockClock measures the time of locks while a node leads. Time that is lost, with the lead or with a proposal, makes locks last longer;
-// none is counted twice.
+// lockClock measures the time of retention locks while a node leads. Time that is lost through a change of leader or a
+// failed proposal makes locks last longer. No time is counted twice.
 type lockClock struct {
 	since  time.Time
-	groups []ident.GroupID // that were locked then
+	groups []ident.GroupID // the groups that were locked at that time
 }
 
-// tick returns the command that is due, if one is. now must have a monotonic reading, so it is never that of Options.Now.
+// tick returns the command that is due, if any. now must have a monotonic reading, so it must not come from the configurable
+// wall clock.
 func (c *lockClock) tick(s *meta.State, now time.Time, stored func(ident.GroupID) uint64) (cmds []meta.Command) {
 	passed := now.Sub(c.since).Truncate(time.Second)
 	switch {

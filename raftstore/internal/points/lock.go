@@ -21,15 +21,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// LockService sets locks and quotas of groups.
+// LockService sets the retention locks and quotas of groups.
 type LockService struct {
 	raft     *consensus.Server
 	reports  *members.Reports
 	levels   *members.Levels
 	reads    *ReadService
-	inBucket bool // store packs leave the nodes
+	inBucket bool // store packs are uploaded to a bucket
 
-	mu sync.Mutex // while a lock is set, so that two do not count on the same room
+	mu sync.Mutex // held while a lock is set, so that two locks do not count on the same free space
 }
 
 // NewLockService returns a LockService. inBucket says whether the cluster keeps its store packs in a bucket.
@@ -108,26 +108,26 @@ func (s *LockService) SetQuota(ctx context.Context, r *rpc.SetQuotaRequest) (*rp
 }
 
 const (
-	lockedFraction  = 0.8 // of a node's disk, that the quotas of locked groups may take together
-	advisedFraction = 0.7 // of the advised quota, that ordinary work fills: above it an alert tells
+	lockedFraction  = 0.8 // share of a node's disk that the quotas of all locked groups may take
+	advisedFraction = 0.7 // share of the advised quota that normal use fills; more raises an alert
 	measureTimeout  = 20 * time.Second
 	day             = 24 * time.Hour
 )
 
-// lockSizer finds out, at the leader, how much room a lock of a group needs, and how much there is.
+// lockSizer estimates, on the leader, how much space a group's retention lock needs and how much is available.
 type lockSizer struct {
 	s *LockService
 	g meta.Group
 }
 
-// measure counts on the worst that a break-in does: all content is written anew, and does not compress.
+// measure assumes the worst case of an attack: all content is rewritten and does not compress.
 func (l lockSizer) measure(ctx context.Context, days uint32) *rpc.LockRoom {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	newest, earlier := consensus.Try(l.s.raft, l.samples)
 	r := &rpc.LockRoom{Held: l.s.reports.Stored(l.g.ID)}
 	r.Content, _ = l.bytes(ctx, newest, nil)
-	if r.Held == 0 { // the nodes count still
+	if r.Held == 0 { // the nodes are still counting
 		r.Held = r.Content
 	}
 	if span := time.Duration(newest.Time - earlier.Time); span >= time.Hour && r.Content > 0 {
@@ -142,7 +142,7 @@ func (l lockSizer) measure(ctx context.Context, days uint32) *rpc.LockRoom {
 	return r
 }
 
-// roundUp returns the next size above n that is printed exactly, so that a figure which was read can be typed.
+// roundUp returns the next size above n that prints without rounding, so that a user can type the figure that was shown.
 func roundUp(n uint64) uint64 {
 	unit := uint64(1 << 20)
 	for n/unit >= 1<<10 {
@@ -165,7 +165,7 @@ func (l lockSizer) samples(s *meta.State) (newest, earlier meta.Entry) {
 	}
 	earlier = newest
 	for earlier.Number > 0 && newest.Time-earlier.Time < int64(day) {
-		step := (newest.Number - earlier.Number) / 16 // growing, for groups that keep every point
+		step := (newest.Number - earlier.Number) / 16 // the step grows, for groups that keep every point
 		e := before(earlier.Number - min(step, earlier.Number-1))
 		if e.Number == 0 {
 			break
@@ -175,8 +175,8 @@ func (l lockSizer) samples(s *meta.State) (newest, earlier meta.Entry) {
 	return newest, earlier
 }
 
-// bytes returns how much of a point's volumes has changed since another one or, without that, is not zero. A volume that can not be looked
-// at, or has not arrived whole, counts with its size; exact is false then.
+// bytes returns how many bytes of a point's volumes have changed since another point or, if since is nil, are not zero. A
+// volume that cannot be read or is only partly replicated counts with its full size, and exact is then false.
 func (l lockSizer) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (sum uint64, exact bool) {
 	c, err := e.Commit()
 	if err != nil {
@@ -207,7 +207,7 @@ func (l lockSizer) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain
 	return sum, ctx.Err()
 }
 
-// maxQuota returns the largest quota that fits on each replica that has told of its disk.
+// maxQuota returns the largest quota that fits on every replica that has reported its disk size.
 func (l lockSizer) maxQuota(s *meta.State) uint64 {
 	most, nodes := uint64(math.MaxInt64), members.NodeIDs(s)
 	if l.s.inBucket {
@@ -230,8 +230,9 @@ func (l lockSizer) maxQuota(s *meta.State) uint64 {
 	return most
 }
 
-// quotaRefusal says why a quota will not do for a lock; empty: it will. Of a group that is locked already only a change for the worse is
-// refused: after a break-in room is short, and just then the lock has to be lengthened.
+// quotaRefusal explains why a quota is not acceptable for a lock, or returns "" if it is. For a group that is already
+// locked, it refuses only a change for the worse: after an attack space is short, and that is exactly when the lock must be
+// extended.
 func quotaRefusal(r *rpc.LockRoom, locked bool, before, quota uint64) string {
 	size := humanize.IBytes
 	switch {

@@ -16,16 +16,18 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Bounds of the points in an answer, in bytes: for those who ask on, and for builds that take the answer for all there is.
+// Limits of the points in a reply, in bytes: for clients that request pages, and for older clients that expect all points at
+// once.
 const (
 	pageBytesMax  = 1<<20 - 1<<12
 	wholeBytesMax = 8 << 20
 )
 
-// pagePointsMax bounds the points in an answer for those who ask on, brief as they may be: each is decoded while no entry is applied.
+// pagePointsMax limits the number of points in a page, however small they are. No Raft entry can be applied while they are
+// decoded.
 const pagePointsMax = 1000
 
-// What an outline has.
+// The numbers of points and of snapshots in an outline.
 const (
 	outlinePoints = 500
 	outlineNames  = 40
@@ -65,7 +67,7 @@ func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 	return p.reply, nil
 }
 
-// page is an answer to a PointsRequest that is being made.
+// page builds the reply to a PointsRequest.
 type page struct {
 	request *rpc.PointsRequest
 	limit   int // points of a group; 0: as many as fit
@@ -84,7 +86,7 @@ func newPage(r *rpc.PointsRequest) *page {
 	return &page{request: r, limit: limit, left: pageBytesMax, reply: &rpc.PointsReply{}}
 }
 
-// add adds the points of a group that are asked for and fit, oldest first.
+// add adds the requested points of a group, as far as they fit, oldest first.
 func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 	g, err := st.Group(id)
 	if err != nil {
@@ -124,7 +126,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 	return failed
 }
 
-// put adds a point if it fits. The first one always does: a point has at most some thousand volumes.
+// put adds a point if it fits. The first one always does, because a point has at most a few thousand volumes.
 func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, err error) {
 	info, err := fromEntry(e)
 	if err != nil {

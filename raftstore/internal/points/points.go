@@ -20,7 +20,7 @@ type Verifier interface {
 	Verified(group ident.GroupID) uint64
 }
 
-// PointService lists, names, pins and deletes points, and sets the rules that keep them. All of that is in the State.
+// PointService lists, names, pins and deletes points, and sets retention rules. All of these are kept in the State.
 type PointService struct {
 	raft    *consensus.Server
 	reports *members.Reports
@@ -126,7 +126,7 @@ func (s *PointService) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleR
 	return &rpc.RuleReply{Rule: convert.FromRetention(rule), Drops: drops[:listed], Unlisted: uint64(len(drops) - listed)}, nil
 }
 
-// diskShows reports of points of a group whether a disk shows them, as far as is known.
+// diskShows returns a function that reports whether a standby disk is known to be at a given point of the group.
 func (s *PointService) diskShows(group ident.GroupID) func(number uint64) bool {
 	return func(number uint64) bool { return s.reports.Shown(group, number) }
 }
@@ -149,8 +149,8 @@ func (s *PointService) Together(ctx context.Context, r *rpc.TogetherRequest) (*r
 	return &rpc.TogetherReply{Groups: groups}, err
 }
 
-// together lists the other groups with a point of p's name that was sealed with p's time. Gateways choose both, so only groups count of
-// which one gateway has had both.
+// together lists the other groups that have a snapshot with the same name and commit time as p. Gateways choose both values,
+// so a group counts only if one gateway has owned both it and p's group.
 func together(st *meta.State, p ident.Point) (groups [][]byte, err error) {
 	own, err := st.Group(p.Group)
 	if err != nil {
@@ -177,7 +177,7 @@ func together(st *meta.State, p ident.Point) (groups [][]byte, err error) {
 	return groups, nil
 }
 
-// noteBytesMax bounds what a pin says for people.
+// noteBytesMax limits the length of a pin's note.
 const noteBytesMax = 256
 
 // AddPin implements rpc.PointsServer.

@@ -25,7 +25,7 @@ const (
 	leavesMax      = 1 << 18
 	deletesMax     = 1 << 14
 	extentBytesMax = 1 << 40
-	extentsMax     = 1 << 19 // of an answer
+	extentsMax     = 1 << 19 // in one reply
 	extentsStep    = 16 << 30
 )
 
@@ -34,7 +34,7 @@ type Copies interface {
 	Point(p ident.Point) (store.PointReader, error)
 }
 
-// ReadService reads points: from this node's copies, else from another replica. It changes nothing.
+// ReadService reads points from this node's copies, or else from another replica. It changes nothing.
 type ReadService struct {
 	raft   *consensus.Server
 	copies Copies
@@ -82,8 +82,8 @@ func (s *ReadService) PointExtents(ctx context.Context, r *rpc.PointExtentsReque
 	})
 }
 
-// extentsOf describes a range by at most limit extents, the last of which is called data when there would be more. It looks at no more
-// than it describes.
+// extentsOf describes a range with at most limit extents. If there would be more, the last one covers the rest and is
+// reported as data. It stops scanning once the limit is reached.
 func extentsOf(rd store.PointReader, v ident.VolumeID, off, n int64, limit int) ([]target.Extent, error) {
 	if limit <= 0 || limit > extentsMax {
 		limit = extentsMax
@@ -116,7 +116,7 @@ func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.Le
 	if r.GetCount() > leavesMax || r.GetFirst() > 1<<50 {
 		return nil, fmt.Errorf("%w: %d leaves at %d, at most %d", rpc.ErrBadRequest, r.GetCount(), r.GetFirst(), leavesMax)
 	}
-	var failed error // of reading the bytes here, which another replica's bytes must not hide
+	var failed error // a local read error, which another replica's answer must not hide
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.LeavesReply, error) {
 		leavesOf := rd.Leaves
 		if r.GetRead() {
@@ -172,8 +172,8 @@ func readLeaves(ctx context.Context, rd store.PointReader, v ident.VolumeID, fir
 	return out, nil
 }
 
-// serveAt answers a call about a point from the copy at this node, or passes it on to the group's replicas one after
-// the other. A call that was passed on is not passed on again.
+// serveAt answers a call about a point from this node's copy, or forwards it to the group's replicas one after the other. A
+// forwarded call is not forwarded again.
 func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here func(store.PointReader) (Rep, error),
 	there func(context.Context, rpc.ProviderClient) (Rep, error),
 ) (Rep, error) {
@@ -198,7 +198,7 @@ func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here fu
 	return store.AskReplicas(ctx, s.remote, p, err, there)
 }
 
-// explainMax is the number of chunks that one answer lists.
+// explainMax limits the number of chunks in one reply.
 const explainMax = 1 << 16
 
 // ExplainPoint implements rpc.ProviderServer.

@@ -17,21 +17,22 @@ import (
 	"github.com/weirstor/weir/raftstore/past"
 )
 
-// catalogueReaders is how many catalogues are read from the bucket at a time.
+// catalogueReaders is the number of catalogues that are read from the bucket concurrently.
 const catalogueReaders = 16
 
-// manifests is what a bucket tells of the groups of a cluster, for who has lost what the nodes knew.
+// manifests are the groups' lists of recovery points in the bucket (package past). They replace metadata that the nodes have
+// lost.
 type manifests struct {
 	bucket     *bucket.Bucket
 	ring       *keys.Ring
 	log        *slog.Logger
-	states     []*meta.State // by meta.State.Only, one for each group
+	states     []*meta.State // one for each group, written by meta.State.Only
 	index      []index.Past
 	readers    []*past.Reader
-	unreadable []error // groups of which the bucket tells nothing whole
+	unreadable []error // one for each group without a complete manifest
 }
 
-// openManifests reads which groups there are. The data keys of the bucket are taken into the ring, which may be nil.
+// openManifests opens the manifests of all groups. It imports the bucket's data keys into ring, unless that is nil.
 func openManifests(ctx context.Context, b *bucket.Bucket, ring *keys.Ring, log *slog.Logger) (*manifests, error) {
 	p := &manifests{bucket: b, ring: ring, log: log}
 	if ring != nil {
@@ -70,7 +71,7 @@ func importKeys(ctx context.Context, b *bucket.Bucket, ring *keys.Ring) error {
 	return nil
 }
 
-// add opens the past of a group. A group of which nothing whole is told does not keep others from being had.
+// add opens the manifest of a group. A group without a complete manifest does not prevent the recovery of the others.
 func (p *manifests) add(ctx context.Context, g ident.GroupID) error {
 	r, err := past.Open(ctx, p.bucket, g, p.ring)
 	told := errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, keys.ErrKey) || errors.Is(err, keys.ErrVersion)
@@ -99,8 +100,8 @@ func (p *manifests) close() {
 	}
 }
 
-// catalogues calls f with the catalogues of objects, in no order and never twice at a time. One that is missing or damaged is passed
-// over.
+// catalogues calls f with the catalogue of each object, in any order but never concurrently. It skips missing and damaged
+// objects.
 func (p *manifests) catalogues(ctx context.Context, objects []meta.Object, f func(uint32, *storepack.Catalogue) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

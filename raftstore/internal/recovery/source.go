@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// Source is what is left of a node that does not run: its store packs, and what the bucket tells.
+// Source is the data that a stopped node is recovered from: its store packs and the manifests in the bucket.
 type Source struct {
 	opt       replica.Options
 	manifests *manifests // nil: there is no bucket
@@ -54,7 +54,7 @@ func (r *Source) Close() {
 	}
 }
 
-// RebuildIndex makes the index anew; see replica.RebuildIndex for again.
+// RebuildIndex rebuilds the index. See replica.RebuildIndex for the parameter again.
 func (r *Source) RebuildIndex(ctx context.Context, again bool, report func(done, of int64)) (index.Rebuilt, error) {
 	if r.manifests == nil {
 		return replica.RebuildIndex(ctx, r.opt, nil, again, report)
@@ -64,7 +64,8 @@ func (r *Source) RebuildIndex(ctx context.Context, again bool, report func(done,
 	return out, err
 }
 
-// State is what the node goes on with: the points that its index has.
+// State builds the State of the recovered cluster from the points in the rebuilt index. It also gives the bucket a new
+// identity.
 func (r *Source) State(ctx context.Context, left *meta.Remnant) (*meta.State, error) {
 	left.Objects = map[uint32]bool{}
 	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: r.opt.Logger})
@@ -82,7 +83,7 @@ func (r *Source) State(ctx context.Context, left *meta.Remnant) (*meta.State, er
 	}
 	if r.manifests != nil {
 		left.Told, left.Bucket = r.manifests.states, ident.NewUUID()
-		// From here on nodes of the old cluster, should one still run, find a bucket that is not theirs.
+		// From here on, any node of the old cluster that is still running finds that the bucket is not its own.
 		if err := r.manifests.bucket.Rename(ctx, left.Bucket); err != nil {
 			return nil, err
 		}

@@ -18,17 +18,18 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// How a node scrubs itself.
+// Settings of scheduled scrubs.
 const (
-	scrubRate        = 32 << 20 // bytes per second: what hosts need of the disk comes first
+	scrubRate        = 32 << 20 // bytes per second; the hosts' I/O has priority
 	checkIntervalMax = time.Minute
 	checkIntervalMin = 100 * time.Millisecond
 )
 
-// schedule is when this node scrubs itself, and what its last scrub has found; both are kept over restarts. Safe for concurrent use.
+// schedule holds the time of the next scheduled scrub and the result of the last scrub. Both survive restarts. It is safe
+// for concurrent use.
 type schedule struct {
 	path  string
-	every time.Duration // 0: never by itself
+	every time.Duration // 0: no scheduled scrubs
 	now   func() time.Time
 	log   *slog.Logger
 
@@ -43,7 +44,8 @@ type scrubRecord struct {
 	Last []byte `json:"last,omitempty"` // rpc.NodeScrub
 }
 
-// openSchedule reads what was kept. A file that can not be read only means that the next scrub finds all of it again.
+// openSchedule loads the schedule from path. An unreadable file is ignored, because the next scrub finds the same damage
+// again.
 func openSchedule(path string, every time.Duration, now func() time.Time, log *slog.Logger) *schedule {
 	s := &schedule{path: path, every: every, now: now, log: log}
 	var r scrubRecord
@@ -62,7 +64,7 @@ func openSchedule(path string, every time.Duration, now func() time.Time, log *s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.due = time.Unix(0, r.Due); r.Due == 0 && every > 0 {
-		s.due = s.now().Add(rand.N(every)) // nodes that begin together do not scrub together
+		s.due = s.now().Add(rand.N(every)) // nodes that start together do not scrub together
 		s.saveLocked()
 	}
 	return s
@@ -86,7 +88,8 @@ func (s *schedule) saveLocked() {
 	}
 }
 
-// isDue reports whether the node should scrub itself now. A clock that was set back postpones a scrub by one period at most.
+// isDue reports whether a scheduled scrub should start now. A clock that was set back postpones a scrub by one period at
+// most.
 func (s *schedule) isDue() bool {
 	if s.every <= 0 {
 		return false
@@ -100,8 +103,8 @@ func (s *schedule) isDue() bool {
 	return !now.Before(s.due)
 }
 
-// record keeps what a scrub has found, whoever began it. What one has found that failed does not count, but it counts as one: it is not
-// tried again at once.
+// record stores the result of a scheduled or requested scrub. A scrub that failed without finding damage does not replace
+// the last result, but it does move the due time, so it is not retried at once.
 func (s *schedule) record(n *rpc.NodeScrub) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,25 +117,26 @@ func (s *schedule) record(n *rpc.NodeScrub) {
 	s.saveLocked()
 }
 
-// last is what the last scrub has found; it must not be changed.
+// last returns a copy of the last scrub's result, or nil if there is none.
 func (s *schedule) last() *rpc.NodeScrub {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return proto.CloneOf(s.lastResult) // the server may cut its lists
+	return proto.CloneOf(s.lastResult) // the server may truncate its lists
 }
 
-// preemptPoll is how often a scrub that was asked for looks whether the one of the schedule has ended.
+// preemptPoll is how often a requested scrub checks whether the scheduled one has ended.
 const preemptPoll = 20 * time.Millisecond
 
-// slot has a node do one scrub at a time, and one that somebody asks for before one of the schedule, which may take hours. Safe
-// for concurrent use.
+// slot admits one scrub at a time. A requested scrub preempts a scheduled one, which can take hours. It is safe for
+// concurrent use.
 type slot struct {
 	mu      sync.Mutex
 	taken   bool
-	preempt context.CancelFunc // ends the scrub of the schedule that has the turn; nil: one that was asked for has it, or none
+	preempt context.CancelFunc // cancels the scheduled scrub that holds the slot; otherwise nil
 }
 
-// acquire takes the turn; false while another scrub that was asked for has it, or when ctx ends. One of the schedule gives way.
+// acquire takes the slot for a requested scrub, and preempts a scheduled one. It returns false if another requested scrub
+// holds the slot, or if ctx ends.
 func (t *slot) acquire(ctx context.Context) bool {
 	for {
 		t.mu.Lock()
@@ -152,7 +156,7 @@ func (t *slot) acquire(ctx context.Context) bool {
 	}
 }
 
-// acquireScheduled takes the turn if nobody has it; yield has the scrub end early.
+// acquireScheduled takes the slot if it is free. yield must cancel the scrub.
 func (t *slot) acquireScheduled(yield context.CancelFunc) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,7 +167,7 @@ func (t *slot) acquireScheduled(yield context.CancelFunc) bool {
 	return true
 }
 
-// release gives the turn back.
+// release frees the slot.
 func (t *slot) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -27,7 +27,7 @@ type Copies interface {
 	Mend(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
 }
 
-// Service has stored content checked and mended. It guards the turn of the one scrub at a time, and the outcome of the last.
+// Service checks and repairs stored content. It runs one scrub at a time, and remembers the result of the last one.
 type Service struct {
 	ctx    context.Context // ends with the node
 	raft   *consensus.Server
@@ -65,7 +65,7 @@ func (s *Service) Scrub(ctx context.Context, r *rpc.ScrubRequest) (*rpc.ScrubRep
 	return s.ofAllNodes(ctx, func(node meta.Node) *rpc.NodeScrub { return s.scrubNode(ctx, node, r) })
 }
 
-// ofAllNodes asks for a scrub of each node at once.
+// ofAllNodes calls of for all nodes concurrently, and collects the results.
 func (s *Service) ofAllNodes(ctx context.Context, of func(meta.Node) *rpc.NodeScrub) (*rpc.ScrubReply, error) {
 	nodes := s.raft.Nodes()
 	out := make([]*rpc.NodeScrub, len(nodes))
@@ -93,7 +93,7 @@ func (s *Service) Scrubbed(ctx context.Context, r *rpc.ScrubbedRequest) (*rpc.Sc
 	})
 }
 
-// lastScrub is what the last scrub of this node has found.
+// lastScrub returns the result of this node's last scrub.
 func (s *Service) lastScrub() *rpc.NodeScrub {
 	if last := s.schedule.last(); last != nil {
 		return last
@@ -101,7 +101,7 @@ func (s *Service) lastScrub() *rpc.NodeScrub {
 	return &rpc.NodeScrub{Node: s.raft.Name()}
 }
 
-// singleResult is what a node has answered about itself; one that could not be asked is told as such.
+// singleResult returns a node's own result from its reply, or a result that holds the error of the call.
 func singleResult(node meta.Node, reply *rpc.ScrubReply, err error) *rpc.NodeScrub {
 	if err == nil && len(reply.GetNodes()) == 1 {
 		return reply.GetNodes()[0]
@@ -120,13 +120,14 @@ func (s *Service) scrubNode(ctx context.Context, node meta.Node, r *rpc.ScrubReq
 	return singleResult(node, reply, err)
 }
 
-// scrub scrubs this node, and keeps what that has found.
+// scrub scrubs this node and records the result.
 func (s *Service) scrub(ctx context.Context, bytesPerSecond int64) *rpc.NodeScrub {
 	rep, err := s.copies.Scrub(ctx, bytesPerSecond)
 	return s.finish(ctx, rep, err)
 }
 
-// finish tells what a scrub of this node has found, and keeps it unless the scrub was cut off: what was due then still is.
+// finish converts the report of a local scrub and records it. A canceled scrub is not recorded, so a scrub that was due
+// stays due.
 func (s *Service) finish(ctx context.Context, rep replica.ScrubReport, err error) *rpc.NodeScrub {
 	out := &rpc.NodeScrub{Node: s.raft.Name(), Packs: uint64(rep.Packs), Bytes: uint64(rep.Bytes), Omitted: uint64(rep.Omitted),
 		Repaired: uint64(rep.Repaired), Ended: s.now().UnixNano()}
@@ -180,7 +181,8 @@ func nameAt(e meta.Entry, id ident.VolumeID) string {
 	return ""
 }
 
-// RunSchedule has this node scrub itself when it is time: what is on its own disk.
+// RunSchedule scrubs the content on this node's own disk whenever that is due. It returns when the node closes, or at once
+// if scheduled scrubs are off.
 func (s *Service) RunSchedule() {
 	look := min(max(s.schedule.every/4, checkIntervalMin), checkIntervalMax)
 	for s.schedule.every > 0 && backoff.Sleep(s.ctx, look) == nil {
@@ -214,7 +216,7 @@ func (s *Service) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendReply,
 	if err := s.checkOwner(ctx, group); err != nil {
 		return nil, err
 	}
-	if s.locked(group) { // content is taken by a leaf of 64 bits, for which other content can be made up
+	if s.locked(group) { // content is checked only by a 64-bit hash, which can be forged
 		return nil, fmt.Errorf("%w: the group is locked, and is mended from other nodes only; to trust the gateway, take the lock away meanwhile", rpc.ErrInUse)
 	}
 	if r.GetNode() != s.raft.Name() {
@@ -243,7 +245,7 @@ func (s *Service) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendReply,
 	return out, nil
 }
 
-// checkOwner refuses who is not the gateway that may commit to the group, nor a node that has looked.
+// checkOwner admits only the gateway that owns the group, or a node that forwards the call after making this check.
 func (s *Service) checkOwner(ctx context.Context, id ident.GroupID) error {
 	who := port.Caller(ctx)
 	if who.Role == rights.Node && port.Forwarded(ctx) {

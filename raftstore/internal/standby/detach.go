@@ -49,7 +49,8 @@ func reasonSuffix(why string) string {
 	return ": " + why
 }
 
-// diskAt asks a disk's node what it knows of the disk; nil: nothing. The node looks at the disk before it answers.
+// diskAt returns the status of a disk from its node, or nil if the node does not know the disk. The node checks the disk
+// before it answers.
 func (s *DiskService) diskAt(ctx context.Context, d meta.Disk) (*rpc.DiskStatus, error) {
 	if d.Node != s.raft.Name() {
 		list, err := s.disksAt(ctx, d.Node, d.Group)
@@ -63,14 +64,15 @@ func (s *DiskService) diskAt(ctx context.Context, d meta.Disk) (*rpc.DiskStatus,
 	return nil, nil
 }
 
-// detachPoll is between two looks whether a node has heard that a disk follows no more.
+// detachPoll is the time between checks whether a node has detached a disk.
 const detachPoll = 50 * time.Millisecond
 
-// detachTimeout is how long a node that answers may take to let go of a disk: it finishes the change that is under way.
+// detachTimeout is how long a reachable node may take to detach a disk. It first finishes the change in progress.
 const detachTimeout = 20 * time.Second
 
-// awaitDetached waits until the node of a disk that was removed has let go of it, and says why it may not have, or that it left the disk
-// between two points; again: that was said before. A node that was removed from the cluster writes no more.
+// awaitDetached waits until the node of a removed disk has detached it, and then returns "". Otherwise it returns a warning:
+// the node may still be writing, or it left the disk between two points. again says that the latter was already reported. A
+// node that was removed from the cluster no longer writes.
 func (s *DiskService) awaitDetached(ctx context.Context, d meta.Disk, again bool) string {
 	if _, member := consensus.Try(s.raft, func(st *meta.State) (meta.Node, bool) { return st.Members.Named(d.Node) }); !member {
 		return ""
@@ -95,7 +97,8 @@ func (s *DiskService) awaitDetached(ctx context.Context, d meta.Disk, again bool
 	}
 }
 
-// detachingDisks are those of this node that follow no more and that it has not let go yet, or has left between two points.
+// detachingDisks returns this node's disks that were removed from the State but are not detached yet, or were left between
+// two points.
 func (s *DiskService) detachingDisks(follow []meta.Disk, own map[ident.UUID]replica.DiskStatus) []*rpc.DiskStatus {
 	var out []*rpc.DiskStatus
 	for id, st := range own {

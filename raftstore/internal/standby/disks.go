@@ -32,7 +32,7 @@ type Copies interface {
 	RepairDisk(ctx context.Context, id ident.UUID) (disk.Repair, error)
 }
 
-// DiskService answers for standby disks. Which there are is in the State; how one is doing only its node's copies know.
+// DiskService answers calls about standby disks. The State lists the disks, but only the node of a disk knows its status.
 type DiskService struct {
 	levels *members.Levels
 	raft   *consensus.Server
@@ -70,9 +70,8 @@ func (s *DiskService) AddDisk(ctx context.Context, r *rpc.AddDiskRequest) (*rpc.
 	return &rpc.AddDiskReply{Disk: fromDisk(d)}, err
 }
 
-// Disks implements rpc.ProviderServer: which disks there are the agreed list says, what state they are in their nodes.
-// Passed on by a node, it answers for this node's disks only. While nobody leads, it answers by the list that this node
-// knows.
+// Disks implements rpc.ProviderServer. It takes the list of disks from the State and asks their nodes for their status. A
+// forwarded call returns only this node's disks. While there is no leader, it uses the list that this node knows.
 func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.DisksReply, error) {
 	var group ident.GroupID
 	if len(r.GetGroup()) > 0 {
@@ -120,9 +119,9 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 	return reply, nil
 }
 
-// keepChanged takes the disks out of an answer that its caller knows as they are.
+// keepChanged removes the disks from a reply that have not changed since the caller's last edition.
 func (s *DiskService) keepChanged(who meta.Bearer, since uint64, r *rpc.DisksReply) {
-	if who.Role == rights.Gateway { // an edition has only what its caller gets to see
+	if who.Role == rights.Gateway { // an edition holds only what its caller may see
 		s.raft.Read(func(st *meta.State) { rights.Narrow(st, who, r) })
 	}
 	r.Disks, r.Edition, r.Changes = s.editions.Next(who, since, r.Disks, func(d *rpc.DiskStatus) ([]byte, proto.Message) {
@@ -151,13 +150,14 @@ func diskStatus(d meta.Disk, own map[ident.UUID]replica.DiskStatus) *rpc.DiskSta
 // errNoMember says that the node of a disk has left the cluster.
 var errNoMember = errors.New("not a member")
 
-// nodeDisks is what a node tells of its disks, or why it tells nothing.
+// nodeDisks holds a node's report on its disks, or the error of asking for it.
 type nodeDisks struct {
 	disks map[ident.UUID]*rpc.DiskStatus
 	err   error
 }
 
-// status returns what the node tells of a disk: one that it does not know yet is new, and failed when it does not answer.
+// status returns the status of a disk. A disk that its node does not know yet is fresh, and one whose node does not answer
+// is failed.
 func (n nodeDisks) status(d meta.Disk) *rpc.DiskStatus {
 	if errors.Is(n.err, errNoMember) {
 		n.err = fmt.Errorf("its node %s was removed; weir disk detach %s, then add a disk at another node", d.Node, d.ID)
@@ -171,7 +171,7 @@ func (n nodeDisks) status(d meta.Disk) *rpc.DiskStatus {
 	return &rpc.DiskStatus{Disk: fromDisk(d), State: string(disk.Fresh)}
 }
 
-// remoteDisks asks the nodes called names for their disks.
+// remoteDisks asks the named nodes for the status of their disks.
 func (s *DiskService) remoteDisks(ctx context.Context, names map[string]bool, group ident.GroupID) map[string]nodeDisks {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -222,7 +222,8 @@ func (s *DiskService) VerifyDisk(ctx context.Context, r *rpc.VerifyDiskRequest) 
 	})
 }
 
-// atDisk answers for a disk: with own when it is this node's, else by asking its node with ask, once.
+// atDisk calls own if the disk is on this node, and otherwise forwards the call to the disk's node with ask. A forwarded
+// call is not forwarded again.
 func atDisk[Rep any](ctx context.Context, s *DiskService, id []byte, ask func(context.Context, grpc.ClientConnInterface) (*Rep, error),
 	own func(context.Context, meta.Disk) (*Rep, error)) (*Rep, error) {
 	uuid, err := rpc.ToUUID(id)
@@ -299,7 +300,7 @@ func fromDisk(d meta.Disk) *rpc.Disk {
 	}
 }
 
-// toDisk reads a disk; its ID and node may be missing.
+// toDisk decodes a disk. Its ID and node are optional.
 func toDisk(m *rpc.Disk) (meta.Disk, error) {
 	d := meta.Disk{
 		VolumeName: m.GetVolumeName(), Node: m.GetNode(), Kind: m.GetKind(), Place: m.GetPlace(), Policy: m.GetPolicy(),

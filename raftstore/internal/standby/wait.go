@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// WaitPoint implements rpc.ProviderServer. Passed on by a node, it waits for the disks that it names, of this node.
+// WaitPoint implements rpc.ProviderServer. A forwarded call waits only for the disks of this node that it names.
 func (s *DiskService) WaitPoint(ctx context.Context, r *rpc.WaitPointRequest) (*rpc.WaitPointReply, error) {
 	p, err := convert.ToPoint(r.GetPoint())
 	if err != nil {
@@ -26,7 +26,7 @@ func (s *DiskService) WaitPoint(ctx context.Context, r *rpc.WaitPointRequest) (*
 	if port.Forwarded(ctx) {
 		return s.waitOwnDisks(ctx, p, r.GetDiskIds())
 	}
-	// A disk that was added before the call is in the list of the leader, and of nobody else for certain.
+	// Only the leader is certain to know a disk that was added before the call.
 	may := s.raft.RequireLeader
 	if r.GetDisks() {
 		may = s.raft.Consistent
@@ -59,8 +59,8 @@ func (s *DiskService) waitOwnDisks(ctx context.Context, p ident.Point, disks [][
 	return &rpc.WaitPointReply{}, s.copies.WaitApplied(ctx, p, ids...)
 }
 
-// waitDisks returns when every disk of p's group shows p or a later point. Which disks those are the agreed list says,
-// whether their nodes know of them yet or not.
+// waitDisks returns when every disk of p's group is at p or a later point. It takes the disks from the State, even if their
+// nodes do not know of them yet.
 func (s *DiskService) waitDisks(ctx context.Context, p ident.Point) error {
 	for {
 		var disks []meta.Disk
@@ -76,7 +76,7 @@ func (s *DiskService) waitDisks(ctx context.Context, p ident.Point) error {
 	}
 }
 
-// waitListed is waitDisks for disks that are listed. It gives up, with an error, when one of them is removed.
+// waitListed is waitDisks for the given disks. It fails with removed set if one of them is removed.
 func (s *DiskService) waitListed(ctx context.Context, p ident.Point, disks []meta.Disk) (removed bool, err error) {
 	nodes := make(map[string][]ident.UUID)
 	for _, d := range disks {

@@ -32,7 +32,8 @@ type ReporterOptions struct {
 	KeepLastSet  bool          // the node's configuration sets the number of points to keep
 }
 
-// Reporter tells the leader, and who asks for the status, what this node stores. It guards since when wire packs are strays.
+// Reporter reports what this node stores, to the leader and to nodes that build a status. It also tracks orphaned wire
+// packs.
 type Reporter struct {
 	raft     *consensus.Server
 	store    *store.Store
@@ -47,7 +48,7 @@ func NewReporter(raft *consensus.Server, st *store.Store, contacts *contact.Book
 	return &Reporter{raft: raft, contacts: contacts, opt: opt, log: log, store: st, orphans: newOrphanTracker()}
 }
 
-// Local is what this node tells the leader, or itself.
+// Local returns this node's report.
 func (rp *Reporter) Local() *peer.ReportReply {
 	used := rp.store.Usage()
 	index, _ := rp.raft.Applied()
@@ -74,7 +75,7 @@ func (rp *Reporter) Local() *peer.ReportReply {
 	return r
 }
 
-// reportedErrorMax bounds the characters of a group's error: a report has to fit one message.
+// reportedErrorMax limits the length of a group's error in characters, because a report must fit in one message.
 const reportedErrorMax = 500
 
 func addLack(m *peer.GroupReport, l replica.Lack) {
@@ -93,9 +94,10 @@ func (rp *Reporter) Report(_ context.Context, r *peer.ReportRequest) (*peer.Repo
 	return rp.Local(), nil
 }
 
-// reportFaults adds what keeps this node from storing points to a report that has the room on its disk.
+// reportFaults adds the problems that keep this node from storing points. r must already hold the disk's size and free
+// space.
 func (rp *Reporter) reportFaults(r *peer.ReportReply) {
-	// Packs are refused that would reach into the reserve, so a disk that Weir has filled stops a little short of it.
+	// Packs that would use the reserve are refused, so a disk that Weir has filled stops slightly short of it.
 	reserve := uint64(max(rp.opt.ReserveBytes, 0))
 	r.Full = r.DiskBytes > 0 && r.FreeBytes <= reserve+reserve/16
 	if err := rp.store.BucketErr(); err != nil {
@@ -103,7 +105,7 @@ func (rp *Reporter) reportFaults(r *peer.ReportReply) {
 	}
 }
 
-// reportObjects adds to a report which objects nothing here refers to.
+// reportObjects adds which objects of the bucket this node no longer references, and which condemned ones it still needs.
 func (rp *Reporter) reportObjects(r *peer.ReportReply) {
 	if !rp.store.HasBucket() {
 		return
@@ -129,21 +131,21 @@ func numbers(packs []uint32) []uint32 {
 }
 
 const (
-	// packOrphanAge is how long a pack that no point needs is left alone: a gateway may be about to commit it. One that
-	// takes longer is asked to send the pack again.
+	// packOrphanAge is how long an unreferenced pack is kept, because a gateway may be about to commit it. A gateway that takes
+	// longer is asked to send the pack again.
 	packOrphanAge = time.Hour
 )
 
-// orphanTracker finds wire packs that no point needs: put and never committed, or left over when a deletion was passed over.
-// Safe for concurrent use.
+// orphanTracker finds wire packs that no point references: they were never committed, or their deletion was skipped. It is
+// safe for concurrent use.
 type orphanTracker struct {
 	mu   sync.Mutex
-	seen map[pack.ID]time.Time // unneeded packs, and when they were first found so
+	seen map[pack.ID]time.Time // unreferenced packs, and when each was first seen unreferenced
 }
 
 func newOrphanTracker() *orphanTracker { return &orphanTracker{seen: make(map[pack.ID]time.Time)} }
 
-// find returns packs that have been here unneeded for at least age, at most limit of them.
+// find returns up to limit packs that have been unreferenced for at least age.
 func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now time.Time, age time.Duration, limit int) []pack.ID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -166,7 +168,7 @@ func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now tim
 	return old
 }
 
-// orphanPacks lists this node's strays for the leader.
+// orphanPacks lists this node's orphaned wire packs for the leader.
 func (rp *Reporter) orphanPacks() []pack.ID {
 	var old []pack.ID
 	have := rp.store.Packs.List()

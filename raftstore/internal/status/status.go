@@ -30,7 +30,7 @@ type Copies interface {
 	Err(group ident.GroupID) error
 }
 
-// Service describes the cluster, and notes what gateways say of themselves when they ask.
+// Service describes the cluster, and records the reports that gateways send with their status calls.
 type Service struct {
 	raft     *consensus.Server
 	reports  *members.Reports
@@ -53,13 +53,13 @@ func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.Status
 	recordGatewayCall(s.contacts, port.Caller(ctx), r)
 	st, err := s.Describe(ctx, port.Caller(ctx).Key.Bearer, r)
 	if s.raft.Reunion.Removed() {
-		return nil, s.raft.NotLeader() // it would describe a cluster of the past, without a majority
+		return nil, s.raft.NotLeader() // a removed node would describe an outdated cluster without a majority
 	}
 	return st, err
 }
 
-// Describe describes the cluster as this node knows it. Other nodes are asked for their part; one that does not answer
-// within two seconds is unreachable.
+// Describe describes the cluster as this node knows it, as far as who may see it. It asks the other nodes for their reports.
+// A node that does not answer within two seconds counts as unreachable.
 func (s *Service) Describe(ctx context.Context, who meta.Bearer, q *rpc.StatusRequest) (*rpc.StatusReply, error) {
 	cluster := s.raft.Cluster()
 	index, err := s.raft.Applied()
@@ -93,19 +93,20 @@ func (s *Service) Describe(ctx context.Context, who meta.Bearer, q *rpc.StatusRe
 	return r, nil
 }
 
-// describedGroup is the status of a group but for its volumes, which are decoded only if it is sent.
+// describedGroup is the status of a group without its volumes, which are decoded only if the group is sent.
 type describedGroup struct {
 	id     ident.GroupID
 	status *rpc.GroupStatus
 	head   meta.Entry // zero: there is none, or the caller may not see its volumes
 }
 
-// content is for editions. The head, which is in the status, stands for the volumes; a group whose volumes come into sight is a new one.
+// content returns the key and the content for watch.Editions. The head in the status stands for the volumes. The key changes
+// when the volumes become visible, so that the group is sent again.
 func (g describedGroup) content() (key []byte, m proto.Message) {
 	return strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status
 }
 
-// recentContact is the age up to which a gateway's latest call counts as one of now for who watches the status. Gateways call once a second.
+// recentContact is the age up to which a watching caller sees a gateway's last call as current. Gateways call once a second.
 const recentContact = 1500 * time.Millisecond
 
 // groups describes the groups that q asks for.
@@ -126,7 +127,7 @@ func (s *Service) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.
 			if !known {
 				heard = s.contacts.Of(g.GatewayName, listened)
 				if who == (meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}) || q.GetWatch() && heard.Age < recentContact {
-					heard.Age = 0 // its milliseconds would make each group a changed one
+					heard.Age = 0 // otherwise the milliseconds would mark every group as changed
 				}
 				contacts[g.GatewayName] = heard
 			}
@@ -151,14 +152,15 @@ func (s *Service) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.
 	return out
 }
 
-// GroupContact is what c, the contact with its gateway, means for a group.
+// GroupContact returns a group's contact status, given the contact c with its gateway.
 func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	m := &rpc.Contact{State: string(c.State)}
 	if c.Stamp != 0 {
 		m.AgeMs = proto.Int64(c.Age.Milliseconds())
 	}
 	said, told := c.Report.Of(g.ID.UUID)
-	// The sessions only suggest a cutover, so a gateway's own word comes first. A group that was recovered without its owner had none.
+	// Sessions only suggest a cutover, so the gateway's own report takes precedence. A group that was recovered without its
+	// owner had no cutover.
 	cutOver := said.Moved
 	if told {
 		m.LagMs = proto.Int64(said.Lag.Milliseconds())
@@ -174,7 +176,7 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	return m
 }
 
-// recordGatewayCall notes a call for the status, if a gateway makes it.
+// recordGatewayCall records a status call if the caller is a gateway.
 func recordGatewayCall(book *contact.Book, who port.Identity, r *rpc.StatusRequest) {
 	switch {
 	case who.Role != rights.Gateway:
@@ -185,7 +187,7 @@ func recordGatewayCall(book *contact.Book, who port.Identity, r *rpc.StatusReque
 	}
 }
 
-// keptOf describes how far the points of a group reach, and its lock. It has so many bytes.
+// keptOf describes how far back a group's points reach, and its retention lock. stored is the group's size in bytes.
 func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
 	k := &rpc.Kept{Oldest: s.PointsOf(g.ID).Oldest(), LockDays: g.LockDays, LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
 		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted}

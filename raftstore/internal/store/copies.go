@@ -16,13 +16,15 @@ import (
 
 var _ packStore = (*packs.Store)(nil)
 
-// replicaNice is the niceness of the threads that take points in: the frontends of a gateway in the same process come first.
+// replicaNice is the niceness of the threads that ingest points. The frontends of a gateway in the same process have
+// priority.
 const replicaNice = 15
 
-// lingerDivisor is the part of Bucket.LocalMax that packs may take which only tell of points that the bucket was not told of yet.
+// lingerDivisor limits the packs that are kept only because their points are not in the bucket's manifest yet. They may take
+// Config.LocalMax divided by this number.
 const lingerDivisor = 8
 
-// localCopies are copies kept by package replica.
+// localCopies adapts a replica.Set to Copies. Only the result type of Point differs.
 type localCopies struct{ *replica.Set }
 
 var _ Copies = localCopies{}
@@ -47,8 +49,8 @@ func (s *Store) OpenCopies() (Copies, error) {
 	return localCopies{set}, nil
 }
 
-// openDisk opens a disk that follows, unless it has a place that this machine has another use for: gateways name places, and
-// do not know the machine.
+// openDisk opens a standby disk, unless this machine uses its path for something else or does not allow it. Gateways choose
+// the path, and know nothing about this machine.
 func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.Backing, created bool, err error) {
 	if s.opt.DiskPlace != nil && st.Kind != disk.NBD {
 		if err := s.opt.DiskPlace(st.Place); err != nil {
@@ -78,7 +80,7 @@ type packStore interface {
 	Usage() (count int, bytes int64)
 }
 
-// updateReceiver is the node's copy of groups as the agreed order of events drives it. None of its calls blocks.
+// updateReceiver is the part of Copies that the ApplyNotifier drives, in log order. None of its methods blocks.
 type updateReceiver interface {
 	Advance(e replica.Entry)
 	Reconcile(group ident.GroupID, kept []replica.Entry)
@@ -90,7 +92,8 @@ type updateReceiver interface {
 	Verified(group ident.GroupID) ident.Point
 }
 
-// Copies is the node's copy of groups as callers see it.
+// Copies is the node's local copy of its groups. replica.Set documents the methods. It is an interface so that tests can run
+// a cluster without decoding packs. Other packages declare the few methods that they need.
 type Copies interface {
 	updateReceiver
 	Point(p ident.Point) (PointReader, error)

@@ -16,17 +16,18 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// PackDeleter carries out deletions of packs in log order. See the package comment.
+// PackDeleter deletes wire packs in log order, and stores and looks up packs consistently with those deletions. See the
+// package comment.
 type PackDeleter struct {
 	store packStore
-	path  string // file with done, 8 bytes little-endian
+	path  string // the file that stores done, as 8 bytes in little-endian order
 	log   *slog.Logger
 
-	// packsMu is locked for reading from before a pack is stored, or looked up, until done has been read for the
-	// acknowledgement; and for writing while packs are deleted and done moves on.
+	// packsMu is read-locked from before a pack is stored or looked up until done has been read for the acknowledgement. It is
+	// write-locked while packs are deleted and while done advances.
 	packsMu  sync.RWMutex
-	done     uint64        // log index; durable
-	advanced chan struct{} // closed when done moves on
+	done     uint64        // log index up to which deletions have been executed; durable
+	advanced chan struct{} // closed when done advances
 
 	mu     sync.Mutex
 	queue  []deletion
@@ -41,9 +42,9 @@ type deletion struct {
 }
 
 const (
-	// deletionsPerLock bounds how long packs can not be stored because others are deleted.
+	// deletionsPerLock limits how long deletions block the storing of packs.
 	deletionsPerLock = 64
-	// deletionRetry is how long deletions that could not be recorded as done wait: the disk is full, most likely.
+	// deletionRetry is the delay before retrying to record deletions as done. The likely cause of a failure is a full disk.
 	deletionRetry = time.Second
 )
 
@@ -64,7 +65,7 @@ func openPackDeleter(path string, store packStore, log *slog.Logger) (*PackDelet
 	return r, nil
 }
 
-// delete queues a deletion that stands in the log at index; one that was carried out before is ignored.
+// delete queues the deletion in the log entry at index. A deletion that was already executed is ignored.
 func (r *PackDeleter) delete(index uint64, packs []pack.ID) {
 	r.mu.Lock()
 	r.queue = append(r.queue, deletion{index, packs})
@@ -72,8 +73,8 @@ func (r *PackDeleter) delete(index uint64, packs []pack.ID) {
 	r.signal()
 }
 
-// skip says that all deletions up to index have been passed over: the State came in a snapshot. Packs that they named
-// may still be here; they are whole, and are collected as packs that nobody needs.
+// skip marks all deletions up to index as done, because the State was restored from a snapshot. The packs that they named
+// may still be here. They are intact, and are collected later as orphans.
 func (r *PackDeleter) skip(index uint64) { r.delete(index, nil) }
 
 func (r *PackDeleter) signal() {
@@ -113,8 +114,8 @@ func (r *PackDeleter) run() {
 	}
 }
 
-// execute deletes, and reports whether that is recorded. Until it is, nothing that was deleted, or is not remembered as
-// that, can be acknowledged anew.
+// execute deletes the packs, and reports whether the new log index was recorded. Until it is, acknowledgements carry the old
+// index, so they do not count for any pack that may have been deleted.
 func (r *PackDeleter) execute(queue []deletion) bool {
 	for _, d := range queue {
 		if d.index <= r.done {
@@ -130,8 +131,8 @@ func (r *PackDeleter) execute(queue []deletion) bool {
 	if last <= r.done {
 		return true
 	}
-	// A file that comes back after power loss is a whole pack, and done is before it then or the pack unneeded: no
-	// directory is synced before done moves on.
+	// No directory is synced before done advances. A deleted file that reappears after a power loss is an intact pack, and
+	// either done is still before its deletion or the pack is an orphan.
 	if err := durable.Replace(r.path, binary.LittleEndian.AppendUint64(nil, last)); err != nil {
 		r.log.Warn("deletions are not recorded as done", "index", last, "err", err)
 		return false
@@ -154,14 +155,15 @@ func (r *PackDeleter) deleteSome(ids []pack.ID) {
 	}
 }
 
-// Put stores a pack and returns the index for its acknowledgement.
+// Put stores a pack and returns the log index for its acknowledgement.
 func (r *PackDeleter) Put(group ident.GroupID, id pack.ID, b []byte) (freed uint64, err error) {
 	r.packsMu.RLock()
 	defer r.packsMu.RUnlock()
 	return r.done, r.store.Put(group, id, b)
 }
 
-// Has tells which packs are here once deletions up to atLeast were carried out, and the index for the acknowledgement.
+// Has waits until deletions up to the log index atLeast are executed. It then reports which packs are here, and returns the
+// log index for the acknowledgement.
 func (r *PackDeleter) Has(ctx context.Context, ids []pack.ID, atLeast uint64) (have []bool, freed uint64, err error) {
 	r.packsMu.RLock()
 	for r.done < atLeast {

@@ -16,19 +16,19 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// Encryption says how a node encrypts its packs at rest: by data keys that a key file or a command wraps. At most one of
-// KeyFile and Command is set. What was stored before stays in the clear, and readable.
+// Encryption configures how a node encrypts its packs at rest, with data keys that a key file or a command wraps. At most
+// one of KeyFile and Command is set. Packs that were stored earlier stay unencrypted and readable.
 type Encryption struct {
 	KeyFile       string   // 64 hexadecimal digits, or 32 bytes
 	Command       []string // program and arguments; see keys.Command
-	OlderKeyFiles []string // unwrap what KeyFile or Command does not; the keys are wrapped anew at Open
+	OlderKeyFiles []string // tried on keys that KeyFile or Command cannot unwrap; those are wrapped again at Open
 	OlderCommand  []string
-	Off           bool // new packs are in the clear; the keys only open what was encrypted before
+	Off           bool // do not encrypt new packs; the keys only decrypt existing ones
 }
 
 func (e Encryption) set() bool { return e.KeyFile != "" || len(e.Command) > 0 }
 
-// wrapper returns what wraps new keys; nil if nothing does.
+// wrapper returns the wrapper for new keys, or nil if none is configured.
 func (e Encryption) wrapper() (keys.Wrapper, error) {
 	switch {
 	case e.KeyFile != "" && len(e.Command) > 0:
@@ -60,7 +60,7 @@ func (e Encryption) older() ([]keys.Wrapper, error) {
 	return out, nil
 }
 
-// Open opens the ring in dir; rewrap has every key wrapped anew.
+// Open opens the key ring in dir. With rewrap, every key is wrapped again.
 func (e Encryption) Open(ctx context.Context, dir string, rewrap bool, log *slog.Logger) (*keys.Ring, error) {
 	opt := keys.Options{Encrypt: !e.Off, Rewrap: rewrap, Logger: log}
 	w, err := e.wrapper()
@@ -81,7 +81,7 @@ func (e Encryption) Open(ctx context.Context, dir string, rewrap bool, log *slog
 	return keys.Open(ctx, dir, opt)
 }
 
-// OpenKeys opens the ring of a node; nil if the node neither encrypts nor ever did.
+// OpenKeys opens a node's key ring. It returns nil if the node does not encrypt and never did.
 func OpenKeys(ctx context.Context, dir string, e Encryption, log *slog.Logger) (*keys.Ring, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && !e.set() {
 		return nil, nil
@@ -89,8 +89,8 @@ func OpenKeys(ctx context.Context, dir string, e Encryption, log *slog.Logger) (
 	return e.Open(ctx, dir, false, log)
 }
 
-// checkStorePackKeys refuses to begin a new key ring, or to go on with an older copy, where store packs are encrypted with keys of one that
-// is gone: who brings that back would lose what was encrypted meanwhile.
+// checkStorePackKeys fails if store packs are encrypted with keys that the ring lacks. The node must not continue with a new
+// ring or an older copy: restoring the right ring later would lose the keys of everything encrypted in between.
 func (s *Store) checkStorePackKeys(set *replica.Set) error {
 	if s.Keys == nil || !s.Keys.Encrypting() && len(s.Keys.List()) == 0 {
 		return nil
@@ -106,8 +106,8 @@ func (s *Store) checkStorePackKeys(set *replica.Set) error {
 	return nil
 }
 
-// checkWirePackKeys refuses to start with a key ring that lacks keys of packs here, as one does that an older copy was put in the
-// place of: what such packs have would count as stored, and can not be read.
+// checkWirePackKeys fails if wire packs are encrypted with keys that the ring lacks, as happens when an older copy of the
+// ring was restored. Such packs would count as stored although they cannot be read.
 func (s *Store) checkWirePackKeys() error {
 	if s.Keys == nil {
 		return nil
@@ -120,15 +120,15 @@ func (s *Store) checkWirePackKeys() error {
 	return nil
 }
 
-// KeyRing is the key ring of a node that is not running, for the commands that look after it.
+// KeyRing is the key ring of a stopped node, opened for key management commands.
 type KeyRing struct {
 	*keys.Ring
 	lock *os.File
 }
 
-// OpenKeyRing opens the key ring in a node's data folder, and keeps a node from being opened there until Close. rewrap has
-// every data key wrapped anew. Errors: keys.ErrKey with group and key when one can not be unwrapped; fs.ErrNotExist when
-// the folder is not a node's.
+// OpenKeyRing opens the key ring in a node's data directory, and locks the directory until Close. With rewrap, every data
+// key is wrapped again. It returns keys.ErrKey if a key cannot be unwrapped, and fs.ErrNotExist if the directory is not a
+// node's.
 func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool, log *slog.Logger) (*KeyRing, error) {
 	if _, err := os.Stat(filepath.Join(dataDir, consensus.IdentityFile)); err != nil {
 		return nil, fmt.Errorf("%s is not the folder of a provider node: %w", dataDir, err)
@@ -144,7 +144,7 @@ func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool,
 	return &KeyRing{ring, lock}, nil
 }
 
-// RotateAll gives every group of the ring, or the one that is named, a new data key for new packs.
+// RotateAll creates a new data key for new packs, for every group in the ring or, if only is not zero, for that group.
 func (r *KeyRing) RotateAll(ctx context.Context, only ident.GroupID) error {
 	done := map[ident.GroupID]bool{}
 	for _, k := range r.List() {
@@ -162,5 +162,5 @@ func (r *KeyRing) RotateAll(ctx context.Context, only ident.GroupID) error {
 	return nil
 }
 
-// Close lets the node be opened.
+// Close unlocks the data directory.
 func (r *KeyRing) Close() error { return r.lock.Close() }

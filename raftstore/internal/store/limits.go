@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// backlogPacks are the wire packs of a node; it takes no more of them while too much of what they had waits for the
-// bucket, so that gateways keep what they have.
+// backlogPacks refuses wire packs while too much content is waiting for upload to the bucket. The gateways then keep their
+// data.
 type backlogPacks struct {
 	packStore
 	store *Store
@@ -33,7 +33,7 @@ func (s backlogPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	return s.packStore.Put(group, id, b)
 }
 
-// CheckBacklog returns packs.ErrFull while too much waits for the bucket.
+// CheckBacklog returns packs.ErrFull while too much content is waiting for upload to the bucket.
 func (s *Store) CheckBacklog() error {
 	if s.bucket == nil {
 		return nil
@@ -51,13 +51,14 @@ func (s *Store) CheckBacklog() error {
 	return fmt.Errorf("%w: %d bytes of packs wait for the bucket, at most %d may: %w", packs.ErrFull, stored, limit, err)
 }
 
-// ingestBlocked reports whether a point is not taken in because the bucket can not be reached, so that wire packs wait for it.
-// Otherwise they wait for their commit: those of merged epochs may be more than LocalMax, and can not become fewer before.
+// ingestBlocked reports whether a point cannot be ingested because the bucket is unreachable. Only then do wire packs count
+// as backlog. Otherwise they are waiting for their commit: the packs of merged epochs can exceed LocalMax, and cannot be
+// released before it.
 func (s *Store) ingestBlocked() bool {
 	return slices.ContainsFunc(s.Followed(), func(g ident.GroupID) bool { return errors.Is(s.Copies.Err(g), storepack.ErrUnreachable) })
 }
 
-// BucketErr returns what keeps this node from using the bucket; nil if nothing does, or there is none.
+// BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is configured.
 func (s *Store) BucketErr() error {
 	if s.bucket == nil {
 		return nil
@@ -68,19 +69,19 @@ func (s *Store) BucketErr() error {
 	return s.bucket.Stats().Err
 }
 
-// BucketUse is what a node does with its bucket.
+// BucketUse describes a node's use of its bucket.
 type BucketUse struct {
 	bucket.Stats
 	Address string
-	Objects int   // that the cluster has there
+	Objects int   // number of the cluster's objects in the bucket
 	Bytes   int64 // their size
-	Waiting int64 // bytes of content on this node that is not there yet
-	Untold  int   // groups whose newest point the bucket does not tell of yet, of those that this node puts there
+	Waiting int64 // bytes of content on this node that are not uploaded yet
+	Untold  int   // groups that this node uploads and whose newest point is not in the manifest yet
 
-	BucketErr error // what keeps the node from using it; nil: nothing
+	BucketErr error // the error that keeps the node from using the bucket, if any
 }
 
-// BucketUse returns what this node does with the bucket; nil if it has none. It makes no call.
+// BucketUse returns this node's use of the bucket, or nil if none is configured. It sends no request.
 func (s *Store) BucketUse() *BucketUse {
 	if s.bucket == nil {
 		return nil
@@ -96,7 +97,7 @@ func (s *Store) BucketUse() *BucketUse {
 	return u
 }
 
-// ProbeBucket writes, reads and deletes an object, and says what does not work. Without a bucket it is nil.
+// ProbeBucket writes, reads and deletes a test object. It returns nil if no bucket is configured.
 func (s *Store) ProbeBucket(ctx context.Context) error {
 	if s.bucket == nil {
 		return nil
@@ -107,15 +108,15 @@ func (s *Store) ProbeBucket(ctx context.Context) error {
 // HasBucket reports whether a bucket is configured.
 func (s *Store) HasBucket() bool { return s.bucket != nil }
 
-// quotaPacks are the wire packs of a node; it takes no more of a group whose points have here what the group's quota allows.
-// Each replica decides by what it has itself, so a group stops when a quorum of its replicas is at the quota. What is on its
-// way then comes on top: packs that were stored before they are taken in.
+// quotaPacks refuses wire packs of a group that has reached its quota on this node. Each replica decides by its own usage,
+// so a group stops when a quorum of its replicas is at the quota. Packs that are already stored but not yet ingested can
+// exceed the quota.
 type quotaPacks struct {
 	packStore
 	store *Store
 }
 
-// Put implements packStore. A pack that is here already is not refused.
+// Put implements packStore. A pack that is already stored is not refused.
 func (s quotaPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	if err := s.store.checkQuota(group); err != nil && !s.Has(id) {
 		return err
@@ -123,7 +124,7 @@ func (s quotaPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	return s.packStore.Put(group, id, b)
 }
 
-// StoredBytes returns how many bytes of store packs a group's points take on this node; 0 while that is not known.
+// StoredBytes returns how many bytes of store packs a group's points take on this node, or 0 while that is unknown.
 func (s *Store) StoredBytes(group ident.GroupID) uint64 {
 	if bytes, known := s.Copies.StoredBytes(group); known {
 		return uint64(max(bytes, 0))
@@ -135,7 +136,7 @@ func (s *Store) hasQuota(group ident.GroupID) bool {
 	return consensus.View(s.raft, func(st *meta.State) bool { return st.QuotaOf(group) > 0 })
 }
 
-// checkQuota returns rpc.ErrQuota while the group has here what it may.
+// checkQuota returns rpc.ErrQuota if the group has reached its quota on this node.
 func (s *Store) checkQuota(group ident.GroupID) error {
 	quota, name := consensus.Try(s.raft, func(st *meta.State) (uint64, string) {
 		quota := st.QuotaOf(group)
@@ -159,7 +160,7 @@ func (s *Store) checkQuota(group ident.GroupID) error {
 		rpc.ErrQuota, name, stored, s.raft.Name(), quota)
 }
 
-// DiskSpace is the size of the file system under a folder and what is free on it, in bytes; zeroes when it can not be asked.
+// DiskSpace returns the size and the free space of the file system of dir, in bytes. Both are 0 if they are unknown.
 func DiskSpace(dir string) (size, free uint64) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
@@ -168,16 +169,16 @@ func DiskSpace(dir string) (size, free uint64) {
 	return st.Blocks * uint64(st.Bsize), st.Bavail * uint64(st.Bsize)
 }
 
-// What is kept back of a disk, and how large a segment of Raft's log is, of which one and an eighth more is kept back.
+// Limits of the reserve of free space and of the segments of the Raft log. The log keeps back another 9/8 of a segment.
 const (
-	reserveDivisor  = 8 // of the file system is the reserve at most
-	segmentDivisor  = 8 // of the reserve
+	reserveDivisor  = 8 // the reserve is at most the size of the file system divided by this
+	segmentDivisor  = 8 // a segment is the reserve divided by this
 	segmentBytesMin = 1 << 20
 	segmentBytesMax = 16 << 20
 )
 
-// reserveOf is how much of a file system of that size is left free when so much is wanted: no more than a fraction of it, so that a
-// small disk has room for what it is there for. 0: the size is not known.
+// reserveOf limits the wanted reserve to a fraction of the file system, so that a small disk still has space for data. A
+// size of 0 means unknown.
 func reserveOf(want int64, size uint64) int64 {
 	if size == 0 {
 		return want
@@ -185,13 +186,13 @@ func reserveOf(want int64, size uint64) int64 {
 	return min(want, int64(size/reserveDivisor))
 }
 
-// Reserve is what a node with Options.ReserveBytes leaves free of the file system of dir.
+// Reserve returns how many bytes a node that wants reserveBytes leaves free on the file system of dir.
 func Reserve(dir string, reserveBytes int64) int64 {
 	size, _ := DiskSpace(dir)
 	return reserveOf(reserveBytes, size)
 }
 
-// SegmentBytes is the size of the segments of Raft's log beside a reserve, bytes.
+// SegmentBytes returns the size of the Raft log's segments for a node with the given reserve.
 func SegmentBytes(reserve int64) int {
 	if reserve <= 0 {
 		return segmentBytesMax

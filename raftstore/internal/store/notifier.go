@@ -11,12 +11,12 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// ApplyNotifier carries what was agreed to this node's copy of groups. Agreed and Restored collect while the State is locked; take and tell hand
-// over afterwards.
+// ApplyNotifier passes the commands that Raft has applied to this node's copies. Agreed and Restored collect changes while
+// the State is locked, and the function that Take returns delivers them afterwards.
 //
-// A node that starts, or was away, hears the past: the State is as it was, then command by command as it became. Until that is over the copies
-// are told nothing but what objects there are. A disk that was detached meanwhile would be written to otherwise, and points that are
-// younger than the State would be taken for deleted.
+// A restarted or lagging node replays the Raft log. Until it has caught up, the copies only learn about the objects in the
+// bucket. Otherwise the node would write to a standby disk that has since been detached, and would treat points that are
+// newer than the State as deleted.
 type ApplyNotifier struct {
 	node    string
 	log     *slog.Logger
@@ -30,16 +30,17 @@ type ApplyNotifier struct {
 	disks           bool
 	following       map[ident.GroupID]bool
 	objects         objectUpdate
-	verifiedAtStart map[ident.GroupID]ident.Point // the newest points of the copies at the start; nil once the past is heard
-	swept           bool                          // copies of groups that this node left before it started are gone
+	verifiedAtStart map[ident.GroupID]ident.Point // the newest points of the copies at startup; nil once the node has caught up
+	swept           bool                          // copies of groups that this node left before startup were dropped
 }
 
-// update is what the copies are told at a time, in this order: disks are let go before there are newer points for them.
+// update is one batch of changes for the copies. It is delivered in the order of the fields, so that a disk is detached
+// before newer points arrive for it.
 type update struct {
 	objects   objectUpdate
 	disks     []replica.DiskSpec
 	setDisks  bool
-	entries   []replica.Entry // of each group one after the other, up to its newest point
+	entries   []replica.Entry // consecutive within each group, up to its newest point
 	kept      map[ident.GroupID][]replica.Entry
 	forgotten []meta.Forgotten
 }
@@ -82,7 +83,7 @@ func (l *ApplyNotifier) Agreed(s *meta.State, index uint64, r meta.Result) {
 
 func (l *ApplyNotifier) follows(g ident.GroupID) bool { return l.state.Follows(l.node, g) }
 
-// start begins to follow a group: from what may still have wire packs on.
+// start begins to follow a group, from the oldest point that may still have wire packs.
 func (l *ApplyNotifier) start(g ident.GroupID) {
 	l.following[g] = true
 	l.changed[g] = true
@@ -120,7 +121,7 @@ func (l *ApplyNotifier) decode(entries []meta.Entry) []replica.Entry {
 	return out
 }
 
-// take returns what the copies may know now.
+// take returns the changes that may be delivered now. present says whether the node has caught up with the log.
 func (l *ApplyNotifier) take(present bool) update {
 	n := update{objects: l.objects}
 	l.objects = objectUpdate{}
@@ -162,14 +163,15 @@ func (l *ApplyNotifier) deliver(n update) {
 	}
 }
 
-// deliverOlder tells of the kept points before the one with the number. They come first: copies take in no point that is older than one they know.
+// deliverOlder delivers the kept points before the given number. They must come first, because the copies do not ingest a
+// point that is older than one they know.
 func (l *ApplyNotifier) deliverOlder(g ident.GroupID, kept []replica.Entry, number uint64) {
 	if n := sort.Search(len(kept), func(i int) bool { return kept[i].Number >= number }); n > 0 {
 		l.copies.Reconcile(g, kept[:n])
 	}
 }
 
-// reconcile finds which points of a group are kept; of a group that is not followed any more, none.
+// reconcile lists the kept points of a group in kept. The list is empty for a group that this node no longer follows.
 func (l *ApplyNotifier) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Entry) {
 	if !l.follows(g) {
 		if l.following[g] {
@@ -186,8 +188,8 @@ func (l *ApplyNotifier) reconcile(g ident.GroupID, kept map[ident.GroupID][]repl
 	}
 }
 
-// sweep has the copies forget, once, the groups that this node left without their hearing of it: it was stopped before. Those that
-// the State does not know stay.
+// sweep runs once, and drops the copies of groups that this node left without the copies being notified before it stopped.
+// Groups that the State does not know are kept.
 func (l *ApplyNotifier) sweep(kept map[ident.GroupID][]replica.Entry) {
 	if l.swept {
 		return
@@ -216,9 +218,9 @@ func (l *ApplyNotifier) Take(present bool) (tell func()) {
 	return func() { l.deliver(n) }
 }
 
-// objectUpdate is what was agreed on objects of the bucket and not told to the node's copy yet.
+// objectUpdate holds the changes to the bucket's objects that are not yet delivered to the copies.
 type objectUpdate struct {
-	all     bool // changed is everything
+	all     bool // changed lists all objects
 	changed []replica.BucketObject
 	gone    []uint32
 }
@@ -258,8 +260,8 @@ func (w *objectUpdate) deliver(c updateReceiver) {
 	*w = objectUpdate{}
 }
 
-// verifiedBeforeStart reports whether the copies had a point before the node started. A log that is heard again has thousands of those, too many to
-// keep decoded until its end.
+// verifiedBeforeStart reports whether the copies already had a point at startup. A replayed log has thousands of such
+// points, too many to keep decoded until the replay ends.
 func (l *ApplyNotifier) verifiedBeforeStart(p ident.Point) bool {
 	had := l.verifiedAtStart[p.Group]
 	return had.Timeline == p.Timeline && p.End <= had.End

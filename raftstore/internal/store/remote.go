@@ -25,7 +25,7 @@ import (
 // TransferTimeout limits the transfer of one wire pack between two nodes.
 const TransferTimeout = 30 * time.Second
 
-// RemoteReplicas gets from the other replicas of a group what this node lacks: wire packs, and ranges of points.
+// RemoteReplicas fetches wire packs and ranges of points that this node lacks from the other replicas of a group.
 type RemoteReplicas struct {
 	raft  *consensus.Server
 	peers *port.Peers
@@ -42,8 +42,8 @@ func fromPeers[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, a
 	return AskReplicas(ctx, r, p, fmt.Errorf("%w: point %s", replica.ErrNotIngested, p), ask)
 }
 
-// AskReplicas asks the other replicas of a point's group. why is what this node can not answer for. The error is replica.ErrNowhere too when all
-// have answered that they lack the point.
+// AskReplicas calls ask on the other replicas of a point's group until one succeeds. why is the reason that this node cannot
+// answer. The error also matches replica.ErrNowhere if every replica answered that it lacks the point.
 func AskReplicas[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, why error,
 	ask func(context.Context, rpc.ProviderClient) (Rep, error),
 ) (Rep, error) {
@@ -71,6 +71,7 @@ func AskReplicas[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point,
 	return none, why
 }
 
+// ReadPoint implements replica.Peer.
 func (r *RemoteReplicas) ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ReadPointReply, error) {
 		return c.ReadPoint(ctx, &rpc.ReadPointRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: uint32(n)})
@@ -78,6 +79,7 @@ func (r *RemoteReplicas) ReadPoint(ctx context.Context, p ident.Point, v ident.V
 	return m.GetData(), err
 }
 
+// Leaves implements replica.Peer.
 func (r *RemoteReplicas) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.LeavesReply, error) {
 		return c.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count)})
@@ -93,6 +95,7 @@ func (r *RemoteReplicas) Leaves(ctx context.Context, p ident.Point, v ident.Volu
 	return out, nil
 }
 
+// Extents implements replica.Peer.
 func (r *RemoteReplicas) Extents(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) ([]target.Extent, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.PointExtentsReply, error) {
 		return c.PointExtents(ctx, &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: n})
@@ -115,8 +118,8 @@ func (r *RemoteReplicas) Changes(ctx context.Context, p, since ident.Point, v id
 	return x, nil
 }
 
-// FetchPack gets a wire pack from another node that has it. When none of the group's replicas can be asked now, the error
-// is theirs; when all were asked and none has it, packs.ErrNotFound.
+// FetchPack fetches a wire pack from another replica. It returns packs.ErrNotFound only if every replica answered that it
+// lacks the pack, and otherwise the errors of the calls.
 func (r *RemoteReplicas) FetchPack(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error) {
 	p, err := consensus.Try(r.raft, func(s *meta.State) (meta.Replicas, error) { return s.ReplicasOf(group) })
 	if err != nil {

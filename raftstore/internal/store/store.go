@@ -26,7 +26,8 @@ type Options struct {
 	Logger       *slog.Logger
 }
 
-// Store owns the content in the data folder, and says whether there is room for more. It reads the State, and proposes nothing.
+// Store owns the content in a node's data directory, and decides whether there is space for more. It reads the State and
+// never proposes a change. The exported fields are set by Open and do not change afterwards.
 type Store struct {
 	raft   *consensus.Server
 	remote *RemoteReplicas
@@ -34,7 +35,7 @@ type Store struct {
 	opt    Options
 	folder *consensus.Folder
 
-	Keys    *keys.Ring // nil: nothing here is, or ever was, encrypted
+	Keys    *keys.Ring // nil: this node has never encrypted anything
 	Packs   *packs.Store
 	Deleter *PackDeleter
 	Copies  Copies
@@ -45,16 +46,16 @@ func New(raft *consensus.Server, dir *consensus.Folder, remote *RemoteReplicas, 
 	return &Store{raft: raft, folder: dir, remote: remote, opt: opt}
 }
 
-// Usage is what the data folder of a node has.
+// Usage describes the packs in a node's data directory.
 type Usage struct {
-	WirePacks     int   // packs as gateways sent them, until every replica has taken them in
+	WirePacks     int   // packs as gateways sent them, kept until every replica has ingested them
 	WirePackBytes int64 // their size
-	LandingBytes  int64 // files of the log that has the small ones of them
+	LandingBytes  int64 // size of the log files that hold the small wire packs
 
 	replica.Usage // store packs
 }
 
-// Usage returns what this node's data folder has. It reads no disk.
+// Usage returns the current Usage. It does not read the disk.
 func (s *Store) Usage() Usage {
 	u := Usage{Usage: s.Copies.Usage()}
 	u.WirePacks, u.WirePackBytes = s.Packs.Usage()
@@ -62,7 +63,7 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
-// Verified returns the number of the newest point of a group that this node has taken in and verified.
+// Verified returns the number of the newest point of a group that this node has ingested and verified.
 func (s *Store) Verified(group ident.GroupID) uint64 {
 	p := s.Copies.Verified(group)
 	if p.IsZero() {
@@ -99,15 +100,15 @@ func (s *Store) Open(ctx context.Context, b *cloud.Bucket, openCopies func() (Co
 	return err
 }
 
-// StopWaitingForSpace has nobody wait any more for room on a full disk for the snapshot index: calls that are answered would, and the
-// stop for them. With room nothing changes.
+// StopWaitingForSpace fails the operations that are waiting for free space for the snapshot index. Otherwise they would
+// block running calls, and with them the node's shutdown. It has no effect while the disk has space.
 func (s *Store) StopWaitingForSpace() {
 	if s.Copies != nil {
 		s.Copies.Leave()
 	}
 }
 
-// Close closes as much as was opened.
+// Close closes whatever Open has opened.
 func (s *Store) Close() (err error) {
 	if s.Copies != nil {
 		err = s.Copies.Close()

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// Editions remembers what each caller that watches a list was last told of it; rpc.StatusWatch is the other end. The zero value is
-// ready, and safe for concurrent use.
+// Editions remembers the version of a list that each watching caller last received. rpc.StatusWatch is the client side. The
+// zero value is ready and safe for concurrent use.
 type Editions[T any] struct {
 	last sync.Map // edition by meta.Bearer
 }
@@ -21,12 +21,12 @@ type edition struct {
 	sums   map[string]uint64 // of the items, by key
 }
 
-// Next makes items the caller's next edition. If since was its last one, and had the same keys, only the items that have changed are
-// to be sent, and changes is true.
+// Next records items as the caller's next edition. If since is the caller's last edition and the keys are the same, send has
+// only the changed items and changes is true. Otherwise send has all items. of returns an item's key and content.
 func (e *Editions[T]) Next(who meta.Bearer, since uint64, items []T, of func(T) (key []byte, m proto.Message)) (send []T, number uint64, changes bool) {
 	was, _ := e.last.Load(who)
 	last, _ := was.(edition)
-	now := edition{rand.Uint64() | 1, make(map[string]uint64, len(items))} // no other node, or run of this one, takes it for its own
+	now := edition{rand.Uint64() | 1, make(map[string]uint64, len(items))} // random, so that no other node or process accepts it
 	changes = since != 0 && since == last.number && len(items) == len(last.sums)
 	var b []byte
 	for _, item := range items {
