@@ -53,7 +53,7 @@ func (n *Node) TransferLeadership() error {
 	if !n.raft.Elected() {
 		return nil
 	}
-	return n.members.Membership.PassLead()
+	return n.members.Membership.TransferLeadership()
 }
 
 // Name returns the node's name.
@@ -78,7 +78,7 @@ func (n *Node) Leading() bool { return n.raft.Leading() }
 func (n *Node) WaitReady(ctx context.Context) error { return n.raft.WaitReady(ctx) }
 
 // Removed reports whether the cluster has notified this node that it is no longer a member.
-func (n *Node) Removed() bool { return n.raft.Reunion.Removed() }
+func (n *Node) Removed() bool { return n.raft.Discovery.Removed() }
 
 // Contact asks all members when a gateway last called them. It takes two seconds if a member does not answer.
 func (n *Node) Contact(ctx context.Context, gateway string) contact.Contact {

@@ -115,7 +115,7 @@ func TestRevokedStaysOut(t *testing.T) {
 	g.mustOpen()
 
 	version := c.nodes[c.leader()].members.Registrar.Roster().Version()
-	testenv.Until(t, "the node has noted it", func() bool { return c.nodes["n1"].folder.NotedRoster().Version() >= version })
+	testenv.Until(t, "the node has noted it", func() bool { return c.nodes["n1"].folder.SavedRoster().Version() >= version })
 	c.stop("n2")
 	c.stop("n1")
 	c.open("n1")
@@ -138,7 +138,7 @@ func TestJoinThatWasCutOffEndsTheReplacedKey(t *testing.T) {
 	name := c.follower()
 	leader, old := c.nodes[c.leader()], c.nodes[name].raft.Identity().Key
 	testenv.Until(t, "all keys are listed", func() bool {
-		err := leader.members.Registrar.LookFor(t.Context())
+		err := leader.members.Registrar.QueryKeys(t.Context())
 		_, listed := leader.members.Registrar.Roster().Find(old)
 		return err == nil && listed
 	})

@@ -188,7 +188,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	testenv.Until(t, "all else has moved", func() bool {
 		return consensus.View(leader.raft, func(s *meta.State) bool {
 			return !slices.ContainsFunc(s.Groups(), func(g meta.Group) bool {
-				r := s.Relief(g.ID)
+				r := s.SurplusRemoval(g.ID)
 				return len(g.Joining) > 0 || r != nil && slices.Contains(r.After, "n3")
 			})
 		})

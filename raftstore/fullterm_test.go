@@ -35,7 +35,7 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 				t.Fatal(err)
 			}
 			testenv.Until(t, "both nodes vote", func() bool { return len(n.raft.Voters()) == 2 })
-			passLead := func() { c.nodes[c.leader()].members.Membership.HandOver() }
+			passLead := func() { c.nodes[c.leader()].members.Membership.TryTransferLeadership() }
 			testenv.Until(t, "n2 leads, or n1 does and can call it to stand", func() bool {
 				if (c.leader() == "n2") == (role == "leader") {
 					return true

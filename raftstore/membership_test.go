@@ -56,7 +56,7 @@ func TestGrow(t *testing.T) {
 func TestRemoveLastVoter(t *testing.T) {
 	c := startRealCluster(t, 1)
 	n := c.nodes[c.leader()]
-	if err := n.members.Membership.Expel(n.Name()); !errors.Is(err, rpc.ErrInUse) {
+	if err := n.members.Membership.RemoveMember(n.Name()); !errors.Is(err, rpc.ErrInUse) {
 		t.Errorf("removing the only voter: %v, want in use", err)
 	}
 	if !n.Leading() {

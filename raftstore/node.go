@@ -85,7 +85,7 @@ func (n *Node) open() error {
 	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
 		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
 		VoterGoneAfter: o.voterGoneAfter, AuthorityCertificate: o.AuthorityCertificate, Authority: o.Authority, Renew: o.Renew, Issued: o.Issued,
-		Noted: n.folder.NotedRoster(), Report: report.Local, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
+		SavedRoster: n.folder.SavedRoster(), Report: report.Local, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
 	})
 	n.members = m
 	objects := cloud.NewCollector(n.raft, m.Reports, m.Levels, o.fault, n.log)
@@ -101,7 +101,7 @@ func (n *Node) open() error {
 	keeper := leader.New(n.raft, m.Membership, m.Reports, objects, n.log)
 	err := n.raft.Start(consensus.Hooks{
 		Observer: store.NewApplyNotifier(o.Name, n.store.Deleter, n.store.Copies, n.log), Admit: m.Admission.Stream, Empty: n.store.Copies.Empty,
-		TakeOffice: m.Membership.Establish, Lead: keeper.Run, Proposed: o.proposed,
+		InitLeader: m.Membership.InitCluster, Lead: keeper.Run, Proposed: o.proposed,
 	})
 	if err != nil {
 		return err
@@ -174,7 +174,7 @@ func (n *Node) close() []error {
 	}
 	n.store.StopWaitingForSpace()
 	if n.raft.Elected() && len(n.raft.Voters()) > 1 {
-		n.members.Membership.HandOver()
+		n.members.Membership.TryTransferLeadership()
 	}
 	defer n.raft.Withdraw()()
 	n.stopServing()

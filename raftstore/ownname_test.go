@@ -49,7 +49,7 @@ func TestLostIdentity(t *testing.T) {
 		if err == nil {
 			err = n.Close()
 		}
-		if !errors.Is(err, consensus.ErrNameless) {
+		if !errors.Is(err, consensus.ErrNoIdentity) {
 			t.Fatalf("%s: %v", why, err)
 		}
 	}
@@ -86,7 +86,7 @@ func TestLostIdentity(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.recover("n1", false); !errors.Is(err, consensus.ErrNameless) {
+	if _, err := c.recover("n1", false); !errors.Is(err, consensus.ErrNoIdentity) {
 		t.Fatalf("recovered by halves: %v", err)
 	}
 	if out, err := c.recover("n1", true); err != nil || len(out.Groups) != 1 || out.Groups[0].Head != w.head {

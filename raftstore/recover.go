@@ -49,7 +49,7 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 		return out, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if there, err := f.RaftThere(); err != nil || there && !aside {
+	if there, err := f.HasRaftState(); err != nil || there && !aside {
 		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, f.Path("raft")))
 	}
 	known := f.Notes()
@@ -69,13 +69,13 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 		return out, err
 	}
 	address := cmp.Or(opt.Advertise, opt.Listen)
-	s, err := r.State(ctx, &meta.Remnant{Cluster: f.Identity.Cluster, Replicas: uint32(opt.ReplicationFactor), KeepLast: uint32(opt.KeepLast),
-		Node: meta.Node{Name: opt.Name, ID: f.Identity.Server(), Address: address}, KeepLastSet: opt.keepLastSet, Noted: f.Notes(), Key: self.Key})
+	s, err := r.State(ctx, &meta.RecoveryInput{Cluster: f.Identity.Cluster, Replicas: uint32(opt.ReplicationFactor), KeepLast: uint32(opt.KeepLast),
+		Node: meta.Node{Name: opt.Name, ID: f.Identity.Server(), Address: address}, KeepLastSet: opt.keepLastSet, Saved: f.Notes(), Key: self.Key})
 	if err != nil {
 		return out, err
 	}
 	out.Groups = s.Groups()
-	return out, f.FoundFrom(s, address)
+	return out, f.BootstrapFrom(s, address)
 }
 
 // RebuildIndex rebuilds the snapshot index of a stopped node from the store packs in its data directory and, if it has a

@@ -245,7 +245,7 @@ func TestWhoMayTakeAGroup(t *testing.T) {
 			t.Errorf("%s by the gateway that has held the group: %v, want %v", method, err, want)
 		}
 	}
-	testenv.Until(t, "holders are agreed on", func() bool { return len(consensus.View(e.nodes["n1"].raft, (*meta.State).OwnersToAgree)) == 0 })
+	testenv.Until(t, "holders are agreed on", func() bool { return len(consensus.View(e.nodes["n1"].raft, (*meta.State).UnsavedOwners)) == 0 })
 	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "busy"}), nil)
 	wantErr(t, e.ask(busy.cl, open, e.take("busy")), nil)
 	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "gw", Withdraw: true}), nil)

@@ -97,8 +97,8 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		*status.Reporter
 		*cloud.Collector
 		*members.Enrolment
-		*consensus.Reunion
-	}{nil, s.packs, report, objects, m.Enrolment, n.raft.Reunion})
+		*consensus.Discovery
+	}{nil, s.packs, report, objects, m.Enrolment, n.raft.Discovery})
 	rpc.RegisterClonesServer(n.server, s.clones)
 	rpc.RegisterLendingServer(n.server, s.lending)
 	rpc.RegisterBulkServer(n.server, s.packs)

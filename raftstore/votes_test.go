@@ -133,10 +133,10 @@ func TestFolderPutBack(t *testing.T) {
 		if inPlace {
 			c.leader()
 			n = c.open(whole)
-			testenv.Until(t, "the node with the point follows no more", func() bool { return errors.Is(n.Err(), consensus.ErrParted) })
+			testenv.Until(t, "the node with the point follows no more", func() bool { return errors.Is(n.Err(), consensus.ErrDiverged) })
 			c.stop(whole)
 			n = c.open(whole)
-			testenv.Until(t, "nor after a restart", func() bool { return errors.Is(n.Err(), consensus.ErrParted) })
+			testenv.Until(t, "nor after a restart", func() bool { return errors.Is(n.Err(), consensus.ErrDiverged) })
 			c.close()
 			clear(c.nodes)
 			if out, err := c.recover(whole, true); err != nil || len(out.Groups) != 1 || out.Groups[0].Head != point {

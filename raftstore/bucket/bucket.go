@@ -54,7 +54,7 @@ type Bucket struct {
 	opt   Options
 	stats stats
 
-	clocking, probing sync.Mutex // held while the clock or probe object is in use
+	clockMu, probeMu sync.Mutex // held while the clock or probe object is in use
 }
 
 // New returns a Bucket without contacting the server.
@@ -191,8 +191,8 @@ func (b *Bucket) List(ctx context.Context, f func(Found) error) error {
 
 // clock returns the server's time, by writing an object and reading its modification time.
 func (b *Bucket) clock(ctx context.Context) (time.Time, error) {
-	b.clocking.Lock()
-	defer b.clocking.Unlock()
+	b.clockMu.Lock()
+	defer b.clockMu.Unlock()
 	name := b.name("clock", b.opt.Node)
 	if err := b.overwrite(ctx, name, []byte("clock")); err != nil {
 		return time.Time{}, err
@@ -206,8 +206,8 @@ func (b *Bucket) clock(ctx context.Context) (time.Time, error) {
 
 // Probe tests the bucket by writing, reading and deleting an object. The error names the step that failed.
 func (b *Bucket) Probe(ctx context.Context) error {
-	b.probing.Lock()
-	defer b.probing.Unlock()
+	b.probeMu.Lock()
+	defer b.probeMu.Unlock()
 	name := b.name("probe", b.opt.Node)
 	want := make([]byte, 4096)
 	if _, err := rand.Read(want); err != nil {

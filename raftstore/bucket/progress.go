@@ -12,28 +12,28 @@ import (
 // errStalled means that a call was canceled because it made no progress.
 var errStalled = errors.New("nothing was sent or received")
 
-// movedKey is the context key for the function that is called whenever a call makes progress.
-type movedKey struct{}
+// progressKey is the context key for the function that is called whenever a call makes progress.
+type progressKey struct{}
 
-// whileMoving runs call, and cancels it if no bytes are transferred for the duration limit. The total time is not
+// withStallTimeout runs call, and cancels it if no bytes are transferred for the duration limit. The total time is not
 // limited, because it depends on the speed of the link.
-func whileMoving[T any](ctx context.Context, limit time.Duration, call func(context.Context) (T, error)) (T, error) {
+func withStallTimeout[T any](ctx context.Context, limit time.Duration, call func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(limit, func() { cancel(errStalled) })
 	defer timer.Stop()
-	got, err := call(context.WithValue(ctx, movedKey{}, func() { timer.Reset(limit) }))
+	got, err := call(context.WithValue(ctx, progressKey{}, func() { timer.Reset(limit) }))
 	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
 		err = fmt.Errorf("%w for %v: %w", errStalled, limit, context.DeadlineExceeded)
 	}
 	return got, err
 }
 
-// watchedTransport reports the progress of requests and responses to whileMoving.
+// watchedTransport reports the progress of requests and responses to withStallTimeout.
 type watchedTransport struct{ next http.RoundTripper }
 
 func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	moved, ok := r.Context().Value(movedKey{}).(func())
+	moved, ok := r.Context().Value(progressKey{}).(func())
 	if !ok {
 		return t.next.RoundTrip(r)
 	}
@@ -51,13 +51,13 @@ func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 type watchedBody struct {
 	io.ReadCloser
-	moved func()
+	progress func()
 }
 
 func (b watchedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if n > 0 {
-		b.moved()
+		b.progress()
 	}
 	return n, err
 }

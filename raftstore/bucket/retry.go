@@ -15,8 +15,8 @@ import (
 // doubles.
 const bufferedMin = 64 << 10
 
-// final reports whether err is permanent, so that a retry is pointless.
-func final(err error) bool {
+// permanent reports whether err is permanent, so that a retry is pointless.
+func permanent(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrExists) || errors.Is(err, ErrRefused) || errors.Is(err, ErrDamaged)
 }
 
@@ -27,13 +27,13 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 	wait, limit := time.Duration(0), b.opt.CallTimeout
 	for n := 1; ; n++ {
 		began := time.Now()
-		got, err := whileMoving(ctx, limit, call)
+		got, err := withStallTimeout(ctx, limit, call)
 		b.stats.call(what, time.Since(began), err)
 		switch {
 		case err == nil:
 			b.stats.written.Add(int64(written))
 			return got, nil
-		case final(err):
+		case permanent(err):
 			return got, err
 		case ctx.Err() != nil:
 			return got, errors.Join(ctx.Err(), err)
@@ -52,7 +52,7 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 
 // list makes only one attempt, because a retry would pass objects to f twice.
 func (b *Bucket) list(ctx context.Context, prefix string, f func(Info) error) error {
-	_, err := whileMoving(ctx, 2*b.opt.CallTimeout, func(ctx context.Context) (struct{}, error) {
+	_, err := withStallTimeout(ctx, 2*b.opt.CallTimeout, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, b.opt.Client.List(ctx, prefix, f)
 	})
 	return err

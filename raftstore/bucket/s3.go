@@ -89,7 +89,7 @@ func transport(opt S3Options) (*http.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.ResponseHeaderTimeout = 0 // whileMoving enforces the timeout
+	t.ResponseHeaderTimeout = 0 // withStallTimeout enforces the timeout
 	t.MaxIdleConnsPerHost = 16
 	if opt.CAFile == "" {
 		return t, nil

@@ -50,12 +50,12 @@ func (d *Device) enter(off, n int64, change bool) (leave func(), err error) {
 		}
 		return func() {}, nil
 	}
-	d.over.life.RLock()
+	d.over.closeMu.RLock()
 	if d.over.closed {
-		d.over.life.RUnlock()
+		d.over.closeMu.RUnlock()
 		return nil, fmt.Errorf("%w: %s", target.ErrClosed, d.name)
 	}
-	return d.over.life.RUnlock, nil
+	return d.over.closeMu.RUnlock, nil
 }
 
 // ReadAt implements target.Device.
@@ -141,8 +141,8 @@ func (d *Device) close() error {
 	}
 	o := d.over
 	o.closing.Store(true)
-	o.life.Lock()
-	defer o.life.Unlock()
+	o.closeMu.Lock()
+	defer o.closeMu.Unlock()
 	if o.closed {
 		return nil
 	}

@@ -152,7 +152,7 @@ func (o *overlay) fillZero(first, count uint64) error {
 // eachAbsent calls f with each run of absent blocks, while holding the locks that exclude other writers.
 func (o *overlay) eachAbsent(first, count uint64, f func(b, n uint64) error) error {
 	last := first + count - 1
-	defer o.rows.lock(first, last)()
+	defer o.stripes.lock(first, last)()
 	o.gate.RLock()
 	defer o.gate.RUnlock()
 	if err := o.latched(); err != nil {

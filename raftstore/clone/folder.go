@@ -9,21 +9,21 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// folderName is the file that holds the identity of a directory of clones. The IDs of the directory's clones, and thus
+// identityFile is the file that holds the identity of a directory of clones. The IDs of the directory's clones, and thus
 // of their pins, start with a prefix of that identity. This distinguishes the pin of a deleted clone from the pin of a
 // clone in another directory, whose disk may currently be unmounted.
-const folderName = "folder.id"
+const identityFile = "folder.id"
 
 // idPrefixBytes is the length of the prefix that a clone's ID shares with the directory's identity.
 const idPrefixBytes = 8
 
-// loadFolder reads the directory's identity, or durably creates one.
-func (s *Set) loadFolder() error {
-	name := s.opt.Dir + "/" + folderName
+// loadIdentity reads the directory's identity, or durably creates one.
+func (s *Set) loadIdentity() error {
+	name := s.opt.Dir + "/" + identityFile
 	f, err := s.opt.FS.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		s.folder = ident.NewUUID()
-		return writeFile(s.opt.FS, name, []byte(s.folder.String()+"\n"))
+		s.identity = ident.NewUUID()
+		return writeFile(s.opt.FS, name, []byte(s.identity.String()+"\n"))
 	}
 	if err != nil {
 		return err
@@ -32,7 +32,7 @@ func (s *Set) loadFolder() error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if s.folder, err = ident.ParseUUID(strings.TrimSpace(string(b))); err != nil {
+	if s.identity, err = ident.ParseUUID(strings.TrimSpace(string(b))); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrDamaged, name, err)
 	}
 	return nil
@@ -41,7 +41,7 @@ func (s *Set) loadFolder() error {
 // newID returns a new ID for a clone in this directory.
 func (s *Set) newID() ident.UUID {
 	id := ident.NewUUID()
-	copy(id[:idPrefixBytes], s.folder[:])
+	copy(id[:idPrefixBytes], s.identity[:])
 	return id
 }
 
@@ -49,7 +49,7 @@ func (s *Set) newID() ident.UUID {
 // this process. Only the latter identifies clones whose IDs lack the directory's prefix because an older build created
 // them.
 func (s *Set) owns(id ident.UUID) bool {
-	if [idPrefixBytes]byte(id[:idPrefixBytes]) == [idPrefixBytes]byte(s.folder[:idPrefixBytes]) {
+	if [idPrefixBytes]byte(id[:idPrefixBytes]) == [idPrefixBytes]byte(s.identity[:idPrefixBytes]) {
 		return true
 	}
 	s.mu.Lock()
@@ -64,13 +64,13 @@ func (s *Set) end(id ident.UUID) {
 	s.ended[id] = true
 }
 
-// tellStrangers logs a single warning about pins of this machine that are kept although they belong to no clone in this
+// warnForeignPins logs a single warning about pins of this machine that are kept although they belong to no clone in this
 // directory.
-func (s *Set) tellStrangers(ids []ident.UUID) {
-	if len(ids) == 0 || s.told {
+func (s *Set) warnForeignPins(ids []ident.UUID) {
+	if len(ids) == 0 || s.warned {
 		return
 	}
-	s.told = true
+	s.warned = true
 	s.opt.Logger.Warn("points are pinned for clones of another folder, which may be on a disk that is not mounted; they are kept",
 		"folder", s.opt.Dir, "pins", len(ids), "first", ids[0])
 }

@@ -36,21 +36,21 @@ type overlay struct {
 	data vfs.File
 	maps *mapFile
 
-	life sync.RWMutex // read-locked by every call, locked by close
-	gate sync.RWMutex // read-locked during each change, locked by cut and rewrite
-	rows rows         // serializes changes within a region
+	closeMu sync.RWMutex // read-locked by every call, locked by close
+	gate    sync.RWMutex // read-locked during each change, locked by cut and rewrite
+	stripes stripedLocks // serializes changes within a region
 
 	mu       sync.RWMutex
 	present  *blockSet // open or committed
 	open     *blockSet // became open since the last cut
 	flushing *blockSet // open before that cut, and not yet committed
 
-	flushMu  sync.Mutex
-	arrivals atomic.Uint64 // number of flushes requested
-	flushed  uint64        // value of arrivals that the last flush covered; guarded by flushMu
-	failed   atomic.Pointer[error]
-	closing  atomic.Bool // tells calls that are waiting for the base to give up
-	closed   bool        // guarded by life
+	flushMu       sync.Mutex
+	flushRequests atomic.Uint64 // number of flushes requested
+	flushed       uint64        // value of flushRequests that the last flush covered; guarded by flushMu
+	failed        atomic.Pointer[error]
+	closing       atomic.Bool // tells calls that are waiting for the base to give up
+	closed        bool        // guarded by closeMu
 }
 
 func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, present *blockSet) *overlay {
@@ -154,13 +154,13 @@ func (o *overlay) complete() bool {
 // flush returns when all writes acknowledged before the call are on stable storage. Flushes that queue up together
 // share one commit.
 func (o *overlay) flush() error {
-	ticket := o.arrivals.Add(1)
+	ticket := o.flushRequests.Add(1)
 	o.flushMu.Lock()
 	defer o.flushMu.Unlock()
 	if o.flushed >= ticket {
 		return o.latched()
 	}
-	upTo := o.arrivals.Load()
+	upTo := o.flushRequests.Load()
 	if err := o.commit(); err != nil {
 		return err
 	}

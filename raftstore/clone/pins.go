@@ -17,16 +17,16 @@ func note(s *Spec) string { return notePrefix + s.Name }
 // IsNote reports whether note is the description of a clone's pin.
 func IsNote(note string) bool { return strings.HasPrefix(note, notePrefix) }
 
-// nudge asks the background loop to reconcile the pins. It does not block.
-func (s *Set) nudge() {
+// scheduleReconcile asks the background loop to reconcile the pins. It does not block.
+func (s *Set) scheduleReconcile() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// keepPins reconciles the pins after each nudge, and retries after a failure, until ctx is canceled.
-func (s *Set) keepPins(ctx context.Context) {
+// reconcileLoop reconciles the pins after each scheduleReconcile, and retries after a failure, until ctx is canceled.
+func (s *Set) reconcileLoop(ctx context.Context) {
 	defer close(s.joined)
 	var again <-chan time.Time
 	for {
@@ -37,17 +37,17 @@ func (s *Set) keepPins(ctx context.Context) {
 		case <-again:
 		}
 		again = nil
-		if err := s.orderPins(ctx); err != nil && ctx.Err() == nil {
+		if err := s.reconcilePins(ctx); err != nil && ctx.Err() == nil {
 			s.opt.Logger.Info("pins of clones are not in order yet", "again_in", s.opt.Retry, "err", err)
 			again = time.After(s.opt.Retry)
 		}
 	}
 }
 
-// orderPins reconciles the pins with the clones. It releases the pins of clones that were deleted or filled, or whose
+// reconcilePins reconciles the pins with the clones. It releases the pins of clones that were deleted or filled, or whose
 // creation a crash interrupted. It restores the missing pin of a clone that still needs its point. It keeps the pins of
 // clones that were never in this directory, because their directory may just be unmounted.
-func (s *Set) orderPins(ctx context.Context) error {
+func (s *Set) reconcilePins(ctx context.Context) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
 	have, err := s.opt.Pins.Pinned(ctx)
@@ -76,7 +76,7 @@ func (s *Set) orderPins(ctx context.Context) error {
 			}
 		}
 	}
-	s.tellStrangers(strangers)
+	s.warnForeignPins(strangers)
 	for id, spec := range wanted {
 		if pinned[id] || spec.Point.IsZero() {
 			continue

@@ -65,10 +65,10 @@ type Set struct {
 	joined chan struct{}
 	wake   chan struct{} // capacity 1; signals that the pins need reconciling
 
-	changes sync.Mutex // serializes Create, Delete and orderPins
+	changes sync.Mutex // serializes Create, Delete and reconcilePins
 
-	folder ident.UUID // identity of the directory
-	told   bool       // tellStrangers has logged its warning; owned by keepPins
+	identity ident.UUID // identity of the directory
+	warned   bool       // warnForeignPins has logged its warning; owned by reconcileLoop
 
 	mu     sync.Mutex
 	clones []*Clone // sorted by name
@@ -89,8 +89,8 @@ func Open(opt Options) (*Set, error) {
 	}
 	var ctx context.Context
 	ctx, s.cancel = context.WithCancel(context.Background())
-	go s.keepPins(ctx)
-	s.nudge()
+	go s.reconcileLoop(ctx)
+	s.scheduleReconcile()
 	return s, nil
 }
 
@@ -103,7 +103,7 @@ func (s *Set) load() error {
 	if err := s.opt.FS.SyncDir(filepath.Dir(s.opt.Dir)); err != nil {
 		return err
 	}
-	if err := s.loadFolder(); err != nil {
+	if err := s.loadIdentity(); err != nil {
 		return err
 	}
 	names, err := s.opt.FS.List(s.opt.Dir)
@@ -215,12 +215,12 @@ func (s *Set) Create(ctx context.Context, spec Spec) (*Clone, error) {
 		return nil, err
 	}
 	if err := s.opt.Pins.Pin(ctx, spec.ID, spec.Point, note(&spec)); err != nil {
-		s.nudge() // the pin may have been created despite the error
+		s.scheduleReconcile() // the pin may have been created despite the error
 		return nil, fmt.Errorf("pin the point of clone %s: %w", spec.Name, err)
 	}
 	c, err := s.make(&spec)
 	if err != nil {
-		s.nudge() // release the pin
+		s.scheduleReconcile() // release the pin
 		return nil, fmt.Errorf("make clone %s: %w", spec.Name, err)
 	}
 	s.mu.Lock()
@@ -331,7 +331,7 @@ func (s *Set) Fill(ctx context.Context, name string, done func(volume string, by
 		}
 	}
 	s.end(c.spec.ID)
-	s.nudge()
+	s.scheduleReconcile()
 	return nil
 }
 
@@ -354,7 +354,7 @@ func (s *Set) Delete(name string) error {
 	s.clones = slices.DeleteFunc(s.clones, func(x *Clone) bool { return x == c })
 	s.mu.Unlock()
 	s.end(c.spec.ID)
-	s.nudge()
+	s.scheduleReconcile()
 	return nil
 }
 

@@ -168,7 +168,7 @@ func TestSeveralClones(t *testing.T) {
 	if err := used.ReadAt(make([]byte, 1), 0); !errors.Is(err, target.ErrClosed) {
 		t.Errorf("read of a deleted clone: %v", err)
 	}
-	if left, err := os.ReadDir(folder); err != nil || len(left) != 1 || left[0].Name() != folderName {
+	if left, err := os.ReadDir(folder); err != nil || len(left) != 1 || left[0].Name() != identityFile {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 	mustClose(t, s)

@@ -55,7 +55,7 @@ func (o *overlay) write(p []byte, off int64) error {
 		return err
 	}
 	first, last := uint64(off/BlockBytes), uint64(off+int64(len(p))-1)/BlockBytes
-	defer o.rows.lock(first, last)()
+	defer o.stripes.lock(first, last)()
 	o.gate.RLock()
 	defer o.gate.RUnlock()
 	if err := o.latched(); err != nil {
@@ -121,7 +121,7 @@ func (o *overlay) install(c class, b uint64, p []byte) error {
 			return err
 		}
 	}
-	if err := o.note(dataRecord(b, p)); err != nil {
+	if err := o.appendToMap(dataRecord(b, p)); err != nil {
 		return err
 	}
 	if c == open {
@@ -138,8 +138,8 @@ func (o *overlay) store(p []byte, off int64) error {
 	return nil
 }
 
-// note appends a record to the map.
-func (o *overlay) note(r record) error {
+// appendToMap appends a record to the map.
+func (o *overlay) appendToMap(r record) error {
 	err := o.maps.append(r)
 	if err == nil {
 		return nil
@@ -201,7 +201,7 @@ func (o *overlay) zero(off, n int64, allocated bool) error {
 // zeroBlocks makes whole blocks zero.
 func (o *overlay) zeroBlocks(first, count uint64, allocated bool) error {
 	last := first + count - 1
-	defer o.rows.lock(first, last)()
+	defer o.stripes.lock(first, last)()
 	o.gate.RLock()
 	defer o.gate.RUnlock()
 	if err := o.latched(); err != nil {
@@ -220,7 +220,7 @@ func (o *overlay) zeroBlocks(first, count uint64, allocated bool) error {
 // zeroRun zeroes blocks of one class. It orders the data and the record as install does.
 func (o *overlay) zeroRun(c class, b, n uint64, allocated bool) error {
 	if c == open {
-		if err := o.note(zeroRecord(b, n)); err != nil {
+		if err := o.appendToMap(zeroRecord(b, n)); err != nil {
 			return err
 		}
 	}
@@ -230,7 +230,7 @@ func (o *overlay) zeroRun(c class, b, n uint64, allocated bool) error {
 	if c != absent {
 		return nil
 	}
-	if err := o.note(zeroRecord(b, n)); err != nil {
+	if err := o.appendToMap(zeroRecord(b, n)); err != nil {
 		return err
 	}
 	o.add(b, n)

@@ -45,7 +45,7 @@ func (s *Server) Addresses() []string {
 	l := []string{s.Address()}
 	for _, node := range s.Nodes() {
 		if node.ID != s.ID() {
-			l = append(l, string(s.where.of(raft.ServerID(node.ID), raft.ServerAddress(node.Address))))
+			l = append(l, string(s.addresses.of(raft.ServerID(node.ID), raft.ServerAddress(node.Address))))
 		}
 	}
 	return l
@@ -66,21 +66,21 @@ func (s *Server) ElectSelf() {
 	}
 }
 
-// calmTime is how long Raft's goroutines are given to settle before and after an address change.
-const calmTime = 50 * time.Millisecond
+// settleTime is how long Raft's goroutines are given to settle before and after an address change.
+const settleTime = 50 * time.Millisecond
 
 // Quiet blocks Raft's traffic to a member whose address is about to change. resume waits for the change and then
 // unblocks the traffic. This avoids a data race in hashicorp/raft v1.7.3, which reads the member without locking when a
 // response from it arrives.
 func (s *Server) Quiet(node meta.Node) (resume func()) {
 	release := s.stream.Block(node.Name)
-	_ = backoff.Sleep(s.ctx, calmTime) // if the node is closing, no address will change
+	_ = backoff.Sleep(s.ctx, settleTime) // if the node is closing, no address will change
 	return func() {
 		defer release()
 		for deadline := time.Now().Add(ProposeTimeout); time.Now().Before(deadline); {
-			m, ok := s.where.member(raft.ServerID(node.ID))
+			m, ok := s.addresses.member(raft.ServerID(node.ID))
 			changed := !ok || string(m.Address) == node.Address
-			if backoff.Sleep(s.ctx, calmTime) != nil || changed || !s.Elected() {
+			if backoff.Sleep(s.ctx, settleTime) != nil || changed || !s.Elected() {
 				return
 			}
 		}
@@ -96,8 +96,8 @@ func (s *Server) Adrift() bool {
 // AdriftAfter is how long a node may be without a leader before it stops trusting its list of members.
 const AdriftAfter = 5 * time.Second
 
-// HeardAt returns the addresses that other nodes have reported, which may be missing from the Raft configuration.
-func (s *Server) HeardAt() []string { return s.where.heard() }
+// ReportedAddresses returns the addresses that other nodes have reported, which may be missing from the Raft configuration.
+func (s *Server) ReportedAddresses() []string { return s.addresses.all() }
 
 // Core returns the underlying Raft instance, so that package members can change its configuration.
 func (s *Server) Core() *raft.Raft { return s.core }

@@ -18,8 +18,8 @@ import (
 // or the file system does not record birth times.
 const OriginFile = "raft/place"
 
-// bornAt returns a file's birth time, or "" if the file system does not record it.
-func bornAt(path string) (string, error) {
+// birthTime returns a file's birth time, or "" if the file system does not record it.
+func birthTime(path string) (string, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &st); err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
@@ -39,7 +39,7 @@ func copied(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	born, err := bornAt(path)
+	born, err := birthTime(path)
 	said := strings.TrimSpace(string(b))
 	return born != "" && said != "" && said != born, err
 }
@@ -54,21 +54,21 @@ func markOriginal(path string) error {
 	if err != nil {
 		return err
 	}
-	born, err := bornAt(path)
+	born, err := birthTime(path)
 	if err == nil {
 		_, err = f.WriteString(born + "\n")
 	}
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// doubt stops a node from voting while its data directory may be an old copy. Such a node may have cast votes and
-// stored entries that it no longer knows about. The doubt ends when the node has applied the commit index of a leader
+// voteHold stops a node from voting while its data directory may be an old copy. Such a node may have cast votes and
+// stored entries that it no longer knows about. The hold ends when the node has applied the commit index of a leader
 // that the others elected. If there is no leader, the node asks all other voters, and may then vote for the candidate
 // with the newest log of all.
-type doubt struct {
-	mu   sync.Mutex
-	on   bool
-	said map[raft.ServerID]logEnd
+type voteHold struct {
+	mu      sync.Mutex
+	on      bool
+	logEnds map[raft.ServerID]logEnd
 }
 
 // logEnd identifies the last entry of a log.
@@ -78,11 +78,11 @@ func (e logEnd) before(o logEnd) bool {
 	return e.term < o.term || e.term == o.term && e.index < o.index
 }
 
-var errDoubt = errors.New("this node's folder was copied or put back, and may be older than what the node has promised: " +
+var errVoteHeld = errors.New("this node's folder was copied or put back, and may be older than what the node has promised: " +
 	"it votes again when it has heard from a leader, or from all other voters")
 
 // begin checks the OriginFile at path and reports whether the data directory is a copy.
-func (d *doubt) begin(path string) (bool, error) {
+func (d *voteHold) begin(path string) (bool, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var err error
@@ -95,46 +95,46 @@ func (d *doubt) begin(path string) (bool, error) {
 	return false, err
 }
 
-func (d *doubt) is() bool {
+func (d *voteHold) active() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.on
 }
 
-// heard records where another voter's log ends.
-func (d *doubt) heard(id raft.ServerID, end logEnd) {
+// recordLogEnd records where another voter's log ends.
+func (d *voteHold) recordLogEnd(id raft.ServerID, end logEnd) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.on || end == (logEnd{}) {
 		return
 	}
-	if d.said == nil {
-		d.said = map[raft.ServerID]logEnd{}
+	if d.logEnds == nil {
+		d.logEnds = map[raft.ServerID]logEnd{}
 	}
-	d.said[id] = end
+	d.logEnds[id] = end
 }
 
 // allows returns nil if this node may vote for a candidate whose log ends at end.
-func (d *doubt) allows(end logEnd, others []raft.Server) error {
+func (d *voteHold) allows(end logEnd, others []raft.Server) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.on {
 		return nil
 	}
 	for _, o := range others {
-		said, ok := d.said[o.ID]
+		said, ok := d.logEnds[o.ID]
 		if !ok {
-			return fmt.Errorf("%w; %s has not answered", errDoubt, o.ID)
+			return fmt.Errorf("%w; %s has not answered", errVoteHeld, o.ID)
 		}
 		if end.before(said) {
-			return fmt.Errorf("%w; %s has a newer log", errDoubt, o.ID)
+			return fmt.Errorf("%w; %s has a newer log", errVoteHeld, o.ID)
 		}
 	}
 	return nil
 }
 
-// end clears the doubt once the node has caught up.
-func (d *doubt) end(path string) error {
+// end clears the hold once the node has caught up.
+func (d *voteHold) end(path string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.on {
@@ -148,12 +148,12 @@ func (d *doubt) end(path string) error {
 // mayElect returns an error if this node must not help elect a candidate, including itself, whose log ends at term and
 // index.
 func (s *Server) mayElect(term, index uint64) error {
-	if !s.doubt.is() {
+	if !s.voteHold.active() {
 		return nil
 	}
-	r := s.where.raft.Load()
+	r := s.addresses.raft.Load()
 	if r == nil {
-		return errDoubt
+		return errVoteHeld
 	}
 	f := r.GetConfiguration()
 	if err := f.Error(); err != nil {
@@ -165,12 +165,12 @@ func (s *Server) mayElect(term, index uint64) error {
 			others = append(others, m)
 		}
 	}
-	return s.doubt.allows(logEnd{term, index}, others)
+	return s.voteHold.allows(logEnd{term, index}, others)
 }
 
 // logEnd returns where this node's log ends.
 func (s *Server) logEnd() logEnd {
-	r := s.where.raft.Load()
+	r := s.addresses.raft.Load()
 	if r == nil {
 		return logEnd{}
 	}
@@ -189,7 +189,7 @@ func (s *Server) logEnd() logEnd {
 // Abstains reports whether the node refuses to vote because its data directory is a copy, and how many other nodes have
 // reported where their logs end.
 func (s *Server) Abstains() (abstains bool, heard int) {
-	s.doubt.mu.Lock()
-	defer s.doubt.mu.Unlock()
-	return s.doubt.on, len(s.doubt.said)
+	s.voteHold.mu.Lock()
+	defer s.voteHold.mu.Unlock()
+	return s.voteHold.on, len(s.voteHold.logEnds)
 }

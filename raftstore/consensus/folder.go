@@ -33,7 +33,7 @@ type Folder struct {
 }
 
 // OpenFolder locks a data directory for the node self, and creates the identity if the directory has none. It returns
-// ErrNameless if the directory has Raft state but has lost its identity. If aside is set, it moves Raft's files aside
+// ErrNoIdentity if the directory has Raft state but has lost its identity. If aside is set, it moves Raft's files aside
 // and starts with a new identity instead.
 func OpenFolder(dir string, self port.Identity, aside bool, log *slog.Logger) (*Folder, error) {
 	cluster, err := ident.ParseUUID(self.Cluster)
@@ -48,7 +48,7 @@ func OpenFolder(dir string, self port.Identity, aside bool, log *slog.Logger) (*
 		d.Identity, d.fresh, err = openIdentity(dir, self.Name, ident.ClusterID{UUID: cluster}, log)
 		return err
 	}
-	if err = identify(); errors.Is(err, ErrNameless) && aside {
+	if err = identify(); errors.Is(err, ErrNoIdentity) && aside {
 		if err = errors.Join(d.putRaftAside(), removeIfThere(d.Path(IdentityFile))); err == nil {
 			err = identify()
 		}
@@ -94,12 +94,12 @@ func ReadIdentity(dir string) (f FolderIdentity, err error) {
 
 // openIdentity reads the directory's identity, or durably creates one and returns fresh = true. If the file is missing
 // or damaged, the identity is restored from the copy that is stored with Raft's votes. If that fails too, openIdentity
-// returns ErrNameless.
+// returns ErrNoIdentity.
 func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (f FolderIdentity, fresh bool, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	f, lost := ReadIdentity(dir)
 	if lost != nil {
-		if f, err = folderOfRaft(dir, lost, log); err != nil {
+		if f, err = identityFromRaft(dir, lost, log); err != nil {
 			return FolderIdentity{}, false, err
 		}
 		if fresh = f.ID.IsZero(); fresh {

@@ -14,12 +14,12 @@ var termKey = []byte("CurrentTerm")
 var ErrLostRaft = errors.New("the folder has lost what its cluster had agreed on, or a part of that: weir provider recover makes a cluster of its points again " +
 	"(with --force where something is left of Raft's folder); if other nodes of the cluster run, start this one with --join HOST:PORT of one of them instead of --bootstrap")
 
-// found bootstraps a cluster with this node as its only member, unless the directory already has log entries or a
+// bootstrap bootstraps a cluster with this node as its only member, unless the directory already has log entries or a
 // snapshot. Raft stores the first term before the entry that lists the members. Power loss between the two leaves a
 // term without members, which Raft mistakes for an existing cluster and waits on forever. found therefore resets the
 // term first.
-func (s *Server) found(conf *raft.Config, snaps raft.SnapshotStore) error {
-	if there, err := agreed(s.wal, snaps); err != nil || there {
+func (s *Server) bootstrap(conf *raft.Config, snaps raft.SnapshotStore) error {
+	if there, err := hasRaftState(s.wal, snaps); err != nil || there {
 		return err
 	}
 	if !s.hooks.Empty() {
@@ -32,8 +32,8 @@ func (s *Server) found(conf *raft.Config, snaps raft.SnapshotStore) error {
 	return raft.BootstrapCluster(conf, s.wal, s.wal, snaps, s.transport, first)
 }
 
-// agreed reports whether there are any log entries or snapshots.
-func agreed(log raft.LogStore, snaps raft.SnapshotStore) (bool, error) {
+// hasRaftState reports whether there are any log entries or snapshots.
+func hasRaftState(log raft.LogStore, snaps raft.SnapshotStore) (bool, error) {
 	last, err := log.LastIndex()
 	if err != nil {
 		return false, err

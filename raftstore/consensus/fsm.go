@@ -27,8 +27,8 @@ type Observer interface {
 // fsm is the Raft state machine. It applies commands to a meta.State and guards it for readers.
 type fsm struct {
 	observer Observer
-	present  *present
-	log      interface{ Agree(index uint64) }
+	progress *catchUpTracker
+	log      interface{ SetCommitted(index uint64) }
 
 	delivering sync.Mutex    // held while the Observer notifies the node's replicas
 	installing atomic.Uint64 // last entry in the snapshot that Raft restores next
@@ -68,7 +68,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	f.changedLocked()
 	f.mu.Unlock()
-	f.log.Agree(logs[len(logs)-1].Index)
+	f.log.SetCommitted(logs[len(logs)-1].Index)
 	f.deliver()
 	return out
 }
@@ -78,7 +78,7 @@ func (f *fsm) deliver() {
 	f.delivering.Lock()
 	defer f.delivering.Unlock()
 	f.mu.RLock()
-	tell := f.observer.Take(f.present.is()) // Raft's goroutine adds notifications under this lock
+	tell := f.observer.Take(f.progress.caughtUp()) // Raft's goroutine adds notifications under this lock
 	f.mu.RUnlock()
 	tell()
 }

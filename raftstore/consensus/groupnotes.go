@@ -17,15 +17,15 @@ import (
 )
 
 // GroupNotes is the file in a node's data directory that holds the groups' metadata, as a snapshot of
-// meta.State.Described. It is outside Raft's directory, so that Recover can use it if that directory is lost.
+// meta.State.GroupMetadata. It is outside Raft's directory, so that Recover can use it if that directory is lost.
 const GroupNotes = "groups"
 
 // notesInterval is the minimum time between two writes of GroupNotes.
 const notesInterval = time.Second
 
-// keepNotes rewrites GroupNotes whenever its content changes, and one last time at shutdown. It first waits until the
+// saveNotesLoop rewrites GroupNotes whenever its content changes, and one last time at shutdown. It first waits until the
 // node has replayed its own log, because it would otherwise write outdated metadata.
-func (s *Server) keepNotes() {
+func (s *Server) saveNotesLoop() {
 	for last := s.core.LastIndex(); s.core.AppliedIndex() < last; {
 		if backoff.Sleep(s.ctx, 100*time.Millisecond) != nil {
 			return
@@ -36,10 +36,10 @@ func (s *Server) keepNotes() {
 	for stopping := false; ; {
 		var next *meta.State
 		err := s.Wait(s.ctx, func(st *meta.State) (bool, error) {
-			if st.Cluster().IsZero() || st == noted && st.Descriptions() == count {
+			if st.Cluster().IsZero() || st == noted && st.MetadataVersion() == count {
 				return false, nil
 			}
-			noted, count, next = st, st.Descriptions(), st.Described()
+			noted, count, next = st, st.MetadataVersion(), st.GroupMetadata()
 			return true, nil
 		})
 		if err != nil {
@@ -73,7 +73,7 @@ func (d *Folder) Notes() (out []*meta.State) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		d.log.Warn("the notes on groups can not be read", "err", err)
 	}
-	if s, err = d.lastAgreed(); err != nil {
+	if s, err = d.lastCommittedState(); err != nil {
 		d.log.Warn("what Raft's folder says of the groups can not be read whole", "err", err)
 	}
 	if s != nil {
@@ -82,10 +82,10 @@ func (d *Folder) Notes() (out []*meta.State) {
 	return out
 }
 
-// lastAgreed rebuilds the State from Raft's newest snapshot and as much of the following log as is readable. It returns
+// lastCommittedState rebuilds the State from Raft's newest snapshot and as much of the following log as is readable. It returns
 // nil if there is no Raft state. The last entries may never have been committed, but they still reflect what a user
 // requested.
-func (d *Folder) lastAgreed() (s *meta.State, err error) {
+func (d *Folder) lastCommittedState() (s *meta.State, err error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -142,8 +142,8 @@ func applyLog(s *meta.State, log raft.LogStore, index uint64) error {
 	return nil
 }
 
-// NotedRoster returns the Roster stored in GroupNotes, or the zero Roster if the file cannot be read.
-func (d *Folder) NotedRoster() meta.Roster {
+// SavedRoster returns the Roster stored in GroupNotes, or the zero Roster if the file cannot be read.
+func (d *Folder) SavedRoster() meta.Roster {
 	if b, err := os.ReadFile(d.Path(GroupNotes)); err == nil {
 		if s, err := meta.Restore(bytes.NewReader(b)); err == nil {
 			return s.Roster()

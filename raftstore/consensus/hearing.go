@@ -12,32 +12,32 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// hearing wraps Raft's transport, so that the Server can inspect incoming requests before Raft handles them.
-type hearing struct {
+// inspectingTransport wraps Raft's transport, so that the Server can inspect incoming requests before Raft handles them.
+type inspectingTransport struct {
 	*raft.NetworkTransport
-	server  *Server
-	rpcs    chan raft.RPC
-	ctx     context.Context
-	cancel  context.CancelFunc
-	stopped sync.WaitGroup
-	beating sync.RWMutex // read-locked while a heartbeat is handled
+	server      *Server
+	rpcs        chan raft.RPC
+	ctx         context.Context
+	cancel      context.CancelFunc
+	stopped     sync.WaitGroup
+	heartbeatMu sync.RWMutex // read-locked while a heartbeat is handled
 }
 
-var _ raft.WithPreVote = (*hearing)(nil)
+var _ raft.WithPreVote = (*inspectingTransport)(nil)
 
-// hear starts consuming requests from t, until stop is called.
-func hear(s *Server, t *raft.NetworkTransport) *hearing {
-	h := &hearing{NetworkTransport: t, server: s, rpcs: make(chan raft.RPC)}
+// newInspectingTransport starts consuming requests from t, until stop is called.
+func newInspectingTransport(s *Server, t *raft.NetworkTransport) *inspectingTransport {
+	h := &inspectingTransport{NetworkTransport: t, server: s, rpcs: make(chan raft.RPC)}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.stopped.Go(h.run)
 	return h
 }
 
 // Consumer implements raft.Transport.
-func (h *hearing) Consumer() <-chan raft.RPC { return h.rpcs }
+func (h *inspectingTransport) Consumer() <-chan raft.RPC { return h.rpcs }
 
 // RequestVote implements raft.Transport.
-func (h *hearing) RequestVote(id raft.ServerID, at raft.ServerAddress, m *raft.RequestVoteRequest, r *raft.RequestVoteResponse) error {
+func (h *inspectingTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, m *raft.RequestVoteRequest, r *raft.RequestVoteResponse) error {
 	if err := h.server.mayElect(m.LastLogTerm, m.LastLogIndex); err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (h *hearing) RequestVote(id raft.ServerID, at raft.ServerAddress, m *raft.R
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (h *hearing) RequestPreVote(id raft.ServerID, at raft.ServerAddress, m *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
+func (h *inspectingTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, m *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
 	if err := h.server.mayElect(m.LastLogTerm, m.LastLogIndex); err != nil {
 		return err
 	}
@@ -54,10 +54,10 @@ func (h *hearing) RequestPreVote(id raft.ServerID, at raft.ServerAddress, m *raf
 
 // SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats on the transport's goroutines and does not
 // wait for them at shutdown, when its log may be closed. The wrapper lets stop wait for them.
-func (h *hearing) SetHeartbeatHandler(handle func(raft.RPC)) {
+func (h *inspectingTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	h.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		h.beating.RLock()
-		defer h.beating.RUnlock()
+		h.heartbeatMu.RLock()
+		defer h.heartbeatMu.RUnlock()
 		if h.ctx.Err() != nil {
 			rpc.Respond(nil, raft.ErrTransportShutdown)
 			return
@@ -67,18 +67,18 @@ func (h *hearing) SetHeartbeatHandler(handle func(raft.RPC)) {
 }
 
 // stop stops consuming requests and waits for heartbeats in progress.
-func (h *hearing) stop() {
+func (h *inspectingTransport) stop() {
 	h.cancel()
 	h.stopped.Wait()
-	h.beating.Lock()
-	defer h.beating.Unlock()
+	h.heartbeatMu.Lock()
+	defer h.heartbeatMu.Unlock()
 }
 
-func (h *hearing) run() {
+func (h *inspectingTransport) run() {
 	for {
 		select {
 		case rpc := <-h.NetworkTransport.Consumer():
-			if err := h.server.heed(rpc.Command); err != nil {
+			if err := h.server.inspect(rpc.Command); err != nil {
 				rpc.Respond(nil, err)
 				continue
 			}
@@ -93,17 +93,17 @@ func (h *hearing) run() {
 	}
 }
 
-// heed inspects a request before Raft handles it. Returning an error rejects the request.
-func (s *Server) heed(command any) error {
+// inspect inspects a request before Raft handles it. Returning an error rejects the request.
+func (s *Server) inspect(command any) error {
 	switch m := command.(type) {
 	case *raft.AppendEntriesRequest:
-		if r := s.where.raft.Load(); r != nil && m.Term < r.CurrentTerm() {
+		if r := s.addresses.raft.Load(); r != nil && m.Term < r.CurrentTerm() {
 			return nil // Raft refuses it
 		}
-		if err := s.parted(m); err != nil {
+		if err := s.checkDiverged(m); err != nil {
 			return err
 		}
-		s.present.hear(m, s.wal)
+		s.progress.observe(m, s.wal)
 	case *raft.RequestVoteRequest:
 		return s.mayElect(m.LastLogTerm, m.LastLogIndex)
 	case *raft.RequestPreVoteRequest:
@@ -137,23 +137,23 @@ func storedTerm(index uint64, log *raftdisk.Store) uint64 {
 	return l.Term
 }
 
-// ErrParted means that the logs have diverged: the other nodes have lost entries that this node knows to be committed.
+// ErrDiverged means that the logs have diverged: the other nodes have lost entries that this node knows to be committed.
 // Raft rules this out, unless a node was restored to an earlier state and then voted.
-var ErrParted = errors.New("the cluster has lost what it had agreed on with this node: another node was put back to an earlier state. Nothing is changed here. " +
+var ErrDiverged = errors.New("the cluster has lost what it had agreed on with this node: another node was put back to an earlier state. Nothing is changed here. " +
 	"To go on with what this node has: stop the others, weir provider recover --force here, empty the others and let them join. " +
 	"To go on with what the others have: weir cluster remove this node, empty its folder, let it join again")
 
-// parted returns ErrParted if the leader's log conflicts with committed entries of this node, which Raft would
-// otherwise truncate. Once it has done so, it returns ErrParted for all later requests.
-func (s *Server) parted(m *raft.AppendEntriesRequest) error {
-	if _, err := s.Applied(); errors.Is(err, ErrParted) {
+// checkDiverged returns ErrDiverged if the leader's log conflicts with committed entries of this node, which Raft would
+// otherwise truncate. Once it has done so, it returns ErrDiverged for all later requests.
+func (s *Server) checkDiverged(m *raft.AppendEntriesRequest) error {
+	if _, err := s.Applied(); errors.Is(err, ErrDiverged) {
 		return err
 	}
-	agreed := s.wal.Agreed()
+	agreed := s.wal.Committed()
 	for i := m.PrevLogEntry; i > 0 && i <= min(agreed, m.PrevLogEntry+uint64(len(m.Entries))); i++ {
 		theirs, ours := termAt(i, m, s.wal), storedTerm(i, s.wal)
 		if ours != 0 && theirs != ours {
-			err := fmt.Errorf("%w (entry %d was agreed on in term %d, node %s has one of term %d)", ErrParted, i, ours, port.NodeName(raft.Server{ID: raft.ServerID(m.ID)}), theirs)
+			err := fmt.Errorf("%w (entry %d was agreed on in term %d, node %s has one of term %d)", ErrDiverged, i, ours, port.NodeName(raft.Server{ID: raft.ServerID(m.ID)}), theirs)
 			s.log.Error("this node follows no more", "err", err)
 			s.fsm.fail(err)
 			return err

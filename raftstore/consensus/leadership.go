@@ -60,10 +60,10 @@ func (l *leadership) run() {
 	}
 }
 
-// lead retries takeOffice until it succeeds, and then runs the Lead hook until ctx is canceled.
+// lead retries initLeader until it succeeds, and then runs the Lead hook until ctx is canceled.
 func (l *leadership) lead(ctx context.Context) {
 	for {
-		err := l.server.takeOffice()
+		err := l.server.initLeader()
 		if err == nil {
 			break
 		}
@@ -97,15 +97,15 @@ func (l *leadership) ready() bool {
 	return led && l.server.Elected()
 }
 
-// takeOffice applies all entries committed by earlier leaders and then runs the TakeOffice hook.
-func (s *Server) takeOffice() error {
+// initLeader applies all entries committed by earlier leaders and then runs the InitLeader hook.
+func (s *Server) initLeader() error {
 	if err := s.Barrier(); err != nil {
 		return fmt.Errorf("catching up: %w", err)
 	}
-	s.present.lead()
+	s.progress.lead()
 	s.fsm.deliver()
-	s.trustFolder()
-	return s.hooks.TakeOffice()
+	s.releaseVoteHold()
+	return s.hooks.InitLeader()
 }
 
 // RequireLeader returns a NotLeader error unless this node is the leader. On a new leader it waits until the node is

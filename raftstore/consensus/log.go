@@ -30,7 +30,7 @@ func (s *Server) openLog() error {
 	if err != nil {
 		return err
 	}
-	return keepIdentity(s.wal, s.folder.Identity)
+	return storeIdentity(s.wal, s.folder.Identity)
 }
 
 // votesFile is the file in which the Raft log stores its segment table and votes.
@@ -82,18 +82,18 @@ func (s *Server) renew() error {
 			return err
 		}
 	}
-	there, err := s.folder.RaftThere()
+	there, err := s.folder.HasRaftState()
 	if err != nil {
 		return err
 	}
 	if alone := s.opt.Bootstrap || len(s.opt.Join) == 0; alone && (there || !s.hooks.Empty()) {
 		return ErrLostRaft
 	}
-	return s.folder.becomeNew()
+	return s.folder.resetIdentity()
 }
 
-// becomeNew moves Raft's files aside and gives the directory a new identity.
-func (d *Folder) becomeNew() error {
+// resetIdentity moves Raft's files aside and gives the directory a new identity.
+func (d *Folder) resetIdentity() error {
 	if err := d.moveRaftAside(); err != nil {
 		return err
 	}

@@ -19,12 +19,12 @@ import (
 // that identity. It allows node.json to be restored, and prevents a node from voting again under another ID.
 var identityKey = []byte("WeirIdentity")
 
-// ErrNameless means that a data directory has a cluster's log but does not know which member it is. If it started as a
+// ErrNoIdentity means that a data directory has a cluster's log but does not know which member it is. If it started as a
 // new node, it would wait for a leader forever, or vote twice.
-var ErrNameless = errors.New("the folder does not say any more which node it is; " + raftdisk.Advice)
+var ErrNoIdentity = errors.New("the folder does not say any more which node it is; " + raftdisk.Advice)
 
-// keepIdentity stores f in Raft's stable store, or checks that f matches the identity already there.
-func keepIdentity(stable raft.StableStore, f FolderIdentity) error {
+// storeIdentity stores f in Raft's stable store, or checks that f matches the identity already there.
+func storeIdentity(stable raft.StableStore, f FolderIdentity) error {
 	b, err := stable.Get(identityKey)
 	if err != nil {
 		return err
@@ -46,9 +46,9 @@ func keepIdentity(stable raft.StableStore, f FolderIdentity) error {
 	return nil
 }
 
-// folderOfRaft recovers a directory's identity from Raft's stable store. lost is the error from reading the identity
+// identityFromRaft recovers a directory's identity from Raft's stable store. lost is the error from reading the identity
 // file. The result is zero if the directory is new.
-func folderOfRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, err error) {
+func identityFromRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, err error) {
 	if !errors.Is(lost, fs.ErrNotExist) && !errors.Is(lost, errIdentityDamaged) {
 		return f, lost
 	}
@@ -58,7 +58,7 @@ func folderOfRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, e
 	}
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: filepath.Join(path, "log"), Logger: raftLogger(log)})
 	if err != nil {
-		return f, fmt.Errorf("%w: %w", ErrNameless, errors.Join(lost, err))
+		return f, fmt.Errorf("%w: %w", ErrNoIdentity, errors.Join(lost, err))
 	}
 	defer func() { err = errors.Join(err, wal.Close()) }()
 	b, err := wal.Get(identityKey)
@@ -72,18 +72,18 @@ func folderOfRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, e
 	if err != nil {
 		return f, err
 	}
-	there, err := agreed(wal, snaps)
+	there, err := hasRaftState(wal, snaps)
 	if err == nil && (there || errors.Is(lost, errIdentityDamaged)) {
-		err = fmt.Errorf("%w: %w", ErrNameless, lost)
+		err = fmt.Errorf("%w: %w", ErrNoIdentity, lost)
 	}
 	return f, err
 }
 
-// knownToItself returns ErrNameless if the log belongs to a single-node cluster whose member has this node's name but
+// checkOwnID returns ErrNoIdentity if the log belongs to a single-node cluster whose member has this node's name but
 // another ID. This happens if an older build gave the directory a new identity after the identity file was lost.
-func (s *Server) knownToItself() error {
+func (s *Server) checkOwnID() error {
 	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.opt.Bootstrap {
-		return fmt.Errorf("%w: its cluster knows %s alone, %s says %s", ErrNameless, all[0].ID, s.folder.Path(IdentityFile), s.ID())
+		return fmt.Errorf("%w: its cluster knows %s alone, %s says %s", ErrNoIdentity, all[0].ID, s.folder.Path(IdentityFile), s.ID())
 	}
 	return nil
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// present tracks whether the node has caught up, that is, has applied the commit index that a leader reported. A node
+// catchUpTracker tracks whether the node has caught up, that is, has applied the commit index that a leader reported. A node
 // that has just started or was offline replays old entries, and must not act on them: it could write to a standby disk
 // that has since been detached and is in use by a host.
-type present struct {
+type catchUpTracker struct {
 	mu      sync.Mutex
 	reached bool
 	target  uint64        // the leader's commit index; 0 if none was received since the node fell behind
 	named   chan struct{} // signaled when target is set
 
-	heard time.Time // time of the last request from a leader
-	fresh time.Time // requests before this time may have been queued during an absence
+	lastRequest time.Time // time of the last request from a leader
+	fresh       time.Time // requests before this time may have been queued during an absence
 }
 
 const (
@@ -28,18 +28,18 @@ const (
 	staleTime   = time.Second     // time to drain the requests that queued up while the node was paused
 )
 
-func newPresent() *present { return &present{named: make(chan struct{}, 1)} }
+func newCatchUpTracker() *catchUpTracker { return &catchUpTracker{named: make(chan struct{}, 1)} }
 
-// hear updates p from a leader's request. A leader's commit index is reliable only once it points to an entry of the
+// observe updates p from a leader's request. A leader's commit index is reliable only once it points to an entry of the
 // leader's own term. If the commit index is beyond the entries sent, this node is behind.
-func (p *present) hear(m *raft.AppendEntriesRequest, log *raftdisk.Store) {
+func (p *catchUpTracker) observe(m *raft.AppendEntriesRequest, log *raftdisk.Store) {
 	commit, now := m.LeaderCommitIndex, time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.heard.IsZero() && max(now.Sub(p.heard), now.Round(0).Sub(p.heard.Round(0))) > absentAfter { // the monotonic clock may stop while a machine is paused
+	if !p.lastRequest.IsZero() && max(now.Sub(p.lastRequest), now.Round(0).Sub(p.lastRequest.Round(0))) > absentAfter { // the monotonic clock may stop while a machine is paused
 		p.reached, p.target, p.fresh = false, 0, now.Add(staleTime)
 	}
-	p.heard = now
+	p.lastRequest = now
 	if p.reached && commit > m.PrevLogEntry+uint64(len(m.Entries)) {
 		p.reached, p.target = false, 0
 	}
@@ -52,8 +52,8 @@ func (p *present) hear(m *raft.AppendEntriesRequest, log *raftdisk.Store) {
 	}
 }
 
-// wants returns the index that the node must apply to catch up, or 0 if that is unknown or already applied.
-func (p *present) wants() uint64 {
+// pendingIndex returns the index that the node must apply to catch up, or 0 if that is unknown or already applied.
+func (p *catchUpTracker) pendingIndex() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.reached {
@@ -63,32 +63,32 @@ func (p *present) wants() uint64 {
 }
 
 // reach records that all entries up to index have been applied.
-func (p *present) reach(index uint64) {
+func (p *catchUpTracker) reach(index uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reached = p.reached || p.target > 0 && index >= p.target
 }
 
 // lead marks the node as caught up because it is the leader and has applied all earlier entries.
-func (p *present) lead() {
+func (p *catchUpTracker) lead() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reached = true
 }
 
-func (p *present) is() bool {
+func (p *catchUpTracker) caughtUp() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.reached
 }
 
 const (
-	presentInterval = 20 * time.Millisecond // how often a lagging node checks whether it has caught up
+	catchUpInterval = 20 * time.Millisecond // how often a lagging node checks whether it has caught up
 	agreedInterval  = 2 * time.Second       // how often the commit index is persisted
 )
 
-// keepPresent notifies the node's replicas each time the node catches up, and periodically persists the commit index.
-func (s *Server) keepPresent() {
+// catchUpLoop notifies the node's replicas each time the node catches up, and periodically persists the commit index.
+func (s *Server) catchUpLoop() {
 	save := time.NewTicker(agreedInterval)
 	defer save.Stop()
 	for {
@@ -96,10 +96,10 @@ func (s *Server) keepPresent() {
 		case <-s.ctx.Done():
 			return
 		case <-save.C:
-			if err := s.wal.SaveAgreed(); err != nil {
+			if err := s.wal.SaveCommitted(); err != nil {
 				s.log.Warn("what the cluster has agreed on is not noted", "err", err)
 			}
-		case <-s.present.named:
+		case <-s.progress.named:
 			s.catchUp()
 		}
 	}
@@ -107,20 +107,20 @@ func (s *Server) keepPresent() {
 
 // catchUp waits until the node has applied the leader's commit index, and then delivers the pending notifications.
 func (s *Server) catchUp() {
-	for to := s.present.wants(); to > 0; to = s.present.wants() {
+	for to := s.progress.pendingIndex(); to > 0; to = s.progress.pendingIndex() {
 		if s.core.AppliedIndex() >= to && s.fsm.has(s.lastCommand(to)) {
-			s.present.reach(to)
+			s.progress.reach(to)
 			s.fsm.deliver()
-			s.trustFolder()
-		} else if backoff.Sleep(s.ctx, presentInterval) != nil {
+			s.releaseVoteHold()
+		} else if backoff.Sleep(s.ctx, catchUpInterval) != nil {
 			return
 		}
 	}
 }
 
-// trustFolder lets the node vote again if its data directory was a copy. See doubt.
-func (s *Server) trustFolder() {
-	if err := s.doubt.end(s.folder.Path(OriginFile)); err != nil {
+// releaseVoteHold lets the node vote again if its data directory was a copy. See voteHold.
+func (s *Server) releaseVoteHold() {
+	if err := s.voteHold.end(s.folder.Path(OriginFile)); err != nil {
 		s.log.Warn("this node does not vote yet", "err", err)
 	}
 }
@@ -138,4 +138,4 @@ func (s *Server) lastCommand(index uint64) uint64 {
 }
 
 // CaughtUp reports whether the node has applied the commit index that a leader reported.
-func (s *Server) CaughtUp() bool { return s.present.is() }
+func (s *Server) CaughtUp() bool { return s.progress.caughtUp() }

@@ -35,25 +35,25 @@ func TestPresent(t *testing.T) {
 		"at the present, an entry":               {reached: true, sent: commit(entries(10, 5, 5), 9), still: true},
 		"more was agreed on than is sent":        {reached: true, sent: commit(entries(10, 5, 5), 900)},
 	} {
-		p := newPresent()
+		p := newCatchUpTracker()
 		p.reached = tc.reached
-		p.hear(tc.sent, nil)
-		if p.wants() != tc.wants || p.is() != tc.still {
-			t.Errorf("%s: wants %d, present %v", name, p.wants(), p.is())
+		p.observe(tc.sent, nil)
+		if p.pendingIndex() != tc.wants || p.caughtUp() != tc.still {
+			t.Errorf("%s: wants %d, present %v", name, p.pendingIndex(), p.caughtUp())
 		}
 	}
-	p := newPresent()
-	p.reached, p.heard = true, time.Now().Add(-2*absentAfter)
-	p.hear(commit(entries(10, 5), 9), nil)
-	if p.is() || p.wants() > 0 {
+	p := newCatchUpTracker()
+	p.reached, p.lastRequest = true, time.Now().Add(-2*absentAfter)
+	p.observe(commit(entries(10, 5), 9), nil)
+	if p.caughtUp() || p.pendingIndex() > 0 {
 		t.Error("after an absence, a request that may have waited is taken for the present")
 	}
 	p.fresh = time.Now()
-	p.hear(commit(entries(10, 5), 9), nil)
-	if p.reach(8); p.is() {
+	p.observe(commit(entries(10, 5), 9), nil)
+	if p.reach(8); p.caughtUp() {
 		t.Error("the present is reached before its last entry")
 	}
-	if p.reach(9); !p.is() {
+	if p.reach(9); !p.caughtUp() {
 		t.Error("the present is not reached")
 	}
 }

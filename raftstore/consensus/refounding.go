@@ -18,8 +18,8 @@ import (
 // name is taken.
 const RaftBefore = "raft.before"
 
-// RaftThere reports whether the directory has Raft log entries or snapshots. An unreadable log counts as present.
-func (d *Folder) RaftThere() (bool, error) {
+// HasRaftState reports whether the directory has Raft log entries or snapshots. An unreadable log counts as present.
+func (d *Folder) HasRaftState() (bool, error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -31,19 +31,19 @@ func (d *Folder) RaftThere() (bool, error) {
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(d.Path("raft"), snapshotsKept, log)
 	there := true
 	if err == nil {
-		there, err = agreed(wal, snaps)
+		there, err = hasRaftState(wal, snaps)
 	}
 	return there, errors.Join(err, wal.Close())
 }
 
-// FoundFrom creates a cluster with this node as its only member and s as its state. It does so atomically, by writing a
+// BootstrapFrom creates a cluster with this node as its only member and s as its state. It does so atomically, by writing a
 // Raft snapshot. Existing Raft files are moved aside.
-func (d *Folder) FoundFrom(s *meta.State, address string) error {
+func (d *Folder) BootstrapFrom(s *meta.State, address string) error {
 	if err := d.putRaftAside(); err != nil {
 		return fmt.Errorf("put Raft's folder aside: %w", err)
 	}
 	log := raftLogger(d.log)
-	if err := d.keepOwnName(log); err != nil {
+	if err := d.recordIdentity(log); err != nil {
 		return err
 	}
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(d.Path("raft"), snapshotsKept, log)
@@ -60,13 +60,13 @@ func (d *Folder) FoundFrom(s *meta.State, address string) error {
 	return errors.Join(snapshot{s}.Persist(sink), durable.SyncFolder(d.dir))
 }
 
-// keepOwnName creates a Raft log that records the directory's identity.
-func (d *Folder) keepOwnName(log hclog.Logger) error {
+// recordIdentity creates a Raft log that records the directory's identity.
+func (d *Folder) recordIdentity(log hclog.Logger) error {
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: d.Path("raft/log"), Logger: log})
 	if err != nil {
 		return err
 	}
-	return errors.Join(keepIdentity(wal, d.Identity), wal.Close())
+	return errors.Join(storeIdentity(wal, d.Identity), wal.Close())
 }
 
 // aside returns an unused path based on RaftBefore.
@@ -92,7 +92,7 @@ func (d *Folder) putRaftAside() error {
 // moveRaftAside clears the path of Raft's directory. It renames the directory if that has any state, and otherwise
 // removes it.
 func (d *Folder) moveRaftAside() error {
-	there, err := d.RaftThere()
+	there, err := d.HasRaftState()
 	if err != nil {
 		return err
 	}

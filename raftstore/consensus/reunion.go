@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	reunionInterval = time.Second
-	hereTimeout     = 3 * time.Second
+	discoveryInterval = time.Second
+	hereTimeout       = 3 * time.Second
 	// lostAfter is how long a node may be without a leader before it logs advice for the operator.
 	lostAfter = 30 * time.Second
 )
 
-// Reunion contacts the other nodes while this node has no leader, to find them after their addresses have changed, or
+// Discovery contacts the other nodes while this node has no leader, to find them after their addresses have changed, or
 // to learn that this node was removed. It is owned by a Server.
-type Reunion struct {
+type Discovery struct {
 	raft    *Server
 	removed atomic.Bool // see checkMembership
 }
 
 // Here implements peer.PeerServer.
-func (re *Reunion) Here(ctx context.Context, r *peer.HereRequest) (*peer.HereReply, error) {
+func (re *Discovery) Here(ctx context.Context, r *peer.HereRequest) (*peer.HereReply, error) {
 	id := raft.ServerID(r.GetId())
 	for _, t := range []string{r.GetId(), r.GetAddress()} {
 		if err := meta.CheckText("field of a node", t); err != nil {
@@ -43,14 +43,14 @@ func (re *Reunion) Here(ctx context.Context, r *peer.HereRequest) (*peer.HereRep
 	if who := port.Caller(ctx); who.Name != port.NodeName(raft.Server{ID: id}) {
 		return nil, fmt.Errorf("%w: node %s says where %q is", rpc.ErrBadRequest, who.Name, id)
 	}
-	re.raft.where.record(id, raft.ServerAddress(r.GetAddress()))
+	re.raft.addresses.record(id, raft.ServerAddress(r.GetAddress()))
 	end := re.raft.logEnd()
 	return &peer.HereReply{Id: re.raft.ID(), Address: re.raft.Address(), Addresses: re.raft.Addresses(), LastTerm: end.term, LastIndex: end.index}, nil
 }
 
-// reunite exchanges addresses with the other nodes whenever this node has no leader or its address in the configuration
+// run exchanges addresses with the other nodes whenever this node has no leader or its address in the configuration
 // is outdated. It runs until the node closes.
-func (re *Reunion) reunite() {
+func (re *Discovery) run() {
 	lost, said := time.Now(), false
 	for {
 		re.checkMembership()
@@ -58,17 +58,17 @@ func (re *Reunion) reunite() {
 		case re.connected(), re.Removed():
 			lost, said = time.Now(), false
 		default:
-			re.tellWhere()
+			re.announceAll()
 			if !said && time.Since(lost) > lostAfter {
 				said = true
 				re.raft.log.Warn("this node finds no leader: if the others have moved, start it with --join HOST:PORT of one that runs", "asked", re.candidates())
 				if abstains, heard := re.raft.Abstains(); abstains {
 					re.raft.log.Warn("it does not vote either: if a node that does not answer is gone for good, and this folder is the newest state of "+
-						"this node, stop it, remove the file and start it again", "file", re.raft.folder.Path(OriginFile), "answered", heard, "err", errDoubt)
+						"this node, stop it, remove the file and start it again", "file", re.raft.folder.Path(OriginFile), "answered", heard, "err", errVoteHeld)
 				}
 			}
 		}
-		if backoff.Sleep(re.raft.ctx, reunionInterval) != nil {
+		if backoff.Sleep(re.raft.ctx, discoveryInterval) != nil {
 			return
 		}
 	}
@@ -76,14 +76,14 @@ func (re *Reunion) reunite() {
 
 // connected reports whether there is a leader and the configuration has this node's current address. It also returns
 // true if this node is not a member.
-func (re *Reunion) connected() bool {
-	m, ok := re.raft.where.member(raft.ServerID(re.raft.ID()))
+func (re *Discovery) connected() bool {
+	m, ok := re.raft.addresses.member(raft.ServerID(re.raft.ID()))
 	return !ok || m.Address == raft.ServerAddress(re.raft.Address()) && re.raft.LeaderAddress() != ""
 }
 
 // candidates returns the addresses at which other nodes might be reachable.
-func (re *Reunion) candidates() []string {
-	l := slices.Concat(re.raft.opt.Join, re.raft.where.heard())
+func (re *Discovery) candidates() []string {
+	l := slices.Concat(re.raft.opt.Join, re.raft.addresses.all())
 	for _, m := range re.raft.Members() {
 		l = append(l, string(m.Address))
 	}
@@ -91,14 +91,14 @@ func (re *Reunion) candidates() []string {
 	return slices.DeleteFunc(slices.Compact(l), func(a string) bool { return a == re.raft.Address() })
 }
 
-// tellWhere exchanges addresses with all candidates in parallel.
-func (re *Reunion) tellWhere() {
+// announceAll exchanges addresses with all candidates in parallel.
+func (re *Discovery) announceAll() {
 	ctx, cancel := context.WithTimeout(re.raft.ctx, hereTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, addr := range re.candidates() {
 		wg.Go(func() {
-			if err := re.tell(ctx, addr); err != nil {
+			if err := re.announce(ctx, addr); err != nil {
 				re.raft.log.Debug("nobody of this cluster answers", "at", addr, "err", err)
 			}
 		})
@@ -106,7 +106,7 @@ func (re *Reunion) tellWhere() {
 	wg.Wait()
 }
 
-func (re *Reunion) tell(ctx context.Context, addr string) error {
+func (re *Discovery) announce(ctx context.Context, addr string) error {
 	cc, err := rpc.DialNode(addr, re.raft.opt.TLS, nil)
 	if err != nil {
 		return err
@@ -116,18 +116,18 @@ func (re *Reunion) tell(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	re.raft.where.record(raft.ServerID(r.GetId()), raft.ServerAddress(r.GetAddress()))
-	re.raft.where.hint(r.GetAddresses())
-	re.raft.doubt.heard(raft.ServerID(r.GetId()), logEnd{r.GetLastTerm(), r.GetLastIndex()})
+	re.raft.addresses.record(raft.ServerID(r.GetId()), raft.ServerAddress(r.GetAddress()))
+	re.raft.addresses.hint(r.GetAddresses())
+	re.raft.voteHold.recordLogEnd(raft.ServerID(r.GetId()), logEnd{r.GetLastTerm(), r.GetLastIndex()})
 	return nil
 }
 
 // Removed reports whether the cluster has reported that this node is no longer a member.
-func (re *Reunion) Removed() bool { return re.removed.Load() && re.raft.LeaderAddress() == "" }
+func (re *Discovery) Removed() bool { return re.removed.Load() && re.raft.LeaderAddress() == "" }
 
 // checkMembership asks the other nodes whether this node is still a member, if it has no leader. Raft does not notify a
 // server that was removed while it was offline.
-func (re *Reunion) checkMembership() {
+func (re *Discovery) checkMembership() {
 	if re.raft.LeaderAddress() != "" {
 		re.removed.Store(false)
 		return
@@ -137,7 +137,7 @@ func (re *Reunion) checkMembership() {
 	var wg sync.WaitGroup
 	for _, addr := range re.candidates() {
 		wg.Go(func() {
-			if !re.removed.Load() && re.disownedAt(ctx, addr) {
+			if !re.removed.Load() && re.rejectedBy(ctx, addr) {
 				re.NoteRemoved(addr)
 			}
 		})
@@ -146,15 +146,15 @@ func (re *Reunion) checkMembership() {
 }
 
 // NoteRemoved records that the node at addr has reported this node as removed.
-func (re *Reunion) NoteRemoved(addr string) {
+func (re *Discovery) NoteRemoved(addr string) {
 	if !re.removed.Swap(true) {
 		re.raft.log.Warn("this node was removed from its cluster; weir status says what to do", "told_by", addr)
 	}
 }
 
-// disownedAt reports whether the node at addr rejects this node's certificate, or leads a cluster that does not include
+// rejectedBy reports whether the node at addr rejects this node's certificate, or leads a cluster that does not include
 // this node. The latter does not count for a node that has never been a member and is waiting to join.
-func (re *Reunion) disownedAt(ctx context.Context, addr string) bool {
+func (re *Discovery) rejectedBy(ctx context.Context, addr string) bool {
 	cc, err := rpc.DialNode(addr, re.raft.opt.TLS, nil)
 	if err != nil {
 		return false

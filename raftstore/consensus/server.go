@@ -53,7 +53,7 @@ type Hooks struct {
 	Observer   Observer
 	Admit      func(*port.Conn) error // checks that a peer may use the Raft protocol
 	Empty      func() bool            // whether the node stores no point
-	TakeOffice func() error           // runs before a new leader serves requests; retried until it succeeds
+	InitLeader func() error           // runs before a new leader serves requests; retried until it succeeds
 	Lead       func(context.Context)  // runs as long as the node leads
 	Proposed   func(meta.Kind) error  // runs once Raft has received a command; Propose returns its error
 }
@@ -61,7 +61,7 @@ type Hooks struct {
 // Server is this node's Raft server. It guards the State, which is read with View, Try, Read and Wait, and changed with
 // Propose. Its owner calls New, Start and Close. Until Start, the State is empty and no leader is known.
 type Server struct {
-	Reunion *Reunion
+	Discovery *Discovery
 
 	ctx    context.Context
 	opt    Options
@@ -72,12 +72,12 @@ type Server struct {
 	began  time.Time
 
 	fsm       *fsm
-	present   *present
-	doubt     doubt
+	progress  *catchUpTracker
+	voteHold  voteHold
 	wal       *raftdisk.Store
 	stream    *port.RaftStream
-	where     *whereabouts
-	transport *hearing
+	addresses *addressBook
+	transport *inspectingTransport
 	core      *raft.Raft
 	started   atomic.Bool // the fields above are set
 	calls     calls
@@ -87,10 +87,10 @@ type Server struct {
 
 // New returns a Server that has not been started. Its background work ends when ctx is canceled.
 func New(ctx context.Context, f *Folder, p *port.Port, opt Options) *Server {
-	s := &Server{ctx: ctx, opt: opt, log: opt.Logger, folder: f, port: p, began: time.Now(), present: newPresent()}
-	s.fsm = &fsm{present: s.present, state: meta.New(), changed: make(chan struct{})}
+	s := &Server{ctx: ctx, opt: opt, log: opt.Logger, folder: f, port: p, began: time.Now(), progress: newCatchUpTracker()}
+	s.fsm = &fsm{progress: s.progress, state: meta.New(), changed: make(chan struct{})}
 	s.fsm.roster.Store(&meta.Roster{})
-	s.Reunion = &Reunion{raft: s}
+	s.Discovery = &Discovery{raft: s}
 	s.lead = &leadership{server: s, changed: make(chan struct{}), end: make(chan struct{})}
 	return s
 }
@@ -102,9 +102,9 @@ func (s *Server) Start(h Hooks) error {
 		return err
 	}
 	s.lead.wg.Go(s.lead.run)
-	s.wg.Go(s.keepNotes)
-	s.wg.Go(s.keepPresent)
-	s.wg.Go(s.Reunion.reunite)
+	s.wg.Go(s.saveNotesLoop)
+	s.wg.Go(s.catchUpLoop)
+	s.wg.Go(s.Discovery.run)
 	return nil
 }
 
@@ -166,39 +166,39 @@ func (s *Server) openRaft() error {
 	if err := s.openLog(); err != nil {
 		return err
 	}
-	if doubtful, err := s.doubt.begin(s.folder.Path(OriginFile)); err != nil {
+	if doubtful, err := s.voteHold.begin(s.folder.Path(OriginFile)); err != nil {
 		return err
 	} else if doubtful {
-		s.log.Warn("a reason not to vote yet", "err", errDoubt)
+		s.log.Warn("a reason not to vote yet", "err", errVoteHeld)
 	}
 	conf := s.raftConfig()
-	s.port.AnswerAs(conf.LocalID)
+	s.port.SetServerID(conf.LocalID)
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.folder.Path("raft"), snapshotsKept, conf.Logger)
 	if err != nil {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
 	s.stream = port.NewRaftStream(s.port.Raft, s.opt.TLS, s.Address(), s.opt.Stall, s.hooks.Admit)
-	s.where = openWhereabouts(s.folder.Path("whereabouts.json"), conf.LocalID, raft.ServerAddress(s.Address()), s.log)
-	s.transport = hear(s, port.NewRaftTransport(s.stream, s.where, conf.Logger))
+	s.addresses = openAddressBook(s.folder.Path("whereabouts.json"), conf.LocalID, raft.ServerAddress(s.Address()), s.log)
+	s.transport = newInspectingTransport(s, port.NewRaftTransport(s.stream, s.addresses, conf.Logger))
 	s.fsm.observer, s.fsm.log = s.hooks.Observer, s.wal
 	if kept, err := snaps.List(); err == nil && len(kept) > 0 { // newest first
 		s.fsm.installing.Store(kept[0].Index)
 	}
 	if s.opt.Bootstrap {
-		if err := s.found(conf, snaps); err != nil {
+		if err := s.bootstrap(conf, snaps); err != nil {
 			return fmt.Errorf("found a cluster: %w", err)
 		}
 	}
 	if s.core, err = raft.NewRaft(conf, s.fsm, s.wal, s.wal, snaps, s.transport); err != nil {
 		return err
 	}
-	if err := s.knownToItself(); err != nil {
+	if err := s.checkOwnID(); err != nil {
 		return err
 	}
 	s.calls.ended = s.wal.Ended()
 	context.AfterFunc(s.ctx, s.wal.Leave) // not in Close, which runs after waiting for callers that may be blocked on a full disk
 	s.wal.Begin()
-	s.where.raft.Store(s.core)
+	s.addresses.raft.Store(s.core)
 	s.started.Store(true)
 	return nil
 }

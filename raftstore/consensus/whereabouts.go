@@ -16,48 +16,48 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// whereabouts tracks the current addresses of the other nodes. They are normally in Raft's configuration, but changing
+// addressBook tracks the current addresses of the other nodes. They are normally in Raft's configuration, but changing
 // that needs a quorum of nodes that can reach each other. If most nodes have moved, each reports its own address, which
-// overrides the configuration until that changes. whereabouts is safe for concurrent use.
-type whereabouts struct {
+// overrides the configuration until that changes. addressBook is safe for concurrent use.
+type addressBook struct {
 	path string
 	self raft.ServerID
 	own  raft.ServerAddress
 	log  *slog.Logger
 	raft atomic.Pointer[raft.Raft] // nil while Raft is being opened
 
-	mu    sync.Mutex
-	said  map[raft.ServerID]said // persisted in the file at path
-	hints map[string]bool        // addresses of unidentified nodes, as reported by others
+	mu       sync.Mutex
+	reported map[raft.ServerID]reportedAddress // persisted in the file at path
+	hints    map[string]bool                   // addresses of unidentified nodes, as reported by others
 }
 
-// said is the address that a node has reported for itself.
-type said struct {
+// reportedAddress is the address that a node has reported for itself.
+type reportedAddress struct {
 	Address raft.ServerAddress `json:"address"`
 	Instead raft.ServerAddress `json:"instead"` // the configured address at the time; the override applies only to it
 }
 
 const hintsMax = 64
 
-var _ raft.ServerAddressProvider = (*whereabouts)(nil)
+var _ raft.ServerAddressProvider = (*addressBook)(nil)
 
-// openWhereabouts loads the saved addresses. An unreadable file is harmless, because the nodes report them again.
-func openWhereabouts(path string, self raft.ServerID, own raft.ServerAddress, log *slog.Logger) *whereabouts {
-	w := &whereabouts{path: path, self: self, own: own, log: log, said: map[raft.ServerID]said{}, hints: map[string]bool{}}
+// openAddressBook loads the saved addresses. An unreadable file is harmless, because the nodes report them again.
+func openAddressBook(path string, self raft.ServerID, own raft.ServerAddress, log *slog.Logger) *addressBook {
+	w := &addressBook{path: path, self: self, own: own, log: log, reported: map[raft.ServerID]reportedAddress{}, hints: map[string]bool{}}
 	b, err := os.ReadFile(path)
 	if err == nil {
-		err = json.Unmarshal(b, &w.said)
+		err = json.Unmarshal(b, &w.reported)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		log.Warn("where other nodes have moved is not known any more", "file", path, "err", err)
-		clear(w.said)
+		clear(w.reported)
 	}
 	return w
 }
 
 // ServerAddr implements raft.ServerAddressProvider. For a peer it returns ID@HOST:PORT, so that the transport can check
 // that the intended server answers.
-func (w *whereabouts) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+func (w *addressBook) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if id == w.self {
 		return w.own, nil
 	}
@@ -68,7 +68,7 @@ func (w *whereabouts) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return raft.ServerAddress(string(id) + "@" + string(w.of(id, m.Address))), nil
 }
 
-func (w *whereabouts) member(id raft.ServerID) (raft.Server, bool) {
+func (w *addressBook) member(id raft.ServerID) (raft.Server, bool) {
 	r := w.raft.Load()
 	if r == nil {
 		return raft.Server{}, false
@@ -86,32 +86,32 @@ func (w *whereabouts) member(id raft.ServerID) (raft.Server, bool) {
 }
 
 // of returns the current address of a node, given its address in the configuration.
-func (w *whereabouts) of(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
+func (w *addressBook) of(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if s, ok := w.said[id]; ok && s.Instead == configured {
+	if s, ok := w.reported[id]; ok && s.Instead == configured {
 		return s.Address
 	}
 	return configured
 }
 
 // record stores the address that a node has reported for itself, and persists it across restarts.
-func (w *whereabouts) record(id raft.ServerID, address raft.ServerAddress) {
+func (w *addressBook) record(id raft.ServerID, address raft.ServerAddress) {
 	m, ok := w.member(id)
 	if !ok || id == w.self || address == "" {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	before, known := w.said[id]
-	now := said{Address: address, Instead: m.Address}
+	before, known := w.reported[id]
+	now := reportedAddress{Address: address, Instead: m.Address}
 	switch {
 	case address == m.Address && !known, known && before == now:
 		return
 	case address == m.Address:
-		delete(w.said, id)
+		delete(w.reported, id)
 	default:
-		w.said[id] = now
+		w.reported[id] = now
 		w.log.Info("a node has moved", "id", id, "from", m.Address, "to", address)
 	}
 	if err := w.saveLocked(); err != nil {
@@ -119,8 +119,8 @@ func (w *whereabouts) record(id raft.ServerID, address raft.ServerAddress) {
 	}
 }
 
-func (w *whereabouts) saveLocked() error {
-	b, err := json.Marshal(w.said)
+func (w *addressBook) saveLocked() error {
+	b, err := json.Marshal(w.reported)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (w *whereabouts) saveLocked() error {
 }
 
 // hint adds addresses at which nodes might be reachable.
-func (w *whereabouts) hint(addresses []string) {
+func (w *addressBook) hint(addresses []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, a := range addresses {
@@ -138,12 +138,12 @@ func (w *whereabouts) hint(addresses []string) {
 	}
 }
 
-// heard returns all reported and hinted addresses, in no particular order.
-func (w *whereabouts) heard() []string {
+// all returns all reported and hinted addresses, in no particular order.
+func (w *addressBook) all() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := slices.Collect(maps.Keys(w.hints))
-	for _, s := range w.said {
+	for _, s := range w.reported {
 		l = append(l, string(s.Address))
 	}
 	return l

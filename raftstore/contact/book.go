@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// blur is how much more recent a call may appear because it was relayed between nodes.
-	blur = 5 * time.Second
+	// relaySkew is how much more recent a call may appear because it was relayed between nodes.
+	relaySkew = 5 * time.Second
 	// pauseMax is the longest normal gap between two ticks. After a longer gap, the node was paused and may have missed
 	// calls.
 	pauseMax = 10 * time.Second
@@ -65,12 +65,12 @@ func NewBook(now func() time.Time) *Book {
 	return b
 }
 
-// Hear records a call that has just arrived. r is nil if the call had no report. The Book takes ownership of r.
-func (b *Book) Hear(gateway string, r *Report) {
+// Record records a call that has just arrived. r is nil if the call had no report. The Book takes ownership of r.
+func (b *Book) Record(gateway string, r *Report) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, last := b.now(), b.mu.calls[gateway]
-	if r == nil && last.report != nil && now.Sub(last.at) < blur {
+	if r == nil && last.report != nil && now.Sub(last.at) < relaySkew {
 		return // a call made by a command, between two periodic reports
 	}
 	b.putLocked(gateway, entry{at: now, stamp: max(last.stamp+1, now.UnixNano()), report: r})
@@ -89,11 +89,11 @@ func (b *Book) Merge(calls []Call) {
 	}
 }
 
-// after reports whether e is a later call than o. It compares times if they differ by more than blur, because stamps
+// after reports whether e is a later call than o. It compares times if they differ by more than relaySkew, because stamps
 // are based on the clocks of different nodes. A call that is relayed back with the same stamp is never later, since it
 // would otherwise appear more recent with each round.
 func (e entry) after(o entry) bool {
-	if d := e.at.Sub(o.at); e.stamp != o.stamp && d.Abs() > blur {
+	if d := e.at.Sub(o.at); e.stamp != o.stamp && d.Abs() > relaySkew {
 		return d > 0
 	}
 	return e.stamp > o.stamp
@@ -134,7 +134,7 @@ func (b *Book) Of(gateway string, listened time.Duration) Contact {
 	if e, known := b.mu.calls[gateway]; known {
 		c = e.call(gateway, b.now())
 	}
-	return Contact{State: judge(c, listened), Call: c}
+	return Contact{State: stateOf(c, listened), Call: c}
 }
 
 // Listened returns how long this node has been running without a pause. It requires Keep to be running.

@@ -34,13 +34,13 @@ func TestSilenceCountsOnlyWhileTheNodeListens(t *testing.T) {
 	want(t, b, Unknown, 0)
 	c.run(b, SilentAfter)
 	want(t, b, Silent, 0)
-	b.Hear("gw", nil)
+	b.Record("gw", nil)
 	c.run(b, 14*time.Second)
 	want(t, b, Heard, 14*time.Second)
 	c.run(b, time.Second)
 	want(t, b, Silent, 15*time.Second)
 
-	b.Hear("gw", nil)
+	b.Record("gw", nil)
 	c.at = c.at.Add(time.Hour) // frozen
 	want(t, b, Unknown, time.Hour)
 	c.run(b, 10*time.Second)
@@ -53,8 +53,8 @@ func TestRestart(t *testing.T) {
 	for state, r := range map[State]*Report{Stopped: {Leaving: true}, Unknown: {}} {
 		c, path := newClock(), filepath.Join(t.TempDir(), "gateways.json")
 		b := NewBook(c.now)
-		b.Hear("gw", r)
-		b.Hear("gw", nil)
+		b.Record("gw", r)
+		b.Record("gw", nil)
 		if err := b.save(path); err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		want(t, b, state, time.Hour)
-		b.Hear("gw", nil)
+		b.Record("gw", nil)
 		want(t, b, Heard, 0)
 	}
 }
@@ -77,9 +77,9 @@ func TestCallsThatArePassedOn(t *testing.T) {
 		c.run(a, time.Second)
 		to.Merge(calls)
 	}
-	a.Hear("gw", &Report{})
+	a.Record("gw", &Report{})
 	pass(a, ahead)
-	a.Hear("gw", &Report{Leaving: true})
+	a.Record("gw", &Report{Leaving: true})
 	for range 10 {
 		pass(ahead, a)
 		pass(a, ahead)
@@ -87,9 +87,9 @@ func TestCallsThatArePassedOn(t *testing.T) {
 	want(t, a, Stopped, 20*time.Second)
 	want(t, ahead, Stopped, 19*time.Second) // younger by one way, not by ten
 
-	ahead.Hear("gw", &Report{})
+	ahead.Record("gw", &Report{})
 	c.run(a, time.Minute)
-	a.Hear("gw", &Report{})
+	a.Record("gw", &Report{})
 	pass(ahead, a) // an old call with a higher stamp
 	want(t, a, Heard, time.Second)
 }
@@ -98,7 +98,7 @@ func TestBookIsBounded(t *testing.T) {
 	c := newClock()
 	b := NewBook(c.now)
 	for i := range gatewaysMax + 1 {
-		b.Hear(fmt.Sprint(i), nil)
+		b.Record(fmt.Sprint(i), nil)
 		c.run(b, time.Second)
 	}
 	if n, first := len(b.Calls()), b.Of("0", 0); n != gatewaysMax || first.Stamp != 0 {
@@ -115,7 +115,7 @@ func FuzzLoad(f *testing.F) {
 		}
 		b := NewBook(newClock().now)
 		_ = b.Load(path) // either way it has to work
-		b.Hear("gw", &Report{})
+		b.Record("gw", &Report{})
 		want(t, b, Heard, 0)
 	})
 }

@@ -72,8 +72,8 @@ type Contact struct {
 // Gone reports whether the gateway is known to be stopped or unable to reach the cluster.
 func (c Contact) Gone() bool { return c.State == Stopped || c.State == Silent }
 
-// judge derives a gateway's state from its latest call. listened is how long the cluster would have noticed any call.
-func judge(c Call, listened time.Duration) State {
+// stateOf derives a gateway's state from its latest call. listened is how long the cluster would have noticed any call.
+func stateOf(c Call, listened time.Duration) State {
 	switch {
 	case c.Report != nil && c.Report.Leaving:
 		return Stopped

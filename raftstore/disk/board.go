@@ -7,43 +7,43 @@ import (
 	"time"
 )
 
-// board holds the Status of a Disk, so that the Status can be read while the disk is busy or unresponsive. It depends
+// statusHolder holds the Status of a Disk, so that the Status can be read while the disk is busy or unresponsive. It depends
 // on no other component.
-type board struct {
-	asked atomic.Int64 // start time of the pending I/O call; see patient
+type statusHolder struct {
+	pendingSince atomic.Int64 // start time of the pending I/O call; see timedBacking
 
 	mu     sync.Mutex
 	status Status
 }
 
 // get returns the status of the disk.
-func (b *board) get() Status {
+func (b *statusHolder) get() Status {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.status
-	if err := b.silence(); err != nil {
+	if err := b.hung(); err != nil {
 		s.State, s.Err = Failed, err
 	}
 	return s
 }
 
-func (b *board) set(f func(s *Status)) {
+func (b *statusHolder) set(f func(s *Status)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f(&b.status)
 }
 
-// silence returns an error if an I/O call has been pending for longer than answerMax. The disk then counts as failed.
-func (b *board) silence() error {
-	since := b.asked.Load()
+// hung returns an error if an I/O call has been pending for longer than answerMax. The disk then counts as failed.
+func (b *statusHolder) hung() error {
+	since := b.pendingSince.Load()
 	if waits := time.Since(time.Unix(0, since)); since != 0 && waits > answerMax {
 		return fmt.Errorf("disk does not answer for %v: what it was asked may still be done", waits.Round(time.Second))
 	}
 	return nil
 }
 
-// suspect is like doubted, but leaves the states Failed and Conflict unchanged.
-func (b *board) suspect() {
+// markSuspect is like markUnverified, but leaves the states Failed and Conflict unchanged.
+func (b *statusHolder) markSuspect() {
 	b.set(func(s *Status) {
 		if s.Doubted = s.State != Conflict; s.State == Clean {
 			s.State = Checking
@@ -51,5 +51,7 @@ func (b *board) suspect() {
 	})
 }
 
-// doubted records that the disk's content may no longer match its point.
-func (b *board) doubted() { b.set(func(s *Status) { s.State, s.Doubted = Checking, true }) }
+// markUnverified records that the disk's content may no longer match its point.
+func (b *statusHolder) markUnverified() {
+	b.set(func(s *Status) { s.State, s.Doubted = Checking, true })
+}

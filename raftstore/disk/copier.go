@@ -9,10 +9,10 @@ import (
 
 // copier reads, compares and writes the blocks of a disk. It works in steps, and yields to more urgent disks between
 // them. It makes no decisions. Its Disk uses it with the work mutex held. It calls the Backing and the Content of
-// points, and reports progress to the board.
+// points, and reports progress to the statusHolder.
 type copier struct {
-	backing   *patient
-	board     *board
+	backing   *timedBacking
+	status    *statusHolder
 	job       *job            // the current operation
 	finishing context.Context // from Disk.begin; used for a change that has already started
 }
@@ -30,8 +30,8 @@ func withBuffer(n int64) (b []byte, done func()) {
 const stepBlocks = 256
 
 // writeAll writes blocks in steps, and yields to more urgent work on other disks between the steps.
-func (k *copier) writeAll(to Content, blocks, bridges runs, u urgency) error {
-	k.job.become(u)
+func (k *copier) writeAll(to Content, blocks, bridges runs, u priority) error {
+	k.job.setPriority(u)
 	return blocks.pieces(stepBlocks, func(first, count uint64) error {
 		if err := k.job.step(k.finishing); err != nil {
 			return err
@@ -56,7 +56,7 @@ func (k *copier) write(to Content, first, count uint64, bridges runs) error {
 		return err
 	}
 	for at := int64(0); at < n; {
-		zero, length := stretch(b[at:])
+		zero, length := leadingRun(b[at:])
 		var err error
 		if zero {
 			err = k.backing.Zero(off+at, length)
@@ -68,12 +68,12 @@ func (k *copier) write(to Content, first, count uint64, bridges runs) error {
 		}
 		at += length
 	}
-	k.board.set(func(s *Status) { s.AppliedBytes, s.ChangedBytes = s.AppliedBytes+n, s.ChangedBytes+n })
+	k.status.set(func(s *Status) { s.AppliedBytes, s.ChangedBytes = s.AppliedBytes+n, s.ChangedBytes+n })
 	return nil
 }
 
-// stretch returns the length of the leading run of blocks in b that are all zero or all nonzero, and which of the two.
-func stretch(b []byte) (zero bool, n int64) {
+// leadingRun returns the length of the leading run of blocks in b that are all zero or all nonzero, and which of the two.
+func leadingRun(b []byte) (zero bool, n int64) {
 	zero = leaf.IsZero(b[:min(len(b), leaf.BlockSize)])
 	for at := 0; at < len(b); at += leaf.BlockSize {
 		end := min(len(b), at+leaf.BlockSize)

@@ -65,7 +65,7 @@ func (d *direct) start(p []byte, off int64) (started bool, err error) {
 		defer done()
 		began := time.Now()
 		err := d.write(own, off)
-		d.judge(float64(n) / time.Since(began).Seconds())
+		d.recordRate(float64(n) / time.Since(began).Seconds())
 		if errors.Is(err, unix.EINVAL) { // no O_DIRECT support, or the sectors are larger
 			d.on = false
 			_, err = d.f.WriteAt(own, off)
@@ -90,8 +90,8 @@ func (d *direct) write(p []byte, off int64) error {
 	return errors.Join(err, back)
 }
 
-// judge records the rate of a write. One fast write is enough, since a busy CPU can make any write look slow.
-func (d *direct) judge(rate float64) {
+// recordRate records the rate of a write. One fast write is enough, since a busy CPU can make any write look slow.
+func (d *direct) recordRate(rate float64) {
 	switch {
 	case d.slow < 0:
 	case rate >= directRate:

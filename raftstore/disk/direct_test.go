@@ -106,9 +106,9 @@ func TestSlowDiskGetsThePageCache(t *testing.T) {
 		d := direct{on: true}
 		for i := 0; i < 3*directTries && d.on; i++ {
 			if i == fastAt {
-				d.judge(directRate)
+				d.recordRate(directRate)
 			} else {
-				d.judge(directRate / 2)
+				d.recordRate(directRate / 2)
 			}
 		}
 		if d.on != want {

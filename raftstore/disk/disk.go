@@ -27,32 +27,32 @@ type Options struct {
 // Disk is one standby disk of a volume. It decides what to do to the disk (see follow.go) and owns the components that
 // do it. Follow, Verify, Repair and Close are mutually exclusive. Status may be called at any time.
 type Disk struct {
-	spec  Spec
-	opt   Options
-	board board
+	spec   Spec
+	opt    Options
+	status statusHolder
 
 	work    sync.Mutex // held by Follow, Verify, Repair and Close; guards the fields below
 	records records
 	watch   watch
 	copier  copier
-	backing *patient // nil until opened
-	closed  bool     // set by Close; prevents reopening
+	backing *timedBacking // nil until opened
+	closed  bool          // set by Close; prevents reopening
 	created bool
 	side    *sidecar  // nil until the disk is adopted
 	began   time.Time // start time of the latest Follow
-	// doubt is set if another program may have written to the disk, even in blocks that no change would check. The
+	// needsFullCheck is set if another program may have written to the disk, even in blocks that no change would check. The
 	// whole disk is compared before it is reported as clean again.
-	doubt bool
-	left  ident.UUID // the ID in the sidecar if the disk was detached and added again; zero after a full comparison
+	needsFullCheck bool
+	left           ident.UUID // the ID in the sidecar if the disk was detached and added again; zero after a full comparison
 
-	life    context.Context // canceled by Close
-	end     context.CancelFunc
-	staying context.Context // canceled by Leave
-	leave   context.CancelFunc
+	ctx           context.Context // canceled by Close
+	end           context.CancelFunc
+	followCtx     context.Context // canceled by Leave
+	stopFollowing context.CancelFunc
 
-	remote  atomic.Pointer[patient] // the open NBD export, if any
-	looks   atomic.Int32            // number of Look calls in progress
-	waiting int                     // number of Hurry calls in effect; guarded by the mutex of opt.Precedence
+	remote        atomic.Pointer[timedBacking] // the open NBD export, if any
+	pendingChecks atomic.Int32                 // number of Look calls in progress
+	waiting       int                          // number of Hurry calls in effect; guarded by the mutex of opt.Precedence
 }
 
 // New returns a Disk without opening or reading it.
@@ -76,11 +76,11 @@ func New(spec Spec, opt Options) (*Disk, error) {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
 	opt.Logger = opt.Logger.With("disk", spec.ID, "place", spec.Place)
-	d := &Disk{spec: spec, opt: opt, board: board{status: Status{Spec: spec, State: Fresh}},
+	d := &Disk{spec: spec, opt: opt, status: statusHolder{status: Status{Spec: spec, State: Fresh}},
 		records: records{spec: spec, fs: opt.FS, dir: opt.Dir, log: opt.Logger}}
-	d.copier.board = &d.board
-	d.life, d.end = context.WithCancel(context.Background())
-	d.staying, d.leave = context.WithCancel(d.life)
+	d.copier.status = &d.status
+	d.ctx, d.end = context.WithCancel(context.Background())
+	d.followCtx, d.stopFollowing = context.WithCancel(d.ctx)
 	return d, nil
 }
 
@@ -88,7 +88,7 @@ func New(spec Spec, opt Options) (*Disk, error) {
 func (d *Disk) Spec() Spec { return d.spec }
 
 // Status returns the current status of the disk.
-func (d *Disk) Status() Status { return d.board.get() }
+func (d *Disk) Status() Status { return d.status.get() }
 
 // Remember is like Needs, but reads the sidecar if the disk is not open. The points of an unreachable disk must be kept
 // too.
@@ -125,7 +125,7 @@ func (d *Disk) needs() []uint64 {
 
 // Leave stops the disk at the point that it holds or is currently changing to: Follow starts no further change. Leave
 // does not block.
-func (d *Disk) Leave() { d.leave() }
+func (d *Disk) Leave() { d.stopFollowing() }
 
 // Close stops using the disk, even in the middle of a change. The disk's content and sidecar remain. Later calls fail
 // with errkind.Unavailable, because someone else may own the disk by then.
@@ -151,7 +151,7 @@ func (d *Disk) LetGo() error {
 	}
 	side := *d.side
 	side.LetGo = true
-	err = errors.Join(err, d.records.store(&side), d.records.forgetShown())
+	err = errors.Join(err, d.records.store(&side), d.records.removeMarker())
 	if side.Phase == phaseApplying && !side.From.Point.IsZero() {
 		err = errors.Join(fmt.Errorf("%w: %v and %v", ErrTorn, side.From.Point, side.To.Point), err)
 	}
@@ -167,7 +167,7 @@ func (d *Disk) Follow(ctx context.Context, v Volume) error {
 	err := d.open(ctx)
 	if err == nil {
 		checking, cancel := context.WithCancel(ctx)
-		stop := context.AfterFunc(d.staying, cancel)
+		stop := context.AfterFunc(d.followCtx, cancel)
 		err = d.follow(checking, v)
 		stop()
 		cancel()
@@ -202,7 +202,7 @@ func (d *Disk) failed(err error) error {
 	if err == nil {
 		return nil
 	}
-	d.board.set(func(s *Status) {
+	d.status.set(func(s *Status) {
 		s.Err, s.State = err, Failed
 		s.Doubted = s.Doubted || errors.Is(err, ErrNoFile)
 		if errors.Is(err, ErrConflict) {
@@ -212,16 +212,16 @@ func (d *Disk) failed(err error) error {
 	return fmt.Errorf("disk %s at %s: %w", d.spec.ID, d.spec.Place, err)
 }
 
-// looksMax limits the number of Look calls that can be blocked on an unresponsive file system.
-const looksMax = 16
+// pendingChecksMax limits the number of Look calls that can be blocked on an unresponsive file system.
+const pendingChecksMax = 16
 
 // Look checks, without reading the disk, whether its file was removed, replaced or written to since it was reported
 // clean. If so, the disk stops being clean, and the next Follow checks its content. Look also returns true when a
 // missing file has reappeared. It does not wait for other operations on the disk, and detects nothing while Weir itself
 // is writing.
 func (d *Disk) Look() (changed bool) {
-	defer d.looks.Add(-1)
-	if d.looks.Add(1) > looksMax {
+	defer d.pendingChecks.Add(-1)
+	if d.pendingChecks.Add(1) > pendingChecksMax {
 		return false
 	}
 	st := d.Status()
@@ -229,12 +229,12 @@ func (d *Disk) Look() (changed bool) {
 		_, err := os.Stat(d.spec.Place)
 		return err == nil
 	}
-	if !st.resting() {
+	if !st.idle() {
 		return false
 	}
-	d.watch.look(func(differs bool) {
-		d.board.set(func(s *Status) {
-			if changed = differs && s.resting(); changed {
+	d.watch.inspect(func(differs bool) {
+		d.status.set(func(s *Status) {
+			if changed = differs && s.idle(); changed {
 				s.State, s.Doubted = Checking, true
 			}
 		})
@@ -242,8 +242,8 @@ func (d *Disk) Look() (changed bool) {
 	return changed
 }
 
-// resting reports whether the disk has reached a point and Weir is not writing to it.
-func (s Status) resting() bool {
+// idle reports whether the disk has reached a point and Weir is not writing to it.
+func (s Status) idle() bool {
 	return (s.State == Clean || s.State == Checking) && !s.Point.IsZero()
 }
 
@@ -251,7 +251,7 @@ func (s Status) resting() bool {
 // Cancellation also aborts a call to an unresponsive NBD server.
 func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	closing := context.AfterFunc(d.life, cancel)
+	closing := context.AfterFunc(d.ctx, cancel)
 	d.work.Lock()
 	d.copier.job, d.copier.finishing = d.opt.Precedence.begin(&d.waiting), ctx
 	hung := make(chan struct{})

@@ -27,7 +27,7 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 		return err
 	}
 	if newest == nil {
-		if d.doubt && d.side != nil && d.side.Phase == phaseClean && !d.side.From.Point.IsZero() && !d.regrouped() {
+		if d.needsFullCheck && d.side != nil && d.side.Phase == phaseClean && !d.side.From.Point.IsZero() && !d.regrouped() {
 			_, err = d.recheck(ctx, v)
 		}
 		return err
@@ -49,7 +49,7 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 		}
 		return d.resync(ctx, v, newest)
 	}
-	if d.doubt {
+	if d.needsFullCheck {
 		if differs, err := d.recheck(ctx, v); err != nil {
 			return err
 		} else if differs {
@@ -65,7 +65,7 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 
 // adopt starts using a disk that has no sidecar. A disk that is all zero is treated as new.
 func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
-	d.board.set(func(s *Status) { s.State = Checking })
+	d.status.set(func(s *Status) { s.State = Checking })
 	d.watch.fresh()
 	size, err := d.backing.Size()
 	if err != nil {
@@ -74,7 +74,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 	if d.spec.Kind == Block && d.spec.Policy == Resync && size >= newest.Size() {
 		// A device cannot report holes, but it can be zeroed cheaply, and this policy discards its content anyway.
 		// After a crash the disk is adopted again.
-		data, err := ofPoint(ctx, v, newest)
+		data, err := pointBlocks(ctx, v, newest)
 		if err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 	}
 	switch {
 	case len(blocks) == 0:
-		d.doubt, d.watch.whole = false, true
+		d.needsFullCheck, d.watch.whole = false, true
 		d.side = d.newSidecar(phaseClean, mark{Known: true, Size: size}, mark{})
 		return d.apply(ctx, v, newest)
 	case d.spec.Policy == Refuse:
@@ -104,7 +104,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 
 // apply brings a clean disk to a point.
 func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
-	from, err := d.shown(v)
+	from, err := d.currentContent(v)
 	if errors.Is(err, ErrGone) {
 		if d.spec.Policy == Refuse {
 			return fmt.Errorf("%w: point %v, which it shows, is not stored any more, so its content can not be checked; "+
@@ -115,7 +115,7 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 	if err != nil {
 		return err
 	}
-	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
+	d.status.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
 	p, err := d.copier.difference(ctx, v, from, to)
 	if err != nil {
 		return err
@@ -129,8 +129,8 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 	return d.change(ctx, d.side.From, to, p)
 }
 
-// shown returns the content of the point that the disk holds, or nil if the disk is all zeroes.
-func (d *Disk) shown(v Volume) (Content, error) {
+// currentContent returns the content of the point that the disk holds, or nil if the disk is all zeroes.
+func (d *Disk) currentContent(v Volume) (Content, error) {
 	if d.side.From.Point.IsZero() {
 		return nil, nil
 	}
@@ -142,9 +142,9 @@ func (d *Disk) change(ctx context.Context, from mark, to Content, p *plan) error
 	if d.watch.touched() {
 		return d.written()
 	}
-	d.watch.checkAlone()
-	d.board.set(func(s *Status) { s.State, s.Target = Applying, to.Point() })
-	if err := cmp.Or(ctx.Err(), d.staying.Err()); err != nil { // last chance to stop: a started change is finished, so that a detached disk holds a point
+	d.watch.checkExclusive()
+	d.status.set(func(s *Status) { s.State, s.Target = Applying, to.Point() })
+	if err := cmp.Or(ctx.Err(), d.followCtx.Err()); err != nil { // last chance to stop: a started change is finished, so that a detached disk holds a point
 		return err
 	}
 	side := d.newSidecar(phaseApplying, from, markOf(to))
@@ -162,21 +162,21 @@ func (d *Disk) finish(to Content, p *plan) error {
 	if err := d.grow(to.Size()); err != nil {
 		return err
 	}
-	d.board.set(func(s *Status) {
+	d.status.set(func(s *Status) {
 		s.ChangeBytes, s.ChangedBytes = int64(p.important.blocks()+d.side.Blocks.blocks())*leaf.BlockSize, 0
 	})
 	if err := d.copier.writeAll(to, p.important, nil, small); err != nil {
 		return err
 	}
-	if err := d.copier.writeAll(to, d.side.Blocks, p.bridges, urgencyOf(d.side.Blocks.blocks())); err != nil {
+	if err := d.copier.writeAll(to, d.side.Blocks, p.bridges, priorityOf(d.side.Blocks.blocks())); err != nil {
 		return err
 	}
 	if err := d.backing.Sync(); err != nil {
 		return err
 	}
-	d.watch.checkAlone()
+	d.watch.checkExclusive()
 	d.watch.fresh()
-	if err := d.records.noteShown(); err != nil {
+	if err := d.records.writeMarker(); err != nil {
 		return err
 	}
 	side := d.newSidecar(phaseClean, d.side.To, mark{})
@@ -184,7 +184,7 @@ func (d *Disk) finish(to Content, p *plan) error {
 		return err
 	}
 	d.side = side
-	d.board.set(func(s *Status) { s.ChangeBytes, s.ChangedBytes, s.LastChange = 0, 0, time.Since(d.began) })
+	d.status.set(func(s *Status) { s.ChangeBytes, s.ChangedBytes, s.LastChange = 0, 0, time.Since(d.began) })
 	d.clean()
 	return nil
 }
@@ -203,7 +203,7 @@ func (d *Disk) grow(size int64) error {
 // redo completes a change that a crash interrupted, by rewriting the listed blocks whatever they contain. If the target
 // point is gone, redo changes to newest instead, and also writes the blocks that newest has changed.
 func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
-	d.board.set(func(s *Status) { s.State, s.Target = Applying, d.side.To.Point })
+	d.status.set(func(s *Status) { s.State, s.Target = Applying, d.side.To.Point })
 	d.watch.set(d.backing.b, stamp{}, false) // writes by others since the crash cannot be detected
 	to, err := v.At(d.side.To.Point)
 	if err == nil {
@@ -213,7 +213,7 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	if !errors.Is(err, ErrGone) {
 		return err
 	}
-	from, err := d.shown(v)
+	from, err := d.currentContent(v)
 	if errors.Is(err, ErrGone) || !d.side.From.Known {
 		if d.spec.Policy == Refuse {
 			return fmt.Errorf("%w: it was left between points %v and %v, which are not stored any more; policy resync or "+
@@ -240,7 +240,7 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 // resync compares the whole disk with a point and rewrites the blocks that differ. Under policy Overwrite it saves
 // their old content first.
 func (d *Disk) resync(ctx context.Context, v Volume, to Content) error {
-	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
+	d.status.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
 	d.watch.fresh()
 	blocks, err := d.copier.occupied(ctx, v, to)
 	if err != nil {
@@ -265,7 +265,7 @@ func (d *Disk) resyncWithin(ctx context.Context, to Content, blocks runs) error 
 			return err
 		}
 	}
-	d.doubt, d.left, d.watch.whole = false, ident.UUID{}, true
+	d.needsFullCheck, d.left, d.watch.whole = false, ident.UUID{}, true
 	from := mark{}
 	if d.side != nil && d.side.Phase != phaseApplying {
 		from.Number, from.Point = d.side.From.Number, d.side.From.Point
@@ -279,11 +279,11 @@ func (d *Disk) resyncWithin(ctx context.Context, to Content, blocks runs) error 
 // recheck compares the whole disk with the point that it should hold, after a possible write by another program. It
 // reports whether the disk differs and its policy calls for a resync.
 func (d *Disk) recheck(ctx context.Context, v Volume) (differs bool, err error) {
-	d.board.doubted()
+	d.status.markUnverified()
 	d.watch.fresh()
 	_, _, p, err := d.compareAll(ctx, v)
 	if errors.Is(err, ErrGone) {
-		d.doubt, d.left = false, ident.UUID{}
+		d.needsFullCheck, d.left = false, ident.UUID{}
 		return false, nil // apply handles the missing point
 	}
 	if err != nil {
@@ -293,7 +293,7 @@ func (d *Disk) recheck(ctx context.Context, v Volume) (differs bool, err error) 
 	case len(p.blocks) == 0:
 		return false, d.compared()
 	case d.spec.Policy == Refuse:
-		d.doubt, d.left = false, ident.UUID{}
+		d.needsFullCheck, d.left = false, ident.UUID{}
 		return false, d.conflict(d.side.From, p.blocks, "somebody else has written to it")
 	}
 	return true, nil
@@ -304,31 +304,31 @@ func (d *Disk) compared() error {
 	if d.watch.touched() {
 		return d.written()
 	}
-	d.doubt, d.left, d.watch.whole = false, ident.UUID{}, true
-	d.watch.checkAlone()
+	d.needsFullCheck, d.left, d.watch.whole = false, ident.UUID{}, true
+	d.watch.checkExclusive()
 	side := d.newSidecar(phaseClean, d.side.From, mark{})
 	if err := d.records.store(side); err != nil {
 		return err
 	}
 	d.side = side
-	d.board.set(func(s *Status) { s.Compared = time.Now() })
+	d.status.set(func(s *Status) { s.Compared = time.Now() })
 	d.clean()
 	return nil
 }
 
 // written schedules a full comparison because another program has just written to the disk. It returns ErrBusy.
 func (d *Disk) written() error {
-	if d.doubt = !d.side.From.Point.IsZero(); !d.doubt {
+	if d.needsFullCheck = !d.side.From.Point.IsZero(); !d.needsFullCheck {
 		d.side = nil // the disk has not held a point yet, so it is adopted again
 	}
-	d.board.set(func(s *Status) { s.Doubted = s.Doubted || d.doubt })
+	d.status.set(func(s *Status) { s.Doubted = s.Doubted || d.needsFullCheck })
 	return fmt.Errorf("%w: it was written to while it was being compared", ErrBusy)
 }
 
 // clean reports the disk as holding the point in its sidecar, unless Look has detected a change in the meantime.
 func (d *Disk) clean() {
-	d.watch.look(func(changed bool) {
-		d.board.set(func(s *Status) {
+	d.watch.inspect(func(changed bool) {
+		d.status.set(func(s *Status) {
 			if s.Doubted = s.Doubted && changed; s.Doubted {
 				s.State = Checking
 				return
@@ -354,7 +354,7 @@ func (d *Disk) conflict(shows mark, blocks runs, how string) error {
 	}
 	d.side = side
 	list := blocks.extents(size)
-	d.board.set(func(s *Status) { s.Conflicts, s.Doubted = list, false })
+	d.status.set(func(s *Status) { s.Conflicts, s.Doubted = list, false })
 	err = fmt.Errorf("%w: %d blocks are not what point %v has (%s)", ErrConflict, blocks.blocks(), shows.Point, how)
 	if !shows.Known {
 		err = fmt.Errorf("%w: it has content and no sidecar; policy resync or overwrite adopts it", ErrConflict)

@@ -20,9 +20,9 @@ const (
 	qemuResize = 3
 )
 
-// lockMachines fails if a VM is running on the file, and otherwise prevents QEMU from starting one. Readers are
+// lockOutVMs fails if a VM is running on the file, and otherwise prevents QEMU from starting one. Readers are
 // allowed. The lock is released when the file is closed. On file systems without locks it detects and prevents nothing.
-func (b *file) lockMachines() error {
+func (b *file) lockOutVMs() error {
 	for _, at := range []int64{qemuUsed + qemuWrite, qemuUsed + qemuResize, qemuDenied + qemuWrite, qemuDenied + qemuResize} {
 		l := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: at, Len: 1}
 		if err := unix.FcntlFlock(b.f.Fd(), unix.F_OFD_GETLK, &l); err == nil && l.Type != unix.F_UNLCK {

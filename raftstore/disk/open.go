@@ -20,8 +20,8 @@ func (d *Disk) open(ctx context.Context) error {
 		return errkind.Unavailable.Errorf("disk was let go")
 	}
 	defer func() {
-		if d.doubt && (d.side == nil || d.side.Phase != phaseApplying) { // after a failed change, the write was our own
-			d.board.suspect()
+		if d.needsFullCheck && (d.side == nil || d.side.Phase != phaseApplying) { // after a failed change, the write was our own
+			d.status.markSuspect()
 		}
 	}()
 	replaced := d.backing != nil && d.backing.moved()
@@ -33,7 +33,7 @@ func (d *Disk) open(ctx context.Context) error {
 		d.side = nil
 	}
 	if d.backing != nil {
-		d.doubt = d.doubt || d.watch.touched()
+		d.needsFullCheck = d.needsFullCheck || d.watch.touched()
 		return nil
 	}
 	side, err := d.records.load()
@@ -45,47 +45,47 @@ func (d *Disk) open(ctx context.Context) error {
 		return err
 	}
 	if side != nil {
-		side, err = d.ofBacking(side, b)
+		side, err = d.matchingSidecar(side, b)
 	}
 	if err != nil {
 		return errors.Join(err, b.Close())
 	}
-	d.backing, d.created, d.side, d.left = &patient{b, &d.board.asked}, created, side, ident.UUID{}
+	d.backing, d.created, d.side, d.left = &timedBacking{b, &d.status.pendingSince}, created, side, ident.UUID{}
 	if d.spec.Kind == NBD {
 		d.remote.Store(d.backing)
 	}
-	d.board.set(func(s *Status) { s.Opened = true })
-	d.doubt, d.copier.backing = d.doubt || replaced, d.backing
+	d.status.set(func(s *Status) { s.Opened = true })
+	d.needsFullCheck, d.copier.backing = d.needsFullCheck || replaced, d.backing
 	d.watch.set(b, stamp{}, false)
 	if side != nil {
-		d.recognise()
+		d.loadState()
 	}
 	return nil
 }
 
-// recognise loads the state from the sidecar of a newly opened disk, and decides whether the disk needs a full
+// loadState loads the state from the sidecar of a newly opened disk, and decides whether the disk needs a full
 // comparison.
-func (d *Disk) recognise() {
+func (d *Disk) loadState() {
 	if d.side.Disk != d.spec.ID {
-		d.left, d.doubt = d.side.Disk, true
+		d.left, d.needsFullCheck = d.side.Disk, true
 	}
 	seen, whole := d.side.seen()
 	if d.watch.set(d.backing.b, seen, whole); d.watch.touched() {
 		d.opt.Logger.Warn("the disk was written to while it was not followed: all of it is compared")
-		d.doubt = true
+		d.needsFullCheck = true
 	}
-	d.board.set(func(s *Status) { s.Point, s.Number = d.side.From.Point, d.side.From.Number })
+	d.status.set(func(s *Status) { s.Point, s.Number = d.side.From.Point, d.side.From.Number })
 }
 
 // openBacking opens the disk's backing. A missing file is not created if the disk has held a point before, because its
 // file system may just not be mounted.
 func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, error) {
-	shown, err := d.records.shownBefore()
+	shown, err := d.records.everHeldPoint()
 	if err != nil {
 		return nil, false, err
 	}
 	isNew := !shown && (side == nil || side.Disk != d.spec.ID)
-	defer asking(&d.board.asked)()
+	defer asking(&d.status.pendingSince)()
 	b, created, err := d.opt.OpenBacking(ctx, d.spec, isNew)
 	if err != nil {
 		return nil, false, err
@@ -96,9 +96,9 @@ func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, e
 	return b, created, nil
 }
 
-// ofBacking returns side, or nil if the backing is smaller than side records. In that case it is a different file with
+// matchingSidecar returns side, or nil if the backing is smaller than side records. In that case it is a different file with
 // unknown content, most likely a replacement for one that was removed.
-func (d *Disk) ofBacking(side *sidecar, b Backing) (*sidecar, error) {
+func (d *Disk) matchingSidecar(side *sidecar, b Backing) (*sidecar, error) {
 	size, err := b.Size()
 	if err != nil || size >= side.From.Size {
 		return side, err

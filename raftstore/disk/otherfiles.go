@@ -19,13 +19,13 @@ const (
 // otherMagics are the magic numbers of programs, databases and archives.
 var otherMagics = []string{"\x7fELF", "SQLite format 3\x00", "PK\x03\x04", "%PDF-", "\x1f\x8b\x08", "\xfd7zXZ\x00", "\x28\xb5\x2f\xfd"}
 
-// spareOtherFiles returns ErrPlace if the disk's policy would overwrite a file that is not a disk image.
-func spareOtherFiles(s Spec) error {
+// refuseNonImage returns ErrPlace if the disk's policy would overwrite a file that is not a disk image.
+func refuseNonImage(s Spec) error {
 	if s.Kind != Raw || s.Policy != Resync && s.Policy != Overwrite {
 		return nil
 	}
 	info, err := os.Stat(s.Place)
-	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || followed(s.Place) {
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || wasWritten(s.Place) {
 		return nil // opening the file reports any problem
 	}
 	f, err := os.Open(s.Place)
@@ -43,9 +43,9 @@ func spareOtherFiles(s Spec) error {
 	return nil
 }
 
-// followed reports whether a point was ever written to a file. The mere presence of a sidecar does not prove that,
+// wasWritten reports whether a point was ever written to a file. The mere presence of a sidecar does not prove that,
 // because policy Refuse also leaves one next to a file that it rejects.
-func followed(path string) bool {
+func wasWritten(path string) bool {
 	side, err := loadSidecar(vfs.Default, path+".weir")
 	return err == nil && side != nil && (side.Phase != phaseConflict || side.From.Known)
 }

@@ -12,13 +12,13 @@ import (
 // may still be written, so nothing else may be sent in the meantime.
 const answerMax = 30 * time.Second
 
-// patient wraps a Backing and records the start time of the pending call, so that a hung disk can be detected.
-type patient struct {
+// timedBacking wraps a Backing and records the start time of the pending call, so that a hung disk can be detected.
+type timedBacking struct {
 	b     Backing
 	since *atomic.Int64 // Unix nanoseconds; 0 if no call is pending
 }
 
-var _ Backing = (*patient)(nil)
+var _ Backing = (*timedBacking)(nil)
 
 // asking marks a call as pending until done is called.
 func asking(since *atomic.Int64) (done func()) {
@@ -26,38 +26,38 @@ func asking(since *atomic.Int64) (done func()) {
 	return func() { since.Store(0) }
 }
 
-func (p *patient) ReadAt(b []byte, off int64) error {
+func (p *timedBacking) ReadAt(b []byte, off int64) error {
 	defer asking(p.since)()
 	return p.b.ReadAt(b, off)
 }
 
-func (p *patient) WriteAt(b []byte, off int64) error {
+func (p *timedBacking) WriteAt(b []byte, off int64) error {
 	defer asking(p.since)()
 	return p.b.WriteAt(b, off)
 }
 
-func (p *patient) Zero(off, n int64) error {
+func (p *timedBacking) Zero(off, n int64) error {
 	defer asking(p.since)()
 	return p.b.Zero(off, n)
 }
 
-func (p *patient) Sync() error {
+func (p *timedBacking) Sync() error {
 	defer asking(p.since)()
 	return p.b.Sync()
 }
 
-func (p *patient) Grow(size int64) error {
+func (p *timedBacking) Grow(size int64) error {
 	defer asking(p.since)()
 	return p.b.Grow(size)
 }
 
-func (p *patient) Size() (int64, error) {
+func (p *timedBacking) Size() (int64, error) {
 	defer asking(p.since)()
 	return p.b.Size()
 }
 
 // Data restarts the timer for each range that the backing reports.
-func (p *patient) Data(r target.Range, f func(target.Range) error) error {
+func (p *timedBacking) Data(r target.Range, f func(target.Range) error) error {
 	defer asking(p.since)()
 	return p.b.Data(r, func(part target.Range) error {
 		p.since.Store(0)
@@ -68,24 +68,24 @@ func (p *patient) Data(r target.Range, f func(target.Range) error) error {
 }
 
 // blank implements blanker.
-func (p *patient) blank(off, n int64) bool {
+func (p *timedBacking) blank(off, n int64) bool {
 	defer asking(p.since)()
 	b, ok := p.b.(blanker)
 	return ok && b.blank(off, n)
 }
 
 // prefetch announces an upcoming ReadAt if the Backing supports prefetching.
-func (p *patient) prefetch(off, n int64) {
+func (p *timedBacking) prefetch(off, n int64) {
 	if b, ok := p.b.(vfs.Prefetcher); ok {
 		defer asking(p.since)()
 		b.Prefetch(off, n)
 	}
 }
 
-func (p *patient) Close() error { return p.b.Close() }
+func (p *timedBacking) Close() error { return p.b.Close() }
 
 // moved implements movable.
-func (p *patient) moved() bool {
+func (p *timedBacking) moved() bool {
 	m, ok := p.b.(movable)
 	return ok && m.moved()
 }

@@ -16,8 +16,8 @@ import (
 // ErrPlace means that a node does not allow a disk at the given path or URI.
 var ErrPlace = errors.New("not a place for disks")
 
-// nowhere, as the only entry of the list, means that the node allows no disks.
-const nowhere = "off"
+// noPlaces, as the only entry of the list, means that the node allows no disks.
+const noPlaces = "off"
 
 // Places is the allowlist of paths and NBD servers where a node may keep disks. Gateways choose the locations of disks,
 // and must not be able to reach the rest of the machine that way. The zero Places means that no list is configured.
@@ -33,7 +33,7 @@ func ParsePlaces(list []string) (Places, error) {
 	p := Places{listed: slices.Clone(list)}
 	for _, entry := range list {
 		switch {
-		case entry == nowhere && len(list) == 1:
+		case entry == noPlaces && len(list) == 1:
 		case filepath.IsAbs(entry):
 			p.paths = append(p.paths, filepath.Clean(entry))
 		case strings.Contains(entry, "://"):
@@ -43,7 +43,7 @@ func ParsePlaces(list []string) (Places, error) {
 			}
 			p.servers = append(p.servers, server)
 		default:
-			return Places{}, fmt.Errorf("%q: want absolute paths and NBD URIs, or only %s", entry, nowhere)
+			return Places{}, fmt.Errorf("%q: want absolute paths and NBD URIs, or only %s", entry, noPlaces)
 		}
 	}
 	return p, nil
@@ -63,7 +63,7 @@ func CheckName(place string) error {
 func (p Places) Allow(s Spec) error {
 	switch {
 	case len(p.listed) == 0:
-		return spareOtherFiles(s)
+		return refuseNonImage(s)
 	case s.Kind != NBD:
 		return p.AllowPath(s.Place)
 	}
@@ -97,7 +97,7 @@ func (p Places) refuse(place string) error {
 
 // contain reports whether the list covers both path, next to which sidecars are written, and its symlink target.
 func (p Places) contain(path string) bool {
-	name := inRealFolder(path)
+	name := resolveDirs(path)
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 		return p.cover(name)
 	}
@@ -116,16 +116,16 @@ func (p Places) contain(path string) bool {
 func (p Places) cover(path string) bool {
 	return slices.ContainsFunc(p.paths, func(entry string) bool {
 		real, err := filepath.EvalSymlinks(entry)
-		return below(inRealFolder(entry), path) || err == nil && below(real, path)
+		return below(resolveDirs(entry), path) || err == nil && below(real, path)
 	})
 }
 
-// inRealFolder resolves the symbolic links in the directories of an absolute path, as far as those directories exist.
-func inRealFolder(path string) string {
+// resolveDirs resolves the symbolic links in the directories of an absolute path, as far as those directories exist.
+func resolveDirs(path string) string {
 	dir := filepath.Dir(path)
 	real, err := filepath.EvalSymlinks(dir)
 	if err != nil && dir != path {
-		real = inRealFolder(dir)
+		real = resolveDirs(dir)
 	}
 	return filepath.Join(real, filepath.Base(path))
 }

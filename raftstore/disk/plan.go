@@ -40,7 +40,7 @@ func (p *plan) written() runs {
 // difference finds the blocks in which two points differ, and checks that the disk matches from in those blocks.
 func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*plan, error) {
 	c := &comparison{k: k, from: from, to: to, plan: &plan{}}
-	k.job.become(urgencyOf(0))
+	k.job.setPriority(priorityOf(0))
 	err := v.Changed(from, to, func(first, count uint64) error {
 		return runs{{First: first, Count: count}}.pieces(stepBlocks, func(first, count uint64) error { return c.add(ctx, first, count) })
 	})
@@ -103,8 +103,8 @@ func (c *comparison) flush(ctx context.Context) error {
 			i++
 			continue
 		}
-		n := stretchOf(was[i:], is[i:])
-		if err := c.announce(differing{w.First + uint64(i), was[i : i+n], is[i : i+n]}); err != nil {
+		n := writeRunLength(was[i:], is[i:])
+		if err := c.enqueue(differing{w.First + uint64(i), was[i : i+n], is[i : i+n]}); err != nil {
 			return err
 		}
 		i += n
@@ -118,9 +118,9 @@ type differing struct {
 	was, is []BlockInfo
 }
 
-// announce queues d for comparison with the disk. A short run is prefetched, and waits in the queue while the disk
+// enqueue queues d for comparison with the disk. A short run is prefetched, and waits in the queue while the disk
 // reads it.
-func (c *comparison) announce(d differing) error {
+func (c *comparison) enqueue(d differing) error {
 	n := int64(len(d.is)) * leaf.BlockSize
 	if n >= holeBytesMin {
 		c.waiting = append(c.waiting, d)
@@ -142,9 +142,9 @@ func (c *comparison) catchUp(left int) error {
 	return nil
 }
 
-// stretchOf returns how many blocks to write as one run, given that the first block differs. The run extends over gaps
+// writeRunLength returns how many blocks to write as one run, given that the first block differs. The run extends over gaps
 // of up to bridgeBlocksMax equal blocks. Zero blocks are never bridged, because they may be a hole.
-func stretchOf(was, is []BlockInfo) int {
+func writeRunLength(was, is []BlockInfo) int {
 	n := 1
 	for i := 1; i < len(is) && i <= n+bridgeBlocksMax; i++ {
 		if was[i].Leaf != is[i].Leaf {
@@ -163,9 +163,9 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	if err := c.read(b, int64(first)*leaf.BlockSize, was); err != nil {
 		return err
 	}
-	before := urgencyOf(c.found)
-	if c.found += uint64(len(is)); urgencyOf(c.found) != before {
-		c.k.job.become(urgencyOf(c.found))
+	before := priorityOf(c.found)
+	if c.found += uint64(len(is)); priorityOf(c.found) != before {
+		c.k.job.setPriority(priorityOf(c.found))
 	}
 	size := int64(0)
 	if c.from != nil {

@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// urgency is the I/O priority of the work on a disk.
-type urgency uint8
+// priority is the I/O priority of the work on a disk.
+type priority uint8
 
 const (
-	bulk    urgency = iota // large changes and read-only work
-	small                  // file system metadata, and changes of at most smallBlocks
-	awaited                // a caller is waiting for the disk: weir wait, or a cutover
+	bulk    priority = iota // large changes and read-only work
+	small                   // file system metadata, and changes of at most smallBlocks
+	awaited                 // a caller is waiting for the disk: weir wait, or a cutover
 )
 
 const (
 	smallBlocks = 4096 // the largest change that gets priority over bigger ones on other disks: 16 MiB
 
-	// A disk yields for at most giveWayMax at a time and then works for workMin regardless of other disks, so it gets
+	// A disk yields for at most yieldMax at a time and then works for workMin regardless of other disks, so it gets
 	// at least a fifth of the time.
-	giveWayMax = time.Second
-	workMin    = giveWayMax / 4
+	yieldMax = time.Second
+	workMin  = yieldMax / 4
 )
 
-// urgencyOf returns the urgency of a change of the given number of blocks.
-func urgencyOf(blocks uint64) urgency {
+// priorityOf returns the priority of a change of the given number of blocks.
+func priorityOf(blocks uint64) priority {
 	if blocks > smallBlocks {
 		return bulk
 	}
@@ -36,18 +36,18 @@ func urgencyOf(blocks uint64) urgency {
 // urgent changes. This affects neither a disk's content nor the order in which its own blocks are written. The zero
 // value is ready for use and is safe for concurrent use.
 type Precedence struct {
-	mu   sync.Mutex
-	jobs map[*job]bool
-	news chan struct{} // closed when priorities may have changed; nil if nobody is waiting
+	mu      sync.Mutex
+	jobs    map[*job]bool
+	changed chan struct{} // closed when priorities may have changed; nil if nobody is waiting
 }
 
 // job is an operation on one disk. All fields except free are guarded by the mutex of its Precedence.
 type job struct {
-	of      *Precedence
-	free    time.Time // the job does not yield before this time; owned by the working goroutine
-	usual   urgency   // urgency while nobody waits for the disk
-	waiting *int      // number of callers waiting for the disk
-	moved   time.Time // start of the latest step; a stalled job delays no other
+	of           *Precedence
+	free         time.Time // the job does not yield before this time; owned by the working goroutine
+	basePriority priority  // priority while nobody waits for the disk
+	waiting      *int      // number of callers waiting for the disk
+	moved        time.Time // start of the latest step; a stalled job delays no other
 }
 
 // begin registers a job, which lasts until its end method is called. *waiting counts the callers waiting for the disk.
@@ -64,33 +64,33 @@ func (p *Precedence) begin(waiting *int) *job {
 
 func (j *job) end() { j.of.change(func() { delete(j.of.jobs, j) }) }
 
-// become sets the urgency that the job has while nobody waits for the disk.
-func (j *job) become(u urgency) { j.of.change(func() { j.usual = u }) }
+// setPriority sets the priority that the job has while nobody waits for the disk.
+func (j *job) setPriority(u priority) { j.of.change(func() { j.basePriority = u }) }
 
 // change runs f under the mutex and wakes the yielding jobs, so that they check again.
 func (p *Precedence) change(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f()
-	if p.news != nil {
-		close(p.news)
-		p.news = nil
+	if p.changed != nil {
+		close(p.changed)
+		p.changed = nil
 	}
 }
 
-// step must be called before each step. It waits for at most giveWayMax while more urgent work is running. It fails
+// step must be called before each step. It waits for at most yieldMax while more urgent work is running. It fails
 // only with ctx's error.
 func (j *job) step(ctx context.Context) error {
 	if news := j.outranked(); news != nil {
-		if err := j.giveWay(ctx, news); err != nil {
+		if err := j.yield(ctx, news); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-func (j *job) giveWay(ctx context.Context, news <-chan struct{}) error {
-	enough := time.NewTimer(giveWayMax)
+func (j *job) yield(ctx context.Context, news <-chan struct{}) error {
+	enough := time.NewTimer(yieldMax)
 	defer enough.Stop()
 	for news != nil {
 		select {
@@ -113,11 +113,11 @@ func (j *job) outranked() <-chan struct{} {
 	defer p.mu.Unlock()
 	if now.After(j.free) {
 		for o := range p.jobs {
-			if o.urgencyLocked() > j.urgencyLocked() && now.Sub(o.moved) < giveWayMax {
-				if p.news == nil {
-					p.news = make(chan struct{})
+			if o.priorityLocked() > j.priorityLocked() && now.Sub(o.moved) < yieldMax {
+				if p.changed == nil {
+					p.changed = make(chan struct{})
 				}
-				return p.news
+				return p.changed
 			}
 		}
 	}
@@ -125,11 +125,11 @@ func (j *job) outranked() <-chan struct{} {
 	return nil
 }
 
-func (j *job) urgencyLocked() urgency {
+func (j *job) priorityLocked() priority {
 	if *j.waiting > 0 {
 		return awaited
 	}
-	return j.usual
+	return j.basePriority
 }
 
 // Hurry gives this disk priority over the other disks of its Precedence until release is called.

@@ -129,7 +129,7 @@ func TestNoDiskStarves(t *testing.T) {
 		waits := 1
 		urgent := r.order.begin(&waits)
 		large, _ := r.racer("large", 3*largeBlocks)
-		for range 2 * (giveWayMax + workMin) / operation {
+		for range 2 * (yieldMax + workMin) / operation {
 			if err := urgent.step(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -138,7 +138,7 @@ func TestNoDiskStarves(t *testing.T) {
 		if n, want := len(r.made()), int(2*workMin/operation); n < want-4 || n > want+4 {
 			t.Errorf("%d steps beside urgent work, want %d", n, want)
 		}
-		time.Sleep(giveWayMax + workMin) // without a step
+		time.Sleep(yieldMax + workMin) // without a step
 		began := len(r.made())
 		time.Sleep(10 * operation)
 		if n := len(r.made()) - began; n < 9 {

@@ -109,7 +109,7 @@ func (b *file) lock(path string, fits func(fs.FileMode) bool) error {
 	if !fits(info.Mode()) {
 		return fmt.Errorf("%w: %s is a %v", ErrSpec, path, info.Mode().Type())
 	}
-	return b.lockMachines()
+	return b.lockOutVMs()
 }
 
 // moved implements movable.

@@ -15,11 +15,11 @@ import (
 // identity, and copies of overwritten blocks. Its Disk uses it with the work mutex held. It never writes to the disk
 // itself.
 type records struct {
-	spec  Spec
-	fs    vfs.FS
-	dir   string // the node's directory for state files
-	log   *slog.Logger
-	noted bool // the marker at shownPath is known to exist
+	spec         Spec
+	fs           vfs.FS
+	dir          string // the node's directory for state files
+	log          *slog.Logger
+	markerExists bool // the marker at markerPath is known to exist
 }
 
 // store durably replaces the disk's sidecar.
@@ -50,34 +50,34 @@ func (r *records) load() (*sidecar, error) {
 // ErrNoFile means that the file of a disk that has held a point is missing.
 var ErrNoFile = errors.New("the disk's file is gone")
 
-// shownPath returns the path of a marker in the node's directory which records that a raw disk has held a point. The
+// markerPath returns the path of a marker in the node's directory which records that a raw disk has held a point. The
 // sidecar cannot serve that purpose: it disappears together with the disk when their file system is not mounted.
-func (r *records) shownPath() string { return r.fs.PathJoin(r.dir, r.spec.ID.String()+".shown") }
+func (r *records) markerPath() string { return r.fs.PathJoin(r.dir, r.spec.ID.String()+".shown") }
 
-// shownBefore reports whether a raw disk has ever held a point.
-func (r *records) shownBefore() (bool, error) {
+// everHeldPoint reports whether a raw disk has ever held a point.
+func (r *records) everHeldPoint() (bool, error) {
 	if r.spec.Kind != Raw {
 		return false, nil
 	}
-	_, err := r.fs.Stat(r.shownPath())
+	_, err := r.fs.Stat(r.markerPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, fmt.Errorf("what is known of the disk: %w", err)
 	}
-	r.noted = true
+	r.markerExists = true
 	return true, nil
 }
 
-// noteShown writes the marker at shownPath. It must be called before the disk is marked clean.
-func (r *records) noteShown() error {
-	if r.spec.Kind != Raw || r.noted {
+// writeMarker writes the marker at markerPath. It must be called before the disk is marked clean.
+func (r *records) writeMarker() error {
+	if r.spec.Kind != Raw || r.markerExists {
 		return nil
 	}
-	err := durable.WriteFile(r.fs, r.shownPath(), r.shownPath()+".tmp", []byte(r.spec.Place+"\n"))
-	r.noted = err == nil
+	err := durable.WriteFile(r.fs, r.markerPath(), r.markerPath()+".tmp", []byte(r.spec.Place+"\n"))
+	r.markerExists = err == nil
 	return err
 }
 
-func (r *records) forgetShown() error { return durable.Remove(r.fs, r.shownPath()) }
+func (r *records) removeMarker() error { return durable.Remove(r.fs, r.markerPath()) }

@@ -13,7 +13,7 @@ func (d *Disk) regrouped() bool { return d.side != nil && d.side.Group != d.spec
 // writes are detected with the state hash in the sidecar. If the sidecar has no state hash, the overwritten blocks are
 // saved, except under policy Resync.
 func (d *Disk) regroup(ctx context.Context, v Volume, to Content) error {
-	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
+	d.status.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
 	was, p := d.side.From, &plan{}
 	var state leaf.State
 	d.watch.fresh()
@@ -33,7 +33,7 @@ func (d *Disk) regroup(ctx context.Context, v Volume, to Content) error {
 		return err
 	}
 	intact := d.side.Phase == phaseClean && state == was.State
-	foreign := !intact && (d.doubt || d.side.Phase == phaseConflict || was.State != leaf.State{})
+	foreign := !intact && (d.needsFullCheck || d.side.Phase == phaseConflict || was.State != leaf.State{})
 	if foreign && d.spec.Policy == Refuse && len(p.blocks) > 0 {
 		return d.conflict(markOf(to), p.blocks, "somebody else wrote to it before its volume moved to this group")
 	}
@@ -46,6 +46,6 @@ func (d *Disk) regroup(ctx context.Context, v Volume, to Content) error {
 	if from.Size, err = d.backing.Size(); err != nil {
 		return err
 	}
-	d.doubt, d.watch.whole = false, true
+	d.needsFullCheck, d.watch.whole = false, true
 	return d.change(ctx, from, to, p)
 }

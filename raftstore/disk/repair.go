@@ -36,7 +36,7 @@ func (d *Disk) Repair(ctx context.Context, v Volume) (Repair, error) {
 }
 
 func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
-	if d.doubt || d.watch.seen == (stamp{}) {
+	if d.needsFullCheck || d.watch.seen == (stamp{}) {
 		d.watch.fresh()
 	}
 	c, found, p, err := d.compareAll(ctx, v)
@@ -51,7 +51,7 @@ func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
 	if r.Saved, err = d.records.save(ctx, d.backing, p.blocks); err != nil {
 		return r, err
 	}
-	d.doubt, d.left = false, ident.UUID{}
+	d.needsFullCheck, d.left = false, ident.UUID{}
 	if err := d.change(ctx, markOf(c), c, p); err != nil {
 		return r, d.failed(err)
 	}

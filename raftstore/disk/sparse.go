@@ -25,8 +25,8 @@ func (r *runs) addSteps(first, count, total uint64) {
 
 func blockCount(size int64) uint64 { return uint64((size + leaf.BlockSize - 1) / leaf.BlockSize) }
 
-// ofPoint returns the blocks in which a point may have nonzero data, rounded out to whole steps.
-func ofPoint(ctx context.Context, v Volume, c Content) (all runs, err error) {
+// pointBlocks returns the blocks in which a point may have nonzero data, rounded out to whole steps.
+func pointBlocks(ctx context.Context, v Volume, c Content) (all runs, err error) {
 	err = v.Changed(nil, c, func(first, count uint64) error {
 		all.addSteps(first, count, blockCount(c.Size()))
 		return ctx.Err()
@@ -34,8 +34,8 @@ func ofPoint(ctx context.Context, v Volume, c Content) (all runs, err error) {
 	return all, err
 }
 
-// ofDisk is ofPoint for the first size bytes of the disk.
-func (k *copier) ofDisk(ctx context.Context, size int64) (all runs, err error) {
+// diskBlocks is pointBlocks for the first size bytes of the disk.
+func (k *copier) diskBlocks(ctx context.Context, size int64) (all runs, err error) {
 	err = k.backing.Data(target.Range{Len: size}, func(r target.Range) error {
 		first := uint64(r.Off / leaf.BlockSize)
 		all.addSteps(first, blockCount(r.Off+r.Len)-first, blockCount(size))
@@ -47,18 +47,18 @@ func (k *copier) ofDisk(ctx context.Context, size int64) (all runs, err error) {
 // occupied returns the blocks that a comparison of point c with the disk must read: all except those that are holes in
 // both.
 func (k *copier) occupied(ctx context.Context, v Volume, c Content) (runs, error) {
-	point, err := ofPoint(ctx, v, c)
+	point, err := pointBlocks(ctx, v, c)
 	if err != nil {
 		return nil, err
 	}
-	disk, err := k.ofDisk(ctx, c.Size())
+	disk, err := k.diskBlocks(ctx, c.Size())
 	return point.union(disk), err
 }
 
 // content returns the nonzero blocks of a disk of size bytes. Unless all is set, it stops after the first step that has
 // any.
 func (k *copier) content(ctx context.Context, size int64, all bool) (out runs, err error) {
-	blocks, err := k.ofDisk(ctx, size)
+	blocks, err := k.diskBlocks(ctx, size)
 	if err != nil {
 		return nil, err
 	}

@@ -30,8 +30,8 @@ func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known
 	if err := d.open(ctx); err != nil {
 		return Report{}, false, d.failed(err)
 	}
-	d.watch.checkAlone()
-	if d.side != nil && !d.regrouped() && d.side.Phase == phaseClean && d.watch.whole && !d.doubt && d.watch.seen != (stamp{}) && !d.watch.touched() {
+	d.watch.checkExclusive()
+	if d.side != nil && !d.regrouped() && d.side.Phase == phaseClean && d.watch.whole && !d.needsFullCheck && d.watch.seen != (stamp{}) && !d.watch.touched() {
 		return Report{Point: d.side.From.Point}, true, nil
 	}
 	if r, err = d.verify(ctx, v); err != nil {
@@ -43,7 +43,7 @@ func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known
 // verify compares the whole disk with the point that it should hold. A disk that differs is no longer reported as
 // clean.
 func (d *Disk) verify(ctx context.Context, v Volume) (Report, error) {
-	if d.doubt || d.watch.seen == (stamp{}) { // otherwise the existing stamp detects concurrent writes, even across a restart
+	if d.needsFullCheck || d.watch.seen == (stamp{}) { // otherwise the existing stamp detects concurrent writes, even across a restart
 		d.watch.fresh()
 	}
 	_, r, p, err := d.compareAll(ctx, v)
@@ -51,8 +51,8 @@ func (d *Disk) verify(ctx context.Context, v Volume) (Report, error) {
 		return r, err
 	}
 	if len(p.blocks) > 0 {
-		d.doubt = true
-		d.board.doubted()
+		d.needsFullCheck = true
+		d.status.markUnverified()
 		return r, nil
 	}
 	return r, d.compared()

@@ -11,11 +11,11 @@ import (
 )
 
 // watch detects, without reading a disk, that another program may have written to it. Its Disk uses it with the work
-// mutex held. Only look may be called without that mutex.
+// mutex held. Only inspect may be called without that mutex.
 type watch struct {
 	whole bool // no other program can have written since the whole disk was known to match its point
 
-	mu      sync.Mutex // held to change the fields below, and by look
+	mu      sync.Mutex // held to change the fields below, and by inspect
 	backing Backing    // nil while the disk is not open
 	seen    stamp      // the disk's stamp, as long as no other program writes to it
 }
@@ -79,8 +79,8 @@ func (w *watch) set(b Backing, seen stamp, whole bool) {
 	w.backing, w.seen, w.whole = b, seen, whole
 }
 
-// look calls f with whether the disk was written to, removed or replaced. The watch takes no new stamp until f returns.
-func (w *watch) look(f func(changed bool)) {
+// inspect calls f with whether the disk was written to, removed or replaced. The watch takes no new stamp until f returns.
+func (w *watch) inspect(f func(changed bool)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m, ok := w.backing.(movable)
@@ -103,9 +103,9 @@ func (w *watch) touched() bool {
 	return ok && w.seen != (stamp{}) && b.stamp(false) != w.seen
 }
 
-// checkAlone clears whole if another process may have the disk open, because a foreign write during one of our own
+// checkExclusive clears whole if another process may have the disk open, because a foreign write during one of our own
 // changes would leave no trace in the stamp.
-func (w *watch) checkAlone() {
+func (w *watch) checkExclusive() {
 	if b, ok := w.backing.(openElsewhere); !ok || b.openElsewhere() {
 		w.whole = false
 	}

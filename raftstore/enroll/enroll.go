@@ -32,7 +32,7 @@ func Enroll(ctx context.Context, t Token, name string, key crypto.Signer) (*Repl
 	req := Request{Secret: t.Secret[:], Role: t.Role, Name: name, CSR: csr}
 	var errs []error
 	for _, addr := range t.Addresses {
-		reply, err := ask(ctx, t, addr, req)
+		reply, err := enrollAt(ctx, t, addr, req)
 		if err == nil {
 			return reply, checkReply(t, reply, key)
 		}
@@ -44,7 +44,7 @@ func Enroll(ctx context.Context, t Token, name string, key crypto.Signer) (*Repl
 	return nil, errors.Join(errs...)
 }
 
-func ask(ctx context.Context, t Token, addr string, req Request) (*Reply, error) {
+func enrollAt(ctx context.Context, t Token, addr string, req Request) (*Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)

@@ -175,7 +175,7 @@ func (b *Book) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, 
 		if err != nil {
 			return out, fmt.Errorf("book of objects: %w", err)
 		}
-		if err := offered(k, value, want, usable, &out); err != nil {
+		if err := fillFromFrame(k, value, want, usable, &out); err != nil {
 			return out, err
 		}
 	}
@@ -185,8 +185,8 @@ func (b *Book) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, 
 	return out, nil
 }
 
-// offered fills in the wanted blocks of out that one frame provides.
-func offered(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool, out *Slot) error {
+// fillFromFrame fills in the wanted blocks of out that one frame provides.
+func fillFromFrame(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool, out *Slot) error {
 	if len(value) < 7 {
 		return fmt.Errorf("%w: book of objects: %d bytes for a slot", ErrDamaged, len(value))
 	}

@@ -68,11 +68,11 @@ func Open(dir string, opt Options) (*DB, error) {
 	if err := durable.Reread(opt.FS, dir, inPlace); err != nil {
 		return nil, fmt.Errorf("open snapshot index: %w", err)
 	}
-	if err := d.openRoom(dir, opt); err != nil {
+	if err := d.openFS(dir, opt); err != nil {
 		return nil, err
 	}
 	d.cache = pebble.NewCache(opt.CacheBytes)
-	err := d.takeOver(dir, opt)
+	err := d.flushOldLog(dir, opt)
 	var db *pebble.DB
 	if err == nil {
 		db, err = pebble.Open(dir, d.options(opt))
@@ -95,12 +95,12 @@ func inPlace(name string) bool {
 	return strings.HasSuffix(name, ".log") || strings.HasPrefix(name, "MANIFEST-")
 }
 
-// takeOver flushes Pebble's write-ahead log to tables, using small memtables. A log written by a build from before
+// flushOldLog flushes Pebble's write-ahead log to tables, using small memtables. A log written by a build from before
 // December 2026 has a range deletion for each forgotten point. Replaying those into one full-size memtable takes
 // minutes and gigabytes of memory.
-func (d *DB) takeOver(dir string, opt Options) error {
+func (d *DB) flushOldLog(dir string, opt Options) error {
 	o := d.options(opt)
-	o.MemTableSize = takeOverBytes
+	o.MemTableSize = logFlushBytes
 	db, err := pebble.Open(dir, o)
 	if err != nil {
 		return err
@@ -108,8 +108,8 @@ func (d *DB) takeOver(dir string, opt Options) error {
 	return db.Close()
 }
 
-// takeOverBytes is the size of the memtables in takeOver.
-const takeOverBytes = 64 << 10
+// logFlushBytes is the size of the memtables in flushOldLog.
+const logFlushBytes = 64 << 10
 
 // memTableBytes is the default size of a memtable.
 const memTableBytes = 16 << 20

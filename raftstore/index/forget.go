@@ -24,7 +24,7 @@ type entryRemover struct {
 	usage usageDelta
 	count int
 	size  sizeDelta
-	a     around
+	a     neighbourhood
 }
 
 func (d *DB) newEntryRemover(g ident.GroupID) (*entryRemover, error) {
@@ -47,12 +47,12 @@ func (e *entryRemover) renew() (err error) {
 	return err
 }
 
-// lookAround loads the slot's entry that is visible at point number and, if that entry was written above floor, its
+// loadNeighbours loads the slot's entry that is visible at point number and, if that entry was written above floor, its
 // neighbours. Every entry is visible at some point, so the older neighbour is found by a lookup at the preceding point.
 // Stepping the iterator instead would scan the tombstones of all forgotten entries in between.
-func (e *entryRemover) lookAround(volume uint32, slot, number, floor uint64) (err error) {
+func (e *entryRemover) loadNeighbours(volume uint32, slot, number, floor uint64) (err error) {
 	a := &e.a
-	*a = around{}
+	*a = neighbourhood{}
 	if a.number, err = e.r.find(volume, slot, number, &a.entry); err != nil || a.number <= floor {
 		return err
 	}
@@ -69,7 +69,7 @@ func (e *entryRemover) lookAround(volume uint32, slot, number, floor uint64) (er
 // forgetEntry removes the slot's entry that is visible at point number, if it was written above floor. A block keeps
 // its location until it changes, so it becomes unreferenced unless the older or newer entry has the same location.
 func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) error {
-	if err := e.lookAround(volume, slot, number, floor); err != nil {
+	if err := e.loadNeighbours(volume, slot, number, floor); err != nil {
 		return err
 	}
 	if e.a.number <= floor {
@@ -78,11 +78,11 @@ func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) er
 	for i := range e.a.entry {
 		at, older, newer := e.a.entry[i].Loc, e.a.older[i].Loc, e.a.newer[i].Loc
 		if at != (Loc{}) && at != older && at != newer {
-			e.usage.dead(at.Pack)
+			e.usage.removeBlock(at.Pack)
 			e.size.dead++
 		}
 		if older != (Loc{}) && older == newer && at != older { // the block had returned: its two spans merge
-			e.usage.dead(older.Pack)
+			e.usage.removeBlock(older.Pack)
 			e.size.dead++
 		}
 	}
@@ -236,7 +236,7 @@ func (d *DB) forgetVolumes(p, before, next *Point) error {
 	if err := e.finish(); err != nil {
 		return err
 	}
-	d.Volumes.forgot(p, before)
+	d.Volumes.markListsRemoved(p, before)
 	return nil
 }
 

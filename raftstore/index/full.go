@@ -10,15 +10,15 @@ import (
 // openBytes is the free space that opening the index may need.
 const openBytes = 4 << 20
 
-// openRoom sets up the database's file system, whose operations wait for free space when the disk is full.
-func (d *DB) openRoom(dir string, opt Options) error {
+// openFS sets up the database's file system, whose operations wait for free space when the disk is full.
+func (d *DB) openFS(dir string, opt Options) error {
 	fs := opt.FS
 	parent := fs.PathDir(dir)
 	spare, err := room.NewSpare(fs, fs.PathJoin(parent, fs.PathBase(dir)+".spare"), opt.SpareBytes)
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
-	d.fs = room.NewFS(fs, spare, d.told)
+	d.fs = room.NewFS(fs, spare, d.logFull)
 	if opt.SpareBytes >= openBytes && spare.Held() {
 		return nil
 	}
@@ -29,8 +29,8 @@ func (d *DB) openRoom(dir string, opt Options) error {
 	return fmt.Errorf("snapshot index: %w: %d bytes are free in %s, %d are needed", storepack.ErrFull, u.AvailBytes, parent, int64(openBytes))
 }
 
-// told logs that the disk has become full or has free space again.
-func (d *DB) told(full bool) {
+// logFull logs that the disk has become full or has free space again.
+func (d *DB) logFull(full bool) {
 	if full {
 		d.logger.Error("snapshot index: the disk is full; no points are taken in until it has room, those that are here can be read")
 		return

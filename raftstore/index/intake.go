@@ -55,11 +55,11 @@ func (k *Intake) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error 
 			mine = own[i].Loc
 		}
 		if now != (Loc{}) && now != before && now != mine {
-			k.usage.born(now.Pack)
+			k.usage.addBlock(now.Pack)
 			k.size.born++
 		}
 		if mine != (Loc{}) && mine != before && mine != now {
-			k.usage.dead(mine.Pack)
+			k.usage.removeBlock(mine.Pack)
 			k.size.dead++
 		}
 	}

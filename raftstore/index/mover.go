@@ -84,10 +84,10 @@ func (m *Mover) recount(was, newerWas, now, newerNow Loc) {
 		return
 	}
 	if before {
-		m.usage.dead(was.Pack)
+		m.usage.removeBlock(was.Pack)
 	}
 	if after {
-		m.usage.born(now.Pack)
+		m.usage.addBlock(now.Pack)
 	}
 }
 

@@ -69,16 +69,16 @@ func decodeUsage(b []byte) (Usage, error) {
 // usageDelta collects changes of counts, for one batch.
 type usageDelta map[uint32]Usage
 
-// born counts a block that an entry refers to for the first time.
-func (d usageDelta) born(no uint32) {
+// addBlock counts a block that an entry refers to for the first time.
+func (d usageDelta) addBlock(no uint32) {
 	u := d[no]
 	u.Live++
 	u.Total++
 	d[no] = u
 }
 
-// dead counts a block that no entry refers to any more.
-func (d usageDelta) dead(no uint32) {
+// removeBlock counts a block that no entry refers to any more.
+func (d usageDelta) removeBlock(no uint32) {
 	u := d[no]
 	u.Live--
 	d[no] = u

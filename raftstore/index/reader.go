@@ -84,8 +84,8 @@ func (r *Reader) Next(volume uint32, from, number uint64, s *Slot) (slot uint64,
 	}
 }
 
-// around is an entry with its neighbours in the history of its slot.
-type around struct {
+// neighbourhood is an entry with its neighbours in the history of its slot.
+type neighbourhood struct {
 	entry, older, newer Slot
 	number              uint64 // the point that wrote entry; 0 if there is none
 }

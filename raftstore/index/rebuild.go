@@ -43,7 +43,7 @@ func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Pa
 		return Rebuilt{}, err
 	}
 	r := &rebuild{ctx: ctx, d: d, states: states, records: map[ident.GroupID]map[uint64]*Point{}, blocks: map[uint32]int64{},
-		told: map[ident.GroupID]uint64{}, batch: d.db.NewBatch()}
+		newestInBucket: map[ident.GroupID]uint64{}, batch: d.db.NewBatch()}
 	err = r.read(store, report)
 	for i := range pasts {
 		if err == nil {
@@ -51,7 +51,7 @@ func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Pa
 		}
 	}
 	if err == nil {
-		err = r.judge()
+		err = r.verifyPoints()
 	}
 	if err == nil {
 		err = r.write()
@@ -69,13 +69,13 @@ type rebuild struct {
 	out    Rebuilt
 	batch  *pebble.Batch
 
-	records map[ident.GroupID]map[uint64]*Point // by number; includes forgotten points
-	good    map[ident.GroupID]map[uint64]bool   // numbers of the points that are intact
-	blocks  map[uint32]int64                    // nonzero blocks per pack
-	loose   uint32                              // the last pack that was marked as loose
-	highest uint32                              // highest volume number
-	told    map[ident.GroupID]uint64            // newest point in each group's past; local packs are ignored up to that point
-	wanted  map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State
+	records        map[ident.GroupID]map[uint64]*Point // by number; includes forgotten points
+	good           map[ident.GroupID]map[uint64]bool   // numbers of the points that are intact
+	blocks         map[uint32]int64                    // nonzero blocks per pack
+	loose          uint32                              // the last pack that was marked as loose
+	highest        uint32                              // highest volume number
+	newestInBucket map[ident.GroupID]uint64            // newest point in each group's past; local packs are ignored up to that point
+	wanted         map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State
 }
 
 // keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point number, pack, frame
@@ -85,9 +85,9 @@ const keyFrame = 'x'
 
 const frameKeyBytes = slotKeyBytes + 9
 
-// note stores a change to a slot, from a frame or a past, under a keyFrame key. heads holds the blocks' classes and
+// recordChange stores a change to a slot, from a frame or a past, under a keyFrame key. heads holds the blocks' classes and
 // leaves.
-func (r *rebuild) note(volume uint32, slot, number uint64, at Loc, data, zero uint16, heads []storepack.BlockHead) error {
+func (r *rebuild) recordChange(volume uint32, slot, number uint64, at Loc, data, zero uint16, heads []storepack.BlockHead) error {
 	key := appendSlotKey(nil, volume, slot, ^number)
 	key[0] = keyFrame
 	key = binary.BigEndian.AppendUint32(key, at.Pack)
@@ -178,7 +178,7 @@ func (r *rebuild) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 	first := 0
 	for _, c := range h.Slots {
 		n := c.DataBlocks()
-		if err := r.note(h.Volume, c.Slot, h.Point, Loc{Ref: ref, Block: uint8(first)}, c.Data, c.Zero, h.Blocks[first:first+n]); err != nil {
+		if err := r.recordChange(h.Volume, c.Slot, h.Point, Loc{Ref: ref, Block: uint8(first)}, c.Data, c.Zero, h.Blocks[first:first+n]); err != nil {
 			return err
 		}
 		first += n
@@ -186,21 +186,21 @@ func (r *rebuild) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 	return nil
 }
 
-// judge determines which points are intact: those whose volumes match the state hashes in their commits.
-func (r *rebuild) judge() error {
+// verifyPoints determines which points are intact: those whose volumes match the state hashes in their commits.
+func (r *rebuild) verifyPoints() error {
 	r.good, r.wanted = map[ident.GroupID]map[uint64]bool{}, map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State{}
 	for g, points := range r.records {
 		r.good[g], r.wanted[g] = map[uint64]bool{}, map[uint64]map[ident.VolumeID]leaf.State{}
 		for number, p := range points {
 			want, err := r.states(p)
 			if err != nil {
-				r.leave(p, err)
+				r.skipPoint(p, err)
 				continue
 			}
 			r.good[g][number], r.wanted[g][number] = true, want
 		}
 		for _, v := range volumesOf(points) {
-			if err := r.judgeVolume(g, v); err != nil {
+			if err := r.verifyVolume(g, v); err != nil {
 				return err
 			}
 		}
@@ -209,7 +209,7 @@ func (r *rebuild) judge() error {
 	return nil
 }
 
-func (r *rebuild) leave(p *Point, err error) {
+func (r *rebuild) skipPoint(p *Point, err error) {
 	delete(r.good[p.Group], p.Number)
 	r.out.Left = append(r.out.Left, Left{Point: p.Point, Number: p.Number, Err: err})
 }
@@ -233,8 +233,8 @@ func volumesOf(points map[uint64]*Point) []*history {
 	return slices.Collect(maps.Values(by))
 }
 
-// judgeVolume computes the volume's state hash at all its points.
-func (r *rebuild) judgeVolume(g ident.GroupID, v *history) error {
+// verifyVolume computes the volume's state hash at all its points.
+func (r *rebuild) verifyVolume(g ident.GroupID, v *history) error {
 	change := make([]leaf.State, len(v.points)) // difference from the previous point
 	err := r.slots(g, v, func(slot uint64, s *slotHistory) error {
 		var before Slot
@@ -255,7 +255,7 @@ func (r *rebuild) judgeVolume(g ident.GroupID, v *history) error {
 		state = state.Plus(change[i])
 		want := r.wanted[g][p.Number][v.id]
 		if r.good[g][p.Number] && state != want {
-			r.leave(p, fmt.Errorf("volume %s comes out with the state %v, its commit says %v", v.id, state, want))
+			r.skipPoint(p, fmt.Errorf("volume %s comes out with the state %v, its commit says %v", v.id, state, want))
 		}
 	}
 	return err
@@ -332,7 +332,7 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 					}
 				}
 				before = e.Slot
-				note(lists, number, e.Number, slot)
+				markChanged(lists, number, e.Number, slot)
 			}
 		}
 		return nil
@@ -350,7 +350,7 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 	return nil
 }
 
-func note(lists map[uint32]map[uint64]*roaring64.Bitmap, volume uint32, point, slot uint64) {
+func markChanged(lists map[uint32]map[uint64]*roaring64.Bitmap, volume uint32, point, slot uint64) {
 	if lists[volume] == nil {
 		lists[volume] = map[uint64]*roaring64.Bitmap{}
 	}

@@ -46,7 +46,7 @@ func (r *rebuild) past(p *Past) error {
 			return fmt.Errorf("%w: past of group %s has a point of group %s", ErrDamaged, p.Group, rec.Group)
 		}
 		points = append(points, rec)
-		r.told[p.Group] = max(r.told[p.Group], rec.Number)
+		r.newestInBucket[p.Group] = max(r.newestInBucket[p.Group], rec.Number)
 		return nil
 	})
 	if err != nil || len(points) == 0 {
@@ -99,7 +99,7 @@ func (r *rebuild) heads(p *Past) (*roaring64.Bitmap, error) {
 func (r *rebuild) renumber(g ident.GroupID, points []*Point) map[uint32]uint32 {
 	var next, last *Point
 	for number, p := range r.records[g] {
-		if number <= r.told[g] {
+		if number <= r.newestInBucket[g] {
 			delete(r.records[g], number)
 		} else if next == nil || number < next.Number {
 			next = p
@@ -110,7 +110,7 @@ func (r *rebuild) renumber(g ident.GroupID, points []*Point) map[uint32]uint32 {
 	}
 	for _, p := range points {
 		r.records[g][p.Number] = p
-		if p.Number == r.told[g] {
+		if p.Number == r.newestInBucket[g] {
 			last = p
 		}
 	}
@@ -145,7 +145,7 @@ func (r *rebuild) entry(volume uint32, slot, number uint64, runs []pastRun) erro
 		if heads == nil {
 			continue
 		}
-		if err := r.note(volume, slot, number, at, run.blocks, 0, heads); err != nil {
+		if err := r.recordChange(volume, slot, number, at, run.blocks, 0, heads); err != nil {
 			return err
 		}
 		zero &^= run.blocks
@@ -153,7 +153,7 @@ func (r *rebuild) entry(volume uint32, slot, number uint64, runs []pastRun) erro
 	if zero == 0 {
 		return nil
 	}
-	return r.note(volume, slot, number, Loc{Ref: storepack.Ref{Pack: math.MaxUint32}}, 0, zero, nil)
+	return r.recordChange(volume, slot, number, Loc{Ref: storepack.Ref{Pack: math.MaxUint32}}, 0, zero, nil)
 }
 
 // headsOf returns the location and block heads of a run from its object's catalogue. The heads are nil if the catalogue

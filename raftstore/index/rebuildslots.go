@@ -77,7 +77,7 @@ func (r *rebuild) branches(g ident.GroupID, v *history) []branch {
 		if p.Base == 0 {
 			t.from = 0
 		}
-		if p.Number > r.told[g] && (p.Base+1 != p.Number || t.from != t.volume) {
+		if p.Number > r.newestInBucket[g] && (p.Base+1 != p.Number || t.from != t.volume) {
 			out = append(out, t)
 		}
 	}
@@ -155,7 +155,7 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 		var changes []change
 		for _, it := range its {
 			for it.ok && it.now.slot == slot {
-				if it.now.number > r.told[g] || storepack.IsShared(it.now.ref.Pack) {
+				if it.now.number > r.newestInBucket[g] || storepack.IsShared(it.now.ref.Pack) {
 					changes = append(changes, it.now)
 				}
 				if err := it.next(); err != nil {

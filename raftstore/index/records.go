@@ -65,7 +65,7 @@ func (r *records) readLocked(d *kv, g ident.GroupID) ([]record, error) {
 // hundred times larger. A point loses its identity key when Forget starts, so records are read only in the gaps between
 // the numbers found that way.
 func listRecords(it *pebble.Iterator, g ident.GroupID) (all []record, err error) {
-	numbers, err := identified(it, g)
+	numbers, err := identityNumbers(it, g)
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +81,8 @@ func listRecords(it *pebble.Iterator, g ident.GroupID) (all []record, err error)
 	return appendRecords(all, it, pointKey(g, from), after(pointKey(g, 0)[:17]))
 }
 
-// identified returns the point numbers in a group's identity keys, in ascending order.
-func identified(it *pebble.Iterator, g ident.GroupID) (numbers []uint64, err error) {
+// identityNumbers returns the point numbers in a group's identity keys, in ascending order.
+func identityNumbers(it *pebble.Iterator, g ident.GroupID) (numbers []uint64, err error) {
 	prefix := identityKey(ident.Point{Group: g})[:17]
 	it.SetBounds(prefix, after(prefix))
 	for ok := it.First(); ok; ok = it.Next() {
@@ -115,9 +115,9 @@ func appendRecords(all []record, it *pebble.Iterator, from, to []byte) ([]record
 	return all, it.Error()
 }
 
-// look calls f with the numbers of the group's records, the index at which number is or would be, and whether it is
+// search calls f with the numbers of the group's records, the index at which number is or would be, and whether it is
 // present.
-func (t *Points) look(g ident.GroupID, number uint64, f func(numbers []uint64, i int, there bool)) error {
+func (t *Points) search(g ident.GroupID, number uint64, f func(numbers []uint64, i int, there bool)) error {
 	r := t.recordsOf(g)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -133,7 +133,7 @@ func (t *Points) look(g ident.GroupID, number uint64, f func(numbers []uint64, i
 
 // below returns the group's highest record number below number, or 0 if there is none.
 func (t *Points) below(g ident.GroupID, number uint64) (below uint64, err error) {
-	err = t.look(g, number, func(numbers []uint64, i int, _ bool) {
+	err = t.search(g, number, func(numbers []uint64, i int, _ bool) {
 		if i > 0 {
 			below = numbers[i-1]
 		}
@@ -143,7 +143,7 @@ func (t *Points) below(g ident.GroupID, number uint64) (below uint64, err error)
 
 // above returns the group's lowest record number above number, or 0 if there is none.
 func (t *Points) above(g ident.GroupID, number uint64) (above uint64, err error) {
-	err = t.look(g, number, func(numbers []uint64, i int, there bool) {
+	err = t.search(g, number, func(numbers []uint64, i int, there bool) {
 		if there {
 			i++
 		}

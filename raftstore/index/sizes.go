@@ -18,14 +18,14 @@ type Size struct {
 	Blocks, Bytes int64
 }
 
-// born adds blocks, of which fresh were newly written and take bytes. The rest are reused from older points, and count
+// add adds blocks, of which fresh were newly written and take bytes. The rest are reused from older points, and count
 // with the mean size.
-func (h *Size) born(blocks, fresh, bytes int64) {
+func (h *Size) add(blocks, fresh, bytes int64) {
 	h.Bytes = max(0, h.Bytes+bytes+h.meanBytes(blocks-fresh))
 	h.Blocks += blocks
 }
 
-func (h *Size) dead(blocks int64) {
+func (h *Size) remove(blocks int64) {
 	h.Bytes -= h.meanBytes(blocks)
 	h.Blocks -= blocks
 	if h.Blocks <= 0 {
@@ -46,8 +46,8 @@ type sizeDelta struct{ born, fresh, bytes, dead int64 }
 
 // apply adds the changes of a committed batch.
 func (d *sizeDelta) apply(h *Size) {
-	h.born(d.born, d.fresh, d.bytes)
-	h.dead(d.dead)
+	h.add(d.born, d.fresh, d.bytes)
+	h.remove(d.dead)
 }
 
 // Sizes tracks the Size of each group once a Count has measured it. Code that commits entries reports the resulting
@@ -162,8 +162,8 @@ func (c *Count) Run(ctx context.Context, blockBytes func(pack uint32) float64) e
 	return nil
 }
 
-// stepsPerLook is the number of entries read between checks for cancellation.
-const stepsPerLook = 1 << 12
+// entriesPerCheck is the number of entries read between checks for cancellation.
+const entriesPerCheck = 1 << 12
 
 // volume calls f with the pack of each block of a volume. As in Usage, a block counts once for each span of points that
 // have it at the same location.
@@ -176,7 +176,7 @@ func (c *Count) volume(ctx context.Context, volume uint32, f func(pack uint32)) 
 		if err != nil || v != volume {
 			return err
 		}
-		if n++; n%stepsPerLook == 0 && ctx.Err() != nil {
+		if n++; n%entriesPerCheck == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if _, err := c.r.entry(&s); err != nil {

@@ -83,7 +83,7 @@ func TestCountIsCutOff(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for slot := range uint64(2 * stepsPerLook) {
+	for slot := range uint64(2 * entriesPerCheck) {
 		if err := k.PutSlot(1, slot, &Slot{}, nil, &Slot{{Leaf: 1, Loc: Loc{Block: 1}}}); err != nil {
 			t.Fatal(err)
 		}

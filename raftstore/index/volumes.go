@@ -205,8 +205,8 @@ func (t *Volumes) hasShortLists(volume uint32) bool {
 	return t.shortLists[volume]
 }
 
-// forgot records, for each volume whose oldest point was p, that its lists of changed slots were removed with p.
-func (t *Volumes) forgot(p, before *Point) {
+// markListsRemoved records, for each volume whose oldest point was p, that its lists of changed slots were removed with p.
+func (t *Volumes) markListsRemoved(p, before *Point) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, v := range p.Volumes {

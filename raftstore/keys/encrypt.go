@@ -125,8 +125,8 @@ func (s *secret) open(encrypted, with []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// checkOf returns a key check value, which identifies a data key without revealing it.
-func checkOf(key []byte) (c [8]byte) {
+// checkValue returns a key check value, which identifies a data key without revealing it.
+func checkValue(key []byte) (c [8]byte) {
 	m := hmac.New(sha256.New, key)
 	m.Write([]byte("weir data key check"))
 	copy(c[:], m.Sum(nil))

@@ -42,12 +42,12 @@ func (r *Ring) Import(ctx context.Context, b []byte) (stale bool, err error) {
 		return false, fmt.Errorf("%w: group %s, key %s: what is encrypted with it is here, and no encryption is configured: "+
 			"give this node the encryption settings of the others", ErrKey, e.group, e.id)
 	}
-	r.making.Lock()
-	defer r.making.Unlock()
+	r.addMu.Lock()
+	defer r.addMu.Unlock()
 	if known, err := r.knows(e); known || err != nil {
 		return known && r.staleCopy(ctx, e), err
 	}
-	return r.take(ctx, e)
+	return r.unwrapAndAdd(ctx, e)
 }
 
 // knows reports whether the ring has the key. It returns an error if the ring has a different key with the same ID.
@@ -72,7 +72,7 @@ func (r *Ring) staleCopy(ctx context.Context, e entry) bool {
 	if w == nil {
 		return false
 	}
-	if w.kind() != e.kind || w.print() != e.by {
+	if w.kind() != e.kind || w.fingerprint() != e.by {
 		return true
 	}
 	if e.kind == byFile {
@@ -82,8 +82,8 @@ func (r *Ring) staleCopy(ctx context.Context, e entry) bool {
 	return err != nil
 }
 
-// take unwraps a key and adds it to the ring. The caller must hold r.making.
-func (r *Ring) take(ctx context.Context, e entry) (stale bool, err error) {
+// unwrapAndAdd unwraps a key and adds it to the ring. The caller must hold r.addMu.
+func (r *Ring) unwrapAndAdd(ctx context.Context, e entry) (stale bool, err error) {
 	key, by, err := r.unwrapAny(ctx, e)
 	if err != nil {
 		return false, fmt.Errorf("shared key: %w", err)
@@ -101,7 +101,7 @@ func (r *Ring) take(ctx context.Context, e entry) (stale bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.entries = next
-	return stale, r.enter(e, key)
+	return stale, r.insert(e, key)
 }
 
 // unwrapAny unwraps a key with the wrapper that its entry names. Entries do not identify a specific command, so it
@@ -116,7 +116,7 @@ func (r *Ring) unwrapAny(ctx context.Context, e entry) ([]byte, Wrapper, error) 
 		return key, first, nil
 	}
 	for _, w := range r.opt.Older {
-		if w == first || w.kind() != e.kind || w.print() != e.by {
+		if w == first || w.kind() != e.kind || w.fingerprint() != e.by {
 			continue
 		}
 		if key, olderErr := unwrapping(ctx, w, e); olderErr == nil {

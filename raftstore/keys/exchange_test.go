@@ -53,7 +53,7 @@ func TestShare(t *testing.T) {
 		}
 	}
 	_, err = openRing(t, vfs.NewMem(), foreign).Import(t.Context(), shared)
-	if !errors.Is(err, ErrKey) || !strings.Contains(err.Error(), g.String()) || !strings.Contains(err.Error(), first.print().String()) {
+	if !errors.Is(err, ErrKey) || !strings.Contains(err.Error(), g.String()) || !strings.Contains(err.Error(), first.fingerprint().String()) {
 		t.Errorf("with a foreign wrapping key: %v", err)
 	}
 	if _, err := (*Ring)(nil).Import(t.Context(), shared); !errors.Is(err, ErrKey) {

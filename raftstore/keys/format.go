@@ -34,7 +34,7 @@ type entry struct {
 	active  bool      // new packs are encrypted with it
 	kind    byte      // how it is wrapped
 	by      ID        // fingerprint of the key file that wraps it; zero for a command
-	check   [8]byte   // checkOf the key
+	check   [8]byte   // checkValue the key
 	wrapped []byte
 }
 

@@ -43,7 +43,7 @@ type Ring struct {
 	dir string
 	opt Options
 
-	making sync.Mutex // held while a key is added, because wrapping can be slow
+	addMu sync.Mutex // held while a key is added, because wrapping can be slow
 
 	mu      sync.RWMutex
 	entries []entry
@@ -145,7 +145,7 @@ func (r *Ring) unwrap(ctx context.Context) (changed bool, err error) {
 			}
 			changed = true
 		}
-		if err := r.enter(*e, key); err != nil {
+		if err := r.insert(*e, key); err != nil {
 			return false, err
 		}
 	}
@@ -159,7 +159,7 @@ func (r *Ring) wrapperOf(e *entry) (Wrapper, error) {
 			"set encryption.key_file or encryption.command (new_packs: off if new packs are to be in the clear)", ErrKey, e.group, e.id)
 	}
 	for _, w := range append([]Wrapper{r.opt.Wrapper}, r.opt.Older...) {
-		if w.kind() == e.kind && w.print() == e.by {
+		if w.kind() == e.kind && w.fingerprint() == e.by {
 			return w, nil
 		}
 	}
@@ -171,8 +171,8 @@ func (r *Ring) wrapperOf(e *entry) (Wrapper, error) {
 		"under encryption.older if it is to be replaced", ErrKey, e.group, e.id, by, r.opt.Wrapper)
 }
 
-// enter adds an unwrapped key to the in-memory maps.
-func (r *Ring) enter(e entry, key []byte) error {
+// insert adds an unwrapped key to the in-memory maps.
+func (r *Ring) insert(e entry, key []byte) error {
 	s, err := newSecret(key)
 	if err != nil {
 		return err
@@ -196,8 +196,8 @@ func (r *Ring) Encrypter(ctx context.Context, group ident.GroupID) (*Encrypter, 
 	if s := r.encrypter(group); s != nil {
 		return s, nil
 	}
-	r.making.Lock()
-	defer r.making.Unlock()
+	r.addMu.Lock()
+	defer r.addMu.Unlock()
 	if s := r.encrypter(group); s != nil {
 		return s, nil
 	}
@@ -223,12 +223,12 @@ func (r *Ring) Rotate(ctx context.Context, group ident.GroupID) (ID, error) {
 	if r.opt.Wrapper == nil {
 		return ID{}, fmt.Errorf("%w: group %s: neither a key file nor a command is configured", ErrKey, group)
 	}
-	r.making.Lock()
-	defer r.making.Unlock()
+	r.addMu.Lock()
+	defer r.addMu.Unlock()
 	return r.makeKey(ctx, group)
 }
 
-// makeKey creates a data key and makes it the group's active key. The caller must hold r.making.
+// makeKey creates a data key and makes it the group's active key. The caller must hold r.addMu.
 func (r *Ring) makeKey(ctx context.Context, group ident.GroupID) (ID, error) {
 	var id ID
 	for r.known(id) || id == (ID{}) {
@@ -253,7 +253,7 @@ func (r *Ring) makeKey(ctx context.Context, group ident.GroupID) (ID, error) {
 	defer r.mu.Unlock()
 	r.entries = next
 	r.opt.Logger.Info("new data key", "group", group, "key", id, "wrapped_by", r.opt.Wrapper.String())
-	return id, r.enter(e, key)
+	return id, r.insert(e, key)
 }
 
 func (r *Ring) known(id ID) bool {

@@ -26,7 +26,7 @@ type Wrapper interface {
 	String() string
 
 	kind() byte
-	print() ID
+	fingerprint() ID
 }
 
 // File is a wrapping key in a file.
@@ -64,9 +64,9 @@ func OpenFile(path string) (*File, error) {
 	return &File{path: path, secret: s, by: ID(sum[:8])}, nil
 }
 
-func (f *File) String() string { return fmt.Sprintf("key file %s (%s)", f.path, f.by) }
-func (f *File) kind() byte     { return byFile }
-func (f *File) print() ID      { return f.by }
+func (f *File) String() string  { return fmt.Sprintf("key file %s (%s)", f.path, f.by) }
+func (f *File) kind() byte      { return byFile }
+func (f *File) fingerprint() ID { return f.by }
 
 func wrapBinding(group ident.GroupID, id ID) []byte {
 	return append(append([]byte("weir wrapped key"), group.UUID[:]...), id[:]...)
@@ -84,7 +84,7 @@ func (f *File) Unwrap(_ context.Context, group ident.GroupID, id ID, wrapped []b
 
 const (
 	commandTimeout  = 30 * time.Second
-	complaintMax    = 300 // bytes of a command's standard error in the log
+	stderrMax       = 300 // bytes of a command's standard error in the log
 	commandPipeWait = 2 * time.Second
 )
 
@@ -108,9 +108,9 @@ func NewCommand(args []string) (*Command, error) {
 	return &Command{args: args}, nil
 }
 
-func (c *Command) String() string { return "command " + c.args[0] }
-func (c *Command) kind() byte     { return byCommand }
-func (c *Command) print() ID      { return ID{} }
+func (c *Command) String() string  { return "command " + c.args[0] }
+func (c *Command) kind() byte      { return byCommand }
+func (c *Command) fingerprint() ID { return ID{} }
 
 // Wrap implements Wrapper.
 func (c *Command) Wrap(ctx context.Context, group ident.GroupID, id ID, key []byte) ([]byte, error) {
@@ -130,8 +130,8 @@ func (c *Command) run(ctx context.Context, what string, group ident.GroupID, id 
 	cmd.Env = append(os.Environ(), "WEIR_GROUP="+group.String(), "WEIR_KEY="+id.String())
 	cmd.Stdin = bytes.NewReader(in)
 	cmd.WaitDelay = commandPipeWait
-	var out, complaint limited
-	out.max, complaint.max = wrappedBytesMax, complaintMax
+	var out, complaint limitedWriter
+	out.max, complaint.max = wrappedBytesMax, stderrMax
 	cmd.Stdout, cmd.Stderr = &out, &complaint
 	err := cmd.Run()
 	switch {
@@ -146,14 +146,14 @@ func (c *Command) run(ctx context.Context, what string, group ident.GroupID, id 
 	return out.kept, nil
 }
 
-// limited keeps the first bytes that are written to it.
-type limited struct {
+// limitedWriter keeps the first bytes that are written to it.
+type limitedWriter struct {
 	kept []byte
 	max  int
 	more bool
 }
 
-func (l *limited) Write(p []byte) (int, error) {
+func (l *limitedWriter) Write(p []byte) (int, error) {
 	n := min(len(p), l.max-len(l.kept))
 	l.more = l.more || n < len(p)
 	l.kept = append(l.kept, p[:n]...)
@@ -166,7 +166,7 @@ func wrapping(ctx context.Context, w Wrapper, e entry, key []byte) (entry, error
 	if e.wrapped, err = w.Wrap(ctx, e.group, e.id, key); err != nil {
 		return e, fmt.Errorf("%w: group %s, key %s: wrap by %s: %w", ErrKey, e.group, e.id, w, err)
 	}
-	e.kind, e.by, e.check = w.kind(), w.print(), checkOf(key)
+	e.kind, e.by, e.check = w.kind(), w.fingerprint(), checkValue(key)
 	_, err = unwrapping(ctx, w, e)
 	return e, err
 }
@@ -174,7 +174,7 @@ func wrapping(ctx context.Context, w Wrapper, e entry, key []byte) (entry, error
 // unwrapping returns the data key of e.
 func unwrapping(ctx context.Context, w Wrapper, e entry) ([]byte, error) {
 	key, err := w.Unwrap(ctx, e.group, e.id, e.wrapped)
-	if err == nil && (len(key) != KeyBytes || checkOf(key) != e.check) {
+	if err == nil && (len(key) != KeyBytes || checkValue(key) != e.check) {
 		err = errors.New("what it gives is not the key that was wrapped")
 	}
 	if err != nil {

@@ -23,9 +23,9 @@ type Admission struct {
 	audit     port.Audit
 	seen      seenKeys
 
-	mu      sync.Mutex
-	noted   meta.Roster                // the roster saved before the node last stopped; zero once it has caught up
-	excused map[meta.KeyHash]time.Time // unknown nodes admitted while this one was adrift, with the latest time
+	mu          sync.Mutex
+	savedRoster meta.Roster                // the roster saved before the node last stopped; zero once it has caught up
+	provisional map[meta.KeyHash]time.Time // unknown nodes admitted while this one was adrift, with the latest time
 }
 
 // roster returns the newest roster that the node knows. After a restart, the State stays at the last snapshot until
@@ -36,10 +36,10 @@ func (a *Admission) roster() meta.Roster {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if caughtUp {
-		a.noted = meta.Roster{}
+		a.savedRoster = meta.Roster{}
 	}
-	if a.noted.Version() > r.Version() {
-		return a.noted
+	if a.savedRoster.Version() > r.Version() {
+		return a.savedRoster
 	}
 	return r
 }
@@ -59,9 +59,9 @@ func (a *Admission) known(b meta.Bearer) bool {
 // current reports whether the node has a leader and has caught up with it.
 func (a *Admission) current() bool { return a.raft.CaughtUp() && a.raft.LeaderAddress() != "" }
 
-// judge calls rights.Admit with this node's local knowledge, and remembers an accepted key that the roster does not
+// admit calls rights.Admit with this node's local knowledge, and remembers an accepted key that the roster does not
 // list.
-func (a *Admission) judge(who port.Identity, joining bool) error {
+func (a *Admission) admit(who port.Identity, joining bool) error {
 	if who.Key.Hash == a.raft.Identity().Key.Hash {
 		return nil
 	}
@@ -76,11 +76,11 @@ func (a *Admission) judge(who port.Identity, joining bool) error {
 // Call checks the certificate of an RPC caller. If a rejection might be due to this node lagging, the caller is
 // redirected to the leader, which decides.
 func (a *Admission) Call(ctx context.Context, who port.Identity, joining bool) error {
-	err := a.judge(who, joining)
+	err := a.admit(who, joining)
 	switch {
 	case err == nil || errors.Is(err, rights.ErrRevoked):
 		return err
-	case a.stillExcused(who):
+	case a.stillProvisional(who):
 		return nil
 	case errors.Is(err, rights.ErrRemoved):
 		return err
@@ -89,11 +89,11 @@ func (a *Admission) Call(ctx context.Context, who port.Identity, joining bool) e
 		return err
 	}
 	if errors.Is(err, rights.ErrUnlisted) {
-		if err := a.registrar.LookFor(ctx); err != nil {
+		if err := a.registrar.QueryKeys(ctx); err != nil {
 			return err
 		}
 	}
-	return a.judge(who, joining)
+	return a.admit(who, joining)
 }
 
 // Peer checks the certificate of a node that sends Raft traffic or reports its address. A node that is new, or was
@@ -103,16 +103,16 @@ func (a *Admission) Peer(who port.Identity) error {
 	if !a.raft.Running() {
 		return errors.New("the node is starting")
 	}
-	err := a.judge(who, false)
+	err := a.admit(who, false)
 	if err == nil || errors.Is(err, rights.ErrRevoked) || who.Role != rights.Node {
 		return err
 	}
 	if a.raft.Adrift() {
 		a.mu.Lock()
-		a.excused[who.Key.Hash] = time.Now()
+		a.provisional[who.Key.Hash] = time.Now()
 		a.mu.Unlock()
 	}
-	if a.stillExcused(who) {
+	if a.stillProvisional(who) {
 		return nil
 	}
 	return err
@@ -127,16 +127,16 @@ func (a *Admission) Stream(conn *port.Conn) error {
 	return err
 }
 
-// stillExcused reports whether an unknown node that Peer admitted is now the leader, or may be about to become it.
-func (a *Admission) stillExcused(who port.Identity) bool {
+// stillProvisional reports whether an unknown node that Peer admitted is now the leader, or may be about to become it.
+func (a *Admission) stillProvisional(who port.Identity) bool {
 	_, id := a.raft.Core().LeaderWithID()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	at, ok := a.excused[who.Key.Hash]
+	at, ok := a.provisional[who.Key.Hash]
 	if ok && who.Role == rights.Node && (port.NodeName(raft.Server{ID: id}) == who.Name || id == "" && time.Since(at) < consensus.AdriftAfter) {
 		return true
 	}
-	delete(a.excused, who.Key.Hash)
+	delete(a.provisional, who.Key.Hash)
 	return false
 }
 

@@ -39,12 +39,12 @@ func (h *Reports) Collect(ctx context.Context) {
 	}
 	wg.Wait()
 	h.Replace(got, nodes)
-	h.heard(nodes, func(id string) bool { _, ok := got[id]; return ok }, h.clock())
+	h.recordAnswers(nodes, func(id string) bool { _, ok := got[id]; return ok }, h.clock())
 	h.peers.Keep(addrs)
 }
 
-// meet calls Collect if any member has not yet reported to this leader. Members that do not respond remain unknown.
-func (h *Reports) meet(ctx context.Context) {
+// collectIfMissing calls Collect if any member has not yet reported to this leader. Members that do not respond remain unknown.
+func (h *Reports) collectIfMissing(ctx context.Context) {
 	unknown := slices.ContainsFunc(h.raft.Nodes(), func(node meta.Node) bool {
 		_, known := h.LevelOf(node.ID)
 		return !known
@@ -88,7 +88,7 @@ func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeSta
 			defer wg.Done()
 			rep, err := h.reportOf(ctx, node)
 			if leader == "" && errors.Is(err, rpc.ErrRevoked) {
-				h.reunion.NoteRemoved(node.Address)
+				h.discovery.NoteRemoved(node.Address)
 			}
 			if err != nil {
 				out[i].Error = err.Error()
@@ -121,8 +121,8 @@ func readReport(r *peer.ReportReply) Report {
 		out.verified[id], out.shown[id], out.gaps[id] = g.GetVerified(), g.GetPinned(), g.GetGaps()
 	}
 	for _, b := range r.GetStrays() {
-		if id, err := rpc.ToPackID(b); err == nil && len(out.strays) < StraysPerReport {
-			out.strays = append(out.strays, id)
+		if id, err := rpc.ToPackID(b); err == nil && len(out.orphans) < OrphansPerReport {
+			out.orphans = append(out.orphans, id)
 		}
 	}
 	return out

@@ -38,22 +38,22 @@ func nextCleanup(a meta.Autopilot, nodes []meta.Node, silent func(id string) tim
 func (ms *Membership) CleanUp() error {
 	settings, nodes := consensus.Try(ms.raft, func(s *meta.State) (meta.Autopilot, []meta.Node) { return s.Members.Autopilot(), s.Members.All() })
 	now := ms.reports.clock()
-	gone := nextCleanup(settings, nodes, func(id string) time.Duration { return ms.reports.silence(id, now) }, ms.spare)
+	gone := nextCleanup(settings, nodes, func(id string) time.Duration { return ms.reports.unreachableFor(id, now) }, ms.removable)
 	if gone == "" {
 		return nil
 	}
-	if err := ms.Expel(gone); err != nil {
+	if err := ms.RemoveMember(gone); err != nil {
 		return err
 	}
-	port.NoteDone(ms.ctx, ms.opt.Audit, port.Change{Role: "autopilot", Action: "remove", Target: gone})
+	port.AuditDone(ms.ctx, ms.opt.Audit, port.Change{Role: "autopilot", Action: "remove", Target: gone})
 	ms.log.Warn("a node that did not answer was removed", "name", gone, "grace", settings.Grace)
 	return nil
 }
 
-// spare reports whether a member can be removed without losing data. For each of its groups, another reachable replica
+// removable reports whether a member can be removed without losing data. For each of its groups, another reachable replica
 // must have verified the newest point, and no older point may exist only on this member. Otherwise it might hold the
 // last copy of data whose other quorum members are gone, and it might still come back.
-func (ms *Membership) spare(name string) bool {
+func (ms *Membership) removable(name string) bool {
 	ok := true
 	ms.raft.Read(func(s *meta.State) {
 		nodes := NodeIDs(s)
@@ -61,7 +61,7 @@ func (ms *Membership) spare(name string) bool {
 			if g.Points == 0 || !slices.Contains(g.Replicas, name) {
 				continue
 			}
-			ok = ok && ms.onlyAt(s, g, name) == nil && slices.ContainsFunc(g.Replicas, func(other string) bool {
+			ok = ok && ms.checkNotSoleHolder(s, g, name) == nil && slices.ContainsFunc(g.Replicas, func(other string) bool {
 				id := nodes[other]
 				return other != name && ms.reports.Answers(id) && ms.reports.Verified(id, g.ID) >= g.Number
 			})

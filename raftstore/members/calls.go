@@ -54,11 +54,11 @@ func (ms *Membership) Remove(ctx context.Context, r *rpc.RemoveRequest) (*rpc.Re
 		return nil, err
 	}
 	if !r.GetForce() {
-		if err := ms.spared(ctx, r.GetName()); err != nil {
+		if err := ms.awaitRemovable(ctx, r.GetName()); err != nil {
 			return nil, err
 		}
 	}
-	if err := ms.Expel(r.GetName()); err != nil {
+	if err := ms.RemoveMember(r.GetName()); err != nil {
 		return nil, err
 	}
 	ms.log.Info("node removed", "name", r.GetName())
@@ -79,26 +79,26 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 	if !ok {
 		return nil, fmt.Errorf("%w: node %q", rpc.ErrUnknown, r.GetName())
 	}
-	ms.reports.meet(ctx) // a new leader does not yet know which members are reachable
+	ms.reports.collectIfMissing(ctx) // a new leader does not yet know which members are reachable
 	if !r.GetForce() && (node.ID == ms.raft.ID() || ms.reports.Answers(node.ID)) {
 		return nil, fmt.Errorf("%w: node %s answers; stop it first, or remove it with weir cluster remove", rpc.ErrInUse, node.Name)
 	}
 	if !r.GetForce() {
-		if err := ms.spared(ctx, node.Name); err != nil {
+		if err := ms.awaitRemovable(ctx, node.Name); err != nil {
 			return nil, err
 		}
 	}
-	// Count first, because a small group may have finished moving by the time Expel returns.
-	moving := consensus.View(ms.raft, func(st *meta.State) uint64 { return takenOver(st, node.Name) })
-	if err := ms.Expel(node.Name); err != nil {
+	// Count first, because a small group may have finished moving by the time RemoveMember returns.
+	moving := consensus.View(ms.raft, func(st *meta.State) uint64 { return groupsToCopy(st, node.Name) })
+	if err := ms.RemoveMember(node.Name); err != nil {
 		return nil, err
 	}
 	ms.log.Info("node replaced", "name", node.Name)
 	return &rpc.ReplaceReply{Moving: moving}, nil
 }
 
-// takenOver counts the groups that other nodes must copy if the member called name leaves.
-func takenOver(s *meta.State, name string) (groups uint64) {
+// groupsToCopy counts the groups that other nodes must copy if the member called name leaves.
+func groupsToCopy(s *meta.State, name string) (groups uint64) {
 	if len(s.Members.All()) <= int(s.Members.Replicas()) {
 		return 0 // the other nodes already have all groups
 	}

@@ -51,15 +51,15 @@ func TestNextSuffrage(t *testing.T) {
 	const up, long, short = -1, time.Hour, time.Minute
 	for name, tc := range map[string]struct {
 		members []member
-		want    suffrage
+		want    voterChange
 	}{
-		"all vote":                {[]member{{"a", true, up}, {"b", true, up}, {"c", true, up}}, suffrage{}},
-		"room for one more":       {[]member{{"a", true, up}, {"b", true, up}, {"c", false, up}}, suffrage{promote: "c"}},
-		"a follower too many":     {[]member{{"a", true, up}, {"b", true, up}, {"c", true, up}, {"d", false, up}}, suffrage{}},
-		"voter gone":              {[]member{{"a", true, up}, {"b", true, long}, {"c", true, up}, {"d", false, up}}, suffrage{demote: "b"}},
-		"voter away for a moment": {[]member{{"a", true, up}, {"b", true, short}, {"c", true, up}, {"d", false, up}}, suffrage{}},
-		"voter gone, no follower": {[]member{{"a", true, up}, {"b", true, long}, {"c", true, up}}, suffrage{}},
-		"both gone":               {[]member{{"a", true, up}, {"b", true, long}, {"c", true, up}, {"d", false, long}}, suffrage{}},
+		"all vote":                {[]member{{"a", true, up}, {"b", true, up}, {"c", true, up}}, voterChange{}},
+		"room for one more":       {[]member{{"a", true, up}, {"b", true, up}, {"c", false, up}}, voterChange{promote: "c"}},
+		"a follower too many":     {[]member{{"a", true, up}, {"b", true, up}, {"c", true, up}, {"d", false, up}}, voterChange{}},
+		"voter gone":              {[]member{{"a", true, up}, {"b", true, long}, {"c", true, up}, {"d", false, up}}, voterChange{demote: "b"}},
+		"voter away for a moment": {[]member{{"a", true, up}, {"b", true, short}, {"c", true, up}, {"d", false, up}}, voterChange{}},
+		"voter gone, no follower": {[]member{{"a", true, up}, {"b", true, long}, {"c", true, up}}, voterChange{}},
+		"both gone":               {[]member{{"a", true, up}, {"b", true, long}, {"c", true, up}, {"d", false, long}}, voterChange{}},
 	} {
 		var members []raft.Server
 		silent := map[raft.ServerID]time.Duration{}
@@ -71,7 +71,7 @@ func TestNextSuffrage(t *testing.T) {
 			members = append(members, s)
 			silent[m.id] = m.silent
 		}
-		got := nextSuffrage(members, 3, 5*time.Minute, func(id raft.ServerID) time.Duration { return silent[id] })
+		got := nextVoterChange(members, 3, 5*time.Minute, func(id raft.ServerID) time.Duration { return silent[id] })
 		if got != tc.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tc.want)
 		}

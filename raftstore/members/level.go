@@ -36,7 +36,7 @@ type Levels struct {
 
 // RequireLevel returns rpc.ErrTooOld if a member has reported a level below want.
 func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
-	l.reports.meet(ctx)
+	l.reports.collectIfMissing(ctx)
 	for _, node := range l.raft.Nodes() {
 		if have, ok := l.reports.LevelOf(node.ID); ok && node.ID != l.raft.ID() && have < want {
 			return fmt.Errorf("%w: node %s applies level %d of the metadata, this takes level %d", rpc.ErrTooOld, node.Name, have, want)
@@ -48,7 +48,7 @@ func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
 // GroupFormat returns the highest wire format version that a gateway may send: the highest that every member that has
 // reported can decode. All members count, because a group may move to any of them during the session.
 func (l *Levels) GroupFormat(ctx context.Context) uint32 {
-	l.reports.meet(ctx)
+	l.reports.collectIfMissing(ctx)
 	format := uint32(FormatMax)
 	for _, node := range l.raft.Nodes() {
 		if have, ok := l.reports.formatOf(node.ID); ok && node.ID != l.raft.ID() {
@@ -97,9 +97,9 @@ func (l *Levels) upgrade(want uint32) (err error) {
 	return cmp.Or(failed, err)
 }
 
-// RequireInForce enables level want, which must be at least LevelLocks, or returns an error if that is not possible
+// RequireEnabled enables level want, which must be at least LevelLocks, or returns an error if that is not possible
 // yet. Only the leader may call it.
-func (l *Levels) RequireInForce(ctx context.Context, want uint32) error {
+func (l *Levels) RequireEnabled(ctx context.Context, want uint32) error {
 	if consensus.View(l.raft, (*meta.State).Level) < want {
 		l.reports.Collect(ctx)
 	}

@@ -26,7 +26,7 @@ const joinTimeout = 10 * time.Second
 // Membership adds and removes members, chooses the voters, and transfers leadership. It is the only code that changes
 // Raft's configuration. A node moves through these states:
 //
-//	non-member -Admit-> non-voter <-passVotes-> voter -Expel-> removed
+//	non-member -Admit-> non-voter <-adjustVoters-> voter -RemoveMember-> removed
 type Membership struct {
 	ctx       context.Context // canceled when the node closes
 	opt       *Options
@@ -72,7 +72,7 @@ func (ms *Membership) join(targets []string) {
 	}
 	defer func() { _ = c.Close() }() // the calls have finished
 	for ms.ctx.Err() == nil {
-		for _, a := range ms.raft.HeardAt() {
+		for _, a := range ms.raft.ReportedAddresses() {
 			c.Learn(a)
 		}
 		ctx, cancel := context.WithTimeout(ms.ctx, joinTimeout)
@@ -92,7 +92,7 @@ func (ms *Membership) join(targets []string) {
 // Admit adds a node, or updates its address, in both Raft and the State. A member with the same name but another ID has
 // lost its disk and is removed first. If the State would reject the node, nothing changes.
 func (ms *Membership) Admit(node meta.Node) error {
-	if err := consensus.View(ms.raft, func(s *meta.State) error { return s.MayBe(node) }); err != nil {
+	if err := consensus.View(ms.raft, func(s *meta.State) error { return s.CheckMember(node) }); err != nil {
 		return err
 	}
 	members := ms.raft.Members()
@@ -143,14 +143,14 @@ func (ms *Membership) admitToRaft(node meta.Node, members []raft.Server, voters 
 	return nil
 }
 
-// Expel removes a node from the cluster and invalidates its certificate. After a failure, calling it again completes
+// RemoveMember removes a node from the cluster and invalidates its certificate. After a failure, calling it again completes
 // the removal.
-func (ms *Membership) Expel(name string) error {
+func (ms *Membership) RemoveMember(name string) error {
 	if name == ms.raft.Name() {
 		if len(ms.raft.Voters()) == 1 {
 			return fmt.Errorf("%w: node %s is the only one of its cluster that votes; let another join before it is removed", rpc.ErrInUse, name)
 		}
-		ms.HandOver()
+		ms.TryTransferLeadership()
 		return ms.raft.NotLeader() // the caller retries at the next leader
 	}
 	found := false
@@ -178,9 +178,9 @@ func (ms *Membership) Expel(name string) error {
 	return nil
 }
 
-// Establish initializes the cluster if necessary, and registers this node at its current address. A newly elected
+// InitCluster initializes the cluster if necessary, and registers this node at its current address. A newly elected
 // leader calls it.
-func (ms *Membership) Establish() error {
+func (ms *Membership) InitCluster() error {
 	founded := consensus.View(ms.raft, func(s *meta.State) bool { return !s.Cluster().IsZero() })
 	if !founded {
 		_, err := ms.raft.Propose(&meta.Init{
@@ -199,11 +199,11 @@ func (ms *Membership) Establish() error {
 	return ms.levels.upgrade(Level)
 }
 
-// Tend runs one round of the leader's membership housekeeping: it collects reports, adjusts the voters, updates the
+// Maintain runs one round of the leader's membership housekeeping: it collects reports, adjusts the voters, updates the
 // roster, removes dead members and raises the feature level.
-func (ms *Membership) Tend(ctx context.Context) {
+func (ms *Membership) Maintain(ctx context.Context) {
 	ms.reports.Collect(ctx)
-	if err := errors.Join(ms.passVotes(), ms.registrar.keep(ctx), ms.CleanUp()); err != nil {
+	if err := errors.Join(ms.adjustVoters(), ms.registrar.maintain(ctx), ms.CleanUp()); err != nil {
 		ms.log.Info("housekeeping", "err", err)
 	}
 	if err := ms.levels.upgrade(Level); err != nil {

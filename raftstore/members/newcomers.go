@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	newcomersAtOnce = 8
-	requestTimeout  = 5 * time.Second  // for the request to arrive
-	newcomerTimeout = 25 * time.Second // shorter than the client's timeout
+	enrollmentsMax    = 8
+	requestTimeout    = 5 * time.Second  // for the request to arrive
+	enrollmentTimeout = 25 * time.Second // shorter than the client's timeout
 )
 
 // Serve handles join and renewal requests until the node's context is canceled.
 func (e *Enrolment) Serve() {
-	e.wg.Go(e.serveNewcomers)
+	e.wg.Go(e.serveEnrollments)
 	e.wg.Go(e.serveRenewals)
 	<-e.ctx.Done()
 	_ = e.port.Join.Close() // harmless: clients retry
@@ -30,9 +30,9 @@ func (e *Enrolment) Serve() {
 	e.wg.Wait()
 }
 
-// serveNewcomers handles connections from new machines that present a token.
-func (e *Enrolment) serveNewcomers() {
-	running := make(chan struct{}, newcomersAtOnce)
+// serveEnrollments handles connections from new machines that present a token.
+func (e *Enrolment) serveEnrollments() {
+	running := make(chan struct{}, enrollmentsMax)
 	for {
 		conn, err := e.port.Join.Accept()
 		if err != nil {
@@ -49,15 +49,15 @@ func (e *Enrolment) serveNewcomers() {
 			defer e.wg.Done()
 			defer func() { <-running }()
 			defer func() { _ = conn.Close() }() // the reply has been sent
-			if err := e.greetNewcomer(conn); err != nil {
+			if err := e.handleEnrollment(conn); err != nil {
 				e.log.Info("a newcomer was not served", "peer", conn.RemoteAddr(), "err", err)
 			}
 		}()
 	}
 }
 
-func (e *Enrolment) greetNewcomer(conn net.Conn) error {
-	ctx, cancel := context.WithTimeout(e.ctx, newcomerTimeout)
+func (e *Enrolment) handleEnrollment(conn net.Conn) error {
+	ctx, cancel := context.WithTimeout(e.ctx, enrollmentTimeout)
 	defer cancel()
 	if err := conn.SetDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (e *Enrolment) greetNewcomer(conn net.Conn) error {
 	if err := enroll.ReadMessage(conn, &req); err != nil {
 		return err
 	}
-	if err := conn.SetDeadline(time.Now().Add(newcomerTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(enrollmentTimeout)); err != nil {
 		return err
 	}
 	reply, err := e.admitNewcomer(ctx, &peer.EnrollRequest{Secret: req.Secret, Role: req.Role, Name: req.Name, Csr: req.CSR})
@@ -79,7 +79,7 @@ func (e *Enrolment) greetNewcomer(conn net.Conn) error {
 		return enroll.WriteMessage(conn, enroll.Reply{Error: err.Error()})
 	}
 	change.Role, change.Name = req.Role, req.Name
-	port.NoteDone(e.ctx, e.opt.Audit, change)
+	port.AuditDone(e.ctx, e.opt.Audit, change)
 	return enroll.WriteMessage(conn, enroll.Reply{
 		Certificate: reply.GetCertificate(), Authority: e.opt.AuthorityCertificate, Key: reply.GetKey(), Addresses: reply.GetAddresses(),
 	})
@@ -116,7 +116,7 @@ func (e *Enrolment) serveRenewals() {
 			return
 		}
 		var reply enroll.Reply
-		if reply.Certificate, err = e.prolong(conn.(*port.Conn)); err != nil {
+		if reply.Certificate, err = e.renew(conn.(*port.Conn)); err != nil {
 			reply.Error = err.Error()
 		}
 		err = errors.Join(conn.SetDeadline(time.Now().Add(requestTimeout)), enroll.WriteMessage(conn, reply), conn.Close())
@@ -126,7 +126,7 @@ func (e *Enrolment) serveRenewals() {
 	}
 }
 
-func (e *Enrolment) prolong(conn *port.Conn) ([]byte, error) {
+func (e *Enrolment) renew(conn *port.Conn) ([]byte, error) {
 	change := conn.Change("renewCertificate", conn.Peer.Name)
 	err := e.admission.Call(e.ctx, conn.Peer, false)
 	if errors.Is(err, rpc.ErrDenied) {

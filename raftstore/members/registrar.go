@@ -21,8 +21,8 @@ const (
 	// RejoinTime is how long a removed node may rejoin with the same key, for example after its data directory was
 	// emptied.
 	RejoinTime = time.Hour
-	// lookForEvery limits how often callers with unknown keys can trigger a query of all members.
-	lookForEvery = time.Second
+	// keyQueryInterval limits how often callers with unknown keys can trigger a query of all members.
+	keyQueryInterval = time.Second
 )
 
 // registrar changes the cluster's roster of keys. It runs on the leader and is safe for concurrent use.
@@ -35,19 +35,19 @@ type registrar struct {
 	levels    *Levels
 	log       *slog.Logger
 
-	mu     sync.Mutex // held from reading the roster until the change is committed
-	looked time.Time
+	mu        sync.Mutex // held from reading the roster until the change is committed
+	lastQuery time.Time
 }
 
-// census is every key that the cluster knows of.
-type census struct {
+// keyInventory is every key that the cluster knows of.
+type keyInventory struct {
 	keys      []meta.Key
 	authority bool // some cluster node has the authority's key
 }
 
-// own returns this node's part of a census.
-func (r *registrar) own() census {
-	c := census{keys: append(r.admission.seen.list(), r.raft.Identity().Key), authority: r.opt.Authority != nil}
+// localKeys returns this node's part of a keyInventory.
+func (r *registrar) localKeys() keyInventory {
+	c := keyInventory{keys: append(r.admission.seen.list(), r.raft.Identity().Key), authority: r.opt.Authority != nil}
 	if r.opt.Issued != nil {
 		for _, cert := range r.opt.Issued() {
 			if id, err := port.IdentityOf(cert); err == nil {
@@ -58,8 +58,8 @@ func (r *registrar) own() census {
 	return c
 }
 
-// count merges the roster with the keys that the reachable members have seen or issued.
-func (r *registrar) count(ctx context.Context) census {
+// collectKeys merges the roster with the keys that the reachable members have seen or issued.
+func (r *registrar) collectKeys(ctx context.Context) keyInventory {
 	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
 	defer cancel()
 	nodes := r.raft.Nodes()
@@ -76,7 +76,7 @@ func (r *registrar) count(ctx context.Context) census {
 		})
 	}
 	wg.Wait()
-	c := r.own()
+	c := r.localKeys()
 	for _, reply := range replies {
 		c.keys, c.authority = append(c.keys, toKeys(reply.GetKeys())...), c.authority || reply.GetAuthority()
 	}
@@ -107,23 +107,23 @@ func (r *registrar) setLocked(ctx context.Context, cmd *meta.SetKeys) error {
 	if len(cmd.Keys) == 0 && len(cmd.Bans) == 0 && (cmd.Leaked == meta.KeyHash{} || roster.Closed(cmd.Leaked)) {
 		return nil
 	}
-	if err := r.levels.RequireInForce(ctx, LevelLocks); err != nil {
+	if err := r.levels.RequireEnabled(ctx, LevelLocks); err != nil {
 		return err
 	}
 	_, err := r.raft.Propose(cmd)
 	return err
 }
 
-// LookFor adds the keys that members have seen or issued to the roster, because one of them may belong to a current
+// QueryKeys adds the keys that members have seen or issued to the roster, because one of them may belong to a current
 // caller.
-func (r *registrar) LookFor(ctx context.Context) error {
+func (r *registrar) QueryKeys(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Since(r.looked) < lookForEvery {
+	if time.Since(r.lastQuery) < keyQueryInterval {
 		return nil
 	}
-	defer func() { r.looked = time.Now() }()
-	return r.setLocked(ctx, &meta.SetKeys{Keys: r.count(ctx).keys})
+	defer func() { r.lastQuery = time.Now() }()
+	return r.setLocked(ctx, &meta.SetKeys{Keys: r.collectKeys(ctx).keys})
 }
 
 // Enrolled adds the key of a machine that has presented a token to the roster.
@@ -142,7 +142,7 @@ func (r *registrar) Enrolled(ctx context.Context, k meta.Key) error {
 func (r *registrar) End(ctx context.Context, b meta.Bearer, to meta.Standing) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c, now := r.count(ctx), r.opt.Now().Unix()
+	c, now := r.collectKeys(ctx), r.opt.Now().Unix()
 	cmd := &meta.SetKeys{Keys: c.keys}
 	if b.Role == rights.Node {
 		cmd.Leaked = r.leaked(c)
@@ -159,7 +159,7 @@ func (r *registrar) End(ctx context.Context, b meta.Bearer, to meta.Standing) er
 }
 
 // leaked returns the authority whose key a departing node may have, or zero if that key is kept offline.
-func (r *registrar) leaked(c census) meta.KeyHash {
+func (r *registrar) leaked(c keyInventory) meta.KeyHash {
 	if !c.authority {
 		return meta.KeyHash{}
 	}
@@ -178,12 +178,12 @@ func (r *registrar) Replacing(ctx context.Context, node meta.Node, k meta.Key) e
 	if before, _ := r.raft.Node(node.Name); before.ID == "" || before.ID == node.ID {
 		return nil
 	}
-	if err := consensus.View(r.raft, func(s *meta.State) error { return s.MayBe(node) }); err != nil {
+	if err := consensus.View(r.raft, func(s *meta.State) error { return s.CheckMember(node) }); err != nil {
 		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	cmd := &meta.SetKeys{Keys: r.count(ctx).keys}
+	cmd := &meta.SetKeys{Keys: r.collectKeys(ctx).keys}
 	for i, o := range cmd.Keys {
 		if o.Bearer == k.Bearer && o.Hash != k.Hash && o.Standing == meta.Accepted {
 			cmd.Keys[i].Standing, cmd.Keys[i].Since = meta.Removed, r.opt.Now().Unix()
@@ -200,7 +200,7 @@ func (r *registrar) joining(ctx context.Context, k meta.Key) error {
 	if !removed {
 		return nil
 	}
-	c := r.count(ctx)
+	c := r.collectKeys(ctx)
 	cmd := &meta.SetKeys{Keys: c.keys}
 	for i, o := range cmd.Keys {
 		if o.Hash == k.Hash {
@@ -221,9 +221,9 @@ func (r *registrar) unlessTooOld(name string, err error) error {
 	return err
 }
 
-// keep is the registrar's housekeeping. It revokes the keys of removed nodes after RejoinTime, lists newly seen keys,
+// maintain is the registrar's housekeeping. It revokes the keys of removed nodes after RejoinTime, lists newly seen keys,
 // and commits the groups' ownership histories.
-func (r *registrar) keep(ctx context.Context) error {
+func (r *registrar) maintain(ctx context.Context) error {
 	if !r.Upgraded() || !r.mu.TryLock() {
 		return nil
 	}
@@ -239,7 +239,7 @@ func (r *registrar) keep(ctx context.Context) error {
 	if err := r.setLocked(ctx, cmd); err != nil {
 		return err
 	}
-	for _, cmd := range consensus.View(r.raft, (*meta.State).OwnersToAgree) {
+	for _, cmd := range consensus.View(r.raft, (*meta.State).UnsavedOwners) {
 		if _, err := r.raft.Propose(cmd); err != nil {
 			return err
 		}

@@ -17,25 +17,25 @@ import (
 
 // Limits on the size of one report. Any remainder is sent in later reports.
 const (
-	StraysPerReport  = 4096
+	OrphansPerReport = 4096
 	ObjectsPerReport = 4096
 )
 
 // Reports collects the members' reports and holds the latest one of each. Apart from the State, this is all that a
 // leader knows about the other nodes. It is safe for concurrent use.
 type Reports struct {
-	raft     *consensus.Server
-	peers    *port.Peers
-	contacts *contact.Book
-	reunion  *consensus.Reunion
-	report   func() *peer.ReportReply // returns this node's report
-	clock    func() time.Time
-	log      *slog.Logger
+	raft      *consensus.Server
+	peers     *port.Peers
+	contacts  *contact.Book
+	discovery *consensus.Discovery
+	report    func() *peer.ReportReply // returns this node's report
+	clock     func() time.Time
+	log       *slog.Logger
 
 	mu   sync.Mutex
 	last map[string]Report // by server ID; kept while a node is unreachable
 
-	silentSince map[string]time.Time // by server ID; only unreachable nodes
+	unreachableSince map[string]time.Time // by server ID; only unreachable nodes
 }
 
 // Report is the status that a node has reported.
@@ -43,7 +43,7 @@ type Report struct {
 	verified map[ident.GroupID]uint64
 	shown    map[ident.GroupID][]uint64
 	gaps     map[ident.GroupID]gaps
-	strays   []pack.ID
+	orphans  []pack.ID
 	level    uint32
 	format   uint32
 	objects  ObjectReport
@@ -103,21 +103,21 @@ func (h *Reports) QuorumVerified(group ident.GroupID, names []string, nodes map[
 	return got[len(got)-meta.Quorum(len(got))]
 }
 
-// TakeStrays returns a command that deletes the stray packs that nodes have reported, and clears the lists. Packs that
+// TakeOrphans returns a command that deletes the stray packs that nodes have reported, and clears the lists. Packs that
 // still exist appear again in later reports.
-func (h *Reports) TakeStrays() *meta.DropPacks {
+func (h *Reports) TakeOrphans() *meta.DropPacks {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	seen := make(map[pack.ID]bool)
 	cmd := &meta.DropPacks{}
 	for id, r := range h.last {
-		for _, p := range r.strays {
+		for _, p := range r.orphans {
 			if !seen[p] {
 				seen[p] = true
 				cmd.Packs = append(cmd.Packs, p)
 			}
 		}
-		r.strays = nil
+		r.orphans = nil
 		h.last[id] = r
 	}
 	return cmd
@@ -138,8 +138,8 @@ func (h *Reports) Replace(reports map[string]Report, members []meta.Node) {
 	h.last = next
 }
 
-// heard records which members have answered.
-func (h *Reports) heard(members []meta.Node, answered func(id string) bool, now time.Time) {
+// recordAnswers records which members have answered.
+func (h *Reports) recordAnswers(members []meta.Node, answered func(id string) bool, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	next := make(map[string]time.Time)
@@ -147,20 +147,20 @@ func (h *Reports) heard(members []meta.Node, answered func(id string) bool, now 
 		if answered(m.ID) {
 			continue
 		}
-		since, known := h.silentSince[m.ID]
+		since, known := h.unreachableSince[m.ID]
 		if !known {
 			since = now
 		}
 		next[m.ID] = since
 	}
-	h.silentSince = next
+	h.unreachableSince = next
 }
 
-// silence returns how long a node has been unreachable, or -1 if it is not known to be unreachable.
-func (h *Reports) silence(id string, now time.Time) time.Duration {
+// unreachableFor returns how long a node has been unreachable, or -1 if it is not known to be unreachable.
+func (h *Reports) unreachableFor(id string, now time.Time) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	since, ok := h.silentSince[id]
+	since, ok := h.unreachableSince[id]
 	if !ok {
 		return -1
 	}
@@ -171,7 +171,7 @@ func (h *Reports) silence(id string, now time.Time) time.Duration {
 func (h *Reports) Silent(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_, silent := h.silentSince[id]
+	_, silent := h.unreachableSince[id]
 	return silent
 }
 
@@ -180,7 +180,7 @@ func (h *Reports) Answers(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, known := h.last[id]
-	_, silent := h.silentSince[id]
+	_, silent := h.unreachableSince[id]
 	return known && !silent
 }
 
@@ -200,14 +200,14 @@ func (h *Reports) formatOf(id string) (uint32, bool) {
 	return r.format, ok
 }
 
-// ObjectsSaid applies pick to the ObjectReport of each reachable node. It returns the sorted union of the results, and
+// ReportedObjects applies pick to the ObjectReport of each reachable node. It returns the sorted union of the results, and
 // the individual results by server ID.
-func (h *Reports) ObjectsSaid(pick func(ObjectReport) []uint32) (any []uint32, by map[string][]uint32) {
+func (h *Reports) ReportedObjects(pick func(ObjectReport) []uint32) (any []uint32, by map[string][]uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	by = make(map[string][]uint32, len(h.last))
 	for id, r := range h.last {
-		if _, silent := h.silentSince[id]; silent {
+		if _, silent := h.unreachableSince[id]; silent {
 			continue
 		}
 		by[id] = pick(r.objects)

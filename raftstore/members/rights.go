@@ -32,12 +32,12 @@ type rightsServer struct {
 // Keys implements rpc.RightsServer.
 func (x rightsServer) Keys(ctx context.Context, _ *rpc.KeysRequest) (*rpc.KeysReply, error) {
 	if port.Forwarded(ctx) {
-		return x.reply(x.registrar.own()), nil
+		return x.reply(x.registrar.localKeys()), nil
 	}
 	if err := x.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
-	return x.reply(x.registrar.count(ctx)), nil
+	return x.reply(x.registrar.collectKeys(ctx)), nil
 }
 
 // Revoke implements rpc.RightsServer.
@@ -52,7 +52,7 @@ func (x rightsServer) Revoke(ctx context.Context, r *rpc.RevokeRequest) (*rpc.Ke
 	if err != nil {
 		return nil, err
 	}
-	if err := x.levels.RequireInForce(ctx, LevelLocks); err != nil {
+	if err := x.levels.RequireEnabled(ctx, LevelLocks); err != nil {
 		return nil, err
 	}
 	if b.Role == rights.Node && x.admission.known(b) {
@@ -64,7 +64,7 @@ func (x rightsServer) Revoke(ctx context.Context, r *rpc.RevokeRequest) (*rpc.Ke
 		return nil, err
 	}
 	x.log.Warn("certificates revoked", "of", b, "by", port.Owner(port.Caller(ctx)))
-	return x.reply(census{keys: slices.DeleteFunc(x.registrar.Roster().Keys(), func(k meta.Key) bool { return k.Bearer != b })}), nil
+	return x.reply(keyInventory{keys: slices.DeleteFunc(x.registrar.Roster().Keys(), func(k meta.Key) bool { return k.Bearer != b })}), nil
 }
 
 // bearer resolves the target of a revocation. A name that the cluster has never seen needs an explicit role, because it
@@ -77,7 +77,7 @@ func (x rightsServer) bearer(ctx context.Context, r *rpc.RevokeRequest) (meta.Be
 	if b.Role != "" {
 		return b, fmt.Errorf("%w: role %.64q is none of node, gateway, operator", rpc.ErrBadRequest, b.Role)
 	}
-	keys := x.registrar.count(ctx).keys
+	keys := x.registrar.collectKeys(ctx).keys
 	roles = slices.DeleteFunc(roles, func(role string) bool {
 		b := meta.Bearer{Role: role, Name: b.Name}
 		return !x.admission.known(b) && !slices.ContainsFunc(keys, func(k meta.Key) bool { return k.Bearer == b })
@@ -104,7 +104,7 @@ func (x rightsServer) Grant(ctx context.Context, r *rpc.GrantRequest) (*rpc.Gran
 	if err := x.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	if err := x.levels.RequireInForce(ctx, LevelLocks); err != nil {
+	if err := x.levels.RequireEnabled(ctx, LevelLocks); err != nil {
 		return nil, err
 	}
 	x.registrar.mu.Lock() // otherwise housekeeping could commit an outdated list of owners
@@ -125,7 +125,7 @@ func checkBearer(name string) error {
 	return nil
 }
 
-func (x rightsServer) reply(c census) *rpc.KeysReply {
+func (x rightsServer) reply(c keyInventory) *rpc.KeysReply {
 	r := &rpc.KeysReply{Closed: x.registrar.Roster().Closed(x.raft.Identity().Issuer), Authority: c.authority}
 	for _, k := range c.keys {
 		r.Keys = append(r.Keys, &rpc.Key{Hash: k.Hash[:], Role: k.Role, Name: k.Name, Issued: k.Issued, Standing: k.Standing.String(), Since: k.Since})

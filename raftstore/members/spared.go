@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// sparedTimeout is how long the other replicas get to ingest the committed points before a removal is refused.
-	sparedTimeout = 8 * time.Second
-	sparedDelay   = 100 * time.Millisecond
+	// removableTimeout is how long the other replicas get to ingest the committed points before a removal is refused.
+	removableTimeout = 8 * time.Second
+	removablePoll    = 100 * time.Millisecond
 )
 
-// spared waits until the member called name can be removed safely: for each of its groups, enough other replicas (a
+// awaitRemovable waits until the member called name can be removed safely: for each of its groups, enough other replicas (a
 // quorum, or all that remain) must have verified the current head. Otherwise it returns an error, because after the
 // removal the loss of one more node could lose committed points (G4).
-func (ms *Membership) spared(ctx context.Context, name string) error {
+func (ms *Membership) awaitRemovable(ctx context.Context, name string) error {
 	newest := ms.newestOf(name)
-	for until := time.Now().Add(sparedTimeout); ; {
+	for until := time.Now().Add(removableTimeout); ; {
 		ms.reports.Collect(ms.ctx) // not ctx: canceling it would make all members look unreachable
-		err := ms.lacking(name, newest)
-		if err == nil || time.Now().After(until) || backoff.Sleep(ctx, sparedDelay) != nil {
+		err := ms.checkReplicated(name, newest)
+		if err == nil || time.Now().After(until) || backoff.Sleep(ctx, removablePoll) != nil {
 			return err
 		}
 	}
@@ -47,8 +47,8 @@ func (ms *Membership) newestOf(name string) map[ident.GroupID]uint64 {
 	return newest
 }
 
-// lacking returns an error for the first group that has a point on too few replicas other than the member called name.
-func (ms *Membership) lacking(name string, newest map[ident.GroupID]uint64) (err error) {
+// checkReplicated returns an error for the first group that has a point on too few replicas other than the member called name.
+func (ms *Membership) checkReplicated(name string, newest map[ident.GroupID]uint64) (err error) {
 	ms.raft.Read(func(s *meta.State) {
 		nodes := NodeIDs(s)
 		for _, g := range s.Groups() {
@@ -56,14 +56,14 @@ func (ms *Membership) lacking(name string, newest map[ident.GroupID]uint64) (err
 			if err != nil || !has || !slices.Contains(g.Replicas, name) {
 				continue
 			}
-			err = cmp.Or(ms.lackingOf(g, name, number, nodes), ms.onlyAt(s, g, name))
+			err = cmp.Or(ms.lackingOf(g, name, number, nodes), ms.checkNotSoleHolder(s, g, name))
 		}
 	})
 	return err
 }
 
-// onlyAt returns an error if the member is the only reachable replica that has some older points of the group.
-func (ms *Membership) onlyAt(s *meta.State, g meta.Group, name string) error {
+// checkNotSoleHolder returns an error if the member is the only reachable replica that has some older points of the group.
+func (ms *Membership) checkNotSoleHolder(s *meta.State, g meta.Group, name string) error {
 	n := ms.reports.Stranded(s, g, without(g.Replicas, name))
 	if n == 0 {
 		return nil

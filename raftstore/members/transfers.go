@@ -20,8 +20,8 @@ import (
 // term.
 var errUnanswered = fmt.Errorf("%w: an attempt to pass the lead to it is not answered", rpc.ErrInUse)
 
-// passer is the part of Raft that transfers leadership.
-type passer interface {
+// leadershipTransferer is the part of Raft that transfers leadership.
+type leadershipTransferer interface {
 	CurrentTerm() uint64
 	TransferLead(raft.Server) error
 }
@@ -45,15 +45,15 @@ type transfers struct {
 }
 
 // may reports whether a transfer to the member may be attempted now.
-func (t *transfers) may(r passer, id raft.ServerID) bool {
+func (t *transfers) may(r leadershipTransferer, id raft.ServerID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.term != r.CurrentTerm() || !t.unanswered[id]
 }
 
-// pass makes one attempt to transfer leadership to a member. The transfer may have succeeded even if pass returns an
+// attempt makes one attempt to transfer leadership to a member. The transfer may have succeeded even if pass returns an
 // error.
-func (t *transfers) pass(r passer, to raft.Server) error {
+func (t *transfers) attempt(r leadershipTransferer, to raft.Server) error {
 	term := r.CurrentTerm()
 	if !t.begin(term, to.ID) {
 		return fmt.Errorf("%w (member %s, term %d)", errUnanswered, to.ID, term)
@@ -104,15 +104,15 @@ func (ms *Membership) successor() (raft.Server, error) {
 	return found, nil
 }
 
-// PassLead transfers leadership to another voter, if possible. It tries each unresponsive voter at most once per term.
-func (ms *Membership) PassLead() error {
+// TransferLeadership transfers leadership to another voter, if possible. It tries each unresponsive voter at most once per term.
+func (ms *Membership) TransferLeadership() error {
 	var errs []error
 	for ms.raft.Elected() {
 		to, err := ms.successor()
 		if err != nil {
 			return errors.Join(append(errs, err)...)
 		}
-		if err = ms.transfers.pass(ms.raft, to); err == nil {
+		if err = ms.transfers.attempt(ms.raft, to); err == nil {
 			return nil
 		}
 		errs = append(errs, err)
@@ -154,7 +154,7 @@ func (ms *Membership) transfer(ctx context.Context, name string) (string, error)
 		if err != nil {
 			return "", err
 		}
-		err = ms.transfers.pass(ms.raft, to)
+		err = ms.transfers.attempt(ms.raft, to)
 		if leader := ms.otherLeader(ctx); err == nil && leader != "" && (name == "" || leader == name) {
 			return leader, nil
 		}
@@ -206,9 +206,9 @@ func (ms *Membership) otherLeader(ctx context.Context) string {
 	return ""
 }
 
-// HandOver is like PassLead, but only logs a failure. Each attempt can take up to Raft's election timeout.
-func (ms *Membership) HandOver() {
-	if err := ms.PassLead(); err != nil {
+// TryTransferLeadership is like TransferLeadership, but only logs a failure. Each attempt can take up to Raft's election timeout.
+func (ms *Membership) TryTransferLeadership() {
+	if err := ms.TransferLeadership(); err != nil {
 		ms.log.Info("leadership was not handed over", "err", err)
 	}
 }

@@ -113,12 +113,12 @@ func TestUnansweredTransfer(t *testing.T) {
 	}
 	testenv.Until(t, "an append waits for the silent member", func() bool { return trans.asked.Load() > 0 })
 	var passing transfers
-	if err := passing.pass(bare{r}, to); err == nil {
+	if err := passing.attempt(bare{r}, to); err == nil {
 		t.Fatal("the lead passed to a silent member")
 	}
 	term := r.CurrentTerm()
 	for range 2 {
-		if err := passing.pass(bare{r}, to); r.CurrentTerm() == term && !errors.Is(err, errUnanswered) {
+		if err := passing.attempt(bare{r}, to); r.CurrentTerm() == term && !errors.Is(err, errUnanswered) {
 			t.Fatalf("a second attempt in term %d: %v", term, err)
 		}
 	}

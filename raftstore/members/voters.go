@@ -13,15 +13,15 @@ import (
 // moved, because the node may come back with its data.
 const VoterGoneAfter = 5 * time.Minute
 
-// suffrage is a change to the set of voters.
-type suffrage struct {
+// voterChange is a change to the set of voters.
+type voterChange struct {
 	promote, demote raft.ServerID
 }
 
-// nextSuffrage decides the next change to the voters. Members beyond votersMax are non-voters. If a voter has been
+// nextVoterChange decides the next change to the voters. Members beyond votersMax are non-voters. If a voter has been
 // unreachable for goneAfter and a non-voter is reachable, they swap roles. silent returns how long a member has been
 // unreachable, or -1 if it is reachable.
-func nextSuffrage(members []raft.Server, votersMax int, goneAfter time.Duration, silent func(raft.ServerID) time.Duration) suffrage {
+func nextVoterChange(members []raft.Server, votersMax int, goneAfter time.Duration, silent func(raft.ServerID) time.Duration) voterChange {
 	voters := 0
 	var gone, ready raft.ServerID
 	for _, m := range members {
@@ -38,20 +38,20 @@ func nextSuffrage(members []raft.Server, votersMax int, goneAfter time.Duration,
 	}
 	switch {
 	case ready == "":
-		return suffrage{}
+		return voterChange{}
 	case voters < votersMax:
-		return suffrage{promote: ready}
+		return voterChange{promote: ready}
 	default:
-		return suffrage{demote: gone} // the non-voter is promoted in the next round
+		return voterChange{demote: gone} // the non-voter is promoted in the next round
 	}
 }
 
-// passVotes makes one change to the set of voters, if one is due.
-func (ms *Membership) passVotes() error {
+// adjustVoters makes one change to the set of voters, if one is due.
+func (ms *Membership) adjustVoters() error {
 	now := ms.reports.clock()
 	members := ms.raft.Members()
-	due := nextSuffrage(members, votersMax, ms.opt.VoterGoneAfter, func(id raft.ServerID) time.Duration {
-		return ms.reports.silence(string(id), now)
+	due := nextVoterChange(members, votersMax, ms.opt.VoterGoneAfter, func(id raft.ServerID) time.Duration {
+		return ms.reports.unreachableFor(string(id), now)
 	})
 	for _, m := range members {
 		var f raft.IndexFuture

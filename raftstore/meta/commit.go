@@ -56,10 +56,10 @@ func (m *Commit) makePoint(s *State, c *chain.Commit, whole []byte, by int64) Re
 	}
 	s.Packs.reference(c.Packs)
 	if c.Name != "" {
-		s.described++
+		s.metadataVersion++
 	}
 	if by != g.shiftOf(g.numbers) {
-		s.described++
+		s.metadataVersion++
 		g.dropShifts()
 		g.shifts = append(g.shifts, shift{from: g.numbers + 1, by: by})
 	}

@@ -40,7 +40,7 @@ func (m *DeleteGroup) apply(s *State, _ uint64) Result {
 	delete(s.groups, g.id)
 	delete(s.rules, g.id)
 	delete(s.quotas, g.id)
-	s.described++
+	s.metadataVersion++
 	return r
 }
 

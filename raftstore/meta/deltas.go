@@ -35,7 +35,7 @@ func (m *DeltaCommit) apply(s *State, _ uint64) Result {
 // Next decodes data, which is a full commit or a delta against e, and also returns the commit's canonical encoding. It
 // fails with ErrDelta or rpc.ErrBadRequest.
 func (e Entry) Next(data []byte) (c *chain.Commit, whole []byte, err error) {
-	if whole, err = chain.Expand(data, only(e.Data)); err == nil {
+	if whole, err = chain.Expand(data, singleCommit(e.Data)); err == nil {
 		c, err = chain.DecodeCommit(whole)
 	}
 	switch {
@@ -47,7 +47,7 @@ func (e Entry) Next(data []byte) (c *chain.Commit, whole []byte, err error) {
 	return c, whole, nil
 }
 
-func only(commit string) iter.Seq[[]byte] {
+func singleCommit(commit string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) { yield([]byte(commit)) }
 }
 
@@ -62,24 +62,24 @@ func expand(commit string, before iter.Seq[[]byte]) string {
 	return commit
 }
 
-// whole returns the canonical encoding of the commit of a point in the tree.
-func (ps *Points) whole(s stored) string {
+// fullCommit returns the canonical encoding of the commit of a point in the tree.
+func (ps *Points) fullCommit(s packedPoint) string {
 	return expand(ps.unpack(s).commit, func(yield func([]byte) bool) {
-		ps.tree.Descend(s, func(o stored) bool { return !storedLess(o, s) || yield([]byte(ps.unpack(o).commit)) })
+		ps.tree.Descend(s, func(o packedPoint) bool { return !packedLess(o, s) || yield([]byte(ps.unpack(o).commit)) })
 	})
 }
 
 // after returns the point that follows s in the tree.
-func (ps *Points) after(s stored) (next stored, ok bool) {
-	ps.tree.Ascend(s, func(o stored) bool {
-		next, ok = o, storedLess(s, o)
+func (ps *Points) after(s packedPoint) (next packedPoint, ok bool) {
+	ps.tree.Ascend(s, func(o packedPoint) bool {
+		next, ok = o, packedLess(s, o)
 		return !ok
 	})
 	return next, ok
 }
 
 // setCommit replaces the stored form (full or delta) of a point's commit.
-func (ps *Points) setCommit(s stored, commit string) {
+func (ps *Points) setCommit(s packedPoint, commit string) {
 	p := ps.unpack(s)
 	p.commit = commit
 	next := ps.pack(p)
@@ -90,11 +90,11 @@ func (ps *Points) setCommit(s stored, commit string) {
 }
 
 // insert adds a point to the tree. p.commit must be the full commit.
-func (ps *Points) insert(p point) stored {
-	whole, key := p.commit, stored{timeline: p.timeline, end: p.end}
+func (ps *Points) insert(p point) packedPoint {
+	whole, key := p.commit, packedPoint{timeline: p.timeline, end: p.end}
 	if next, ok := ps.after(key); ok { // out of order, which a damaged store can cause
-		ps.setCommit(next, ps.whole(next))
-	} else if last, ok := ps.tree.Max(); ok && storedLess(last, key) && last.number()/wholeEvery == p.number/wholeEvery {
+		ps.setCommit(next, ps.fullCommit(next))
+	} else if last, ok := ps.tree.Max(); ok && packedLess(last, key) && last.number()/wholeEvery == p.number/wholeEvery {
 		p.commit = string(chain.Delta([]byte(whole), []byte(ps.entry(last).Data)))
 	}
 	s := ps.pack(p)
@@ -105,15 +105,15 @@ func (ps *Points) insert(p point) stored {
 
 // newest caches the full commit of the point inserted last, because every commit and status request reads the head.
 type newest struct {
-	of     stored
+	of     packedPoint
 	commit string
 	digest ident.Digest
 }
 
 // remove deletes a point from the tree. If the next point is a delta, the removed commit is merged into it.
-func (ps *Points) remove(key stored) {
+func (ps *Points) remove(key packedPoint) {
 	s, _ := ps.tree.Delete(key)
 	if next, ok := ps.after(s); ok && next.delta() {
-		ps.setCommit(next, expand(ps.unpack(next).commit, only(ps.unpack(s).commit)))
+		ps.setCommit(next, expand(ps.unpack(next).commit, singleCommit(ps.unpack(s).commit)))
 	}
 }

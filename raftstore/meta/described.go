@@ -6,10 +6,10 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Described returns a State with only the group metadata that cannot be rebuilt from packs: each group's name, owner,
-// retention rule, quota and lock, and the names, pins and times of its points. Remnant needs this metadata to know
+// GroupMetadata returns a State with only the group metadata that cannot be rebuilt from packs: each group's name, owner,
+// retention rule, quota and lock, and the names, pins and times of its points. RecoveryInput needs this metadata to know
 // which points must be kept after a recovery.
-func (s *State) Described() *State {
+func (s *State) GroupMetadata() *State {
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
 	c.upgrade, c.Pins.byID = s.upgrade, cloneMap(s.Pins.byID)
@@ -19,16 +19,16 @@ func (s *State) Described() *State {
 		d := newGroup(id, g.name, g.keepLast, g.replicas)
 		d.term, d.gateway, d.gatewayName = g.term, g.gateway, g.gatewayName
 		d.numbers, d.names = g.numbers, g.names
-		d.origin, d.lock, d.shifts = g.origin, g.lock.anew(), slices.Clip(g.shifts)
+		d.origin, d.lock, d.shifts = g.origin, g.lock.restarted(), slices.Clip(g.shifts)
 		d.owners = g.owners.kept()
 		c.groups[id] = d
 	}
 	return c
 }
 
-// Descriptions counts the changes to the result of Described, ignoring point numbers and terms. The counter is not
+// MetadataVersion counts the changes to the result of GroupMetadata, ignoring point numbers and terms. The counter is not
 // persisted: it restarts with each State.
-func (s *State) Descriptions() uint64 { return s.described }
+func (s *State) MetadataVersion() uint64 { return s.metadataVersion }
 
 // describe chooses, for each group, the State that has seen the highest point number. In a tie, the later entry of
 // noted wins.

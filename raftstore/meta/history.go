@@ -12,8 +12,8 @@ import (
 // History is an immutable view of a group's kept points. It decodes commits on demand, because all of them together may
 // not fit in memory. It is safe for concurrent use, even while the State changes.
 type History struct {
-	group  Points   // only the fields that unpack needs
-	points []stored // includes hidden points, because deltas build on them
+	group  Points        // only the fields that unpack needs
+	points []packedPoint // includes hidden points, because deltas build on them
 }
 
 // History returns a view of the points that are currently kept.
@@ -37,7 +37,7 @@ func (h *History) Numbers() []uint64 {
 
 // Commit returns the commit of the point with the number, or ErrUnknown.
 func (h *History) Commit(number uint64) (*chain.Commit, error) {
-	i, ok := slices.BinarySearchFunc(h.points, number, func(p stored, n uint64) int { return cmp.Compare(p.number(), n) })
+	i, ok := slices.BinarySearchFunc(h.points, number, func(p packedPoint, n uint64) int { return cmp.Compare(p.number(), n) })
 	if !ok || h.points[i].hidden {
 		return nil, fmt.Errorf("%w: point number %d of group %s", rpc.ErrUnknown, number, h.group.id)
 	}

@@ -50,8 +50,8 @@ func (l *lock) code(c *coder) {
 	}
 }
 
-// left returns how long p stays locked.
-func (l *lock) left(p lockedPoint) time.Duration {
+// remaining returns how long p stays locked.
+func (l *lock) remaining(p lockedPoint) time.Duration {
 	days := uint64(l.days)
 	if !p.daily {
 		days = min(days, hourlyDays)
@@ -59,19 +59,19 @@ func (l *lock) left(p lockedPoint) time.Duration {
 	return time.Duration(max(p.since+days*lockDay, l.clock)-l.clock) * time.Second
 }
 
-// leftOf returns how long the point with the given number stays locked, or 0 if it is not locked.
-func (l *lock) leftOf(number uint64) (left time.Duration) {
+// remainingOf returns how long the point with the given number stays locked, or 0 if it is not locked.
+func (l *lock) remainingOf(number uint64) (left time.Duration) {
 	for _, p := range l.points {
 		if p.number == number {
-			left = max(left, l.left(p))
+			left = max(left, l.remaining(p))
 		}
 	}
 	return left
 }
 
-// anew returns a copy of the lock in which every point has its full time left. Metadata saved outside Raft uses this
+// restarted returns a copy of the lock in which every point has its full time left. Metadata saved outside Raft uses this
 // form, so that it does not change with every Tick.
-func (l *lock) anew() lock {
+func (l *lock) restarted() lock {
 	out := lock{days: l.days}
 	for _, p := range l.points {
 		out.points = append(out.points, lockedPoint{number: p.number, daily: p.daily})
@@ -83,22 +83,22 @@ func (l *lock) anew() lock {
 // clock.
 func (s *State) advanceLock(g *group, storedBytes uint64) {
 	l := &g.lock
-	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.left(p) == 0 })
+	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.remaining(p) == 0 })
 	hasHour := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.since/lockHour == l.clock/lockHour })
 	hasDay := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.daily && p.since/lockDay == l.clock/lockDay })
 	if head, ok := g.tree.Max(); ok && !hasHour && g.usable(head) {
 		points = append(points, lockedPoint{number: head.number(), since: l.clock, daily: !hasDay, storedBytes: storedBytes})
 	}
 	if !slices.Equal(points, l.points) {
-		s.described++
+		s.metadataVersion++
 		l.points = points
 	}
 }
 
 // usable reports whether a point has at least one volume whose first sync is complete. One is enough, so that adding a
 // volume does not delay the locking of the others.
-func (ps *Points) usable(p stored) bool {
-	c, err := chain.DecodeCommit([]byte(ps.whole(p)))
+func (ps *Points) usable(p packedPoint) bool {
+	c, err := chain.DecodeCommit([]byte(ps.fullCommit(p)))
 	return err == nil && slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return !v.Partial })
 }
 
@@ -174,7 +174,7 @@ func (m *Tick) apply(s *State, _ uint64) Result {
 }
 
 // LockedFor returns the minimum time for which a point stays locked, or 0 if it is not locked.
-func (ps *Points) LockedFor(number uint64) time.Duration { return ps.lock.leftOf(number) }
+func (ps *Points) LockedFor(number uint64) time.Duration { return ps.lock.remainingOf(number) }
 
 // Locked returns the numbers of the locked points, ascending.
 func (ps *Points) Locked() (numbers []uint64) {

@@ -98,15 +98,15 @@ func TestRemnantKeepsLockPinsAndTimes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	before := snapshotOf(t, c.s.Described())
-	if c.tick(time.Minute, 0); !bytes.Equal(before, snapshotOf(t, c.s.Described())) {
+	before := snapshotOf(t, c.s.GroupMetadata())
+	if c.tick(time.Minute, 0); !bytes.Equal(before, snapshotOf(t, c.s.GroupMetadata())) {
 		t.Error("a minute has changed the notes")
 	}
-	for name, r := range map[string]Remnant{
-		"bucket": {Told: []*State{restored(t, snapshotOf(t, only))}}, "notes": {Noted: []*State{restored(t, before)}}, "raft": {Noted: []*State{c.s}},
+	for name, r := range map[string]RecoveryInput{
+		"bucket": {Manifests: []*State{restored(t, snapshotOf(t, only))}}, "notes": {Saved: []*State{restored(t, before)}}, "raft": {Saved: []*State{c.s}},
 	} {
 		for _, e := range want {
-			r.Points = append(r.Points, LeftPoint{g, e.Number, e.Data})
+			r.Points = append(r.Points, SurvivingPoint{g, e.Number, e.Data})
 		}
 		s, err := r.State()
 		if err != nil {

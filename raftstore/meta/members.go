@@ -69,8 +69,8 @@ func (m *Init) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// MayBe returns the reason why n cannot become or remain a member with this name, ID and address, or nil if it can.
-func (s *State) MayBe(n Node) error {
+// CheckMember returns the reason why n cannot become or remain a member with this name, ID and address, or nil if it can.
+func (s *State) CheckMember(n Node) error {
 	if n.Name == "" || n.ID == "" || n.Address == "" {
 		return refuse(rpc.ErrBadRequest, "node %+v", n).Err
 	}
@@ -93,14 +93,14 @@ func (s *State) MayBe(n Node) error {
 
 func (m *SetNode) apply(s *State, _ uint64) Result {
 	n := m.Node
-	if err := s.MayBe(n); err != nil {
+	if err := s.CheckMember(n); err != nil {
 		return Result{Err: err}
 	}
 	if old, known := s.Members.nodes[n.Name]; known && old.ID != n.ID {
 		s.empty(n.Name)
 	}
 	s.Members.nodes[n.Name] = n
-	return Result{Changed: s.fill()}
+	return Result{Changed: s.adjustPlacement()}
 }
 
 func (m *RemoveNode) apply(s *State, _ uint64) Result {
@@ -114,7 +114,7 @@ func (m *RemoveNode) apply(s *State, _ uint64) Result {
 		return refuse(rpc.ErrInUse, "only %s holds group %s; a node that joins takes it over in time", m.Name, g)
 	}
 	delete(s.Members.nodes, m.Name)
-	return Result{Changed: s.fill()}
+	return Result{Changed: s.adjustPlacement()}
 }
 
 // SetReplicas changes how many replicas a group has when there are enough nodes.
@@ -132,5 +132,5 @@ func (m *SetReplicas) apply(s *State, _ uint64) Result {
 		return refuse(rpc.ErrBadRequest, "cluster %s with %d replicas", s.cluster, m.Replicas)
 	}
 	s.Members.replicas = m.Replicas
-	return Result{Changed: s.fill()}
+	return Result{Changed: s.adjustPlacement()}
 }

@@ -34,15 +34,15 @@ func (h owners) kept() owners {
 	return h
 }
 
-// pass updates the ownership history for a session that is about to be granted, and reports whether it changed. A
+// recordOwner updates the ownership history for a session that is about to be granted, and reports whether it changed. A
 // cutover is recognized by its shape: the owner takes over the group, naming it, under a different gateway ID. A
 // failback has the same shape, but starts from a group for which left is true.
-func (g *group) pass(m *OpenSession) bool {
+func (g *group) recordOwner(m *OpenSession) bool {
 	h, other := &g.owners, g.gatewayName != m.GatewayName
 	if g.gateway.IsZero() || !other && g.gateway == m.Gateway && (m.Takeover || h.cutOver == 0) {
 		return false
 	}
-	cutOver := !other && m.Takeover && m.GroupName != "" && !g.left()
+	cutOver := !other && m.Takeover && m.GroupName != "" && !g.ownerless()
 	if h.cutOver = 0; cutOver {
 		h.cutOver = g.numbers
 	}
@@ -60,7 +60,7 @@ func without(names []string, drop ...string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(drop, n) })
 }
 
-func (g *group) left() bool {
+func (g *group) ownerless() bool {
 	return g.gateway.IsZero() || g.owners.cutOver != 0 && g.owners.cutOver == g.numbers ||
 		g.gateway == chain.FailedOver(g.id) || chain.HandedOver(g.head, g.gateway)
 }
@@ -68,7 +68,7 @@ func (g *group) left() bool {
 // Left reports whether no gateway writes to a group: it was cut over, handed over, failed over, or recovered without its owner.
 func (s *State) Left(id ident.GroupID) bool {
 	g := s.groups[id]
-	return g != nil && g.left()
+	return g != nil && g.ownerless()
 }
 
 // HasOwned reports whether a gateway owns a group, owned it earlier, or was granted access to it.
@@ -122,7 +122,7 @@ func (m *SetOwners) apply(s *State, _ uint64) Result {
 		return refuse(rpc.ErrInUse, "a group is open to at most %d gateways beside its holder; withdraw it from one", MaxFormer)
 	}
 	g.owners = m.owners()
-	s.described++
+	s.metadataVersion++
 	return Result{}
 }
 
@@ -134,8 +134,8 @@ func (g *group) setOwners() *SetOwners {
 	return &SetOwners{Group: g.id, Term: g.term, Founder: g.owners.founder, Former: g.owners.former, CutOver: g.owners.cutOver}
 }
 
-// OwnersToAgree returns the commands that persist the ownership histories that this State has only derived locally.
-func (s *State) OwnersToAgree() (cmds []Command) {
+// UnsavedOwners returns the commands that persist the ownership histories that this State has only derived locally.
+func (s *State) UnsavedOwners() (cmds []Command) {
 	for _, g := range s.groups {
 		if !g.owners.agreed && !g.owners.empty() {
 			cmds = append(cmds, g.setOwners())

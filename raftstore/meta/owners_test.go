@@ -82,7 +82,7 @@ func TestRightsLast(t *testing.T) {
 	if h.reread(h.State).HasOwned(groupID(1), "a") {
 		t.Error("a snapshot has a record that nodes of an earlier build can not read")
 	}
-	h.do(h.OwnersToAgree()[0])
+	h.do(h.UnsavedOwners()[0])
 	h.take("c", 3, "")
 	thief := Bearer{"gateway", "x"}
 	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief, Standing: Revoked}}, Bans: []Ban{{thief, 100}}, Leaked: KeyHash{7}})
@@ -92,8 +92,8 @@ func TestRightsLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	states := map[string]*State{"snapshot": h.State}
-	for name, r := range map[string]Remnant{"notes": {Noted: []*State{h.reread(h.Described())}}, "bucket": {Told: []*State{h.reread(only)}}} {
-		r.Node, r.Points = Node{"n", "n/2", "n:1"}, []LeftPoint{{Group: groupID(1), Number: 1, Commit: string(h.point.Encode())}}
+	for name, r := range map[string]RecoveryInput{"notes": {Saved: []*State{h.reread(h.GroupMetadata())}}, "bucket": {Manifests: []*State{h.reread(only)}}} {
+		r.Node, r.Points = Node{"n", "n/2", "n:1"}, []SurvivingPoint{{Group: groupID(1), Number: 1, Commit: string(h.point.Encode())}}
 		if states[name], err = r.State(); err != nil {
 			t.Fatal(err)
 		}
@@ -122,8 +122,8 @@ func TestRecoveryKeepsACutover(t *testing.T) {
 		}
 		s := h.State
 		for range 2 {
-			r := Remnant{Node: Node{"n", "n/2", "n:1"}, Noted: []*State{h.reread(s.Described())},
-				Points: []LeftPoint{{Group: groupID(1), Number: 1, Commit: string(h.point.Encode())}}}
+			r := RecoveryInput{Node: Node{"n", "n/2", "n:1"}, Saved: []*State{h.reread(s.GroupMetadata())},
+				Points: []SurvivingPoint{{Group: groupID(1), Number: 1, Commit: string(h.point.Encode())}}}
 			var err error
 			if s, err = r.State(); err != nil || s.Left(groupID(1)) != cutOver {
 				t.Fatalf("left is not %v: %v", cutOver, err)

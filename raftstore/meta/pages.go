@@ -14,7 +14,7 @@ import (
 // Back calls f for each kept point, newest first, until f returns false. If before is not 0, only points with lower
 // numbers are visited. The cost is proportional to the number of points visited.
 func (ps *Points) Back(before uint64, f func(Entry) bool) {
-	each := func(p stored) bool { return p.hidden || f(ps.entry(p)) }
+	each := func(p packedPoint) bool { return p.hidden || f(ps.entry(p)) }
 	if before == 0 || before > ps.numbers {
 		ps.tree.Reverse(each)
 		return
@@ -74,7 +74,7 @@ func (ps *Points) Called(called string) (Entry, error) {
 	}
 	if end, err := strconv.ParseUint(called, 10, 64); err == nil {
 		for i := len(ps.timelines) - 1; i >= 0; i-- {
-			if p, ok := ps.tree.Get(stored{timeline: uint32(i), end: ident.Seq(end)}); ok && !p.hidden {
+			if p, ok := ps.tree.Get(packedPoint{timeline: uint32(i), end: ident.Seq(end)}); ok && !p.hidden {
 				return ps.entry(p), nil
 			}
 		}

@@ -58,7 +58,7 @@ func (m *AddPin) apply(s *State, _ uint64) Result {
 	if len(s.Pins.byID) == MaxPins {
 		return refuse(rpc.ErrFull, "%d pins", MaxPins)
 	}
-	s.described++
+	s.metadataVersion++
 	s.Pins.byID[m.Pin.ID] = m.Pin
 	return Result{}
 }
@@ -67,7 +67,7 @@ func (m *RemovePin) apply(s *State, _ uint64) Result {
 	if _, ok := s.Pins.byID[m.ID]; !ok {
 		return refuse(rpc.ErrUnknown, "pin %s", m.ID)
 	}
-	s.described++
+	s.metadataVersion++
 	delete(s.Pins.byID, m.ID)
 	return Result{}
 }

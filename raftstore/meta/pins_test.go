@@ -134,7 +134,7 @@ func TestRuleKeepsWhatItPromises(t *testing.T) {
 			at = at.Add(-time.Duration(rapid.IntRange(1, 2000).Draw(t, "minutes")) * time.Minute)
 			times = append(times, at)
 		}
-		k := r.keeper()
+		k := r.filter()
 		for i, x := range times {
 			want := uint32(i) < r.Last
 			for _, part := range []struct {

@@ -36,10 +36,10 @@ func rank(group ident.GroupID, names []string) []string {
 // GroupCount returns the number of groups.
 func (s *State) GroupCount() int { return len(s.groups) }
 
-// fill adjusts the placement of all groups to the current members and returns the groups that changed. Former members
+// adjustPlacement adjusts the placement of all groups to the current members and returns the groups that changed. Former members
 // are removed at once. Nodes that should hold a group start joining it, or become replicas at once if the group is
 // empty.
-func (s *State) fill() []ident.GroupID {
+func (s *State) adjustPlacement() []ident.GroupID {
 	var changed []ident.GroupID
 	for id, g := range s.groups {
 		gone := func(n string) bool { _, ok := s.Members.nodes[n]; return !ok }
@@ -92,10 +92,10 @@ func (s *State) Promotion(id ident.GroupID, node string) *Assign {
 	return &Assign{Group: id, Before: g.replicas, After: append(slices.Clone(g.replicas), node)}
 }
 
-// Relief returns the command that removes a group's least preferred replica, or nil if the group has no surplus
+// SurplusRemoval returns the command that removes a group's least preferred replica, or nil if the group has no surplus
 // replica. The caller must wait until a quorum of the remaining replicas has verified point Group.Assigned. Later
 // points are on a quorum of them anyway.
-func (s *State) Relief(id ident.GroupID) *Assign {
+func (s *State) SurplusRemoval(id ident.GroupID) *Assign {
 	g := s.groups[id]
 	if g == nil || len(g.replicas) <= int(s.Members.replicas) {
 		return nil

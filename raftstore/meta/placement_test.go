@@ -73,7 +73,7 @@ func TestRebalance(t *testing.T) {
 			if n := len(replicas); n < 3 || n > 4 {
 				t.Fatalf("group %d is on %v", g, replicas)
 			}
-			if relief := c.s.Relief(groupID(g + 1)); relief != nil {
+			if relief := c.s.SurplusRemoval(groupID(g + 1)); relief != nil {
 				if len(joining) > 0 && c.s.Promotion(groupID(g+1), joining[0]) != nil {
 					t.Fatalf("group %d on %v would get a fifth replica", g, replicas)
 				}

@@ -28,7 +28,7 @@ type Points struct {
 	head      ident.Point
 	headTime  int64
 	hidden    int // points in the tree that are deleted but not released
-	tree      *btree.BTreeG[stored]
+	tree      *btree.BTreeG[packedPoint]
 	newest    newest
 	names     map[uint64]string // keyed by point number; copy-on-write
 	lock      lock
@@ -36,7 +36,7 @@ type Points struct {
 }
 
 func newPoints(id ident.GroupID) Points {
-	return Points{id: id, tree: btree.NewBTreeGOptions(storedLess, btree.Options{NoLocks: true})}
+	return Points{id: id, tree: btree.NewBTreeGOptions(packedLess, btree.Options{NoLocks: true})}
 }
 
 // PointsOf returns the points of a group. For an unknown group the result is empty.
@@ -90,10 +90,10 @@ func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
 	return e
 }
 
-func (ps *Points) entry(s stored) Entry {
+func (ps *Points) entry(s packedPoint) Entry {
 	p, n := ps.unpack(s), ps.newest
 	if n.of != s {
-		n.commit = ps.whole(s)
+		n.commit = ps.fullCommit(s)
 		n.digest = sha256.Sum256([]byte(n.commit))
 	}
 	return Entry{
@@ -108,12 +108,12 @@ func (ps *Points) timeline(id ident.Timeline) int {
 }
 
 // find returns the point with the timeline and end of p. It ignores the digest.
-func (ps *Points) find(p ident.Point) (stored, bool) {
+func (ps *Points) find(p ident.Point) (packedPoint, bool) {
 	i := ps.timeline(p.Timeline)
 	if i < 0 {
-		return stored{}, false
+		return packedPoint{}, false
 	}
-	return ps.tree.Get(stored{timeline: uint32(i), end: p.End})
+	return ps.tree.Get(packedPoint{timeline: uint32(i), end: p.End})
 }
 
 // kept returns the point p if it is kept.
@@ -166,7 +166,7 @@ func (ps *Points) Head() Entry {
 // List returns the kept points, oldest first. If limit is not 0, it returns only that many of the newest points.
 func (ps *Points) List(limit int) []Entry {
 	var l []Entry
-	ps.tree.Reverse(func(p stored) bool {
+	ps.tree.Reverse(func(p packedPoint) bool {
 		if !p.hidden {
 			l = append(l, ps.entry(p))
 		}
@@ -180,7 +180,7 @@ func (ps *Points) List(limit int) []Entry {
 // in this order to catch up.
 func (ps *Points) Chain() []Entry {
 	var l []Entry
-	ps.tree.Reverse(func(p stored) bool {
+	ps.tree.Reverse(func(p packedPoint) bool {
 		if p.number() <= ps.released {
 			return false
 		}
@@ -191,8 +191,8 @@ func (ps *Points) Chain() []Entry {
 	return l
 }
 
-// Vacant reports whether there is no point, or the newest has no volume.
-func (ps *Points) Vacant() bool {
+// HasNoVolumes reports whether there is no point, or the newest has no volume.
+func (ps *Points) HasNoVolumes() bool {
 	c, err := ps.Head().Commit()
 	return ps.head.IsZero() || err == nil && len(c.Volumes) == 0
 }

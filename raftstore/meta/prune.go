@@ -13,13 +13,13 @@ func (m *NamePoint) apply(s *State, _ uint64) Result {
 		return Result{Err: err}
 	}
 	g := s.groups[m.Point.Group]
-	if e.Name != "" && m.Name != e.Name && g.lock.leftOf(e.Number) > 0 {
+	if e.Name != "" && m.Name != e.Name && g.lock.remainingOf(e.Number) > 0 {
 		return refuse(rpc.ErrInUse, "point %q is locked, and its name with it", e.Name)
 	}
 	if m.Name != "" && m.Name != e.Name && g.named(m.Name) {
 		return refuse(rpc.ErrExists, "a point of group %s is called %q", g.id, m.Name)
 	}
-	s.described++
+	s.metadataVersion++
 	g.setName(e.Number, m.Name)
 	return Result{}
 }
@@ -50,7 +50,7 @@ func (m *DeletePoints) apply(s *State, _ uint64) Result {
 			return refuse(rpc.ErrInUse, "point %s is kept by %s of %s", p, pin.Note, pin.Owner)
 		}
 	}
-	s.described++
+	s.metadataVersion++
 	var r Result
 	for _, p := range m.Points {
 		g := s.groups[p.Group]
@@ -66,7 +66,7 @@ func (m *DeletePoints) apply(s *State, _ uint64) Result {
 }
 
 // forget deletes a point, or hides it while later ones may have to be decoded against it.
-func (ps *Points) forget(p stored) {
+func (ps *Points) forget(p packedPoint) {
 	if p.number() <= ps.released {
 		ps.remove(p)
 		return
@@ -113,8 +113,8 @@ func (s *State) release(g *group, upTo uint64, r *Result) {
 	if upTo <= g.released || upTo > g.numbers {
 		return
 	}
-	var hidden []stored
-	g.tree.Reverse(func(p stored) bool {
+	var hidden []packedPoint
+	g.tree.Reverse(func(p packedPoint) bool {
 		if p.number() <= g.released {
 			return false
 		}

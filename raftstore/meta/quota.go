@@ -32,7 +32,7 @@ func (m *SetQuota) apply(s *State, _ uint64) Result {
 }
 
 func (s *State) setQuota(id ident.GroupID, bytes uint64) {
-	s.described++
+	s.metadataVersion++
 	delete(s.quotas, id)
 	if bytes > 0 {
 		s.quotas[id] = bytes

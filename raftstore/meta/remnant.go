@@ -21,7 +21,7 @@ func (s *State) Only(id ident.GroupID) (*State, error) {
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
 	c.upgrade, c.roster = s.upgrade, s.roster
 	c.groups[id] = g.clone()
-	c.groups[id].lock = g.lock.anew()
+	c.groups[id].lock = g.lock.restarted()
 	c.takePins(s, id)
 	if r, ok := s.rules[id]; ok {
 		c.rules[id] = r
@@ -54,40 +54,40 @@ func (g *group) staleTerm(term uint64) error {
 	return fmt.Errorf("%w: term is %d, session has %d", rpc.ErrStaleTerm, g.term, term)
 }
 
-// Remnant holds the surviving data of a cluster whose Raft state is lost. It is the input for building a new State.
-type Remnant struct {
-	Cluster  ident.ClusterID
-	Node     Node            // the only member
-	Key      Key             // the key of the node's certificate
-	Bucket   ident.UUID      // zero if there is no bucket
-	Replicas uint32          // replicas per group, once there are enough nodes again
-	KeepLast uint32          // number of unnamed points that new groups keep
-	Told     []*State        // results of Only, at most one per group
-	Noted    []*State        // results of Described, or complete States; each may be newer than Told for a group
-	Points   []LeftPoint     // the points that the node has
-	Objects  map[uint32]bool // numbers of the objects in the bucket that are still needed
+// RecoveryInput holds the surviving data of a cluster whose Raft state is lost. It is the input for building a new State.
+type RecoveryInput struct {
+	Cluster   ident.ClusterID
+	Node      Node             // the only member
+	Key       Key              // the key of the node's certificate
+	Bucket    ident.UUID       // zero if there is no bucket
+	Replicas  uint32           // replicas per group, once there are enough nodes again
+	KeepLast  uint32           // number of unnamed points that new groups keep
+	Manifests []*State         // results of Only, at most one per group
+	Saved     []*State         // results of GroupMetadata, or complete States; each may be newer than Manifests for a group
+	Points    []SurvivingPoint // the points that the node has
+	Objects   map[uint32]bool  // numbers of the objects in the bucket that are still needed
 
 	KeepLastSet bool // KeepLast was set explicitly and overrides the cluster's previous default rule
 }
 
-// LeftPoint is a surviving point whose data is readable.
-type LeftPoint struct {
+// SurvivingPoint is a surviving point whose data is readable.
+type SurvivingPoint struct {
 	Group  ident.GroupID
 	Number uint64
 	Commit string // canonical encoding
 }
 
 // State builds the State of the recovered cluster. Points keep their numbers, and no number is reused. A group whose
-// retention rule is in neither Told nor Noted keeps every point until it is given a rule. Locks restart with their full
+// retention rule is in neither Manifests nor Saved keeps every point until it is given a rule. Locks restart with their full
 // duration. There are no sessions, and no standby disks, because the disks may hold points that were lost.
-func (r *Remnant) State() (*State, error) {
+func (r *RecoveryInput) State() (*State, error) {
 	s := New()
 	s.cluster, s.Members.replicas, s.keepLast = r.Cluster, max(r.Replicas, 1), r.KeepLast
 	s.Members.nodes[r.Node.Name] = r.Node
 	told := map[ident.GroupID]*State{}
 	newest := map[ident.GroupID]uint64{} // per group, the highest point number in any object
 	var objects []Object
-	for _, t := range r.Told {
+	for _, t := range r.Manifests {
 		for id := range t.groups {
 			told[id] = t
 		}
@@ -106,11 +106,11 @@ func (r *Remnant) State() (*State, error) {
 		}
 	}
 	s.Objects.bucket = r.Bucket
-	s.roster = NewestRoster(slices.Concat(r.Told, r.Noted))
+	s.roster = NewestRoster(slices.Concat(r.Manifests, r.Saved))
 	if s.roster.version > 0 && r.Key != (Key{}) { // nodes that join a closed roster accept only keys that it lists
 		s.roster = s.roster.With(&SetKeys{Keys: []Key{r.Key}})
 	}
-	for _, k := range slices.Concat(r.Told, r.Noted) {
+	for _, k := range slices.Concat(r.Manifests, r.Saved) {
 		if k.Level() > s.Level() {
 			s.upgrade = k.upgrade
 		}
@@ -118,15 +118,15 @@ func (r *Remnant) State() (*State, error) {
 	if r.KeepLastSet {
 		s.upgrade.Default = Rule{}
 	}
-	known := describe(told, r.Noted)
-	slices.SortFunc(r.Points, func(a, b LeftPoint) int { return cmp.Compare(a.Number, b.Number) })
+	known := describe(told, r.Saved)
+	slices.SortFunc(r.Points, func(a, b SurvivingPoint) int { return cmp.Compare(a.Number, b.Number) })
 	for _, p := range r.Points {
-		if err := s.left(p, known[p.Group], r); err != nil {
+		if err := s.addSurvivingPoint(p, known[p.Group], r); err != nil {
 			return nil, err
 		}
 	}
 	for _, g := range s.groups {
-		g.finishLeft(known[g.id], newest[g.id])
+		g.finishRecovery(known[g.id], newest[g.id])
 		if k := known[g.id]; k != nil {
 			s.takePins(k, g.id)
 		}
@@ -144,9 +144,9 @@ func NewestRoster(states []*State) (newest Roster) {
 	return newest
 }
 
-// left adds a surviving point to s. Points must be added in ascending order. known holds the metadata of the point's
+// addSurvivingPoint adds a surviving point to s. Points must be added in ascending order. known holds the metadata of the point's
 // group, or is nil.
-func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
+func (s *State) addSurvivingPoint(p SurvivingPoint, known *State, r *RecoveryInput) error {
 	c, err := chain.DecodeCommit([]byte(p.Commit))
 	if err != nil || c.Group != p.Group {
 		return fmt.Errorf("%w: commit of point %d of group %s: %v", rpc.ErrBadRequest, p.Number, p.Group, err)
@@ -158,7 +158,7 @@ func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 		if known != nil {
 			old := known.groups[p.Group]
 			g.name, g.keepLast, g.gateway, g.gatewayName = old.name, old.keepLast, old.gateway, old.gatewayName
-			g.origin, g.lock, g.shifts = old.origin, old.lock.anew(), slices.Clip(old.shifts)
+			g.origin, g.lock, g.shifts = old.origin, old.lock.restarted(), slices.Clip(old.shifts)
 			g.owners = old.owners.kept()
 			g.term += old.term >> generationShift << generationShift
 			if rule, ok := known.rules[p.Group]; ok {
@@ -175,9 +175,9 @@ func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 	return nil
 }
 
-// finishLeft restores the known names of the surviving points, and advances the group's counter so that no point number
+// finishRecovery restores the known names of the surviving points, and advances the group's counter so that no point number
 // is reused. newest is the highest point number in the group's objects.
-func (g *group) finishLeft(known *State, newest uint64) {
+func (g *group) finishRecovery(known *State, newest uint64) {
 	g.assigned = g.numbers
 	if known != nil {
 		old := known.groups[g.id]
@@ -188,7 +188,7 @@ func (g *group) finishLeft(known *State, newest uint64) {
 			}
 		}
 		there := map[uint64]bool{}
-		g.tree.Scan(func(p stored) bool {
+		g.tree.Scan(func(p packedPoint) bool {
 			there[p.number()] = true
 			return true
 		})

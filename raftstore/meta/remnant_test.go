@@ -16,13 +16,13 @@ func TestRemnant(t *testing.T) {
 	c := newCluster(t, 3)
 	g, gw := groupID(1), id(9)
 	c.term[g] = c.must(&OpenSession{Group: g, GroupName: "web", Gateway: gw, GatewayName: "gw"}).Term
-	var all []LeftPoint
+	var all []SurvivingPoint
 	for i := range 5 {
 		rc := c.next(1)
 		if i == 1 {
 			rc.Name = "first"
 		}
-		all = append(all, LeftPoint{Group: g, Number: uint64(i + 1), Commit: string(rc.Encode())})
+		all = append(all, SurvivingPoint{Group: g, Number: uint64(i + 1), Commit: string(rc.Encode())})
 		c.must(c.command(rc))
 	}
 	points := c.s.PointsOf(g).List(0)
@@ -37,8 +37,8 @@ func TestRemnant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := Remnant{Cluster: c.s.Cluster(), Node: Node{Name: "n", ID: "n/1"}, Bucket: id(8), Replicas: 1, Told: []*State{told},
-		Points: []LeftPoint{all[3], all[1], all[2]}, Objects: map[uint32]bool{1: true, 3: true}}
+	r := RecoveryInput{Cluster: c.s.Cluster(), Node: Node{Name: "n", ID: "n/1"}, Bucket: id(8), Replicas: 1, Manifests: []*State{told},
+		Points: []SurvivingPoint{all[3], all[1], all[2]}, Objects: map[uint32]bool{1: true, 3: true}}
 	s, err := r.State()
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestRemnant(t *testing.T) {
 	if err := s.CheckTerm(g, opened.Term-1); !errors.Is(err, rpc.ErrStaleTerm) {
 		t.Errorf("a session of after that was replaced: %v", err)
 	}
-	r.Told = nil
+	r.Manifests = nil
 	if s, err = r.State(); err != nil {
 		t.Fatal(err)
 	}

@@ -188,6 +188,6 @@ func (m *SetKeys) apply(s *State, _ uint64) Result {
 		maps.DeleteFunc(s.Tokens.byHash, func(_ TokenHash, t Token) bool { return t.Issuer == b.String() })
 	}
 	s.roster = next
-	s.described++
+	s.metadataVersion++
 	return Result{}
 }

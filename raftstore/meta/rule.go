@@ -70,7 +70,7 @@ func (m *SetRule) apply(s *State, _ uint64) Result {
 }
 
 func (s *State) setRule(g *group, r Rule) {
-	s.described++
+	s.metadataVersion++
 	g.keepLast, g.origin = r.Last, RuleGiven
 	delete(s.rules, g.id)
 	if r.calendar() {
@@ -107,9 +107,9 @@ type periods struct {
 	begun bool
 }
 
-// takes reports whether a point with time t is kept as the newest in its period. A period that occurs twice because the
+// keeps reports whether a point with time t is kept as the newest in its period. A period that occurs twice because the
 // clock went back counts twice, so that the later points do not displace the earlier ones.
-func (s *periods) takes(t time.Time) bool {
+func (s *periods) keeps(t time.Time) bool {
 	if s.left == 0 {
 		return false
 	}
@@ -121,27 +121,27 @@ func (s *periods) takes(t time.Time) bool {
 	return true
 }
 
-// keeper decides for each point in turn, newest first, whether a rule keeps it.
-type keeper struct {
+// retentionFilter decides for each point in turn, newest first, whether a rule keeps it.
+type retentionFilter struct {
 	last  uint32
 	parts [6]periods
 }
 
-func (r Rule) keeper() *keeper {
-	return &keeper{last: r.Last, parts: [6]periods{
+func (r Rule) filter() *retentionFilter {
+	return &retentionFilter{last: r.Last, parts: [6]periods{
 		{left: r.Minutely, of: minuteOf}, {left: r.Hourly, of: hourOf}, {left: r.Daily, of: dayOf}, {left: r.Weekly, of: weekOf},
 		{left: r.Monthly, of: monthOf}, {left: r.Yearly, of: yearOf},
 	}}
 }
 
-func (k *keeper) keeps(at int64) bool {
+func (k *retentionFilter) keeps(at int64) bool {
 	keep := k.last > 0
 	if keep {
 		k.last--
 	}
 	t := time.Unix(0, at).UTC()
 	for i := range k.parts {
-		if k.parts[i].takes(t) {
+		if k.parts[i].keeps(t) {
 			keep = true
 		}
 	}
@@ -151,7 +151,7 @@ func (k *keeper) keeps(at int64) bool {
 // sealedAt returns the time at which the gateway sealed a point, on the gateway's clock. Retention uses it because,
 // before the first Upgrade, the stored times of points only increase: after a clock that was ahead, all later points
 // fall into the same hour until real time catches up.
-func (ps *Points) sealedAt(s stored) int64 {
+func (ps *Points) sealedAt(s packedPoint) int64 {
 	p := ps.unpack(s)
 	const builds = 1 + 16 + 16 // offset of the byte that is 1 if the commit builds on a point
 	if len(p.commit) > builds && p.commit[builds] == 1 {
@@ -159,7 +159,7 @@ func (ps *Points) sealedAt(s stored) int64 {
 			return at
 		}
 	}
-	if c, err := chain.DecodeCommit([]byte(ps.whole(s))); err == nil {
+	if c, err := chain.DecodeCommit([]byte(ps.fullCommit(s))); err == nil {
 		return c.Time
 	}
 	return p.time
@@ -169,9 +169,9 @@ func (ps *Points) sealedAt(s stored) int64 {
 // not keep.
 func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64) bool) []uint64 {
 	var drop []uint64 // newest first
-	k := r.keeper()
+	k := r.filter()
 	head, _ := ps.tree.Max()
-	ps.tree.Reverse(func(p stored) bool {
+	ps.tree.Reverse(func(p packedPoint) bool {
 		n := p.number()
 		if p.hidden || ps.names[n] != "" {
 			return true
@@ -210,7 +210,7 @@ func (ps *Points) excessByCount(last, limit int, pinned func(number uint64) bool
 	head, _ := ps.tree.Max()
 	over := ps.tree.Len() - ps.hidden - len(ps.names) - last
 	var l []uint64
-	ps.tree.Scan(func(p stored) bool {
+	ps.tree.Scan(func(p packedPoint) bool {
 		if over <= 0 || len(l) == limit {
 			return false
 		}

@@ -18,11 +18,11 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 		s.setRule(g, s.DefaultRule())
 	}
 	if m.GroupName != "" && m.GroupName != g.name {
-		s.described++
+		s.metadataVersion++
 		g.name = m.GroupName
 	}
-	if g.pass(m) || g.gateway != m.Gateway {
-		s.described++
+	if g.recordOwner(m) || g.gateway != m.Gateway {
+		s.metadataVersion++
 	}
 	g.gateway, g.gatewayName = m.Gateway, m.GatewayName
 	g.term++
@@ -39,7 +39,7 @@ func (s *State) Owner(id ident.GroupID) (ident.UUID, string) {
 }
 
 // MayOpen checks that a gateway may open a session: it must expect this cluster, and must own the group or be taking it
-// over. A group that was recovered without an owner (see Remnant) is open to any gateway that continues its history.
+// over. A group that was recovered without an owner (see RecoveryInput) is open to any gateway that continues its history.
 // The errors are ErrForeign, ErrOwned, ErrNoQuorum and ErrBadRequest.
 func (s *State) MayOpen(m *OpenSession) error {
 	if m.Group.IsZero() || m.Gateway.IsZero() {
@@ -61,10 +61,10 @@ func (s *State) MayOpen(m *OpenSession) error {
 	return nil
 }
 
-// Forgot reports whether the State was rolled back to before m's gateway took over the group. That is the case if the
+// RolledBack reports whether the State was rolled back to before m's gateway took over the group. That is the case if the
 // State lists another owner, while m's gateway presents a term that the State has not yet granted, or has granted to
 // that other owner.
-func (s *State) Forgot(m *OpenSession, term uint64) bool {
+func (s *State) RolledBack(m *OpenSession, term uint64) bool {
 	g := s.groups[m.Group]
 	return g != nil && !g.gateway.IsZero() && g.gateway != m.Gateway && term > 0 && term >= g.term
 }
@@ -83,7 +83,7 @@ func (s *State) MayContinue(m *OpenSession, known, sent ident.Point, apart bool,
 		return nil
 	case g != nil && (g.gateway == m.Gateway && term > g.term || (g.gateway == m.Gateway || g.gateway.IsZero()) && g.head.Behind(known)):
 		return nil
-	case g == nil && !known.IsZero() && s.namesake(m) == nil:
+	case g == nil && !known.IsZero() && s.groupWithSameName(m) == nil:
 		return nil
 	case g != nil:
 		return fmt.Errorf("%w: group %s is at %s, the gateway knows %s as committed", rpc.ErrHistory, m.Group, g.head, known)
@@ -92,20 +92,20 @@ func (s *State) MayContinue(m *OpenSession, known, sent ident.Point, apart bool,
 	case apart:
 		return nil
 	}
-	if other := s.namesake(m); other != nil {
+	if other := s.groupWithSameName(m); other != nil {
 		return fmt.Errorf("%w: group %s of gateway %s is at %s, this gateway's folder has a new group %s", rpc.ErrOtherGroup,
 			other.id, other.gatewayName, other.head, m.Group)
 	}
 	return nil
 }
 
-// namesake returns another group that has the same group name and gateway name as m, or nil. If there are several, it
+// groupWithSameName returns another group that has the same group name and gateway name as m, or nil. If there are several, it
 // picks the one with the newest point. Groups whose volumes were all deleted or moved are ignored.
-func (s *State) namesake(m *OpenSession) *group {
+func (s *State) groupWithSameName(m *OpenSession) *group {
 	var found *group
 	for _, g := range s.groups {
 		named := g.name == m.GroupName && g.gatewayName == m.GatewayName && m.GroupName != ""
-		if named && g.id != m.Group && !g.Vacant() && (found == nil || g.headTime > found.headTime) {
+		if named && g.id != m.Group && !g.HasNoVolumes() && (found == nil || g.headTime > found.headTime) {
 			found = g
 		}
 	}

@@ -124,10 +124,10 @@ func (s *State) writeRecords(e *recordWriter) {
 // support.
 func (ps *Points) writePoints(e *recordWriter, deltas bool) {
 	var before string
-	ps.tree.Scan(func(s stored) bool {
+	ps.tree.Scan(func(s packedPoint) bool {
 		p, typ := ps.unpack(s), byte(recordPoint)
 		if !deltas {
-			p.commit = expand(p.commit, only(before))
+			p.commit = expand(p.commit, singleCommit(before))
 			before = p.commit
 		} else if s.delta() {
 			typ = recordDelta
@@ -422,7 +422,7 @@ func (b *builder) point(p point, delta bool) error {
 	packs, err := chain.Packs([]byte(p.commit))
 	if last, ok := b.g.tree.Max(); !delta {
 		_, err = chain.DecodeCommit([]byte(p.commit))
-	} else if !chain.IsDelta(p.commit) || !ok || !storedLess(last, stored{timeline: p.timeline, end: p.end}) {
+	} else if !chain.IsDelta(p.commit) || !ok || !packedLess(last, packedPoint{timeline: p.timeline, end: p.end}) {
 		err = errors.New("no delta, or one against nothing")
 	}
 	if err != nil {

@@ -32,7 +32,7 @@ type State struct {
 	quotas   map[ident.GroupID]uint64 // in bytes; no entry is 0
 	deleted  map[ident.GroupID]string // see deletedGroup
 
-	described uint64 // see Descriptions; not part of a snapshot
+	metadataVersion uint64 // see MetadataVersion; not part of a snapshot
 }
 
 // Result is the outcome of a command. Err is nil if the command was accepted. The other fields are set only by the

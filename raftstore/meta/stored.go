@@ -19,14 +19,14 @@ type point struct {
 	hidden   bool
 }
 
-// stored is the compact in-memory form of a point. A group may have a million of them. The layout of data is:
+// packedPoint is the compact in-memory form of a point. A group may have a million of them. The layout of data is:
 //
 //	uvarint   number
 //	byte      form
 //	svarint   time; in formShort, relative to the commit's time
 //	          formWhole: the commit or delta
 //	          formShort: the commit without its first commitHeadBytes, which follow from group and timeline
-type stored struct {
+type packedPoint struct {
 	end      ident.Seq
 	data     string
 	timeline uint32
@@ -44,7 +44,7 @@ const (
 // version byte, the group, the timeline, the byte 1, and the group and timeline of the previous point.
 const commitHeadBytes = 1 + 16 + 16 + 1 + 16 + 16
 
-func storedLess(a, b stored) bool {
+func packedLess(a, b packedPoint) bool {
 	if a.timeline != b.timeline {
 		return a.timeline < b.timeline
 	}
@@ -63,8 +63,8 @@ func (ps *Points) commitHead(version byte, t uint32) []byte {
 const commitHeadVersion = 1
 
 // pack converts p to its stored form. It uses formWhole if the commit could not be rebuilt from formShort.
-func (ps *Points) pack(p point) stored {
-	s := stored{end: p.end, timeline: p.timeline, hidden: p.hidden}
+func (ps *Points) pack(p point) packedPoint {
+	s := packedPoint{end: p.end, timeline: p.timeline, hidden: p.hidden}
 	form, time, commit := byte(formWhole), p.time, p.commit
 	if at, ok := commitTime(commit); ok && len(commit) < shortBelow && bytes.Equal(ps.commitHead(commitHeadVersion, p.timeline), []byte(commit[:commitHeadBytes])) {
 		form, time, commit = formShort, time-at, commit[commitHeadBytes:]
@@ -74,7 +74,7 @@ func (ps *Points) pack(p point) stored {
 }
 
 // unpack is the reverse of pack.
-func (ps *Points) unpack(s stored) point {
+func (ps *Points) unpack(s packedPoint) point {
 	p, form := s.fields()
 	if form == formShort {
 		p.commit = string(ps.commitHead(commitHeadVersion, s.timeline)) + p.commit
@@ -85,7 +85,7 @@ func (ps *Points) unpack(s stored) point {
 }
 
 // fields parses s.data.
-func (s stored) fields() (p point, form byte) {
+func (s packedPoint) fields() (p point, form byte) {
 	p = point{end: s.end, timeline: s.timeline, hidden: s.hidden}
 	b := []byte(s.data[:min(len(s.data), 2*binary.MaxVarintLen64+1)])
 	number, n := binary.Uvarint(b)
@@ -94,13 +94,13 @@ func (s stored) fields() (p point, form byte) {
 	return p, b[n]
 }
 
-func (s stored) delta() bool {
+func (s packedPoint) delta() bool {
 	p, form := s.fields()
 	return form == formWhole && chain.IsDelta(p.commit)
 }
 
 // number decodes only the point's number.
-func (s stored) number() uint64 {
+func (s packedPoint) number() uint64 {
 	var n uint64
 	for i := 0; ; i++ {
 		c := s.data[i]

@@ -65,7 +65,7 @@ func (s *State) ShiftFor(id ident.GroupID, sealed, sent, now int64) int64 {
 func within(a, b, slack int64) bool { return a >= b-slack && a <= b+slack }
 
 // shift is the Shift of all points from a given number up to the next shift. Packs contain only the gateway's times, so
-// a Remnant needs the shifts to restore each point's time.
+// a RecoveryInput needs the shifts to restore each point's time.
 type shift struct {
 	from uint64
 	by   int64
@@ -95,7 +95,7 @@ func (ps *Points) dropShifts() {
 		return
 	}
 	var used []shift
-	ps.tree.Scan(func(p stored) bool {
+	ps.tree.Scan(func(p packedPoint) bool {
 		if i := ps.shiftIndex(p.number()); i >= 0 {
 			used = append(used, ps.shifts[i])
 		}
@@ -117,7 +117,7 @@ func (s *State) nextTime(g *group, sealed int64) int64 {
 // points are named, it returns the head's time. The result is in Unix nanoseconds, or 0 if there is no point.
 func (ps *Points) Oldest() int64 {
 	at := ps.headTime
-	ps.tree.Scan(func(p stored) bool {
+	ps.tree.Scan(func(p packedPoint) bool {
 		if p.hidden || ps.names[p.number()] != "" {
 			return true
 		}

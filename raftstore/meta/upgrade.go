@@ -29,7 +29,7 @@ func (m *Upgrade) apply(s *State, _ uint64) Result {
 	if m.Level <= s.upgrade.Level {
 		return Result{}
 	}
-	s.described++
+	s.metadataVersion++
 	s.upgrade.Level = m.Level
 	if m.Default.IsZero() {
 		return Result{}

@@ -23,9 +23,9 @@ const (
 	flagEncrypted = 2
 )
 
-// boundTo returns the associated data of an encrypted part, which ensures that the part can be decrypted only under its
+// associatedData returns the associated data of an encrypted part, which ensures that the part can be decrypted only under its
 // own name.
-func boundTo(name string) []byte { return []byte("past " + name) }
+func associatedData(name string) []byte { return []byte("past " + name) }
 
 // encodePart encodes the part with the given name. encrypter may be nil.
 func encodePart(name string, piece []byte, last bool, encrypter *keys.Encrypter) []byte {
@@ -38,7 +38,7 @@ func encodePart(name string, piece []byte, last bool, encrypter *keys.Encrypter)
 		b = append(b, piece...)
 	} else {
 		b[9] |= flagEncrypted
-		b = encrypter.Encrypt(b, piece, boundTo(name))
+		b = encrypter.Encrypt(b, piece, associatedData(name))
 	}
 	binary.LittleEndian.PutUint32(b[12:], partSum(b))
 	return b
@@ -63,7 +63,7 @@ func decodePart(name string, b []byte, ring *keys.Ring) (piece []byte, last bool
 	}
 	piece, last = b[partHeadBytes:], b[9]&flagLast != 0
 	if b[9]&flagEncrypted != 0 {
-		if piece, err = ring.Open(piece, boundTo(name)); err != nil {
+		if piece, err = ring.Open(piece, associatedData(name)); err != nil {
 			return nil, false, fmt.Errorf("%s: %w", name, err)
 		}
 	}

@@ -118,16 +118,16 @@ type stream struct {
 func (w *Writer) stream(kind string) (*stream, error) {
 	s := &stream{w: w, kind: kind}
 	var err error
-	s.z, err = zstd.NewWriter(pieces{s}, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
+	s.z, err = zstd.NewWriter(partWriter{s}, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
 	return s, err
 }
 
-// pieces receives the compressed output of a stream and uploads each full part.
-type pieces struct{ s *stream }
+// partWriter receives the compressed output of a stream and uploads each full part.
+type partWriter struct{ s *stream }
 
-var _ io.Writer = pieces{}
+var _ io.Writer = partWriter{}
 
-func (p pieces) Write(b []byte) (int, error) {
+func (p partWriter) Write(b []byte) (int, error) {
 	s := p.s
 	s.piece = append(s.piece, b...)
 	for len(s.piece) > partBytesMax {

@@ -8,37 +8,37 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// meantPrefix is the prefix of a pseudo-protocol that names the intended Raft server. A Raft client offers it in the
+// targetPrefix is the prefix of a pseudo-protocol that names the intended Raft server. A Raft client offers it in the
 // TLS handshake, followed by the server's UUID, along with the real protocol. Builds that do not know it ignore it.
-const meantPrefix = "weir-raft-to/"
+const targetPrefix = "weir-raft-to/"
 
-// meaning returns the pseudo-protocol to offer when dialing server, or nil if the server's ID has no UUID.
-func meaning(server raft.ServerID) []string {
+// targetProtocols returns the pseudo-protocol to offer when dialing server, or nil if the server's ID has no UUID.
+func targetProtocols(server raft.ServerID) []string {
 	if _, id, ok := strings.Cut(string(server), "/"); ok {
-		return []string{meantPrefix + id}
+		return []string{targetPrefix + id}
 	}
 	return nil
 }
 
-// addressee holds the ID of the Raft server behind a port. It is unset until Raft starts.
-type addressee struct{ id atomic.Pointer[raft.ServerID] }
+// serverID holds the ID of the Raft server behind a port. It is unset until Raft starts.
+type serverID struct{ id atomic.Pointer[raft.ServerID] }
 
-// meant returns an error if the offered protocols name another server. A peer that names no server is accepted.
-func (a *addressee) meant(protocols []string) error {
+// checkTarget returns an error if the offered protocols name another server. A peer that names no server is accepted.
+func (a *serverID) checkTarget(protocols []string) error {
 	for _, p := range protocols {
-		if !strings.HasPrefix(p, meantPrefix) {
+		if !strings.HasPrefix(p, targetPrefix) {
 			continue
 		}
 		id := a.id.Load()
-		if id == nil || meaning(*id)[0] != p {
-			return fmt.Errorf("another server was meant: %s", strings.TrimPrefix(p, meantPrefix))
+		if id == nil || targetProtocols(*id)[0] != p {
+			return fmt.Errorf("another server was meant: %s", strings.TrimPrefix(p, targetPrefix))
 		}
 	}
 	return nil
 }
 
-// AnswerAs sets the ID of the Raft server behind this port.
-func (p *Port) AnswerAs(id raft.ServerID) { p.server.id.Store(&id) }
+// SetServerID sets the ID of the Raft server behind this port.
+func (p *Port) SetServerID(id raft.ServerID) { p.server.id.Store(&id) }
 
 // NodeName is the node name in a server ID.
 func NodeName(m raft.Server) string {
@@ -46,9 +46,9 @@ func NodeName(m raft.Server) string {
 	return name
 }
 
-// meeting splits an address of the form [ID@]HOST:PORT, as returned by a raft.ServerAddressProvider. server is "" if
+// splitTarget splits an address of the form [ID@]HOST:PORT, as returned by a raft.ServerAddressProvider. server is "" if
 // any server may answer.
-func meeting(address raft.ServerAddress) (server raft.ServerID, hostPort string) {
+func splitTarget(address raft.ServerAddress) (server raft.ServerID, hostPort string) {
 	i := strings.LastIndexByte(string(address), '@')
 	if i < 0 {
 		return "", string(address)

@@ -23,8 +23,8 @@ type Change struct {
 	Request    map[string]any // without volume data or secrets; must be encodable as JSON
 }
 
-// NoteDone records a change that has already been made.
-func NoteDone(ctx context.Context, a Audit, c Change) {
+// AuditDone records a change that has already been made.
+func AuditDone(ctx context.Context, a Audit, c Change) {
 	if end, err := a.Begin(ctx, c); err == nil {
 		end(nil)
 	}

@@ -37,11 +37,11 @@ type Port struct {
 	cluster string // this cluster's ID, as it appears in certificates
 	RPC     *Branch
 	Raft    *Branch
-	server  addressee // the Raft server behind this port
-	Join    *Branch   // for machines that join by token; unused if the authority's certificate is unknown
+	server  serverID // the Raft server behind this port
+	Join    *Branch  // for machines that join by token; unused if the authority's certificate is unknown
 	Renew   *Branch
 
-	greeting greeting
+	handshakes handshakes
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -61,11 +61,11 @@ func New(ln net.Listener, conf *tls.Config, cluster string, authority []byte, lo
 	}
 	newcomers := func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, nil }
 	if authority != nil {
-		newcomers = forNewcomers(conf, authority)
+		newcomers = configForEnrollment(conf, authority)
 	}
-	renewals := forRenewals(conf)
+	renewals := configForRenewal(conf)
 	conf.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
-		if err := p.server.meant(h.SupportedProtos); err != nil {
+		if err := p.server.checkTarget(h.SupportedProtos); err != nil {
 			return nil, err
 		}
 		if slices.Equal(h.SupportedProtos, renewals.NextProtos) {
@@ -93,25 +93,25 @@ func (p *Port) accept() {
 			}
 			continue
 		}
-		done := p.greeting.begin(conn)
+		done := p.handshakes.begin(conn)
 		p.wg.Add(1)
 		go func() {
 			defer p.wg.Done()
 			defer done()
-			p.greet(conn)
+			p.handshake(conn)
 		}()
 	}
 }
 
-// greeting tracks the connections that have not been passed to a Branch yet, oldest first.
-type greeting struct {
+// handshakes tracks the connections that have not been passed to a Branch yet, oldest first.
+type handshakes struct {
 	mu    sync.Mutex
 	conns []net.Conn
 }
 
 // begin tracks conn until done is called. If too many handshakes are pending, it closes the oldest connection. A real
 // peer needs only milliseconds, and must not be held up by clients that connect and send nothing.
-func (g *greeting) begin(conn net.Conn) (done func()) {
+func (g *handshakes) begin(conn net.Conn) (done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.conns) == handshakesAtOnce {
@@ -128,7 +128,7 @@ func (g *greeting) begin(conn net.Conn) (done func()) {
 	}
 }
 
-func (p *Port) greet(raw net.Conn) {
+func (p *Port) handshake(raw net.Conn) {
 	ctx, cancel := context.WithTimeout(p.ctx, handshakeTimeout)
 	defer cancel()
 	conn := tls.Server(raw, p.conf)
@@ -184,9 +184,9 @@ func (p *Port) refused(from net.Addr, err error) {
 	p.log.Warn("connection refused", "peer", from, "role", id.Role, "name", id.Name, "err", err)
 }
 
-// forNewcomers returns a GetConfigForClient function that requires no certificate from clients that offer only the join
+// configForEnrollment returns a GetConfigForClient function that requires no certificate from clients that offer only the join
 // protocol. They are sent the authority's certificate after the node's, because they know only its fingerprint.
-func forNewcomers(conf *tls.Config, authority []byte) func(*tls.ClientHelloInfo) (*tls.Config, error) {
+func configForEnrollment(conf *tls.Config, authority []byte) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	open := conf.Clone()
 	open.ClientAuth = tls.NoClientCert
 	open.NextProtos = []string{enroll.Protocol}
@@ -208,9 +208,9 @@ func forNewcomers(conf *tls.Config, authority []byte) func(*tls.ClientHelloInfo)
 	}
 }
 
-// forRenewals returns the variant of conf for the renewal protocol. It verifies a client certificate as of its time of
+// configForRenewal returns the variant of conf for the renewal protocol. It verifies a client certificate as of its time of
 // issue, because a machine that was off for a long time or was restored from a backup has an expired one.
-func forRenewals(conf *tls.Config) *tls.Config {
+func configForRenewal(conf *tls.Config) *tls.Config {
 	c := conf.Clone()
 	c.ClientAuth, c.NextProtos, c.SessionTicketsDisabled = tls.RequireAnyClientCert, []string{enroll.RenewProtocol}, true
 	c.VerifyConnection = func(s tls.ConnectionState) error {

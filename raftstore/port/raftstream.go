@@ -50,8 +50,8 @@ type RaftStream struct {
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
-	made    map[*madeConn]struct{} // nil after Shut
-	blocked map[string]bool        // names of the nodes that must not be contacted; see Block
+	dialed  map[*dialedConn]struct{} // nil after Shut
+	blocked map[string]bool          // names of the nodes that must not be contacted; see Block
 }
 
 var _ raft.StreamLayer = (*RaftStream)(nil)
@@ -70,7 +70,7 @@ func NewRaftStream(b *Branch, conf *tls.Config, advertise string, stallMax time.
 	conf.NextProtos = []string{ProtoRaft}
 	conf.MinVersion = tls.VersionTLS13
 	s := &RaftStream{Branch: b, conf: conf, addr: advertised(advertise), stallMax: stallMax, admit: admit,
-		made: map[*madeConn]struct{}{}, blocked: map[string]bool{}}
+		dialed: map[*dialedConn]struct{}{}, blocked: map[string]bool{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -112,10 +112,10 @@ func (s *RaftStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	if timeout <= 0 {
 		timeout = raftDialTimeout
 	}
-	server, hostPort := meeting(address)
+	server, hostPort := splitTarget(address)
 	name := NodeName(raft.Server{ID: server})
 	conf := s.conf.Clone()
-	conf.NextProtos = append(meaning(server), conf.NextProtos...)
+	conf.NextProtos = append(targetProtocols(server), conf.NextProtos...)
 	conf.VerifyConnection = func(state tls.ConnectionState) error { return expect(state, name) }
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: timeout}, Config: conf}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
@@ -124,11 +124,11 @@ func (s *RaftStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	if err != nil {
 		return nil, err
 	}
-	c := &madeConn{Conn: conn, stream: s, name: name}
+	c := &dialedConn{Conn: conn, stream: s, name: name}
 	s.mu.Lock()
-	open := s.made != nil && !s.blocked[name]
+	open := s.dialed != nil && !s.blocked[name]
 	if open {
-		s.made[c] = struct{}{}
+		s.dialed[c] = struct{}{}
 	}
 	s.mu.Unlock()
 	if !open {
@@ -152,7 +152,7 @@ func (s *RaftStream) Block(name string) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.blocked[name] = true
-	for c := range s.made {
+	for c := range s.dialed {
 		if c.name == name {
 			_ = c.Conn.Close() // its user gets an error and calls Close
 		}
@@ -168,8 +168,8 @@ func (s *RaftStream) Block(name string) (release func()) {
 func (s *RaftStream) Shut() {
 	s.cancel()
 	s.mu.Lock()
-	made := s.made
-	s.made = nil
+	made := s.dialed
+	s.dialed = nil
 	s.mu.Unlock()
 	for c := range made {
 		_ = c.Conn.Close() // the connection's user gets an error
@@ -177,16 +177,16 @@ func (s *RaftStream) Shut() {
 	_ = s.Branch.Close()
 }
 
-// madeConn is a connection that a RaftStream dialed. Closing it removes it from the RaftStream.
-type madeConn struct {
+// dialedConn is a connection that a RaftStream dialed. Closing it removes it from the RaftStream.
+type dialedConn struct {
 	net.Conn
 	stream *RaftStream
 	name   string // the node's name; "" if unknown
 }
 
-func (c *madeConn) Close() error {
+func (c *dialedConn) Close() error {
 	c.stream.mu.Lock()
-	delete(c.stream.made, c)
+	delete(c.stream.dialed, c)
 	c.stream.mu.Unlock()
 	return c.Conn.Close()
 }
@@ -195,20 +195,20 @@ func (c *madeConn) Close() error {
 // it. The peer may be idle indefinitely between requests, but only for stallMax within one.
 type requestConn struct {
 	net.Conn
-	stallMax time.Duration
-	inside   bool // part of a request has been read, and no response written since
+	stallMax  time.Duration
+	inRequest bool // part of a request has been read, and no response written since
 }
 
 func (c *requestConn) Read(p []byte) (int, error) {
 	var until time.Time
-	if c.inside {
+	if c.inRequest {
 		until = time.Now().Add(c.stallMax)
 	}
 	if err := c.SetReadDeadline(until); err != nil {
 		return 0, err
 	}
 	n, err := c.Conn.Read(p)
-	c.inside = c.inside || n > 0
+	c.inRequest = c.inRequest || n > 0
 	if err != nil {
 		_ = c.Conn.Close() // any later data would start in the middle of a request
 	}
@@ -216,6 +216,6 @@ func (c *requestConn) Read(p []byte) (int, error) {
 }
 
 func (c *requestConn) Write(p []byte) (int, error) {
-	c.inside = false
+	c.inRequest = false
 	return c.Conn.Write(p)
 }

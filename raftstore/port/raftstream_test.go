@@ -67,7 +67,7 @@ func testStream(t *testing.T, ca *porttest.CA, name string) *RaftStream {
 	}
 	conf := ca.Issue(rights.Node, name)
 	p := New(ln, conf, ca.Cluster.String(), nil, slog.New(slog.DiscardHandler))
-	p.AnswerAs(raft.ServerID(name + "/" + ca.Cluster.String()))
+	p.SetServerID(raft.ServerID(name + "/" + ca.Cluster.String()))
 	t.Cleanup(func() { _ = p.Close() })
 	s := NewRaftStream(p.Raft, conf, ln.Addr().String(), RaftStallMax, nil)
 	t.Cleanup(s.Shut)

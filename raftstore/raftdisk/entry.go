@@ -30,8 +30,8 @@ func sumOf(l *raft.Log, extensions []byte) uint32 {
 	return crc32c.Update(sum, extensions)
 }
 
-// summed returns a copy of l with its checksum appended.
-func summed(l *raft.Log) *raft.Log {
+// withChecksum returns a copy of l with its checksum appended.
+func withChecksum(l *raft.Log) *raft.Log {
 	s := *l
 	s.Extensions = binary.LittleEndian.AppendUint32(append(make([]byte, 0, len(l.Extensions)+sumBytes), l.Extensions...), sumOf(l, l.Extensions))
 	return &s

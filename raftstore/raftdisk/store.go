@@ -46,7 +46,7 @@ type Store struct {
 	spare *room.Spare
 	mark  *mark
 
-	agreed agreed
+	committed commitIndex
 
 	written atomic.Int64 // upper bound on the write offset in the newest segment
 	size    atomic.Int64 // size of the newest segment, which may have been created with another SegmentBytes
@@ -117,7 +117,7 @@ func Open(opt Options) (*Store, error) {
 	if err := s.openMark(); err != nil {
 		return nil, errors.Join(fmt.Errorf("raft log: %w", err), s.WAL.Close())
 	}
-	if err := s.openAgreed(); err != nil {
+	if err := s.openCommitIndex(); err != nil {
 		return nil, errors.Join(fmt.Errorf("raft log: %w", err), s.WAL.Close(), s.mark.close())
 	}
 	return s, nil
@@ -127,7 +127,7 @@ func Open(opt Options) (*Store, error) {
 func inPlace(name string) bool { return strings.HasSuffix(name, ".wal") || name == metadb.FileName }
 
 // Close closes the store.
-func (s *Store) Close() error { return errors.Join(s.WAL.Close(), s.mark.close(), s.agreed.close()) }
+func (s *Store) Close() error { return errors.Join(s.WAL.Close(), s.mark.close(), s.committed.close()) }
 
 // Begin signals that Raft is running. From then on, a write of the term waits for free space instead of failing.
 func (s *Store) Begin() { s.begun.Store(true) }
@@ -151,7 +151,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	n, stored := int64(0), make([]*raft.Log, len(logs))
 	for i, l := range logs {
 		n += int64(len(l.Data)+len(l.Extensions)) + entryBytes
-		stored[i] = summed(l)
+		stored[i] = withChecksum(l)
 	}
 	if err := s.admit(n); err != nil {
 		return fmt.Errorf("raft log: %d entries are refused: %w", len(logs), err)
@@ -221,8 +221,8 @@ func (s *Store) SetUint64(key []byte, v uint64) error {
 	}
 }
 
-// roomy runs op. If the disk is full, it releases the spare and runs op again.
-func (s *Store) roomy(op func() error) error {
+// retryWithSpare runs op. If the disk is full, it releases the spare and runs op again.
+func (s *Store) retryWithSpare(op func() error) error {
 	err := op()
 	if room.IsFull(err) && s.spare.Release() {
 		s.opt.Logger.Error("the disk is full; Raft's log goes on with what was kept back", "err", err)
@@ -243,7 +243,7 @@ func (f files) ListDir(dir string) ([]string, error) { return f.s.opt.files.List
 // again.
 func (f files) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	var w types.WritableFile
-	err := f.s.roomy(func() (err error) {
+	err := f.s.retryWithSpare(func() (err error) {
 		if w, err = f.s.opt.files.Create(dir, name, size); err != nil && !os.IsExist(err) {
 			_ = f.s.opt.disk.Remove(filepath.Join(dir, name)) // a leftover takes no space and is recreated
 		}
@@ -310,12 +310,12 @@ var _ types.MetaStore = (*table)(nil)
 
 // CommitState implements types.MetaStore.
 func (t *table) CommitState(p types.PersistentState) error {
-	return t.s.roomy(func() error { return t.MetaStore.CommitState(p) })
+	return t.s.retryWithSpare(func() error { return t.MetaStore.CommitState(p) })
 }
 
 // SetStable implements types.MetaStore.
 func (t *table) SetStable(key, value []byte) error {
-	return t.s.roomy(func() error {
+	return t.s.retryWithSpare(func() error {
 		if fault := t.s.opt.Fault; fault != nil {
 			if err := fault(); err != nil {
 				return err

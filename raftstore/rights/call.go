@@ -29,7 +29,7 @@ func (m Method) Allow(s *meta.State, c Call) error {
 	if err := m.Who.Allow(c.Caller); err != nil || c.Caller.Role != Gateway {
 		return err
 	}
-	return m.whose(s, c)
+	return m.gatewayCheck(s, c)
 }
 
 // check tests whether a gateway has the right to the object of its call.

@@ -57,11 +57,11 @@ func mayOpen(s *meta.State, c Call) error {
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
 		return nil // the handler rejects it, and can tell a lost group from a takeover that the cluster forgot
 	case !s.Standby(name):
-		return notTaken(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
+		return takeoverDenied(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
 	case restores(r) && partial(s, g):
 		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), chain.ErrPartial)
 	case !s.Left(g.ID) && c.Gone != g.GatewayName:
-		return &Taken{g.GatewayName, notTaken(r, g, "gateway "+g.GatewayName+" still runs. Stop it, or hand the group over there")}
+		return &Taken{g.GatewayName, takeoverDenied(r, g, "gateway "+g.GatewayName+" still runs. Stop it, or hand the group over there")}
 	}
 	return nil
 }
@@ -70,9 +70,9 @@ func mayOpen(s *meta.State, c Call) error {
 // from the data that it has.
 func restores(r *rpc.OpenSessionRequest) bool { return r.GetReplace() && !r.GetApart() }
 
-// notTaken returns the error for a denied takeover. The type depends on how the gateway should react: rpc.ErrDenied
+// takeoverDenied returns the error for a denied takeover. The type depends on how the gateway should react: rpc.ErrDenied
 // aborts a restore, and rpc.ErrOwned makes a gateway that serves hosts read-only.
-func notTaken(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
+func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 	kind := rpc.ErrOwned
 	if restores(r) {
 		kind = rpc.ErrDenied

@@ -12,10 +12,10 @@ import (
 
 func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
 	first, second := ident.GroupID{UUID: ident.UUID{1}}, ident.GroupID{UUID: ident.UUID{2}}
-	r := meta.Remnant{Node: meta.Node{Name: "n", ID: "n/1", Address: "n:1"}}
+	r := meta.RecoveryInput{Node: meta.Node{Name: "n", ID: "n/1", Address: "n:1"}}
 	for _, g := range []ident.GroupID{first, second} {
 		c := chain.Commit{Group: g, Timeline: ident.Timeline(g), First: 1, End: 1}
-		r.Points = append(r.Points, meta.LeftPoint{Group: g, Number: 1, Commit: string(c.Encode())})
+		r.Points = append(r.Points, meta.SurvivingPoint{Group: g, Number: 1, Commit: string(c.Encode())})
 	}
 	s, err := r.State()
 	if err == nil {

@@ -58,9 +58,9 @@ const (
 
 // Method is the access rule for a gRPC method.
 type Method struct {
-	Who   Roles
-	whose check // additional check for gateways
-	Audit Audit
+	Who          Roles
+	gatewayCheck check // additional check for gateways
+	Audit        Audit
 }
 
 // Methods holds the access rule for every gRPC method of the port, keyed by service and name. Replies that cover

@@ -20,9 +20,9 @@ const (
 // FS is a file system whose operations wait for free space instead of failing with ENOSPC. It is safe for concurrent
 // use.
 type FS struct {
-	inner vfs.FS
-	spare *Spare
-	told  func(full bool) // called serially when the FS becomes full or stops being full
+	inner  vfs.FS
+	spare  *Spare
+	notify func(full bool) // called serially when the FS becomes full or stops being full
 
 	// gate is read-locked by operations that modify the disk, and write-locked to freeze the FS.
 	gate sync.RWMutex
@@ -43,15 +43,15 @@ var _ vfs.FS = (*FS)(nil)
 // the FS becomes full or stops being full, and must not use the FS. The FS starts as if Leave had been called. Call
 // Stay to make operations wait.
 func NewFS(inner vfs.FS, spare *Spare, told func(full bool)) *FS {
-	f := &FS{inner: inner, spare: spare, told: told}
+	f := &FS{inner: inner, spare: spare, notify: told}
 	if told == nil {
-		f.told = func(bool) {}
+		f.notify = func(bool) {}
 	}
 	f.mu.left = make(chan struct{})
 	f.Leave()
 	if !spare.Held() {
 		f.mu.full = true
-		f.told(true)
+		f.notify(true)
 	}
 	return f
 }
@@ -71,7 +71,7 @@ func (f *FS) Check() error {
 		return err
 	}
 	f.mu.full = false
-	f.told(false)
+	f.notify(false)
 	return nil
 }
 
@@ -124,16 +124,16 @@ func (f *FS) do(op func() error) (bool, error) {
 		if !IsFull(err) {
 			return true, err
 		}
-		f.makeRoom(wait)
+		f.awaitSpace(wait)
 	}
 }
 
-// makeRoom releases the spare if it is held. Otherwise it sleeps for wait or, after Leave, freezes the FS.
-func (f *FS) makeRoom(wait time.Duration) {
+// awaitSpace releases the spare if it is held. Otherwise it sleeps for wait or, after Leave, freezes the FS.
+func (f *FS) awaitSpace(wait time.Duration) {
 	f.mu.Lock()
 	if !f.mu.full {
 		f.mu.full = true
-		f.told(true)
+		f.notify(true)
 	}
 	if f.spare.Release() {
 		f.mu.Unlock()
@@ -184,9 +184,9 @@ func (f *FS) open(op func() (vfs.File, error)) (vfs.File, error) {
 	case err != nil:
 		return nil, err
 	case !done:
-		return nowhere{}, nil
+		return discardFile{}, nil
 	}
-	return &gated{f, file}, nil
+	return &waitingFile{f, file}, nil
 }
 
 // Create implements vfs.FS.

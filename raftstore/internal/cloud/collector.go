@@ -93,7 +93,7 @@ func contains(l []uint32, no uint32) bool {
 // unanimous returns the objects that satisfy fits and that every node following their group has listed in a recent report.
 // pick selects the list.
 func (k *Collector) unanimous(s *meta.State, pick func(members.ObjectReport) []uint32, fits func(meta.Object) bool) []meta.Object {
-	any, by := k.reports.ObjectsSaid(pick)
+	any, by := k.reports.ReportedObjects(pick)
 	var out []meta.Object
 	for _, no := range any {
 		o, ok := s.Objects.Numbered(no)
@@ -122,7 +122,7 @@ func (k *Collector) MarkObjects() []meta.Command {
 		for _, o := range k.unanimous(s, dead, func(o meta.Object) bool { return !o.Condemned }) {
 			condemn.Numbers = append(condemn.Numbers, o.Number)
 		}
-		needed, _ := k.reports.ObjectsSaid(func(r members.ObjectReport) []uint32 { return r.Needed })
+		needed, _ := k.reports.ReportedObjects(func(r members.ObjectReport) []uint32 { return r.Needed })
 		for _, no := range needed {
 			if o, ok := s.Objects.Numbered(no); ok && o.Condemned && !s.Deleted(o.Group) {
 				spare.Numbers = append(spare.Numbers, no)

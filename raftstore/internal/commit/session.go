@@ -128,7 +128,7 @@ func (s *SessionService) CheckHistory(cmd *meta.OpenSession, r *rpc.OpenSessionR
 		if _, unknown := st.Group(cmd.Group); err == nil && unknown != nil {
 			err = checkGroupLimit(st, cmd.GatewayName)
 		}
-		if errors.Is(err, rpc.ErrOwned) && st.Forgot(cmd, r.GetTerm()) {
+		if errors.Is(err, rpc.ErrOwned) && st.RolledBack(cmd, r.GetTerm()) {
 			err = fmt.Errorf("%w: this gateway had session %d; now %v", rpc.ErrForgotten, r.GetTerm(), err)
 		}
 	})
@@ -176,7 +176,7 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.levels.RequireInForce(ctx, meta.LevelDeltas); err != nil {
+	if err := s.levels.RequireEnabled(ctx, meta.LevelDeltas); err != nil {
 		return nil, err
 	}
 	defer s.LockGroup(id)()
@@ -186,7 +186,7 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	s.raft.Read(func(st *meta.State) {
 		g, _ = st.Group(id) // Check reports an unknown group
 		cmd.Term = g.Term
-		deleted, served, err = st.Deleted(id), !st.Left(id) && !st.PointsOf(id).Vacant(), cmd.Check(st)
+		deleted, served, err = st.Deleted(id), !st.Left(id) && !st.PointsOf(id).HasNoVolumes(), cmd.Check(st)
 	})
 	if deleted {
 		return &rpc.DeleteGroupReply{}, nil

@@ -28,7 +28,7 @@ func (g *Gate) audited(ctx context.Context, method string, when rights.Audit, c 
 	case rights.WhenChanged:
 		reply, err := handle(ctx, c.Request)
 		if err == nil && reply.(interface{ GetChanged() bool }).GetChanged() {
-			port.NoteDone(g.ctx, g.audit, g.change(ctx, method, c))
+			port.AuditDone(g.ctx, g.audit, g.change(ctx, method, c))
 		}
 		return reply, err
 	case rights.AtLeader:

@@ -66,7 +66,7 @@ func (h *Housekeeper) Run(ctx context.Context) {
 	defer h.objects.Start(ctx)()
 	locks, walks := &lockClock{}, retentionScans{}
 	for backoff.Sleep(ctx, RoundInterval) == nil {
-		h.membership.Tend(ctx)
+		h.membership.Maintain(ctx)
 		if err := h.prune(ctx, walks); err != nil {
 			h.log.Info("housekeeping", "err", err)
 		}
@@ -75,7 +75,7 @@ func (h *Housekeeper) Run(ctx context.Context) {
 		})
 		cmds = append(cmds, h.moves()...)
 		cmds = append(cmds, h.objects.MarkObjects()...)
-		if drop := h.reports.TakeStrays(); len(drop.Packs) > 0 {
+		if drop := h.reports.TakeOrphans(); len(drop.Packs) > 0 {
 			cmds = append(cmds, drop)
 		}
 		for _, cmd := range cmds {
@@ -124,7 +124,7 @@ func (h *Housekeeper) moves() []meta.Command {
 }
 
 func (h *Housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string) *meta.Assign {
-	if p := s.Relief(g.ID); p != nil {
+	if p := s.SurplusRemoval(g.ID); p != nil {
 		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Assigned || h.reports.Stranded(s, g, p.After) > 0 {
 			return nil
 		}

@@ -52,7 +52,7 @@ type groupVersion struct{ number, descriptions uint64 }
 // excess returns meta.State.Excess if the group's scan is due or its rule has changed, and nil otherwise. An idle group is
 // never due.
 func (t retentionScans) excess(s *meta.State, g meta.Group, limit int, inUse func(uint64) bool) []uint64 {
-	rule, now := s.RuleOf(g.ID), groupVersion{g.Number, s.Descriptions()}
+	rule, now := s.RuleOf(g.ID), groupVersion{g.Number, s.MetadataVersion()}
 	if r := t[g.ID]; r.rule == rule && (r.rounds > 0 || r.idle == now) {
 		t[g.ID] = nextScan{rule, max(r.rounds-1, 0), r.idle}
 		return nil

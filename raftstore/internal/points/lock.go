@@ -53,7 +53,7 @@ func (s *LockService) SetLock(ctx context.Context, r *rpc.SetLockRequest) (*rpc.
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.levels.RequireInForce(ctx, members.LevelLocks); err != nil {
+	if err := s.levels.RequireEnabled(ctx, members.LevelLocks); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()

@@ -100,7 +100,7 @@ func (s *PointService) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc
 	cmd := meta.SetRule{Group: group, Rule: toRetention(r.GetRule())}
 	if cmd.Rule.Minutely == 0 {
 		_, err = s.raft.Propose(&cmd)
-	} else if err = s.levels.RequireInForce(ctx, members.LevelLocks); err == nil {
+	} else if err = s.levels.RequireEnabled(ctx, members.LevelLocks); err == nil {
 		_, err = s.raft.Propose(&meta.SetMinuteRule{SetRule: cmd})
 	}
 	return &rpc.SetRuleReply{}, err

@@ -66,7 +66,7 @@ func (r *Source) RebuildIndex(ctx context.Context, again bool, report func(done,
 
 // State builds the State of the recovered cluster from the points in the rebuilt index. It also gives the bucket a new
 // identity.
-func (r *Source) State(ctx context.Context, left *meta.Remnant) (*meta.State, error) {
+func (r *Source) State(ctx context.Context, left *meta.RecoveryInput) (*meta.State, error) {
 	left.Objects = map[uint32]bool{}
 	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: r.opt.Logger})
 	if err != nil {
@@ -82,7 +82,7 @@ func (r *Source) State(ctx context.Context, left *meta.Remnant) (*meta.State, er
 		return nil, err
 	}
 	if r.manifests != nil {
-		left.Told, left.Bucket = r.manifests.states, ident.NewUUID()
+		left.Manifests, left.Bucket = r.manifests.states, ident.NewUUID()
 		// From here on, any node of the old cluster that is still running finds that the bucket is not its own.
 		if err := r.manifests.bucket.Rename(ctx, left.Bucket); err != nil {
 			return nil, err
@@ -91,14 +91,14 @@ func (r *Source) State(ctx context.Context, left *meta.Remnant) (*meta.State, er
 	return left.State()
 }
 
-func survivingPoints(db *index.DB) ([]meta.LeftPoint, error) {
+func survivingPoints(db *index.DB) ([]meta.SurvivingPoint, error) {
 	groups, err := db.Points.Groups()
-	var out []meta.LeftPoint
+	var out []meta.SurvivingPoint
 	for _, g := range groups {
 		err = errors.Join(err, db.Points.Numbers(g, func(number uint64, _ bool) error {
 			p, err := db.Points.Point(g, number)
 			if err == nil {
-				out = append(out, meta.LeftPoint{Group: g, Number: number, Commit: string(p.Commit)})
+				out = append(out, meta.SurvivingPoint{Group: g, Number: number, Commit: string(p.Commit)})
 			}
 			return err
 		}))

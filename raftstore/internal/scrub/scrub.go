@@ -109,7 +109,7 @@ func singleResult(node meta.Node, reply *rpc.ScrubReply, err error) *rpc.NodeScr
 	return &rpc.NodeScrub{Node: node.Name, Error: fmt.Sprintf("can not be asked: %v", err)}
 }
 
-// scrubNode scrubs one node of the cluster; one that can not be reached is reported as such.
+// scrubNode scrubs one node of the cluster. If the node is unreachable, the result holds the error.
 func (s *Service) scrubNode(ctx context.Context, node meta.Node, r *rpc.ScrubRequest) *rpc.NodeScrub {
 	if node.ID == s.raft.ID() {
 		return s.scrub(ctx, int64(r.GetBytesPerSecond()))

@@ -122,7 +122,7 @@ func (s *DiskService) MoveDisks(ctx context.Context, r *rpc.MoveDisksRequest) (*
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	err := s.levels.RequireInForce(ctx, meta.LevelDeltas)
+	err := s.levels.RequireEnabled(ctx, meta.LevelDeltas)
 	if err == nil && !r.GetCheck() {
 		_, err = s.raft.Propose(&meta.MoveDisks{Volume: ident.VolumeID{UUID: volume}, From: from, To: to})
 	}

@@ -173,7 +173,7 @@ func (rp *Reporter) orphanPacks() []pack.ID {
 	var old []pack.ID
 	have := rp.store.Packs.List()
 	rp.raft.Read(func(st *meta.State) {
-		old = rp.orphans.find(have, st.Packs.Referenced, time.Now(), cmp.Or(rp.opt.OrphanAge, packOrphanAge), members.StraysPerReport)
+		old = rp.orphans.find(have, st.Packs.Referenced, time.Now(), cmp.Or(rp.opt.OrphanAge, packOrphanAge), members.OrphansPerReport)
 	})
 	return old
 }

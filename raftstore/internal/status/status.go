@@ -52,7 +52,7 @@ func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.Status
 	}
 	recordGatewayCall(s.contacts, port.Caller(ctx), r)
 	st, err := s.Describe(ctx, port.Caller(ctx).Key.Bearer, r)
-	if s.raft.Reunion.Removed() {
+	if s.raft.Discovery.Removed() {
 		return nil, s.raft.NotLeader() // a removed node would describe an outdated cluster without a majority
 	}
 	return st, err
@@ -181,9 +181,9 @@ func recordGatewayCall(book *contact.Book, who port.Identity, r *rpc.StatusReque
 	switch {
 	case who.Role != rights.Gateway:
 	case r.GetGateway() == nil:
-		book.Hear(who.Name, nil)
+		book.Record(who.Name, nil)
 	default:
-		book.Hear(who.Name, members.ToGatewayReport(r.GetGateway(), r.GetGateway().GetMore()))
+		book.Record(who.Name, members.ToGatewayReport(r.GetGateway(), r.GetGateway().GetMore()))
 	}
 }
 
