@@ -1,0 +1,198 @@
+package image
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/appliance/machine/console"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/appliance/machine/welcome"
+)
+
+const (
+	// diskWait is how long the boot waits for a seed or a data disk. diskQuiet is how long the set of disks must be stable before one
+	// counts as the only empty disk.
+	diskWait, diskQuiet = 10 * time.Second, time.Second
+	// bootDir is where the boot partition is mounted.
+	bootDir = "/boot/weir"
+	// A version on trial passes if its services are up in trialChecks consecutive checks within trialTime.
+	trialTime, trialChecks, trialEvery = 10 * time.Minute, 3, 3 * time.Second
+)
+
+// Command returns weir appliance.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "appliance", Short: "What the appliance's image does: set-up, console, updates",
+		Long: "What the appliance's image does at its start and at its console. For the image only."}
+	add := func(use, short, long string, args cobra.PositionalArgs, run func(ctx context.Context, c *cobra.Command, args []string) error) {
+		c.AddCommand(&cobra.Command{Use: use, Short: short, Long: long, Args: args,
+			RunE: func(c *cobra.Command, args []string) error { return run(c.Context(), c, args) }})
+	}
+	add("setup", "Take the data disk and the settings", "Reads a NoCloud seed, mounts the disk labelled weir-data below /var/lib/weir (formats one that is empty if the seed\n"+
+		"agrees), and leaves the settings where the services of the roles find them.", cobra.NoArgs, setUp)
+	add("welcome", "Ask by browser what the appliance shall be", "Serves the page of the first set-up at port 8480, and prints its address.", cobra.NoArgs, welcomePage)
+	add("console", "Talk to the person at the console", "Shows addresses and state on standard output, and does what is typed.", cobra.NoArgs, serveConsole)
+	add("confirm", "Keep the version on trial once its services are up", "Waits until the services are up, and makes the version that runs the current one. Restarts the machine, with the\n"+
+		"version before, if they are not up within ten minutes.", cobra.NoArgs, confirmVersion)
+	add("rollback", "Go back to the version before", "Makes the version before the current one; it runs after the next start.", cobra.NoArgs, rollBack)
+	c.AddCommand(updateCommand(), keyCommand(), signCommand())
+	return c
+}
+
+func logger(c *cobra.Command) func(format string, args ...any) {
+	return func(format string, args ...any) { fmt.Fprintf(c.OutOrStdout(), "weir: "+format+"\n", args...) }
+}
+
+func thisMachine(c *cobra.Command) *firstboot.Machine {
+	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: firstboot.RunProgram, Own: ownedBy("weir"), Say: logger(c),
+		Memory: &slots.Boot{Dir: bootDir, Run: firstboot.RunProgram}, Wait: diskWait, Quiet: diskQuiet}
+}
+
+func bootPartition() (*slots.Boot, error) {
+	b, err := os.ReadFile("/proc/cmdline")
+	return &slots.Boot{Dir: bootDir, Cmdline: string(b), Keys: updateKeys, Run: firstboot.RunProgram}, err
+}
+
+func setUp(ctx context.Context, c *cobra.Command, _ []string) error {
+	roles, err := thisMachine(c).SetupOrAsk(ctx)
+	if len(roles) > 0 {
+		logger(c)("set up as %s", strings.Join(roles, " and ")) // the roles' services start by themselves after this one
+	}
+	return err
+}
+
+// roleUnits returns the systemd units of the configured roles.
+func roleUnits() []string {
+	var out []string
+	for _, r := range firstboot.Roles {
+		if _, err := os.Stat(filepath.Join("/etc/weir", r+".yaml")); err == nil {
+			out = append(out, "weir-"+r+".service")
+		}
+	}
+	return out
+}
+
+func confirmVersion(ctx context.Context, c *cobra.Command, _ []string) error {
+	b, err := bootPartition()
+	if err != nil {
+		return err
+	}
+	trial, cancel := context.WithTimeout(ctx, trialTime)
+	defer cancel()
+	if err := b.Trial(trial, append([]string{"weir-setup.service"}, roleUnits()...), trialChecks, trialEvery); err != nil {
+		logger(c)("%v; the version before is started again", err)
+		return firstboot.RunProgram(ctx, "systemctl", "reboot")
+	}
+	logger(c)("version %s has come up and is the current one", b.Running())
+	return nil
+}
+
+func rollBack(ctx context.Context, c *cobra.Command, _ []string) error {
+	b, err := bootPartition()
+	if err != nil {
+		return err
+	}
+	to, err := b.Back(ctx)
+	if err == nil {
+		logger(c)("version %s runs after the next start", to)
+	}
+	return err
+}
+
+// ownedBy returns a function that makes the named user the owner of a file.
+func ownedBy(name string) func(string) error {
+	return func(path string) error {
+		u, err := user.Lookup(name)
+		if err != nil {
+			return err
+		}
+		uid, uerr := strconv.Atoi(u.Uid)
+		gid, gerr := strconv.Atoi(u.Gid)
+		if uerr != nil || gerr != nil {
+			return fmt.Errorf("user %s has ID %s:%s", name, u.Uid, u.Gid)
+		}
+		return os.Chown(path, uid, gid)
+	}
+}
+
+// setupLinkPath is the file in which the setup page stores its address for the console.
+const setupLinkPath = "/run/weir/welcome"
+
+// welcomePage serves the first set-up until it is done, then starts the roles.
+func welcomePage(ctx context.Context, c *cobra.Command, _ []string) error {
+	m := thisMachine(c)
+	link := func(lines []string) error {
+		for _, l := range lines {
+			logger(c)("%s", l)
+		}
+		return os.WriteFile(setupLinkPath, []byte(strings.Join(lines, "\n")), 0o600)
+	}
+	roles, err := welcome.Serve(ctx, m, ":8480", "/run/weir/web", addresses, link)
+	if err = errors.Join(err, os.Remove(setupLinkPath)); err != nil || len(roles) == 0 {
+		return err
+	}
+	return m.Start(ctx, roles)
+}
+
+// addresses returns this machine's global unicast addresses.
+func addresses() []string {
+	all, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil
+	}
+	var out []string
+	for _, a := range all {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			out = append(out, n.IP.String())
+		}
+	}
+	return out
+}
+
+// serveConsole runs the console on the current terminal. On a serial port that does not exist, it exits without an error.
+func serveConsole(ctx context.Context, c *cobra.Command, _ []string) error {
+	if _, err := unix.IoctlGetTermios(int(os.Stdin.Fd()), unix.TCGETS); err != nil {
+		return nil
+	}
+	b, err := bootPartition()
+	if err != nil {
+		return err
+	}
+	m := thisMachine(c)
+	return (&console.Console{In: os.Stdin, Out: os.Stdout, Machine: m, Versions: b, Status: statusLines,
+		Update: func() (io.ReadCloser, error) { return updateFile(m) }, Run: firstboot.RunProgram}).Serve(ctx)
+}
+
+// statusLines returns the machine's status for the console.
+func statusLines() []string {
+	name, err := os.Hostname()
+	if err != nil {
+		name = err.Error()
+	}
+	out := []string{fmt.Sprintf("%s, address %s", name, strings.Join(addresses(), " "))}
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	for _, u := range roleUnits() {
+		state := "is up"
+		if err := firstboot.RunProgram(ctx, "systemctl", "is-active", u); err != nil {
+			state = "is not up: " + err.Error()
+		}
+		out = append(out, u+" "+state)
+	}
+	if b, err := os.ReadFile(setupLinkPath); err == nil {
+		out = append(out, strings.Split(string(b), "\n")...)
+	}
+	return out
+}

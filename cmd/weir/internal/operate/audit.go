@@ -1,0 +1,110 @@
+package operate
+
+import (
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// AuditCommand returns weir audit.
+func AuditCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var who, action, target string
+	var since time.Duration
+	var failed bool
+	limit := 50
+	c := &cobra.Command{Use: "audit", Short: "Who changed what, from where; the newest first", Args: cobra.NoArgs,
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.AuditEntry, error) {
+			q := url.Values{}
+			for name, v := range map[string]string{"who": who, "action": action, "target": target} {
+				if v != "" {
+					q.Set(name, v)
+				}
+			}
+			if since > 0 {
+				q.Set("since", time.Now().Add(-since).UTC().Format(time.RFC3339))
+			}
+			if failed {
+				q.Set("failed", strconv.FormatBool(failed))
+			}
+			return d.Audit(c.Context(), q, limit)
+		}, showAudit)}
+	r.AddFlags(c)
+	cli.AddWatch(c)
+	p := c.Flags()
+	p.StringVar(&who, "who", "", "only of this user or token")
+	p.StringVar(&action, "action", "", "only this operation, for example createVolume")
+	p.StringVar(&target, "target", "", "only where the path contains this")
+	p.DurationVar(&since, "since", 0, "only of the last so long, for example 24h")
+	p.BoolVar(&failed, "failed", false, "only what was refused or failed, or has no outcome")
+	p.IntVar(&limit, "limit", limit, "how many")
+	return c
+}
+
+func showAudit(p *output.Printer, list []api.AuditEntry) {
+	if len(list) == 0 {
+		p.Line("nothing")
+		return
+	}
+	p.Row("NUMBER", "TIME", "WHO", "FROM", "WHAT", "TARGET", "OUTCOME")
+	for _, e := range list {
+		outcome := strconv.Itoa(e.Status)
+		switch {
+		case e.Status == 0:
+			outcome = "not known: the daemon ended"
+		case e.Problem != "":
+			outcome += " " + e.Problem
+		}
+		p.Row(e.Seq, output.Time(e.Time), e.Who, e.From, e.Action, e.Target, outcome)
+	}
+}
+
+// EventsCommand returns weir events.
+func EventsCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var group string
+	c := &cobra.Command{
+		Use:   "events",
+		Short: "Follow what happens, until interrupted",
+		Args:  cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			d, err := r.Connect()
+			if err != nil {
+				return err
+			}
+			defer d.Close()
+			if group != "" {
+				g, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
+				if err != nil {
+					return err
+				}
+				group = g.Name
+			}
+			var printErr error
+			err = d.Events(c.Context(), func(e api.Event) {
+				if group != "" && e.Group != group {
+					return
+				}
+				printErr = output.Print(c, r.JSON, e, func(p *output.Printer) {
+					p.Line("%s %s %s: %s", output.Time(e.Time), strings.ToUpper(e.Level), e.Kind, e.Text)
+				})
+			}, nil)
+			if c.Context().Err() != nil {
+				return printErr
+			}
+			return err
+		},
+	}
+	r.AddFlags(c)
+	c.Flags().StringVar(&group, "group", "", "only what concerns this `GROUP`")
+	return c
+}
