@@ -25,11 +25,11 @@ import (
 
 // raftVoice returns what asks a node for a vote in a term long past, over a connection that stays open.
 func raftVoice(t *testing.T, conf *tls.Config, addr string) func() error {
-	stream := port.NewRaftStream(port.NewBranch(&net.TCPAddr{}), conf, "127.0.0.1:1", port.RaftStallMax, nil)
+	stream := port.NewRaftStream(port.NewProtocolListener(&net.TCPAddr{}), conf, "127.0.0.1:1", port.RaftStallMax, nil)
 	transport := port.NewRaftTransport(stream, nil, hclog.NewNullLogger())
 	t.Cleanup(func() {
 		_ = transport.Close()
-		stream.Shut()
+		stream.Shutdown()
 	})
 	return func() error {
 		ask := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, LastLogTerm: 1 << 40}

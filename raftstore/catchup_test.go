@@ -121,7 +121,7 @@ func TestPointThatIsCopiedStays(t *testing.T) {
 	for range 4 {
 		g.commit("")
 	}
-	testenv.Until(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.Shown(g.group, 2) })
+	testenv.Until(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.PointInUse(g.group, 2) })
 	g.keepLast(1)
 	c.thinned(g.group, 2)
 	copier.lack.Store(&replica.Lack{})
@@ -207,7 +207,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	c.stop("n3")
 	delete(c.addrs, "n3")
 	leader = c.nodes[c.leader()]
-	testenv.Until(t, "the leader notices", func() bool { return leader.members.Reports.Silent(id) })
+	testenv.Until(t, "the leader notices", func() bool { return leader.members.Reports.IsUnreachable(id) })
 	removed := func() bool {
 		_, known := consensus.Try(leader.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named("n3") })
 		return !known

@@ -66,7 +66,7 @@ func TestGatewaysThatAreNotAwaited(t *testing.T) {
 	want("it said that it holds the group", &contact.Report{Group: g.group.UUID}, contact.Silent)
 	g.commit("")
 	gw := meta.Bearer{Role: rights.Gateway, Name: "gw"}
-	wantErr(t, n.members.Registrar.End(g.ctx(), gw, meta.Revoked), nil)
+	wantErr(t, n.members.Registrar.LowerStanding(g.ctx(), gw, meta.Revoked), nil)
 	want("revoked", nil, contact.Revoked)
 	wantErr(t, n.members.Registrar.Enrolled(g.ctx(), meta.Key{Hash: meta.KeyHash{1}, Bearer: gw}), nil)
 	want("with a new key", nil, contact.Silent)

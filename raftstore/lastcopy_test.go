@@ -85,7 +85,7 @@ func TestAutopilotLastCopy(t *testing.T) {
 	n, id := c.nodes[leader], c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
-	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
+	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.IsReachable(id) })
 	known := func() bool {
 		_, ok := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(dead) })
 		return ok

@@ -46,7 +46,7 @@ func TestTransfer(t *testing.T) {
 	dead := c.follower()
 	leader := c.leader()
 	c.stop(dead)
-	testenv.Until(t, "the leader notices", func() bool { return c.nodes[leader].members.Reports.Silent(c.idOf(dead)) })
+	testenv.Until(t, "the leader notices", func() bool { return c.nodes[leader].members.Reports.IsUnreachable(c.idOf(dead)) })
 	_, err = calls.Transfer(t.Context(), &rpc.TransferRequest{Name: dead})
 	wantErr(t, err, rpc.ErrInUse)
 
@@ -73,13 +73,13 @@ func TestReplace(t *testing.T) {
 	before, _ := c.replicas(w.group)
 	leader := c.leader()
 	dead := before[slices.IndexFunc(before, func(n string) bool { return n != leader })]
-	testenv.Until(t, "the leader knows who answers", func() bool { return c.nodes[leader].members.Reports.Answers(c.nodes[dead].ID()) })
+	testenv.Until(t, "the leader knows who answers", func() bool { return c.nodes[leader].members.Reports.IsReachable(c.nodes[dead].ID()) })
 	_, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
 	wantErr(t, err, rpc.ErrInUse)
 	id := c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
-	testenv.Until(t, "the leader notices", func() bool { n := c.nodes[c.leader()]; return n.Leading() && !n.members.Reports.Answers(id) })
+	testenv.Until(t, "the leader notices", func() bool { n := c.nodes[c.leader()]; return n.Leading() && !n.members.Reports.IsReachable(id) })
 	r, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
 	if err != nil || r.GetMoving() != 1 {
 		t.Fatalf("replace: %v, %v", r, err)
@@ -202,7 +202,7 @@ func TestAutopilot(t *testing.T) {
 	second := c.follower()
 	id = c.nodes[second].ID()
 	c.stop(second)
-	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
+	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.IsReachable(id) })
 	c.ahead.Add(int64(2 * meta.GraceMin))
 	if err := n.members.Membership.CleanUp(); err != nil {
 		t.Error(err)

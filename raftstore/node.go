@@ -28,7 +28,7 @@ type Node struct {
 	opt Options
 	log *slog.Logger
 
-	folder   *consensus.Folder
+	folder   *consensus.DataDir
 	port     *port.Port
 	peers    *port.Peers
 	raft     *consensus.Server
@@ -109,7 +109,7 @@ func (n *Node) open() error {
 	n.services = n.newServices()
 	n.serve(report, objects)
 	n.wg.Go(m.Enrolment.Serve)
-	n.wg.Go(m.Membership.Enter)
+	n.wg.Go(m.Membership.JoinOrAnnounce)
 	n.wg.Go(n.services.scrubs.RunSchedule)
 	return nil
 }
@@ -124,7 +124,7 @@ func (n *Node) openPort() (err error) {
 	}
 	self, err := port.OwnIdentity(o.TLS, o.Name)
 	if err == nil {
-		n.folder, err = consensus.OpenFolder(o.DataDir, self, false, n.log)
+		n.folder, err = consensus.OpenDataDir(o.DataDir, self, false, n.log)
 	}
 	if err != nil {
 		return errors.Join(err, ln.Close())
@@ -176,7 +176,7 @@ func (n *Node) close() []error {
 	if n.raft.Elected() && len(n.raft.Voters()) > 1 {
 		n.members.Membership.TryTransferLeadership()
 	}
-	defer n.raft.Withdraw()()
+	defer n.raft.DisconnectSoon()()
 	n.stopServing()
 	n.wg.Wait()
 	return []error{n.raft.Close(), ignoreClosed(n.port.Close()), n.store.Close(), n.peers.Close(), n.folder.Close()}

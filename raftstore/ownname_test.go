@@ -64,7 +64,7 @@ func TestLostIdentity(t *testing.T) {
 	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a node that was refused has an identity now: %v", err)
 	}
-	var other consensus.FolderIdentity
+	var other consensus.DirIdentity
 	if err := json.Unmarshal(whole, &other); err != nil {
 		t.Fatal(err)
 	}

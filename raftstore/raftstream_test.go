@@ -17,13 +17,13 @@ import (
 // halfSnapshot lets a peer begin to send the node a snapshot and go silent, and returns when the node waits for the rest.
 func halfSnapshot(t *testing.T, c *testCluster, n *Node) {
 	t.Helper()
-	stream := port.NewRaftStream(port.NewBranch(&net.TCPAddr{}), n.opt.TLS, "127.0.0.1:1", port.RaftStallMax, nil) // only members speak Raft
+	stream := port.NewRaftStream(port.NewProtocolListener(&net.TCPAddr{}), n.opt.TLS, "127.0.0.1:1", port.RaftStallMax, nil) // only members speak Raft
 	sender := port.NewRaftTransport(stream, nil, hclog.NewNullLogger())
 	rest, silent := io.Pipe()
 	var wg sync.WaitGroup
 	t.Cleanup(func() {
 		_ = silent.Close()
-		stream.Shut()
+		stream.Shutdown()
 		wg.Wait()
 		_ = sender.Close()
 	})

@@ -44,7 +44,7 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	if err != nil {
 		return out, err
 	}
-	f, err := consensus.OpenFolder(opt.DataDir, self, aside, opt.Logger)
+	f, err := consensus.OpenDataDir(opt.DataDir, self, aside, opt.Logger)
 	if err != nil {
 		return out, err
 	}
@@ -52,7 +52,7 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	if there, err := f.HasRaftState(); err != nil || there && !aside {
 		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, f.Path("raft")))
 	}
-	known := f.Notes()
+	known := f.SavedStates()
 	if !opt.Bucket.Enabled() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Objects.Bucket().IsZero() }) {
 		return out, ErrBucketNeeded
 	}
@@ -70,7 +70,7 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	}
 	address := cmp.Or(opt.Advertise, opt.Listen)
 	s, err := r.State(ctx, &meta.RecoveryInput{Cluster: f.Identity.Cluster, Replicas: uint32(opt.ReplicationFactor), KeepLast: uint32(opt.KeepLast),
-		Node: meta.Node{Name: opt.Name, ID: f.Identity.Server(), Address: address}, KeepLastSet: opt.keepLastSet, Saved: f.Notes(), Key: self.Key})
+		Node: meta.Node{Name: opt.Name, ID: f.Identity.Server(), Address: address}, KeepLastSet: opt.keepLastSet, Saved: f.SavedStates(), Key: self.Key})
 	if err != nil {
 		return out, err
 	}
@@ -86,7 +86,7 @@ func RebuildIndex(ctx context.Context, dataDir string, e Encryption, b Bucket, l
 	if err != nil {
 		return out, fmt.Errorf("%s is not the folder of a provider node: %w", dataDir, err)
 	}
-	lock, err := consensus.LockFolder(dataDir)
+	lock, err := consensus.LockDataDir(dataDir)
 	if err != nil {
 		return out, err
 	}

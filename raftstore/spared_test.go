@@ -81,7 +81,7 @@ func TestTokenForNobody(t *testing.T) {
 	open, named := c.token("node", "", time.Minute), c.token("node", reboots, time.Minute)
 	id := c.nodes[reboots].ID()
 	c.stop(reboots)
-	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
+	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.IsReachable(id) })
 	_, err := enroll.Enroll(t.Context(), open, reboots, c.ca.NewKey())
 	if !errors.Is(err, enroll.ErrRefused) || !strings.Contains(err.Error(), "--name "+reboots) {
 		t.Errorf("a machine became %s by a token for anybody: %v", reboots, err)

@@ -50,7 +50,7 @@ func (c *calls) outcome(wait func() error) error {
 }
 
 // close rejects new calls and waits for the pending ones. A leader that cannot commit fails them when its lease
-// expires. See Withdraw.
+// expires. See DisconnectSoon.
 func (c *calls) close() {
 	c.mu.Lock()
 	c.closed = true

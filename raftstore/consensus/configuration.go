@@ -69,10 +69,10 @@ func (s *Server) ElectSelf() {
 // settleTime is how long Raft's goroutines are given to settle before and after an address change.
 const settleTime = 50 * time.Millisecond
 
-// Quiet blocks Raft's traffic to a member whose address is about to change. resume waits for the change and then
+// PauseTraffic blocks Raft's traffic to a member whose address is about to change. resume waits for the change and then
 // unblocks the traffic. This avoids a data race in hashicorp/raft v1.7.3, which reads the member without locking when a
 // response from it arrives.
-func (s *Server) Quiet(node meta.Node) (resume func()) {
+func (s *Server) PauseTraffic(node meta.Node) (resume func()) {
 	release := s.stream.Block(node.Name)
 	_ = backoff.Sleep(s.ctx, settleTime) // if the node is closing, no address will change
 	return func() {
@@ -87,14 +87,14 @@ func (s *Server) Quiet(node meta.Node) (resume func()) {
 	}
 }
 
-// Adrift reports whether the node's list of members may be outdated, because it is empty or no leader has been in
-// contact for AdriftAfter.
-func (s *Server) Adrift() bool {
-	return len(s.Members()) == 0 || !s.Elected() && min(time.Since(s.began), time.Since(s.core.LastContact())) > AdriftAfter
+// Isolated reports whether the node's list of members may be outdated, because it is empty or no leader has been in
+// contact for IsolatedAfter.
+func (s *Server) Isolated() bool {
+	return len(s.Members()) == 0 || !s.Elected() && min(time.Since(s.began), time.Since(s.core.LastContact())) > IsolatedAfter
 }
 
-// AdriftAfter is how long a node may be without a leader before it stops trusting its list of members.
-const AdriftAfter = 5 * time.Second
+// IsolatedAfter is how long a node may be without a leader before it stops trusting its list of members.
+const IsolatedAfter = 5 * time.Second
 
 // ReportedAddresses returns the addresses that other nodes have reported, which may be missing from the Raft configuration.
 func (s *Server) ReportedAddresses() []string { return s.addresses.all() }

@@ -1,7 +1,7 @@
 // Package consensus runs Raft for one node and guards the replicated meta.State. It knows nothing about packs or disks,
 // and calls the rest of the node only through Hooks. Its main types are:
 //
-//	Folder       the data directory: its lock, its identity, Raft's files, and recovery when they are lost
+//	DataDir      the data directory: its lock, its identity, Raft's files, and recovery when they are lost
 //	Server       the Raft server, through which other packages read the State and propose commands. It owns:
 //	fsm                  the State, its lock, and the Observer
 //	leadership           follower -elected-> initializing -all applied-> leading -> follower

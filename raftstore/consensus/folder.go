@@ -21,10 +21,10 @@ const IdentityFile = "node.json"
 
 var errIdentityDamaged = errors.New("the file that says who the node is is damaged")
 
-// Folder is the data directory of a node, locked against other processes. It holds the node's identity and Raft's
+// DataDir is the data directory of a node, locked against other processes. It holds the node's identity and Raft's
 // files.
-type Folder struct {
-	Identity FolderIdentity // gets a new ID before Raft starts if the votes were lost
+type DataDir struct {
+	Identity DirIdentity // gets a new ID before Raft starts if the votes were lost
 
 	dir   string
 	fresh bool // the identity was created during this start
@@ -32,16 +32,16 @@ type Folder struct {
 	log   *slog.Logger
 }
 
-// OpenFolder locks a data directory for the node self, and creates the identity if the directory has none. It returns
+// OpenDataDir locks a data directory for the node self, and creates the identity if the directory has none. It returns
 // ErrNoIdentity if the directory has Raft state but has lost its identity. If aside is set, it moves Raft's files aside
 // and starts with a new identity instead.
-func OpenFolder(dir string, self port.Identity, aside bool, log *slog.Logger) (*Folder, error) {
+func OpenDataDir(dir string, self port.Identity, aside bool, log *slog.Logger) (*DataDir, error) {
 	cluster, err := ident.ParseUUID(self.Cluster)
 	if err != nil {
 		return nil, fmt.Errorf("cluster in the node's certificate: %w", err)
 	}
-	d := &Folder{dir: dir, log: log}
-	if d.lock, err = LockFolder(dir); err != nil {
+	d := &DataDir{dir: dir, log: log}
+	if d.lock, err = LockDataDir(dir); err != nil {
 		return nil, err
 	}
 	identify := func() (err error) {
@@ -60,24 +60,24 @@ func OpenFolder(dir string, self port.Identity, aside bool, log *slog.Logger) (*
 }
 
 // Path returns the path of a file in the directory.
-func (d *Folder) Path(name string) string { return filepath.Join(d.dir, name) }
+func (d *DataDir) Path(name string) string { return filepath.Join(d.dir, name) }
 
 // Close unlocks the directory.
-func (d *Folder) Close() error { return d.lock.Close() }
+func (d *DataDir) Close() error { return d.lock.Close() }
 
-// FolderIdentity is the identity of a data directory.
-type FolderIdentity struct {
+// DirIdentity is the identity of a data directory.
+type DirIdentity struct {
 	ID      ident.UUID      `json:"id"`
 	Name    string          `json:"name"`
 	Cluster ident.ClusterID `json:"cluster"`
 }
 
 // Server returns the node's Raft server ID.
-func (f FolderIdentity) Server() string { return f.Name + "/" + f.ID.String() }
+func (f DirIdentity) Server() string { return f.Name + "/" + f.ID.String() }
 
 // ReadIdentity reads the identity of a data directory. It returns fs.ErrNotExist if the file is missing and
 // errIdentityDamaged if it is corrupt.
-func ReadIdentity(dir string) (f FolderIdentity, err error) {
+func ReadIdentity(dir string) (f DirIdentity, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -87,7 +87,7 @@ func ReadIdentity(dir string) (f FolderIdentity, err error) {
 		err = errors.New("it names no node")
 	}
 	if err != nil {
-		return FolderIdentity{}, fmt.Errorf("%w: %s: %w", errIdentityDamaged, path, err)
+		return DirIdentity{}, fmt.Errorf("%w: %s: %w", errIdentityDamaged, path, err)
 	}
 	return f, nil
 }
@@ -95,21 +95,21 @@ func ReadIdentity(dir string) (f FolderIdentity, err error) {
 // openIdentity reads the directory's identity, or durably creates one and returns fresh = true. If the file is missing
 // or damaged, the identity is restored from the copy that is stored with Raft's votes. If that fails too, openIdentity
 // returns ErrNoIdentity.
-func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (f FolderIdentity, fresh bool, err error) {
+func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (f DirIdentity, fresh bool, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	f, lost := ReadIdentity(dir)
 	if lost != nil {
 		if f, err = identityFromRaft(dir, lost, log); err != nil {
-			return FolderIdentity{}, false, err
+			return DirIdentity{}, false, err
 		}
 		if fresh = f.ID.IsZero(); fresh {
-			f = FolderIdentity{ID: ident.NewUUID(), Name: name, Cluster: cluster}
+			f = DirIdentity{ID: ident.NewUUID(), Name: name, Cluster: cluster}
 		} else {
 			log.Warn("the file that says who this node is was made again of what Raft's log has", "file", path, "err", lost)
 		}
 	}
 	if f.Name != name || f.Cluster != cluster {
-		return FolderIdentity{}, false, fmt.Errorf("%w: %s is the folder of node %q of cluster %s, this is %q of %s",
+		return DirIdentity{}, false, fmt.Errorf("%w: %s is the folder of node %q of cluster %s, this is %q of %s",
 			port.ErrOptions, dir, f.Name, f.Cluster, name, cluster)
 	}
 	if lost == nil {
@@ -119,7 +119,7 @@ func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (
 }
 
 // WriteIdentity durably stores f as the directory's identity.
-func WriteIdentity(dir string, f FolderIdentity) error {
+func WriteIdentity(dir string, f DirIdentity) error {
 	b, err := json.Marshal(f)
 	if err != nil {
 		return err
@@ -127,8 +127,8 @@ func WriteIdentity(dir string, f FolderIdentity) error {
 	return durable.Replace(filepath.Join(dir, IdentityFile), append(b, '\n'))
 }
 
-// LockFolder locks a directory against other processes until the returned file is closed.
-func LockFolder(dir string) (*os.File, error) {
+// LockDataDir locks a directory against other processes until the returned file is closed.
+func LockDataDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}

@@ -47,7 +47,7 @@ func (s *Server) saveNotesLoop() {
 		}
 		var b bytes.Buffer
 		if _, err = next.WriteTo(&b); err == nil {
-			err = durable.Replace(s.folder.Path(GroupNotes), b.Bytes())
+			err = durable.Replace(s.dataDir.Path(GroupNotes), b.Bytes())
 		}
 		if err != nil {
 			s.log.Warn("the names and rules of groups could not be noted beside Raft's folder; weir provider recover would not know them", "err", err)
@@ -60,9 +60,9 @@ func (s *Server) saveNotesLoop() {
 	}
 }
 
-// Notes returns the group metadata that survives in the directory: GroupNotes and Raft's last state. Either may be
+// SavedStates returns the group metadata that survives in the directory: GroupNotes and Raft's last state. Either may be
 // missing, and recovery can proceed without them.
-func (d *Folder) Notes() (out []*meta.State) {
+func (d *DataDir) SavedStates() (out []*meta.State) {
 	b, err := os.ReadFile(d.Path(GroupNotes))
 	var s *meta.State
 	if err == nil {
@@ -85,7 +85,7 @@ func (d *Folder) Notes() (out []*meta.State) {
 // lastCommittedState rebuilds the State from Raft's newest snapshot and as much of the following log as is readable. It returns
 // nil if there is no Raft state. The last entries may never have been committed, but they still reflect what a user
 // requested.
-func (d *Folder) lastCommittedState() (s *meta.State, err error) {
+func (d *DataDir) lastCommittedState() (s *meta.State, err error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -143,7 +143,7 @@ func applyLog(s *meta.State, log raft.LogStore, index uint64) error {
 }
 
 // SavedRoster returns the Roster stored in GroupNotes, or the zero Roster if the file cannot be read.
-func (d *Folder) SavedRoster() meta.Roster {
+func (d *DataDir) SavedRoster() meta.Roster {
 	if b, err := os.ReadFile(d.Path(GroupNotes)); err == nil {
 		if s, err := meta.Restore(bytes.NewReader(b)); err == nil {
 			return s.Roster()

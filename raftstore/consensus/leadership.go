@@ -130,10 +130,10 @@ func (s *Server) RequireLeader(ctx context.Context) error {
 	}
 }
 
-// Refusal returns err, a rejection based on the local State, after verifying that this node is still the leader.
+// ConfirmRefusal returns err, a rejection based on the local State, after verifying that this node is still the leader.
 // Otherwise it returns NotLeader. A paused former leader could reject a request based on stale state, and a gateway
 // that is told that it was replaced or has diverged stops accepting writes until an operator intervenes.
-func (s *Server) Refusal(err error) error {
+func (s *Server) ConfirmRefusal(err error) error {
 	if err != nil && s.verifyLeader() != nil {
 		return s.NotLeader()
 	}

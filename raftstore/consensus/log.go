@@ -16,13 +16,13 @@ import (
 // ID could vote twice, or help elect a leader that lacks entries which the node had acknowledged. Such a node therefore
 // gets a new ID and rejoins with its existing packs. If it knows no node to join, openLog returns ErrLostRaft.
 func (s *Server) openLog() error {
-	if _, err := os.Stat(s.folder.Path(votesFile)); errors.Is(err, fs.ErrNotExist) && !s.folder.fresh {
+	if _, err := os.Stat(s.dataDir.Path(votesFile)); errors.Is(err, fs.ErrNotExist) && !s.dataDir.fresh {
 		if err := s.renew(); err != nil {
 			return err
 		}
 	}
 	lost, err := s.openRaftDisk()
-	if err == nil && lost && !s.folder.fresh {
+	if err == nil && lost && !s.dataDir.fresh {
 		if err = s.renew(); err == nil {
 			_, err = s.openRaftDisk()
 		}
@@ -30,7 +30,7 @@ func (s *Server) openLog() error {
 	if err != nil {
 		return err
 	}
-	return storeIdentity(s.wal, s.folder.Identity)
+	return storeIdentity(s.wal, s.dataDir.Identity)
 }
 
 // votesFile is the file in which the Raft log stores its segment table and votes.
@@ -39,12 +39,12 @@ const votesFile = "raft/log/wal-meta.db"
 // openRaftDisk opens Raft's log and reports whether part of the log or of the snapshots is missing.
 func (s *Server) openRaftDisk() (lost bool, err error) {
 	log := raftLogger(s.log)
-	s.wal, err = raftdisk.Open(raftdisk.Options{Dir: s.folder.Path("raft/log"), SegmentBytes: s.opt.SegmentBytes,
+	s.wal, err = raftdisk.Open(raftdisk.Options{Dir: s.dataDir.Path("raft/log"), SegmentBytes: s.opt.SegmentBytes,
 		Spare: s.opt.Spare, Logger: log, Fault: s.opt.Fault})
 	if err != nil {
 		return false, err
 	}
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.folder.Path("raft"), snapshotsKept, log)
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.dataDir.Path("raft"), snapshotsKept, log)
 	if err != nil {
 		return false, fmt.Errorf("raft snapshots: %w", err)
 	}
@@ -82,18 +82,18 @@ func (s *Server) renew() error {
 			return err
 		}
 	}
-	there, err := s.folder.HasRaftState()
+	there, err := s.dataDir.HasRaftState()
 	if err != nil {
 		return err
 	}
 	if alone := s.opt.Bootstrap || len(s.opt.Join) == 0; alone && (there || !s.hooks.Empty()) {
 		return ErrLostRaft
 	}
-	return s.folder.resetIdentity()
+	return s.dataDir.resetIdentity()
 }
 
 // resetIdentity moves Raft's files aside and gives the directory a new identity.
-func (d *Folder) resetIdentity() error {
+func (d *DataDir) resetIdentity() error {
 	if err := d.moveRaftAside(); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ var identityKey = []byte("WeirIdentity")
 var ErrNoIdentity = errors.New("the folder does not say any more which node it is; " + raftdisk.Advice)
 
 // storeIdentity stores f in Raft's stable store, or checks that f matches the identity already there.
-func storeIdentity(stable raft.StableStore, f FolderIdentity) error {
+func storeIdentity(stable raft.StableStore, f DirIdentity) error {
 	b, err := stable.Get(identityKey)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func storeIdentity(stable raft.StableStore, f FolderIdentity) error {
 		}
 		return stable.Set(identityKey, b)
 	}
-	var kept FolderIdentity
+	var kept DirIdentity
 	if err := json.Unmarshal(b, &kept); err != nil {
 		return fmt.Errorf("identity in Raft's log: %w", err)
 	}
@@ -48,7 +48,7 @@ func storeIdentity(stable raft.StableStore, f FolderIdentity) error {
 
 // identityFromRaft recovers a directory's identity from Raft's stable store. lost is the error from reading the identity
 // file. The result is zero if the directory is new.
-func identityFromRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, err error) {
+func identityFromRaft(dir string, lost error, log *slog.Logger) (f DirIdentity, err error) {
 	if !errors.Is(lost, fs.ErrNotExist) && !errors.Is(lost, errIdentityDamaged) {
 		return f, lost
 	}
@@ -83,7 +83,7 @@ func identityFromRaft(dir string, lost error, log *slog.Logger) (f FolderIdentit
 // another ID. This happens if an older build gave the directory a new identity after the identity file was lost.
 func (s *Server) checkOwnID() error {
 	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.opt.Bootstrap {
-		return fmt.Errorf("%w: its cluster knows %s alone, %s says %s", ErrNoIdentity, all[0].ID, s.folder.Path(IdentityFile), s.ID())
+		return fmt.Errorf("%w: its cluster knows %s alone, %s says %s", ErrNoIdentity, all[0].ID, s.dataDir.Path(IdentityFile), s.ID())
 	}
 	return nil
 }

@@ -120,7 +120,7 @@ func (s *Server) catchUp() {
 
 // releaseVoteHold lets the node vote again if its data directory was a copy. See voteHold.
 func (s *Server) releaseVoteHold() {
-	if err := s.voteHold.end(s.folder.Path(OriginFile)); err != nil {
+	if err := s.voteHold.end(s.dataDir.Path(OriginFile)); err != nil {
 		s.log.Warn("this node does not vote yet", "err", err)
 	}
 }

@@ -19,7 +19,7 @@ import (
 const RaftBefore = "raft.before"
 
 // HasRaftState reports whether the directory has Raft log entries or snapshots. An unreadable log counts as present.
-func (d *Folder) HasRaftState() (bool, error) {
+func (d *DataDir) HasRaftState() (bool, error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -38,7 +38,7 @@ func (d *Folder) HasRaftState() (bool, error) {
 
 // BootstrapFrom creates a cluster with this node as its only member and s as its state. It does so atomically, by writing a
 // Raft snapshot. Existing Raft files are moved aside.
-func (d *Folder) BootstrapFrom(s *meta.State, address string) error {
+func (d *DataDir) BootstrapFrom(s *meta.State, address string) error {
 	if err := d.putRaftAside(); err != nil {
 		return fmt.Errorf("put Raft's folder aside: %w", err)
 	}
@@ -61,7 +61,7 @@ func (d *Folder) BootstrapFrom(s *meta.State, address string) error {
 }
 
 // recordIdentity creates a Raft log that records the directory's identity.
-func (d *Folder) recordIdentity(log hclog.Logger) error {
+func (d *DataDir) recordIdentity(log hclog.Logger) error {
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: d.Path("raft/log"), Logger: log})
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (d *Folder) recordIdentity(log hclog.Logger) error {
 }
 
 // aside returns an unused path based on RaftBefore.
-func (d *Folder) aside() string {
+func (d *DataDir) aside() string {
 	name := d.Path(RaftBefore)
 	for i := 2; ; i++ {
 		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
@@ -81,7 +81,7 @@ func (d *Folder) aside() string {
 }
 
 // putRaftAside prepares the directory for the log of a new cluster.
-func (d *Folder) putRaftAside() error {
+func (d *DataDir) putRaftAside() error {
 	if err := d.moveRaftAside(); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (d *Folder) putRaftAside() error {
 
 // moveRaftAside clears the path of Raft's directory. It renames the directory if that has any state, and otherwise
 // removes it.
-func (d *Folder) moveRaftAside() error {
+func (d *DataDir) moveRaftAside() error {
 	there, err := d.HasRaftState()
 	if err != nil {
 		return err

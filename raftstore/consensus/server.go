@@ -63,13 +63,13 @@ type Hooks struct {
 type Server struct {
 	Discovery *Discovery
 
-	ctx    context.Context
-	opt    Options
-	hooks  Hooks
-	log    *slog.Logger
-	folder *Folder
-	port   *port.Port
-	began  time.Time
+	ctx     context.Context
+	opt     Options
+	hooks   Hooks
+	log     *slog.Logger
+	dataDir *DataDir
+	port    *port.Port
+	began   time.Time
 
 	fsm       *fsm
 	progress  *catchUpTracker
@@ -86,8 +86,8 @@ type Server struct {
 }
 
 // New returns a Server that has not been started. Its background work ends when ctx is canceled.
-func New(ctx context.Context, f *Folder, p *port.Port, opt Options) *Server {
-	s := &Server{ctx: ctx, opt: opt, log: opt.Logger, folder: f, port: p, began: time.Now(), progress: newCatchUpTracker()}
+func New(ctx context.Context, f *DataDir, p *port.Port, opt Options) *Server {
+	s := &Server{ctx: ctx, opt: opt, log: opt.Logger, dataDir: f, port: p, began: time.Now(), progress: newCatchUpTracker()}
 	s.fsm = &fsm{progress: s.progress, state: meta.New(), changed: make(chan struct{})}
 	s.fsm.roster.Store(&meta.Roster{})
 	s.Discovery = &Discovery{raft: s}
@@ -108,14 +108,14 @@ func (s *Server) Start(h Hooks) error {
 	return nil
 }
 
-// Withdraw closes Raft's connections after ProposeTimeout, unless cancel is called first. A closing node waits for its
+// DisconnectSoon closes Raft's connections after ProposeTimeout, unless cancel is called first. A closing node waits for its
 // proposals, which would hang forever on a leader whose followers respond but store nothing. Once disconnected, the
 // leader steps down and fails them.
-func (s *Server) Withdraw() (cancel func() bool) {
+func (s *Server) DisconnectSoon() (cancel func() bool) {
 	if !s.Running() {
 		return func() bool { return false }
 	}
-	return time.AfterFunc(ProposeTimeout, s.stream.Shut).Stop
+	return time.AfterFunc(ProposeTimeout, s.stream.Shutdown).Stop
 }
 
 // Close stops Raft and returns when no more commands are applied. The context passed to New must already be canceled.
@@ -125,7 +125,7 @@ func (s *Server) Close() (err error) {
 	if s.core != nil {
 		s.calls.close()
 		stopped := s.core.Shutdown()
-		s.stream.Shut() // Raft waits for its goroutines, which may be blocked on unresponsive peers
+		s.stream.Shutdown() // Raft waits for its goroutines, which may be blocked on unresponsive peers
 		err = stopped.Error()
 	}
 	if s.transport != nil {
@@ -145,12 +145,12 @@ func (s *Server) Running() bool { return s.started.Load() }
 // Identity returns the identity in the node's certificate.
 func (s *Server) Identity() port.Identity { return s.opt.Identity }
 
-// FolderID returns the UUID of the data directory.
-func (s *Server) FolderID() ident.UUID { return s.folder.Identity.ID }
+// DirID returns the UUID of the data directory.
+func (s *Server) DirID() ident.UUID { return s.dataDir.Identity.ID }
 
 func (s *Server) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID = raft.ServerID(s.folder.Identity.Server())
+	c.LocalID = raft.ServerID(s.dataDir.Identity.Server())
 	c.Logger = raftLogger(s.log)
 	c.HeartbeatTimeout, c.ElectionTimeout = heartbeatTimeout, ElectionTimeout
 	c.LeaderLeaseTimeout, c.CommitTimeout = leaseTimeout, commitTimeout
@@ -166,19 +166,19 @@ func (s *Server) openRaft() error {
 	if err := s.openLog(); err != nil {
 		return err
 	}
-	if doubtful, err := s.voteHold.begin(s.folder.Path(OriginFile)); err != nil {
+	if doubtful, err := s.voteHold.begin(s.dataDir.Path(OriginFile)); err != nil {
 		return err
 	} else if doubtful {
 		s.log.Warn("a reason not to vote yet", "err", errVoteHeld)
 	}
 	conf := s.raftConfig()
 	s.port.SetServerID(conf.LocalID)
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.folder.Path("raft"), snapshotsKept, conf.Logger)
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.dataDir.Path("raft"), snapshotsKept, conf.Logger)
 	if err != nil {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
 	s.stream = port.NewRaftStream(s.port.Raft, s.opt.TLS, s.Address(), s.opt.Stall, s.hooks.Admit)
-	s.addresses = openAddressBook(s.folder.Path("whereabouts.json"), conf.LocalID, raft.ServerAddress(s.Address()), s.log)
+	s.addresses = openAddressBook(s.dataDir.Path("whereabouts.json"), conf.LocalID, raft.ServerAddress(s.Address()), s.log)
 	s.transport = newInspectingTransport(s, port.NewRaftTransport(s.stream, s.addresses, conf.Logger))
 	s.fsm.observer, s.fsm.log = s.hooks.Observer, s.wal
 	if kept, err := snaps.List(); err == nil && len(kept) > 0 { // newest first
@@ -195,9 +195,9 @@ func (s *Server) openRaft() error {
 	if err := s.checkOwnID(); err != nil {
 		return err
 	}
-	s.calls.ended = s.wal.Ended()
-	context.AfterFunc(s.ctx, s.wal.Leave) // not in Close, which runs after waiting for callers that may be blocked on a full disk
-	s.wal.Begin()
+	s.calls.ended = s.wal.WaitAborted()
+	context.AfterFunc(s.ctx, s.wal.AbortWaits) // not in Close, which runs after waiting for callers that may be blocked on a full disk
+	s.wal.EnableWaits()
 	s.addresses.raft.Store(s.core)
 	s.started.Store(true)
 	return nil
@@ -207,13 +207,13 @@ func (s *Server) openRaft() error {
 func (s *Server) Name() string { return s.opt.Identity.Name }
 
 // ID returns the node's Raft server ID, which contains the UUID of its data directory.
-func (s *Server) ID() string { return s.folder.Identity.Server() }
+func (s *Server) ID() string { return s.dataDir.Identity.Server() }
 
 // Address returns the HOST:PORT at which other machines reach the node for Raft and RPC.
 func (s *Server) Address() string { return s.opt.Address }
 
 // Cluster returns the cluster that the node's certificate belongs to.
-func (s *Server) Cluster() ident.ClusterID { return s.folder.Identity.Cluster }
+func (s *Server) Cluster() ident.ClusterID { return s.dataDir.Identity.Cluster }
 
 // WaitReady waits until the cluster is initialized, this node is a member, and the leader is known.
 func (s *Server) WaitReady(ctx context.Context) error {

@@ -85,7 +85,7 @@ func Open(dir string, opt Options) (*DB, error) {
 	if err := errors.Join(d.Volumes.checkFormat(), d.Packs.load(), d.Volumes.loadNames(), d.lost()); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
-	d.fs.Stay()
+	d.fs.ResumeWaiting()
 	return d, nil
 }
 

@@ -52,4 +52,4 @@ func (d *DB) Waiting() int { return d.fs.Waiting() }
 
 // Leave makes current and future calls that wait for free space return storepack.ErrFull. Only Close may be called
 // afterwards.
-func (d *DB) Leave() { d.fs.Leave() }
+func (d *DB) Leave() { d.fs.StopWaiting() }

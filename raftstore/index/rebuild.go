@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Left is a point whose record was found but which could not be rebuilt.
-type Left struct {
+// SkippedPoint is a point whose record was found but which could not be rebuilt.
+type SkippedPoint struct {
 	Point  ident.Point
 	Number uint64
 	Err    error
@@ -25,12 +25,12 @@ type Left struct {
 
 // Rebuilt is the result of Rebuild.
 type Rebuilt struct {
-	Packs   int     // store packs that were read
-	Bytes   int64   // their size
-	Points  int     // points rebuilt, each matching the state hashes in its commit
-	Left    []Left  // mostly deleted points, some of whose packs still exist
-	Damaged []error // frames that failed verification
-	Kept    bool    // the original packs were set aside because points were left out
+	Packs   int            // store packs that were read
+	Bytes   int64          // their size
+	Points  int            // points rebuilt, each matching the state hashes in its commit
+	Left    []SkippedPoint // mostly deleted points, some of whose packs still exist
+	Damaged []error        // frames that failed verification
+	Kept    bool           // the original packs were set aside because points were left out
 }
 
 // Rebuild creates a new index in dir, which must not exist, from the store packs and from pasts (at most one per
@@ -211,7 +211,7 @@ func (r *rebuild) verifyPoints() error {
 
 func (r *rebuild) skipPoint(p *Point, err error) {
 	delete(r.good[p.Group], p.Number)
-	r.out.Left = append(r.out.Left, Left{Point: p.Point, Number: p.Number, Err: err})
+	r.out.Left = append(r.out.Left, SkippedPoint{Point: p.Point, Number: p.Number, Err: err})
 }
 
 // history is one volume of a group with its points. The volume's number may differ between the points.

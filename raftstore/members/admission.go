@@ -107,7 +107,7 @@ func (a *Admission) Peer(who port.Identity) error {
 	if err == nil || errors.Is(err, rights.ErrRevoked) || who.Role != rights.Node {
 		return err
 	}
-	if a.raft.Adrift() {
+	if a.raft.Isolated() {
 		a.mu.Lock()
 		a.provisional[who.Key.Hash] = time.Now()
 		a.mu.Unlock()
@@ -133,7 +133,7 @@ func (a *Admission) stillProvisional(who port.Identity) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	at, ok := a.provisional[who.Key.Hash]
-	if ok && who.Role == rights.Node && (port.NodeName(raft.Server{ID: id}) == who.Name || id == "" && time.Since(at) < consensus.AdriftAfter) {
+	if ok && who.Role == rights.Node && (port.NodeName(raft.Server{ID: id}) == who.Name || id == "" && time.Since(at) < consensus.IsolatedAfter) {
 		return true
 	}
 	delete(a.provisional, who.Key.Hash)

@@ -63,7 +63,7 @@ func (ms *Membership) removable(name string) bool {
 			}
 			ok = ok && ms.checkNotSoleHolder(s, g, name) == nil && slices.ContainsFunc(g.Replicas, func(other string) bool {
 				id := nodes[other]
-				return other != name && ms.reports.Answers(id) && ms.reports.Verified(id, g.ID) >= g.Number
+				return other != name && ms.reports.IsReachable(id) && ms.reports.Verified(id, g.ID) >= g.Number
 			})
 		}
 	})

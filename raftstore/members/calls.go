@@ -80,7 +80,7 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 		return nil, fmt.Errorf("%w: node %q", rpc.ErrUnknown, r.GetName())
 	}
 	ms.reports.collectIfMissing(ctx) // a new leader does not yet know which members are reachable
-	if !r.GetForce() && (node.ID == ms.raft.ID() || ms.reports.Answers(node.ID)) {
+	if !r.GetForce() && (node.ID == ms.raft.ID() || ms.reports.IsReachable(node.ID)) {
 		return nil, fmt.Errorf("%w: node %s answers; stop it first, or remove it with weir cluster remove", rpc.ErrInUse, node.Name)
 	}
 	if !r.GetForce() {

@@ -79,7 +79,7 @@ func (l *Levels) upgrade(want uint32) (err error) {
 			continue
 		}
 		r := l.reports.Last(node.ID)
-		if l.reports.Silent(node.ID) {
+		if l.reports.IsUnreachable(node.ID) {
 			r.level = 0
 		}
 		if r.level < want {

@@ -39,9 +39,9 @@ type Membership struct {
 	transfers transfers // leadership transfers
 }
 
-// Enter brings a node that has just started into the cluster. A sole voter elects itself at once, a new node asks to
+// JoinOrAnnounce brings a node that has just started into the cluster. A sole voter elects itself at once, a new node asks to
 // join, and a node whose address has changed reports the new one.
-func (ms *Membership) Enter() {
+func (ms *Membership) JoinOrAnnounce() {
 	members := ms.raft.Members()
 	self := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(ms.raft.ID()) })
 	if self >= 0 && len(members) == 1 {
@@ -133,7 +133,7 @@ func (ms *Membership) admitToRaft(node meta.Node, members []raft.Server, voters 
 	}
 	resume := func() {}
 	if i >= 0 && node.ID != ms.raft.ID() {
-		resume = ms.raft.Quiet(node)
+		resume = ms.raft.PauseTraffic(node)
 	}
 	f := add(id, addr, 0, consensus.ProposeTimeout)
 	resume()

@@ -136,10 +136,10 @@ func (r *registrar) Enrolled(ctx context.Context, k meta.Key) error {
 	return r.setLocked(ctx, &meta.SetKeys{Keys: []meta.Key{k}})
 }
 
-// End lowers the standing of all keys of a bearer to the given one. If the bearer is a node and nodes hold the
-// authority's key, it could sign new certificates for itself. End then closes the roster, after listing all keys known
+// LowerStanding lowers the standing of all keys of a bearer to the given one. If the bearer is a node and nodes hold the
+// authority's key, it could sign new certificates for itself. LowerStanding then closes the roster, after listing all keys known
 // so far.
-func (r *registrar) End(ctx context.Context, b meta.Bearer, to meta.Standing) error {
+func (r *registrar) LowerStanding(ctx context.Context, b meta.Bearer, to meta.Standing) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c, now := r.collectKeys(ctx), r.opt.Now().Unix()
@@ -168,7 +168,7 @@ func (r *registrar) leaked(c keyInventory) meta.KeyHash {
 
 // removed marks the keys of a node that is being removed as meta.Removed.
 func (r *registrar) removed(name string) error {
-	return r.unlessTooOld(name, r.End(r.ctx, meta.Bearer{Role: rights.Node, Name: name}, meta.Removed))
+	return r.unlessTooOld(name, r.LowerStanding(r.ctx, meta.Bearer{Role: rights.Node, Name: name}, meta.Removed))
 }
 
 // Replacing marks a member's other keys as removed before node, with key k, replaces that member. Those keys stay valid

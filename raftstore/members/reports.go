@@ -70,9 +70,9 @@ func (h *Reports) Stored(group ident.GroupID) (most uint64) {
 	return most
 }
 
-// Shown reports whether, according to the latest reports, a standby disk holds the point or a node needs it to catch
+// PointInUse reports whether, according to the latest reports, a standby disk holds the point or a node needs it to catch
 // up.
-func (h *Reports) Shown(group ident.GroupID, number uint64) bool {
+func (h *Reports) PointInUse(group ident.GroupID, number uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, r := range h.last {
@@ -167,16 +167,16 @@ func (h *Reports) unreachableFor(id string, now time.Time) time.Duration {
 	return now.Sub(since)
 }
 
-// Silent reports whether a node is known to be unreachable. It returns false on a new leader that has not asked yet.
-func (h *Reports) Silent(id string) bool {
+// IsUnreachable reports whether a node is known to be unreachable. It returns false on a new leader that has not asked yet.
+func (h *Reports) IsUnreachable(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, silent := h.unreachableSince[id]
 	return silent
 }
 
-// Answers reports whether a node responded to the leader's latest request for a report.
-func (h *Reports) Answers(id string) bool {
+// IsReachable reports whether a node responded to the leader's latest request for a report.
+func (h *Reports) IsReachable(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, known := h.last[id]

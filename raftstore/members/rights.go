@@ -60,7 +60,7 @@ func (x rightsServer) Revoke(ctx context.Context, r *rpc.RevokeRequest) (*rpc.Ke
 			return nil, fmt.Errorf("node %s is a member, and has to be removed first: %w", b.Name, err)
 		}
 	}
-	if err := x.registrar.End(ctx, b, meta.Revoked); err != nil {
+	if err := x.registrar.LowerStanding(ctx, b, meta.Revoked); err != nil {
 		return nil, err
 	}
 	x.log.Warn("certificates revoked", "of", b, "by", port.Owner(port.Caller(ctx)))

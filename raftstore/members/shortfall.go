@@ -36,7 +36,7 @@ func (h *Reports) Stranded(s *meta.State, g meta.Group, stay []string) (points i
 		switch r := h.Last(nodes[name]); {
 		case !slices.Contains(stay, name):
 			leaving = append(leaving, r.gaps[g.ID])
-		case h.Answers(nodes[name]):
+		case h.IsReachable(nodes[name]):
 			ahead := &peer.Gap{First: r.verified[g.ID] + 1, Last: g.Number} // it may still be copying from the leaving replica
 			all, staying = append(all, r.gaps[g.ID]...), append(staying, append(gaps{ahead}, r.gaps[g.ID]...))
 		}

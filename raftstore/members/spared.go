@@ -78,7 +78,7 @@ func (ms *Membership) lackingOf(g meta.Group, name string, number uint64, nodes 
 		id := nodes[other]
 		switch at := ms.reports.Verified(id, g.ID); {
 		case other == name:
-		case !ms.reports.Answers(id):
+		case !ms.reports.IsReachable(id):
 			others = append(others, other+" does not answer")
 		case at < number:
 			others = append(others, fmt.Sprintf("%s has taken in point %d", other, at))

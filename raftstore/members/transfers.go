@@ -94,7 +94,7 @@ func (ms *Membership) successor() (raft.Server, error) {
 		if string(v.ID) == ms.raft.ID() || !ms.transfers.may(ms.raft, v.ID) {
 			continue
 		}
-		if found.ID == "" || !ms.reports.Silent(string(v.ID)) {
+		if found.ID == "" || !ms.reports.IsUnreachable(string(v.ID)) {
 			found = v
 		}
 	}
@@ -184,7 +184,7 @@ func (ms *Membership) candidate(name string) (raft.Server, error) {
 		return raft.Server{}, fmt.Errorf("%w: node %q", rpc.ErrUnknown, name)
 	case members[i].Suffrage != raft.Voter:
 		return raft.Server{}, fmt.Errorf("%w: node %s only follows: it has no vote and can not lead", rpc.ErrBadRequest, name)
-	case ms.reports.Silent(string(members[i].ID)):
+	case ms.reports.IsUnreachable(string(members[i].ID)):
 		return raft.Server{}, fmt.Errorf("%w: node %s does not answer", rpc.ErrInUse, name)
 	case !ms.transfers.may(ms.raft, members[i].ID):
 		return raft.Server{}, fmt.Errorf("%w: node %s; take another one, or try again under another leader", errUnanswered, name)

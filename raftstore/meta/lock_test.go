@@ -128,7 +128,7 @@ func TestLockedPointIsNotHidden(t *testing.T) {
 	c.must(&SetLock{Group: g, Days: 7, Quota: 1})
 	finds := func(called string, want Entry) {
 		t.Helper()
-		if e, err := c.s.PointsOf(g).Called(called); err != nil || e.Point != want.Point {
+		if e, err := c.s.PointsOf(g).FindByLabel(called); err != nil || e.Point != want.Point {
 			t.Errorf("%s is point %d (%v), want %d", called, e.Number, err, want.Number)
 		}
 	}

@@ -65,8 +65,8 @@ func (g *group) ownerless() bool {
 		g.gateway == chain.FailedOver(g.id) || chain.HandedOver(g.head, g.gateway)
 }
 
-// Left reports whether no gateway writes to a group: it was cut over, handed over, failed over, or recovered without its owner.
-func (s *State) Left(id ident.GroupID) bool {
+// HasNoWriter reports whether no gateway writes to a group: it was cut over, handed over, failed over, or recovered without its owner.
+func (s *State) HasNoWriter(id ident.GroupID) bool {
 	g := s.groups[id]
 	return g != nil && g.ownerless()
 }

@@ -66,7 +66,7 @@ func TestCutoverLeavesTheGroup(t *testing.T) {
 		{"another cutover", "a", 4, "main", true},
 		{"a standby gateway", "b", 5, "", false},
 	} {
-		if h.take(step.gateway, step.id, step.groupName); h.Left(groupID(1)) != step.left {
+		if h.take(step.gateway, step.id, step.groupName); h.HasNoWriter(groupID(1)) != step.left {
 			t.Errorf("after %s: left is %v", step.what, !step.left)
 		}
 	}
@@ -125,7 +125,7 @@ func TestRecoveryKeepsACutover(t *testing.T) {
 			r := RecoveryInput{Node: Node{"n", "n/2", "n:1"}, Saved: []*State{h.reread(s.GroupMetadata())},
 				Points: []SurvivingPoint{{Group: groupID(1), Number: 1, Commit: string(h.point.Encode())}}}
 			var err error
-			if s, err = r.State(); err != nil || s.Left(groupID(1)) != cutOver {
+			if s, err = r.State(); err != nil || s.HasNoWriter(groupID(1)) != cutOver {
 				t.Fatalf("left is not %v: %v", cutOver, err)
 			}
 		}

@@ -52,10 +52,10 @@ func (ps *Points) from(number uint64) int {
 	})
 }
 
-// Called returns the newest kept point whose name, or whose end in decimal, equals called. It returns ErrUnknown if
+// FindByLabel returns the newest kept point whose name, or whose end in decimal, equals called. It returns ErrUnknown if
 // there is none. Because a gateway controls names and ends, the oldest locked point with that end takes precedence,
 // unless the number is written with a leading zero.
-func (ps *Points) Called(called string) (Entry, error) {
+func (ps *Points) FindByLabel(called string) (Entry, error) {
 	for _, l := range ps.lock.points {
 		if p, ok := ps.tree.GetAt(ps.from(l.number)); ok && p.number() == l.number && strconv.FormatUint(uint64(p.end), 10) == called {
 			return ps.entry(p), nil

@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// Branch is the net.Listener for one protocol of a Port. It tracks the connections that it has accepted, and closes
+// ProtocolListener is the net.Listener for one protocol of a Port. It tracks the connections that it has accepted, and closes
 // them in Close.
-type Branch struct {
+type ProtocolListener struct {
 	addr  net.Addr
 	conns chan net.Conn
 	done  chan struct{}
@@ -19,12 +19,12 @@ type Branch struct {
 	live   map[*Conn]struct{}
 }
 
-// NewBranch returns a listener that has no connection yet.
-func NewBranch(addr net.Addr) *Branch {
-	return &Branch{addr: addr, conns: make(chan net.Conn), done: make(chan struct{}), live: make(map[*Conn]struct{})}
+// NewProtocolListener returns a listener that has no connection yet.
+func NewProtocolListener(addr net.Addr) *ProtocolListener {
+	return &ProtocolListener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{}), live: make(map[*Conn]struct{})}
 }
 
-func (b *Branch) deliver(ctx context.Context, conn *tls.Conn, peer Identity) {
+func (b *ProtocolListener) deliver(ctx context.Context, conn *tls.Conn, peer Identity) {
 	c := &Conn{Conn: conn, Peer: peer, branch: b}
 	b.mu.Lock()
 	closed := b.closed
@@ -45,7 +45,7 @@ func (b *Branch) deliver(ctx context.Context, conn *tls.Conn, peer Identity) {
 	}
 }
 
-func (b *Branch) Accept() (net.Conn, error) {
+func (b *ProtocolListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-b.conns:
 		return c, nil
@@ -55,7 +55,7 @@ func (b *Branch) Accept() (net.Conn, error) {
 }
 
 // Close unblocks Accept and closes all connections that it has returned.
-func (b *Branch) Close() error {
+func (b *ProtocolListener) Close() error {
 	b.mu.Lock()
 	if !b.closed {
 		b.closed = true
@@ -70,13 +70,13 @@ func (b *Branch) Close() error {
 	return nil
 }
 
-func (b *Branch) Addr() net.Addr { return b.addr }
+func (b *ProtocolListener) Addr() net.Addr { return b.addr }
 
-// Conn is a connection accepted by a Branch. Closing it removes it from the Branch.
+// Conn is a connection accepted by a ProtocolListener. Closing it removes it from the ProtocolListener.
 type Conn struct {
 	*tls.Conn
 	Peer   Identity // zero for a machine that joins by token
-	branch *Branch
+	branch *ProtocolListener
 }
 
 // Close implements net.Conn.

@@ -29,17 +29,17 @@ const (
 	acceptRetryDelay = 50 * time.Millisecond
 )
 
-// Port accepts connections, completes their TLS handshake, and passes each to the Branch of the negotiated protocol.
+// Port accepts connections, completes their TLS handshake, and passes each to the ProtocolListener of the negotiated protocol.
 type Port struct {
 	ln      net.Listener
 	conf    *tls.Config
 	log     *slog.Logger
 	cluster string // this cluster's ID, as it appears in certificates
-	RPC     *Branch
-	Raft    *Branch
-	server  serverID // the Raft server behind this port
-	Join    *Branch  // for machines that join by token; unused if the authority's certificate is unknown
-	Renew   *Branch
+	RPC     *ProtocolListener
+	Raft    *ProtocolListener
+	server  serverID          // the Raft server behind this port
+	Join    *ProtocolListener // for machines that join by token; unused if the authority's certificate is unknown
+	Renew   *ProtocolListener
 
 	handshakes handshakes
 
@@ -57,7 +57,7 @@ func New(ln net.Listener, conf *tls.Config, cluster string, authority []byte, lo
 	conf.MinVersion = tls.VersionTLS13
 	p := &Port{
 		ln: ln, conf: conf, log: log, cluster: cluster,
-		RPC: NewBranch(ln.Addr()), Raft: NewBranch(ln.Addr()), Join: NewBranch(ln.Addr()), Renew: NewBranch(ln.Addr()),
+		RPC: NewProtocolListener(ln.Addr()), Raft: NewProtocolListener(ln.Addr()), Join: NewProtocolListener(ln.Addr()), Renew: NewProtocolListener(ln.Addr()),
 	}
 	newcomers := func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, nil }
 	if authority != nil {
@@ -103,7 +103,7 @@ func (p *Port) accept() {
 	}
 }
 
-// handshakes tracks the connections that have not been passed to a Branch yet, oldest first.
+// handshakes tracks the connections that have not been passed to a ProtocolListener yet, oldest first.
 type handshakes struct {
 	mu    sync.Mutex
 	conns []net.Conn
@@ -154,10 +154,10 @@ func (p *Port) handshake(raw net.Conn) {
 	p.branches()[state.NegotiatedProtocol].deliver(ctx, conn, id)
 }
 
-// branches maps each protocol to its Branch. The protocol handlers check whether a certificate is still accepted,
+// branches maps each protocol to its ProtocolListener. The protocol handlers check whether a certificate is still accepted,
 // because a connection can outlive a revocation.
-func (p *Port) branches() map[string]*Branch {
-	return map[string]*Branch{ProtoRPC: p.RPC, ProtoRaft: p.Raft, enroll.Protocol: p.Join, enroll.RenewProtocol: p.Renew}
+func (p *Port) branches() map[string]*ProtocolListener {
+	return map[string]*ProtocolListener{ProtoRPC: p.RPC, ProtoRaft: p.Raft, enroll.Protocol: p.Join, enroll.RenewProtocol: p.Renew}
 }
 
 // Close stops accepting connections and closes all Branches, including the connections that they have handed out.
@@ -222,7 +222,7 @@ func configForRenewal(conf *tls.Config) *tls.Config {
 	return c
 }
 
-// Protocols returns the protocols that the port offers or has a Branch for. The list may contain duplicates.
+// Protocols returns the protocols that the port offers or has a ProtocolListener for. The list may contain duplicates.
 func (p *Port) Protocols() []string {
 	return slices.AppendSeq(slices.Clone(p.conf.NextProtos), maps.Keys(p.branches()))
 }

@@ -38,19 +38,19 @@ func NewRaftTransport(s *RaftStream, where raft.ServerAddressProvider, log hclog
 }
 
 // RaftStream is the raft.StreamLayer for connections between nodes. It tracks the connections that it dials, as its
-// Branch tracks those that it accepts.
+// ProtocolListener tracks those that it accepts.
 type RaftStream struct {
-	*Branch
+	*ProtocolListener
 	conf     *tls.Config
 	addr     advertised
 	stallMax time.Duration
 	admit    func(*Conn) error // checks that a peer may send requests; nil allows all
 
-	ctx    context.Context // canceled by Shut
+	ctx    context.Context // canceled by Shutdown
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
-	dialed  map[*dialedConn]struct{} // nil after Shut
+	dialed  map[*dialedConn]struct{} // nil after Shutdown
 	blocked map[string]bool          // names of the nodes that must not be contacted; see Block
 }
 
@@ -65,11 +65,11 @@ func (a advertised) String() string { return string(a) }
 
 // NewRaftStream returns a RaftStream that accepts connections from b. admit is called on every read to check that the
 // peer is still allowed. A nil admit allows all peers.
-func NewRaftStream(b *Branch, conf *tls.Config, advertise string, stallMax time.Duration, admit func(*Conn) error) *RaftStream {
+func NewRaftStream(b *ProtocolListener, conf *tls.Config, advertise string, stallMax time.Duration, admit func(*Conn) error) *RaftStream {
 	conf = conf.Clone()
 	conf.NextProtos = []string{ProtoRaft}
 	conf.MinVersion = tls.VersionTLS13
-	s := &RaftStream{Branch: b, conf: conf, addr: advertised(advertise), stallMax: stallMax, admit: admit,
+	s := &RaftStream{ProtocolListener: b, conf: conf, addr: advertised(advertise), stallMax: stallMax, admit: admit,
 		dialed: map[*dialedConn]struct{}{}, blocked: map[string]bool{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
@@ -81,7 +81,7 @@ func (s *RaftStream) Addr() net.Addr { return s.addr }
 // Accept returns the next connection from a peer. The connection is closed if the peer stalls in the middle of a
 // request.
 func (s *RaftStream) Accept() (net.Conn, error) {
-	conn, err := s.Branch.Accept()
+	conn, err := s.ProtocolListener.Accept()
 	if err != nil {
 		return nil, err
 	}
@@ -164,8 +164,8 @@ func (s *RaftStream) Block(name string) (release func()) {
 	}
 }
 
-// Shut closes all outgoing and incoming connections, aborts pending dials and accepts, and prevents new connections.
-func (s *RaftStream) Shut() {
+// Shutdown closes all outgoing and incoming connections, aborts pending dials and accepts, and prevents new connections.
+func (s *RaftStream) Shutdown() {
 	s.cancel()
 	s.mu.Lock()
 	made := s.dialed
@@ -174,7 +174,7 @@ func (s *RaftStream) Shut() {
 	for c := range made {
 		_ = c.Conn.Close() // the connection's user gets an error
 	}
-	_ = s.Branch.Close()
+	_ = s.ProtocolListener.Close()
 }
 
 // dialedConn is a connection that a RaftStream dialed. Closing it removes it from the RaftStream.

@@ -70,7 +70,7 @@ func testStream(t *testing.T, ca *porttest.CA, name string) *RaftStream {
 	p.SetServerID(raft.ServerID(name + "/" + ca.Cluster.String()))
 	t.Cleanup(func() { _ = p.Close() })
 	s := NewRaftStream(p.Raft, conf, ln.Addr().String(), RaftStallMax, nil)
-	t.Cleanup(s.Shut)
+	t.Cleanup(s.Shutdown)
 	return s
 }
 

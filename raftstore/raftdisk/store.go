@@ -129,16 +129,16 @@ func inPlace(name string) bool { return strings.HasSuffix(name, ".wal") || name 
 // Close closes the store.
 func (s *Store) Close() error { return errors.Join(s.WAL.Close(), s.mark.close(), s.committed.close()) }
 
-// Begin signals that Raft is running. From then on, a write of the term waits for free space instead of failing.
-func (s *Store) Begin() { s.begun.Store(true) }
+// EnableWaits signals that Raft is running. From then on, a write of the term waits for free space instead of failing.
+func (s *Store) EnableWaits() { s.begun.Store(true) }
 
-// Leave terminates any Raft goroutine that is waiting, or later would wait, for space to write a term. It is called
+// AbortWaits terminates any Raft goroutine that is waiting, or later would wait, for space to write a term. It is called
 // when Raft is being shut down. Raft must not act in a term that it could forget.
-func (s *Store) Leave() { s.leave.Do(func() { close(s.left) }) }
+func (s *Store) AbortWaits() { s.leave.Do(func() { close(s.left) }) }
 
-// Ended returns a channel that is closed when Leave has terminated a Raft goroutine. Requests in Raft's queues may then
+// WaitAborted returns a channel that is closed when AbortWaits has terminated a Raft goroutine. Requests in Raft's queues may then
 // never be answered.
-func (s *Store) Ended() <-chan struct{} { return s.ended }
+func (s *Store) WaitAborted() <-chan struct{} { return s.ended }
 
 // Full returns room.ErrFull while there is not enough space for the log's next segment.
 func (s *Store) Full() error { return s.spare.Hold() }

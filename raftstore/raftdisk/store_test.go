@@ -182,7 +182,7 @@ func TestTermWaits(t *testing.T) {
 	if err := s.SetUint64([]byte("CurrentTerm"), 1); !room.IsFull(err) {
 		t.Fatalf("before Raft runs: %v", err)
 	}
-	s.Begin()
+	s.EnableWaits()
 	if err := s.SetUint64([]byte("LastVoteTerm"), 1); !room.IsFull(err) {
 		t.Fatalf("a vote: %v", err)
 	}
@@ -208,7 +208,7 @@ func TestTermWaits(t *testing.T) {
 	full = true
 	mu.Unlock()
 	got = set(6)
-	s.Leave()
+	s.AbortWaits()
 	select {
 	case err, ok := <-got:
 		if ok {

@@ -60,7 +60,7 @@ func mayOpen(s *meta.State, c Call) error {
 		return takeoverDenied(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
 	case restores(r) && partial(s, g):
 		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), chain.ErrPartial)
-	case !s.Left(g.ID) && c.Gone != g.GatewayName:
+	case !s.HasNoWriter(g.ID) && c.Gone != g.GatewayName:
 		return &Taken{g.GatewayName, takeoverDenied(r, g, "gateway "+g.GatewayName+" still runs. Stop it, or hand the group over there")}
 	}
 	return nil

@@ -6,7 +6,7 @@
 // Once an FS has hit a full disk, Check returns ErrFull until the spare has been restored. Callers check before they
 // start work that needs space. Work that frees space continues, using the space that the spare released.
 //
-// A database that is waiting for space can still be closed. After Leave, an operation that finds no space freezes the
+// A database that is waiting for space can still be closed. After StopWaiting, an operation that finds no space freezes the
 // FS. From then on nothing reaches the disk, as if the process had crashed at that moment. Callers must check Frozen
 // before they treat a write as durable.
 //

@@ -32,7 +32,7 @@ type FS struct {
 		full    bool // the disk was full, and the spare has not been restored since
 		waiting int  // operations that wait for space
 		frozen  bool
-		left    chan struct{} // closed by Leave
+		left    chan struct{} // closed by StopWaiting
 		leaving bool
 	}
 }
@@ -40,15 +40,15 @@ type FS struct {
 var _ vfs.FS = (*FS)(nil)
 
 // NewFS returns an FS that wraps inner and releases spare when the disk is full. If told is not nil, it is called when
-// the FS becomes full or stops being full, and must not use the FS. The FS starts as if Leave had been called. Call
-// Stay to make operations wait.
+// the FS becomes full or stops being full, and must not use the FS. The FS starts as if StopWaiting had been called. Call
+// ResumeWaiting to make operations wait.
 func NewFS(inner vfs.FS, spare *Spare, told func(full bool)) *FS {
 	f := &FS{inner: inner, spare: spare, notify: told}
 	if told == nil {
 		f.notify = func(bool) {}
 	}
 	f.mu.left = make(chan struct{})
-	f.Leave()
+	f.StopWaiting()
 	if !spare.Held() {
 		f.mu.full = true
 		f.notify(true)
@@ -82,8 +82,8 @@ func (f *FS) Waiting() int {
 	return f.mu.waiting
 }
 
-// Leave makes current and future operations that find no space freeze the FS instead of waiting.
-func (f *FS) Leave() {
+// StopWaiting makes current and future operations that find no space freeze the FS instead of waiting.
+func (f *FS) StopWaiting() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.mu.leaving {
@@ -92,8 +92,8 @@ func (f *FS) Leave() {
 	}
 }
 
-// Stay undoes Leave, so that operations wait for space again. It has no effect on a frozen FS.
-func (f *FS) Stay() {
+// ResumeWaiting undoes StopWaiting, so that operations wait for space again. It has no effect on a frozen FS.
+func (f *FS) ResumeWaiting() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.mu.leaving && !f.mu.frozen {
@@ -128,7 +128,7 @@ func (f *FS) do(op func() error) (bool, error) {
 	}
 }
 
-// awaitSpace releases the spare if it is held. Otherwise it sleeps for wait or, after Leave, freezes the FS.
+// awaitSpace releases the spare if it is held. Otherwise it sleeps for wait or, after StopWaiting, freezes the FS.
 func (f *FS) awaitSpace(wait time.Duration) {
 	f.mu.Lock()
 	if !f.mu.full {

@@ -92,7 +92,7 @@ const registerTimeout = 60 * time.Second
 
 // Open prepares the bucket for use, with a cache in the data directory, and makes collector its Collector. It sends no request,
 // so a node can start while the bucket is unreachable.
-func Open(c Config, dir *consensus.Folder, peers *port.Peers, collector *Collector) (_ *Bucket, err error) {
+func Open(c Config, dir *consensus.DataDir, peers *port.Peers, collector *Collector) (_ *Bucket, err error) {
 	var cache *bucket.Cache
 	if c.CacheBytes > 0 {
 		if cache, err = bucket.OpenCache(dir.Path("cache"), c.CacheBytes); err != nil {
@@ -140,7 +140,7 @@ func (p *Bucket) Pasts(ctx context.Context, prefix string) ([]string, error) {
 var _ replica.Bucket = (*Bucket)(nil)
 
 // Connect returns the part of the bucket that belongs to the cluster of a node's data directory. It sends no request.
-func (b *Config) Connect(f consensus.FolderIdentity, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
+func (b *Config) Connect(f consensus.DirIdentity, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
 	client, name, prefix := b.Client, "", ""
 	if client == nil {
 		a, err := bucket.ParseAddress(b.Address)
@@ -395,7 +395,7 @@ func (p *Bucket) Add(ctx context.Context, g ident.GroupID, o storepack.Object) (
 }
 
 // Self implements replica.Bucket.
-func (p *Bucket) Self() ident.UUID { return p.raft.FolderID() }
+func (p *Bucket) Self() ident.UUID { return p.raft.DirID() }
 
 // Rank implements replica.Bucket. Each group orders its replicas differently, by a hash.
 func (p *Bucket) Rank(g ident.GroupID) int {

@@ -76,7 +76,7 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 // CheckCommit validates a commit against the State. See meta.State.Check.
 func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
 	s.raft.Read(func(st *meta.State) { made, repeat, err = st.Check(term, c) })
-	return made, repeat, s.raft.Refusal(err)
+	return made, repeat, s.raft.ConfirmRefusal(err)
 }
 
 // findCommitted returns the point if an earlier attempt has committed c after all, and otherwise missing, which is an

@@ -132,7 +132,7 @@ func (s *SessionService) CheckHistory(cmd *meta.OpenSession, r *rpc.OpenSessionR
 			err = fmt.Errorf("%w: this gateway had session %d; now %v", rpc.ErrForgotten, r.GetTerm(), err)
 		}
 	})
-	return s.raft.Refusal(err)
+	return s.raft.ConfirmRefusal(err)
 }
 
 func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
@@ -186,7 +186,7 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	s.raft.Read(func(st *meta.State) {
 		g, _ = st.Group(id) // Check reports an unknown group
 		cmd.Term = g.Term
-		deleted, served, err = st.Deleted(id), !st.Left(id) && !st.PointsOf(id).HasNoVolumes(), cmd.Check(st)
+		deleted, served, err = st.Deleted(id), !st.HasNoWriter(id) && !st.PointsOf(id).HasNoVolumes(), cmd.Check(st)
 	})
 	if deleted {
 		return &rpc.DeleteGroupReply{}, nil

@@ -149,7 +149,7 @@ func (h *Housekeeper) planPrune(walks retentionScans) (cmd *meta.Prune, more boo
 			if r := h.releasable(g, nodes); r > g.Released {
 				t.Release = r
 			}
-			t.Delete = walks.excess(s, g, budget, func(number uint64) bool { return h.reports.Shown(g.ID, number) })
+			t.Delete = walks.excess(s, g, budget, func(number uint64) bool { return h.reports.PointInUse(g.ID, number) })
 			budget -= len(t.Delete)
 			if t.Release > 0 || len(t.Delete) > 0 {
 				cmd.Groups = append(cmd.Groups, t)

@@ -94,7 +94,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 	}
 	p.reply.Newest = g.Number
 	if p.request.GetCalled() != "" {
-		e, err := st.PointsOf(id).Called(p.request.GetCalled())
+		e, err := st.PointsOf(id).FindByLabel(p.request.GetCalled())
 		if errors.Is(err, rpc.ErrUnknown) {
 			return nil
 		}

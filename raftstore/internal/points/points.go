@@ -67,7 +67,7 @@ func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequ
 	}
 	for _, p := range cmd.Points {
 		number := consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
-		if s.reports.Shown(p.Group, number) {
+		if s.reports.PointInUse(p.Group, number) {
 			return nil, fmt.Errorf("%w: a disk shows point %s", rpc.ErrInUse, p)
 		}
 	}
@@ -128,7 +128,7 @@ func (s *PointService) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleR
 
 // diskShows returns a function that reports whether a standby disk is known to be at a given point of the group.
 func (s *PointService) diskShows(group ident.GroupID) func(number uint64) bool {
-	return func(number uint64) bool { return s.reports.Shown(group, number) }
+	return func(number uint64) bool { return s.reports.PointInUse(group, number) }
 }
 
 func toRetention(m *rpc.RetentionRule) meta.Rule {
@@ -168,7 +168,7 @@ func together(st *meta.State, p ident.Point) (groups [][]byte, err error) {
 		if g.ID == own.ID || g.GatewayName != own.GatewayName && !st.HasOwned(g.ID, own.GatewayName) && !st.HasOwned(own.ID, g.GatewayName) {
 			continue
 		}
-		if o, err := st.PointsOf(g.ID).Called(e.Name); err == nil {
+		if o, err := st.PointsOf(g.ID).FindByLabel(e.Name); err == nil {
 			if c, err := o.Commit(); err == nil && c.Time == sealed.Time && c.Name == sealed.Name {
 				groups = append(groups, g.ID.UUID[:])
 			}

@@ -23,7 +23,7 @@ type Source struct {
 }
 
 // Open opens the key ring in dataDir, and reads the manifests if b is enabled. The caller must hold the lock of dataDir.
-func Open(ctx context.Context, dataDir string, f consensus.FolderIdentity, e store.Encryption, b cloud.Config, log *slog.Logger) (*Source, error) {
+func Open(ctx context.Context, dataDir string, f consensus.DirIdentity, e store.Encryption, b cloud.Config, log *slog.Logger) (*Source, error) {
 	ring, err := store.OpenKeys(ctx, filepath.Join(dataDir, "keys"), e, log)
 	if err != nil {
 		return nil, err

@@ -165,7 +165,7 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	if told {
 		m.LagMs = proto.Int64(said.Lag.Milliseconds())
 	} else {
-		cutOver = s.Left(g.ID) && !g.Gateway.IsZero()
+		cutOver = s.HasNoWriter(g.ID) && !g.Gateway.IsZero()
 	}
 	switch {
 	case cutOver || chain.MayBeNobody(g.Gateway) && g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):

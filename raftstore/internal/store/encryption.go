@@ -133,7 +133,7 @@ func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool,
 	if _, err := os.Stat(filepath.Join(dataDir, consensus.IdentityFile)); err != nil {
 		return nil, fmt.Errorf("%s is not the folder of a provider node: %w", dataDir, err)
 	}
-	lock, err := consensus.LockFolder(dataDir)
+	lock, err := consensus.LockDataDir(dataDir)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ type Store struct {
 	remote *RemoteReplicas
 	bucket *cloud.Bucket // nil: no bucket is configured
 	opt    Options
-	folder *consensus.Folder
+	folder *consensus.DataDir
 
 	Keys    *keys.Ring // nil: this node has never encrypted anything
 	Packs   *packs.Store
@@ -42,7 +42,7 @@ type Store struct {
 }
 
 // New returns a Store that is not open yet.
-func New(raft *consensus.Server, dir *consensus.Folder, remote *RemoteReplicas, opt Options) *Store {
+func New(raft *consensus.Server, dir *consensus.DataDir, remote *RemoteReplicas, opt Options) *Store {
 	return &Store{raft: raft, folder: dir, remote: remote, opt: opt}
 }
 
