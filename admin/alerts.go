@@ -8,14 +8,14 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Alerter watches the system and tells people.
+// Alerter monitors the system and sends alerts.
 type Alerter interface {
 	Alerts() api.Alerts
 	// TestAlerts sends a test message to each receiver, and returns when all have answered.
 	TestAlerts(ctx context.Context) (api.AlertTest, error)
-	// SilenceAlerts keeps receivers from being told for a while, over restarts too; by is who asks. Durable on return.
+	// SilenceAlerts suppresses notifications for a period. by is the caller's name. The silence is durable when the method returns.
 	SilenceAlerts(ctx context.Context, s api.SilenceCreate, by string) (api.Silence, error)
-	// EndSilence ends a silence before its time. Durable on return.
+	// EndSilence ends a silence early. The change is durable when the method returns.
 	EndSilence(ctx context.Context, id string) error
 }
 

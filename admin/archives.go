@@ -13,16 +13,16 @@ import (
 	"github.com/weirstor/weir/admin/metrics"
 )
 
-// Keeper hands out what makes another machine this one.
+// Keeper exports the configuration that a replacement machine needs.
 type Keeper interface {
-	// Backup writes the configuration as weir backup reads it, private keys among it.
+	// Backup writes the configuration, including private keys, in the format of weir backup.
 	Backup(w io.Writer) error
 }
 
-// Supporter gathers what somebody needs who helps from afar.
+// Supporter collects diagnostic data for remote support.
 type Supporter interface {
-	// SupportBundle writes a tar archive, compressed with gzip, without secrets; metrics is a scrape, events what is kept
-	// of them as JSON.
+	// SupportBundle writes a gzip-compressed tar archive without secrets. metrics is a Prometheus scrape, and events is the stored
+	// events as JSON.
 	SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error
 }
 

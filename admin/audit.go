@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// auditor writes changes and logins to the audit log, bounds how much of it one caller fills, and tells the journal what is missing
-// there. The Server owns it; safe for concurrent use.
+// auditor writes changes and logins to the audit log, limits how much one caller can write, and publishes an event when entries are
+// missing. The Server owns it. It is safe for concurrent use.
 type auditor struct {
 	*audit.Log
 	flood   flood
@@ -56,7 +56,7 @@ func (a *auditor) page(f audit.Filter, limit int) (api.AuditList, error) {
 	return out, err
 }
 
-// noted writes the beginning of a change to the audit log, and returns what writes its end.
+// noted logs the start of a change, and returns a function that logs its outcome.
 func (a *auditor) noted(ctx context.Context, action string, req *request, before any) func(status int, err error, after any) {
 	who := auth.From(ctx)
 	seq, err := a.Begin(api.AuditEntry{Who: who.Name, Role: string(who.Role), Via: who.Via, From: who.Address, Action: action,
@@ -79,15 +79,15 @@ func (a *auditor) noted(ctx context.Context, action string, req *request, before
 	}
 }
 
-// failed says where people look that the audit log lacks something.
+// failed reports that an entry could not be written to the audit log.
 func (a *auditor) failed(action string, who auth.Caller, err error) {
 	a.log.Error("the audit log could not be written", "action", action, "who", who.Name, "from", who.Address, "error", err)
 	a.journal.Publish(api.Event{Level: "error", Kind: "audit.failed",
 		Text: fmt.Sprintf("%s by %s from %s is not in the audit log: %v", action, who.Name, who.Address, err)})
 }
 
-// noteLogin keeps who has got in or out, or with failed who has not got in. Strangers can fail as often as they like: what
-// is more than a few times a minute is counted only, and the next one that is kept says how many there were.
+// noteLogin records a login or logout, or a failed attempt if failed is set. Anybody can cause failures, so beyond a few per minute
+// they are only counted, and the next recorded entry includes the count.
 func (a *auditor) noteLogin(r *http.Request, action, who string, failed error) {
 	caller := auth.Caller{Name: clipped(who), Via: "login", Address: auth.Address(r)}
 	status, problem := http.StatusSeeOther, ""

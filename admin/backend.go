@@ -1,8 +1,8 @@
 package admin
 
-// Backend is what admin needs of the running system. Every method may be called from any number of goroutines, even
-// while the system starts or stops; what a role does not offer answers api.ErrUnsupported, what is not up yet
-// api.ErrUnavailable. Errors wrap the sentinels of admin/api.
+// Backend is admin's view of the running system. Every method must be safe for concurrent use, even while the system starts or
+// stops. A method returns api.ErrUnsupported if the daemon's role does not offer it, and api.ErrUnavailable if its component is not
+// up yet. Errors wrap the sentinels of admin/api.
 type Backend interface {
 	Overview
 	Volumes

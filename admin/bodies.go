@@ -11,15 +11,15 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Bytes that the body of a request may have.
+// Size limits for request bodies.
 const (
-	strangerBytesMax = 16 << 10 // while nobody knows whose it is: a name, passwords, a token
-	plainBytesMax    = 64 << 10 // of a call that takes no list
-	bodyBytesMax     = 1 << 20  // of one that does
+	strangerBytesMax = 16 << 10 // unauthenticated requests, which carry only a name, passwords or a token
+	plainBytesMax    = 64 << 10 // calls that take no list
+	bodyBytesMax     = 1 << 20  // calls that take a list
 )
 
-// bodies bounds what requests carry. Decoded JSON takes many times its size, so a caller's large bodies are read and served one
-// after the other.
+// bodies limits the size of request bodies. Decoded JSON takes many times the size of its text, so each caller's large requests are
+// read and served one at a time.
 type bodies struct {
 	lists *http.ServeMux // matches the calls that take lists
 	turns *turns         // by caller
@@ -55,7 +55,7 @@ func (b bodies) limit(r *http.Request, caller auth.Caller) int64 {
 	return bodyBytesMax
 }
 
-// take reads the body of a request when it is its turn; unless it fails, done is to be called after the answer.
+// take waits for the caller's turn and reads the body. If it succeeds, call done after the response.
 func (b bodies) take(w http.ResponseWriter, r *http.Request, caller auth.Caller) (done func(), err error) {
 	most, done := b.limit(r, caller), func() {}
 	if most > plainBytesMax && (r.ContentLength < 0 || r.ContentLength > plainBytesMax) {
@@ -70,10 +70,10 @@ func (b bodies) take(w http.ResponseWriter, r *http.Request, caller auth.Caller)
 	return done, nil
 }
 
-// entriesMax is how many fields and entries of lists a body may have. What decoding costs goes by them, not by bytes.
+// entriesMax limits the fields and list entries in a body, because the cost of decoding depends on them more than on the size.
 const entriesMax = 16384
 
-// checkEntries counts the commas of a JSON body that stand outside of strings.
+// checkEntries enforces entriesMax by counting the commas outside strings.
 func checkEntries(body []byte) error {
 	entries, inString := 1, false
 	for i := 0; i < len(body); i++ {

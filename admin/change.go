@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/once"
 )
 
-// change serves a call that changes something: one at a time for each resource, when it is as the caller thinks it is,
-// once for each idempotency key, and into the audit log.
+// change serves a call that changes a resource. It serializes the changes to each resource, checks If-Match, applies the idempotency
+// key and writes the audit log.
 func (d *dispatcher) change(w http.ResponseWriter, r *route, req *request) error {
 	ctx := req.http.Context()
 	if err := checkEntries(req.Body); err != nil {
@@ -43,7 +43,7 @@ func (d *dispatcher) change(w http.ResponseWriter, r *route, req *request) error
 	return err
 }
 
-// onceOnly answers, or gives the answer again that a call with the same idempotency key was given.
+// onceOnly serves the call, or replays the response of an earlier call with the same idempotency key.
 func (d *dispatcher) onceOnly(w http.ResponseWriter, r *route, req *request) error {
 	key := req.http.Header.Get("Idempotency-Key")
 	if key == "" || r.Method != http.MethodPost || req.wantsStream() {
@@ -63,7 +63,7 @@ func (d *dispatcher) onceOnly(w http.ResponseWriter, r *route, req *request) err
 		h.Set("Idempotent-Replayed", "true")
 		req.status, req.again = earlier.Status, true
 		w.WriteHeader(earlier.Status)
-		_, _ = w.Write(earlier.Body) // the reader may be gone
+		_, _ = w.Write(earlier.Body) // the client may have disconnected
 		return nil
 	}
 	var kept *once.Answer
@@ -86,7 +86,7 @@ func pick(h http.Header, names ...string) http.Header {
 	return out
 }
 
-// recorder keeps a copy of an answer, unless it is long.
+// recorder keeps a copy of a response, unless it is too long.
 type recorder struct {
 	http.ResponseWriter
 	status int

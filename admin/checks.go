@@ -9,22 +9,21 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Worker does what takes long. report may be called from any goroutine until the method has returned.
+// Worker runs long operations. report may be called from any goroutine until the method returns.
 type Worker interface {
-	// Wait seals the current epoch and returns when all that was written to the volume before the call is committed
-	// and on each of its disks.
+	// Wait seals the current epoch and returns when all writes to the volume before the call are committed and on each standby disk.
 	Wait(ctx context.Context, volume string, report func(api.Progress)) (api.WaitResult, error)
-	// Verify compares a volume, or all when the name is empty, on both sides.
+	// Verify compares a volume between the gateway and the provider, or all volumes if the name is empty.
 	Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error)
 }
 
-// Scrubber reads what is stored.
+// Scrubber checks the data that the provider stores.
 type Scrubber interface {
-	// Scrub reads every pack and index of every provider node, at most so many bytes of packs a second each; 0: as fast as
-	// they can.
+	// Scrub reads every pack and index on every provider node, at the given rate in bytes per second for each node. A rate of 0 means no
+	// limit.
 	Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error)
-	// RebuildIndex has the provider node of this process start anew, and make its snapshot index anew from its packs before it serves
-	// again. It returns when that has begun; events tell how it went.
+	// RebuildIndex restarts this process's provider node, which rebuilds its snapshot index from its packs before it serves again. It
+	// returns once that has begun, and events report the outcome.
 	RebuildIndex(ctx context.Context) error
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Clones serves points.
+// Clones serves recovery points to hosts.
 type Clones interface {
 	Clones(ctx context.Context) ([]api.Clone, error)
 	// CreateClone returns when the clone is served and on stable storage; no content is copied.

@@ -13,7 +13,7 @@ type Cluster interface {
 	RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error)
 }
 
-// Membership is who enters the cluster, who leads it, and what becomes of nodes that are gone.
+// Membership controls joining the cluster, its leader, and the removal of lost nodes.
 type Membership interface {
 	// CreateJoinToken makes a token that admits one machine. Its secret is not kept.
 	CreateJoinToken(ctx context.Context, t api.JoinTokenCreate) (api.JoinToken, error)
@@ -21,17 +21,18 @@ type Membership interface {
 	RevokeJoinToken(ctx context.Context, id string) error
 	// TransferLead makes another node the leader; the name may be empty.
 	TransferLead(ctx context.Context, node string) (api.Cluster, error)
-	// ReplaceNode removes a node that does not answer, api.ErrConflict when it does, unless forced.
+	// ReplaceNode removes an unreachable node. For a reachable node it returns api.ErrConflict, unless forced.
 	ReplaceNode(ctx context.Context, node string, force bool) (api.Placement, error)
 	Placement(ctx context.Context) (api.Placement, error)
 	// Autopilot returns the settings, after replacing them if set is given.
 	Autopilot(ctx context.Context, set *api.Autopilot) (api.Autopilot, error)
 }
 
-// Rights is whose certificates count in the cluster, and which gateways may reach a group. At a gateway all of it is api.ErrForbidden.
+// Rights controls which certificates the cluster accepts and which gateways may access a group. At a gateway, every method returns
+// api.ErrForbidden.
 type Rights interface {
 	Certificates(ctx context.Context) (api.CertificateList, error)
-	// Revoke ends the certificates that were issued for a name so far, and lists those that the cluster knows.
+	// Revoke revokes all certificates issued for a name so far, and returns the certificates that the cluster knows.
 	Revoke(ctx context.Context, r api.Revocation) (api.CertificateList, error)
 	Grant(ctx context.Context, g api.Grant) (api.Granted, error)
 }

@@ -9,30 +9,30 @@ import (
 	"sync"
 )
 
-// connsMax is how many connections the admin port has at a time. Each takes one of the files that the process may have
-// open, and without one the write log can not go on.
+// connsMax limits the connections to the admin port. Each uses a file descriptor, and the write log stops if the process runs out of
+// them.
 const connsMax = 1000
 
-// conns are the connections to the admin port. When there are too many, one ends that serves nobody who is known. Safe for
-// concurrent use.
+// conns tracks the connections to the admin port. When there are too many, it closes one that is not serving an authenticated
+// caller. It is safe for concurrent use.
 type conns struct {
 	mu     sync.Mutex
 	all    map[net.Conn]*conn
-	opened uint64 // how many there have been
+	opened uint64 // total number of connections so far
 	closed bool
 }
 
-// conn is what is known of a connection.
+// conn is the state of one connection.
 type conn struct {
 	from   netip.Prefix
-	number uint64 // the older, the lower
-	silent bool   // no request has come yet, such as on one that a browser opens in advance
-	calls  int    // that run, of callers who are known
+	number uint64 // sequence number; lower is older
+	silent bool   // no request has arrived yet, as on a browser's speculative connection
+	calls  int    // running calls of authenticated callers
 }
 
 type connKey struct{}
 
-// name is the ConnContext hook of the http.Server: requests know their connection.
+// name is the ConnContext hook of the http.Server. It stores the connection in the request's context.
 func (s *conns) name(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
@@ -70,8 +70,8 @@ func (s *conns) addLocked(c net.Conn) {
 	}
 }
 
-// leastLocked returns the connection to end when there are too many: of those that do nothing for anybody who is known the
-// oldest of whoever has most. The one that came last is among them.
+// leastLocked picks the connection to close when there are too many. Among the connections that serve no authenticated caller,
+// including the newest one, it picks the oldest of the peer that has the most.
 func (s *conns) leastLocked() (least net.Conn) {
 	count := make(map[netip.Prefix]int)
 	for _, k := range s.all {
@@ -90,9 +90,9 @@ func (s *conns) leastLocked() (least net.Conn) {
 	return least
 }
 
-// serving keeps the connection of a request of somebody who is known until done is called.
+// serving protects the connection of an authenticated request from eviction until done is called.
 func (s *conns) serving(ctx context.Context) (done func()) {
-	c, _ := ctx.Value(connKey{}).(net.Conn) // none in tests that need no server
+	c, _ := ctx.Value(connKey{}).(net.Conn) // absent in tests that run without a server
 	add := func(n int) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -104,8 +104,8 @@ func (s *conns) serving(ctx context.Context) (done func()) {
 	return func() { add(-1) }
 }
 
-// close ends the connections on which nothing was asked, for each of which http.Server.Shutdown waits five seconds, and
-// from then on those that come.
+// close closes the connections that have sent no request, and any that arrive later. http.Server.Shutdown would wait five seconds
+// for them.
 func (s *conns) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,21 +118,21 @@ func (s *conns) close() {
 	}
 }
 
-// cutOff closes a connection without a word: the farewell of TLS waits for a peer that does not read.
+// cutOff closes a connection without the TLS close_notify, which would block on a peer that does not read.
 func cutOff(c net.Conn) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
-	_ = c.Close() // nobody waits for what is on it
+	_ = c.Close() // unsent data does not matter
 }
 
-// neighbours are the addresses that count as one peer: whoever has one of IPv6 has its whole /64.
+// neighbours returns the addresses that count as one peer. The holder of an IPv6 address controls its whole /64.
 func neighbours(a net.Addr) netip.Prefix {
 	at, err := netip.ParseAddrPort(a.String())
 	if err != nil {
-		return netip.Prefix{} // a Unix socket: all are one
+		return netip.Prefix{} // all Unix socket clients count as one peer
 	}
 	ip := at.Addr().Unmap().WithZone("")
-	p, _ := ip.Prefix(min(ip.BitLen(), 64)) // it has no more bits than the address
+	p, _ := ip.Prefix(min(ip.BitLen(), 64)) // cannot fail, because the length fits the address
 	return p
 }

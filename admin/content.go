@@ -16,7 +16,8 @@ import (
 
 // PointReader reads volumes at points.
 type PointReader interface {
-	// PointContent opens a volume at a point, given by name or end. The point is kept while it is read, and for a minute after.
+	// PointContent opens a volume at a recovery point, given by name or end. The point is pinned while it is read and for a minute
+	// afterwards.
 	PointContent(ctx context.Context, group, point, volume string) (Content, error)
 }
 
@@ -33,12 +34,12 @@ type Content interface {
 type PointFiles interface {
 	// PointFiles lists a directory of a volume at a point, given by name or end; at most limit entries.
 	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
-	// PointFile opens a file. What can not be told from the blocks alone, because it is encrypted or damaged, is
-	// api.ErrUnsupported. Reading ends with ctx.
+	// PointFile opens a file. It returns api.ErrUnsupported for a file that cannot be read from the blocks alone, because it is
+	// encrypted or damaged. Reads fail once ctx ends.
 	PointFile(ctx context.Context, group, point, volume, path string) (FileContent, error)
 }
 
-// FileContent is the bytes of a file of a point. It is for one goroutine.
+// FileContent is the content of a file at a recovery point. It is not safe for concurrent use.
 type FileContent interface {
 	Size() int64
 	ReadAt(p []byte, off int64) error
@@ -46,7 +47,7 @@ type FileContent interface {
 
 // Places finds files on volumes.
 type Places interface {
-	// FilePlace says where a file lies on a volume, or on VOLUME@POINT.
+	// FilePlace returns the extents of a file on a volume, or on VOLUME@POINT.
 	FilePlace(ctx context.Context, volume, path string) (api.FilePlace, error)
 }
 
@@ -95,13 +96,13 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 // contentStep is how much of a volume is read at a time.
 const contentStep = 1 << 20
 
-// rangesMax bounds the ranges of one answer, and rangesSpan what they describe.
+// rangesMax limits the number of ranges in one response, and rangesSpan the bytes that they span.
 const (
 	rangesMax  = 4096
 	rangesSpan = 64 << 30
 )
 
-// partOf returns the range that is asked for, of something of size bytes: to the end when no length is given.
+// partOf returns the requested range of an object of size bytes. Without a length, the range extends to the end.
 func partOf(p calls.Part, size int64) (off, n int64, err error) {
 	if p.Off > size || p.Len > size-p.Off {
 		return 0, 0, fmt.Errorf("%w: %d bytes at %d of %d", api.ErrInvalid, p.Len, p.Off, size)
@@ -109,7 +110,7 @@ func partOf(p calls.Part, size int64) (off, n int64, err error) {
 	return p.Off, cmp.Or(p.Len, size-p.Off), nil
 }
 
-// sendContent streams a part of a volume or of a file. A file comes as one to be saved: no browser is to show what is in it.
+// sendContent streams a range of a volume or a file. A file is sent as an attachment, so that a browser never renders its content.
 func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part calls.Part, file string, log *slog.Logger) error {
 	off, n, err := partOf(part, c.Size())
 	if err != nil {
@@ -126,10 +127,10 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 		p := buf[:min(end-off, contentStep)]
 		if err := c.ReadAt(p, off); err != nil {
 			log.Warn("content of a point", "file", file, "offset", off, "err", err)
-			panic(http.ErrAbortHandler) // the answer has begun: cutting it off is what the caller notices
+			panic(http.ErrAbortHandler) // the response has started, so aborting it is the only way to signal the error
 		}
 		if _, err := w.Write(p); err != nil {
-			return nil // the caller is gone
+			return nil // the client has disconnected
 		}
 		off += int64(len(p))
 	}

@@ -7,20 +7,20 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Disks is the destination side.
+// Disks manages the standby disks.
 type Disks interface {
 	Disks(ctx context.Context) ([]api.Disk, error)
 	AddDisk(ctx context.Context, d api.DiskAdd) (api.Disk, error)
 	// VerifyDisk reads the whole disk.
 	VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error)
-	// DetachDisk stops following; the disk keeps the point that it shows. api.ErrConflict when it may not have it, unless forced.
+	// DetachDisk stops updating a standby disk, which keeps its current recovery point. Unless forced, it returns api.ErrConflict if the
+	// disk may not match that point.
 	DetachDisk(ctx context.Context, id string, force bool) error
 }
 
-// DiskRepairer makes disks equal to their points.
+// DiskRepairer repairs standby disks.
 type DiskRepairer interface {
-	// RepairDisk reads the whole disk and writes the blocks that differ from the point that it shows; what they had is
-	// saved.
+	// RepairDisk reads the whole disk, then saves and rewrites the blocks that differ from its recovery point.
 	RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error)
 }
 

@@ -17,14 +17,15 @@ import (
 	"github.com/weirstor/weir/admin/once"
 )
 
-// dispatcher takes a request through what its call declares: the role, for a change the steps of change.go, the input, the route, and
-// the form of the answer. It reaches the system only through the routes. The Server owns it; safe for concurrent use.
+// dispatcher serves a request according to its call's declaration. It checks the role, runs the steps in change.go for a change,
+// decodes the input, calls the route and encodes the response. It reaches the system only through the routes. The Server owns it. It
+// is safe for concurrent use.
 type dispatcher struct {
 	routes routeTable
 	audit  *auditor
 	jobs   *jobs.Manager
 	status *statusCache
-	once   *once.Store // answers by idempotency key
+	once   *once.Store // responses by idempotency key
 	turns  turns       // by resource
 }
 
@@ -34,7 +35,7 @@ func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error 
 	}
 	var err error
 	if req.http.Body != nil {
-		if req.Body, err = io.ReadAll(req.http.Body); err != nil { // the guard has it in memory
+		if req.Body, err = io.ReadAll(req.http.Body); err != nil { // the guard has already read it into memory
 			return fmt.Errorf("%w: body: %w", api.ErrInvalid, err)
 		}
 	}
@@ -51,7 +52,7 @@ func allowed(req *request, role string) error {
 	return nil
 }
 
-// answer serves a call and answers it in the form that was asked for.
+// answer serves a call and responds in the requested form: JSON, a stream or a job.
 func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err error) {
 	if req.in, err = r.Decode(req.Request); err != nil {
 		return err
@@ -84,10 +85,10 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 	return writeJSON(w, r.Status, req.result)
 }
 
-// call serves r and makes its answer ready to encode.
+// call runs the route and prepares its result for encoding.
 func (d *dispatcher) call(ctx context.Context, r *route, in any, report func(api.Progress)) (any, error) {
 	if r.Changes() {
-		defer d.status.forget() // whoever has the answer sees the change on every page
+		defer d.status.forget() // so that every page shows the change once the caller has the response
 	}
 	v, err := r.serve(ctx, in, report)
 	if err != nil || v == nil {
@@ -99,7 +100,7 @@ func (d *dispatcher) call(ctx context.Context, r *route, in any, report func(api
 	return api.Filled(v), nil
 }
 
-// asJob serves a long call as a job: the answer is the job, and where to ask for it.
+// asJob starts a long call as a job, and responds with the job and its location.
 func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error {
 	caller := auth.From(req.http.Context())
 	j, err := d.jobs.Start(r.ID, jobTitle(r, req), caller.Name, func(ctx context.Context, report func(api.Progress)) (any, error) {
@@ -116,7 +117,7 @@ func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error 
 	return writeJSON(w, req.status, j)
 }
 
-// jobTitle says what a job does: the call, what it is done to, and how.
+// jobTitle describes a job by its call, its subject and its parameters.
 func jobTitle(r *route, req *request) string {
 	words := []string{r.ID}
 	for _, p := range r.Params {
@@ -127,8 +128,8 @@ func jobTitle(r *route, req *request) string {
 	return strings.Join(words, ", ")
 }
 
-// asStream serves a long call as a stream: "progress" events, then one "result" or "problem". The call runs in a
-// goroutine that ends before it returns.
+// asStream serves a long call as a stream of "progress" events, followed by one "result" or "problem" event. It waits for the
+// goroutine that runs the call.
 func (d *dispatcher) asStream(w http.ResponseWriter, r *route, req *request) error {
 	type outcome struct {
 		v   any
@@ -139,7 +140,7 @@ func (d *dispatcher) asStream(w http.ResponseWriter, r *route, req *request) err
 	go func() {
 		var o outcome
 		defer func() {
-			if p := recover(); p != nil { // no middleware stands around this goroutine
+			if p := recover(); p != nil { // the recovery middleware does not cover this goroutine
 				o.err = fmt.Errorf("the call failed: %v", p)
 			}
 			done <- o
@@ -152,7 +153,7 @@ func (d *dispatcher) asStream(w http.ResponseWriter, r *route, req *request) err
 	for {
 		select {
 		case p := <-progress:
-			_ = out.send("progress", 0, p) // a reader that is gone ends the call through its context
+			_ = out.send("progress", 0, p) // a disconnected client cancels the call through the context
 		case <-ping.C:
 			_ = out.ping()
 		case o := <-done:

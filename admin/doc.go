@@ -1,27 +1,29 @@
-// Package admin is the surface of a running Weir: the REST API under /api/v1, the event stream, Prometheus metrics,
-// the health check and the page at /.
+// Package admin serves the admin port of a running Weir: the REST API under /api/v1, the event stream, Prometheus metrics, the
+// health check and the web pages.
 //
-// Each call is declared once, in package calls. A file of the same name here has its route, and the part of Backend that the route
-// needs: admin knows the system only through that interface, which appliance implements. openapi.json is made from the declarations.
+// Each call is declared once, in package calls. The file of the same name in this package has the call's route and the part of
+// Backend that the route needs. Backend is admin's only view of the system, and appliance implements it. openapi.json is generated
+// from the declarations.
 //
-// # Parts
+// # Components
 //
-// The Server owns them all. In the order in which a request meets them:
+// The Server owns all components. A request passes them in this order:
 //
-//	conns        bounds the connections
-//	guard        Host, origin, who calls, the size of the body
-//	echo.go      paths; the only file that knows the web framework
-//	dispatcher   role, input, If-Match, idempotency, and the answer as JSON, stream or job
-//	auditor      the audit log
-//	routeTable   the route of each call; jobBoard and feed are those of jobs and events
-//	statusCache  one status for all readers of pages (package web), metrics and streams
+//	connTracker  limits the number of connections
+//	guard        checks Host, Origin, the caller and the size of the body
+//	echo.go      matches paths; it is the only file that uses the web framework
+//	dispatcher   checks role, input, If-Match and idempotency key, and responds with JSON, a stream or a job
+//	auditor      writes the audit log
+//	routeTable   holds the route of each call; jobService and eventFeed serve jobs and events
+//	statusCache  shares one status among the pages (package web), metrics and streams
 //
-// # Who may do what
+// # Access control
 //
-// guard.go stands before everything. A request whose Host is neither an address nor a known name is refused, which keeps
-// a hostile page in a browser from reaching a daemon on loopback by rebinding a name; so is one that comes from another
-// origin. Then package auth says who calls: by bearer token (that of the data folder, or an API token) or by the session
-// cookie that the pages of package login give. Each call declares the role that it is for; a changing request
-// of a session carries its CSRF token as X-CSRF-Token. Without any of it only /healthz, the login pages and their style
-// are open, and on loopback /metrics. A handler learns the caller by auth.From(ctx).
+// The guard checks every request first. It refuses a request whose Host is neither an IP address nor a known name, so that a
+// malicious page cannot reach a daemon on loopback through DNS rebinding. It also refuses requests from another origin.
+//
+// Package auth then identifies the caller, by a bearer token (the local token in the data directory, or an API token) or by the
+// session cookie that package login sets. Each call declares the role that it requires. A changing request in a session must carry
+// the session's CSRF token as X-CSRF-Token. Only /healthz, the login pages with their style sheet and, on loopback, /metrics are
+// public. A handler gets the caller from auth.From(ctx).
 package admin

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/web"
 )
 
-// All that touches the web framework is in this file.
+// This is the only file that uses the web framework.
 
 //go:embed openapi.json
 var openapiDocument []byte
@@ -94,7 +94,7 @@ func servePage(h http.Handler, names []string) echo.HandlerFunc {
 	}
 }
 
-// fail answers with problem details.
+// fail responds with problem details.
 func (s *Server) fail(err error, c echo.Context) {
 	var he *echo.HTTPError
 	if errors.As(err, &he) {

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// feed sends the journal, and with it the status, to those who follow them. The Server owns it.
+// feed streams the journal, and optionally the status, to subscribers. The Server owns it.
 type feed struct {
 	journal *Journal
 	status  *statusCache
@@ -24,7 +24,7 @@ func (f feed) routes() []*route {
 }
 
 func (f feed) page(_ context.Context, in calls.ListEventsIn) (api.EventList, error) {
-	seq, _ := strconv.ParseUint(in.After, 10, 64) // without one, from the beginning
+	seq, _ := strconv.ParseUint(in.After, 10, 64) // without a number, start at the beginning
 	items, next, err := cutByNumber(in.Page, f.journal.Since(seq), func(e api.Event) uint64 { return e.Seq })
 	return api.EventList{Items: items, Next: next}, err
 }
@@ -36,11 +36,11 @@ func (f feed) follow(w http.ResponseWriter, r *http.Request, in calls.ListEvents
 	out := openStream(w)
 	for _, e := range past {
 		if out.send("event", e.Seq, e) != nil {
-			return nil // the reader is gone
+			return nil // the client has disconnected
 		}
 	}
 	var tick <-chan time.Time
-	if r.URL.Query().Has("status") { // it needs no value
+	if r.URL.Query().Has("status") { // the parameter needs no value
 		t := time.NewTicker(max(cmp.Or(in.Status, statusDefault), statusKept))
 		defer t.Stop()
 		if tick = t.C; out.send("status", 0, f.status.get()) != nil {
@@ -51,7 +51,7 @@ func (f feed) follow(w http.ResponseWriter, r *http.Request, in calls.ListEvents
 	return nil
 }
 
-// pump copies events and states to out until the reader or the server ends.
+// pump copies events and statuses to out until the client disconnects or the server stops.
 func (f feed) pump(r *http.Request, out *stream, next <-chan api.Event, tick <-chan time.Time) {
 	ping := time.NewTicker(streamPing)
 	defer ping.Stop()

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	clipBytes = 1 << 10 // of a target or a problem in the audit log
+	clipBytes = 1 << 10 // longest target or problem in the audit log
 
-	changesAtOnce, changesEach = 1000, 2.0        // changes of a caller; a day of them is some 100 MB of log
-	detailAtOnce, detailEach   = 4 << 20, 1 << 10 // bytes of what was asked for, before and after
-	failedAtOnce, failedEach   = 60, 0.1          // refused logins of everybody together
+	changesAtOnce, changesEach = 1000, 2.0        // changes per caller; a day at this rate is about 100 MB of log
+	detailAtOnce, detailEach   = 4 << 20, 1 << 10 // bytes per caller for the request and the states before and after
+	failedAtOnce, failedEach   = 60, 0.1          // failed logins of all callers together
 )
 
-// flood bounds how much anybody can write to the audit log, so that nobody pushes out what others did.
+// flood limits how much each caller can write to the audit log, so that nobody can push out other people's entries.
 type flood struct {
 	changes, detail, failed *audit.Rate
-	unseen                  *atomic.Uint64 // refused logins that are not in the log
+	unseen                  *atomic.Uint64 // failed logins that were not logged
 }
 
 func newFlood(now func() time.Time) flood {
@@ -49,8 +49,7 @@ func (e *tooManyChanges) RetryAfter() time.Duration { return e.wait }
 // Unwrap returns api.ErrTooMany.
 func (e *tooManyChanges) Unwrap() error { return api.ErrTooMany }
 
-// mayNote refuses a change of a caller who makes too many. Whoever has the token of the data folder can do with the log
-// what they like, so they are not bounded.
+// mayNote refuses a change if the caller makes too many. The local token is exempt, because its holder can edit the log directly.
 func (a *auditor) mayNote(ctx context.Context) error {
 	who := auth.From(ctx)
 	if who.Via == auth.ViaLocal {
@@ -62,7 +61,7 @@ func (a *auditor) mayNote(ctx context.Context) error {
 	return nil
 }
 
-// detail is what the audit log keeps of a value: all of it, unless the caller has had as much kept as one may.
+// detail returns a value for the audit log. It is logged in full unless the caller has exceeded its allowance.
 func (a *auditor) detail(who auth.Caller, v json.RawMessage) json.RawMessage {
 	if who.Via == auth.ViaLocal || len(v) == 0 || a.flood.detail.Take(who.Via+" "+who.Name, float64(len(v))) == 0 {
 		return v
@@ -70,7 +69,7 @@ func (a *auditor) detail(who auth.Caller, v json.RawMessage) json.RawMessage {
 	return json.RawMessage(`"(not kept: this caller has changed too much)"`)
 }
 
-// clipped is as much of a text as the audit log keeps.
+// clipped truncates a text to the length that the audit log keeps.
 func clipped(s string) string {
 	if len(s) <= clipBytes {
 		return s

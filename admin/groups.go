@@ -9,26 +9,27 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Groups steers groups, and decides about those whose history and the cluster's have parted.
+// Groups manages groups, and takes decisions about those whose history has diverged from the cluster's.
 type Groups interface {
-	// CreateGroup makes a group without volumes, durably, also while no provider is reached. api.ErrConflict when the name is taken.
+	// CreateGroup durably creates an empty group, even while no provider is reachable. It returns api.ErrConflict if the name is taken.
 	CreateGroup(ctx context.Context, in api.GroupCreate) (api.Group, error)
-	// DeleteGroup destroys no content; api.ErrConflict while the group is in use.
+	// DeleteGroup removes a group without destroying any content. It returns api.ErrConflict while the group is in use.
 	DeleteGroup(ctx context.Context, group string) error
-	// PurgeGroup has the cluster forget a group with all its points; api.ErrConflict while a gateway, a lock, a pin or a disk needs it.
+	// PurgeGroup deletes a group and all its recovery points from the cluster. It returns api.ErrConflict while a gateway, lock, pin or
+	// standby disk needs the group.
 	PurgeGroup(ctx context.Context, group string, dryRun bool) (api.GroupPurged, error)
-	// DecideGroup makes an operator's decision durable; the group is then opened anew, which carries it out. Connections
-	// of its hosts end. api.ErrConflict when there is nothing to decide.
+	// DecideGroup stores an operator's decision durably. The gateway then reopens the group to carry it out, which disconnects the
+	// group's hosts. It returns api.ErrConflict if there is nothing to decide.
 	DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error)
-	// SetGroupMode changes when a flush is answered, for requests that wait already too; kept over restarts.
+	// SetGroupMode persistently changes when a flush is acknowledged. It also applies to requests that are already waiting.
 	SetGroupMode(ctx context.Context, group string, mode api.GroupMode) (api.GroupMode, error)
-	// ChangeGroup changes what is given; kept over restarts.
+	// ChangeGroup persistently changes the given settings.
 	ChangeGroup(ctx context.Context, group string, change api.GroupChange) (api.Group, error)
 }
 
 // LagExplainer says why groups lag.
 type LagExplainer interface {
-	// ExplainLag takes no lock of the write path and asks no other machine. A group is given by name or UUID.
+	// ExplainLag takes a group's name or UUID. It takes no lock of the write path and makes no network call.
 	ExplainLag(ctx context.Context, group string) (api.Lag, error)
 }
 

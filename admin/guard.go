@@ -23,11 +23,11 @@ import (
 // csrfHeader carries the CSRF token of changing requests that a browser makes in its session.
 const csrfHeader = "X-CSRF-Token"
 
-// guard stands before everything. It asks the gate who calls, and keeps count of what each caller takes of connections and memory.
+// guard checks every request first. It authenticates the caller through the gate, and limits each caller's connections and memory.
 // The Server owns it.
 type guard struct {
 	gate     *auth.Gate
-	sso      bool // people can log in without being users here
+	sso      bool // users can log in through an identity provider
 	loopback bool
 	proxies  proxies
 	hosts    []string
@@ -35,8 +35,8 @@ type guard struct {
 	health   func() api.Health
 }
 
-// before checks Host and origin, finds out who calls, and lets through whom the path is for. The routes of the API look
-// at the role; everything else that is not open is for viewers.
+// before checks Host and Origin, authenticates the caller, and checks access to the path. API routes check the role themselves.
+// Every other path that is not public requires the viewer role.
 func (g *guard) before(next http.Handler) http.Handler {
 	origin, bodies := http.NewCrossOriginProtection(), newBodies(calls.All())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -72,7 +72,7 @@ func (g *guard) before(next http.Handler) http.Handler {
 	})
 }
 
-// checkSource refuses requests that a hostile page could have a browser make.
+// checkSource refuses requests that a malicious page could make a browser send.
 func (g *guard) checkSource(r *http.Request, origin *http.CrossOriginProtection) error {
 	if !g.hostAllowed(r.Host) {
 		return api.Advise(fmt.Errorf("%w: Host %q is not a name of this system", api.ErrInvalid, r.Host),
@@ -82,12 +82,12 @@ func (g *guard) checkSource(r *http.Request, origin *http.CrossOriginProtection)
 		return fmt.Errorf("%w: %w", api.ErrForbidden, err)
 	}
 	if p := r.URL.Path; path.Clean("/"+p) != p && path.Clean("/"+p)+"/" != p {
-		return fmt.Errorf("%w: path %q", api.ErrNotFound, p) // it would look like one that is open
+		return fmt.Errorf("%w: path %q", api.ErrNotFound, p) // such a path could pass for a public one
 	}
 	return nil
 }
 
-// admit says whether caller may ask for a path at all.
+// admit checks whether the caller may request the path at all.
 func (g *guard) admit(r *http.Request, caller auth.Caller) error {
 	if g.open(r) {
 		return nil
@@ -109,7 +109,7 @@ func (g *guard) admit(r *http.Request, caller auth.Caller) error {
 	return caller.CheckCSRF(r.Header.Get(csrfHeader))
 }
 
-// open reports whether a path is for everybody. /logout checks its caller itself, since its form has no header.
+// open reports whether a path is public. /logout checks its caller itself, because its form cannot send a header.
 func (g *guard) open(r *http.Request) bool {
 	path := r.URL.Path
 	switch path {
@@ -132,7 +132,7 @@ func forbidden(c auth.Caller, need auth.Role) error {
 	return api.Advise(err, "an admin can change the role: weir user role %s %s", c.Name, need)
 }
 
-// sendAway sends a browser that wants a page to where it can log in, and tells others what is wrong.
+// sendAway redirects a browser to the login page, and sends other clients an error.
 func (g *guard) sendAway(w http.ResponseWriter, r *http.Request, err error) {
 	if !errors.Is(err, api.ErrUnauthorized) {
 		refuse(w, err)
@@ -154,7 +154,7 @@ func (g *guard) sendAway(w http.ResponseWriter, r *http.Request, err error) {
 
 func refuse(w http.ResponseWriter, err error) { writeProblem(w, api.ProblemOf(err), err) }
 
-// wantsPage reports whether a browser asks for something to show.
+// wantsPage reports whether the request is a browser's request for a page.
 func wantsPage(r *http.Request) bool {
 	return readsOnly(r) && strings.Contains(r.Header.Get("Accept"), "text/html") && !strings.HasPrefix(r.URL.Path, calls.Root+"/")
 }
@@ -164,7 +164,7 @@ func readsOnly(r *http.Request) bool {
 	return r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
 }
 
-// hostAllowed accepts addresses, which no rebinding of a name can produce, and known names.
+// hostAllowed accepts known names, and IP addresses, which DNS rebinding cannot produce.
 func (g *guard) hostAllowed(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
@@ -176,8 +176,8 @@ func (g *guard) hostAllowed(host string) bool {
 	return slices.Contains(g.hosts, strings.ToLower(host))
 }
 
-// secureHeaders are for every answer. The referrer goes to this system alone: without any, browsers would send the
-// origin null with forms.
+// secureHeaders are set on every response. The referrer is limited to this origin instead of being disabled, because browsers would
+// otherwise send "Origin: null" with forms.
 func secureHeaders(h http.Header, overTLS bool) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
@@ -191,7 +191,7 @@ func secureHeaders(h http.Header, overTLS bool) {
 	}
 }
 
-// writeJSON writes nothing if v can not be encoded.
+// writeJSON writes v as JSON. It writes nothing if v cannot be encoded.
 func writeJSON(w http.ResponseWriter, status int, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -199,11 +199,11 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // the reader may be gone
+	_, _ = w.Write(append(b, '\n')) // the client may have disconnected
 	return nil
 }
 
-// writeProblem answers with problem details. err is what they are of; it may ask for a header.
+// writeProblem responds with problem details. err is the underlying error, which may call for an extra header.
 func writeProblem(w http.ResponseWriter, p *api.Problem, err error) {
 	var later interface{ RetryAfter() time.Duration }
 	if errors.As(err, &later) {
@@ -211,11 +211,11 @@ func writeProblem(w http.ResponseWriter, p *api.Problem, err error) {
 	}
 	w.Header().Set("Content-Type", api.ProblemMediaType)
 	w.WriteHeader(p.Status)
-	_ = json.NewEncoder(w).Encode(p) // the reader may be gone
+	_ = json.NewEncoder(w).Encode(p) // the client may have disconnected
 }
 
-// healthz is 200 while the frontends of the role are open and 503 otherwise. From other machines strangers learn the state
-// alone: the reason may name volumes and places.
+// healthz responds with 200 while the role's frontends are open, and 503 otherwise. Unauthenticated remote callers get only the
+// state, because the reason may name volumes and paths.
 func (g *guard) healthz(w http.ResponseWriter, r *http.Request) {
 	h := g.health()
 	if !g.local(r) && !auth.From(r.Context()).Known() {
@@ -225,5 +225,5 @@ func (g *guard) healthz(w http.ResponseWriter, r *http.Request) {
 	if h.State == api.HealthOK || h.State == api.HealthDegraded {
 		status = http.StatusOK
 	}
-	_ = writeJSON(w, status, h) // texts and integers
+	_ = writeJSON(w, status, h) // encoding strings and integers cannot fail
 }

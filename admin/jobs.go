@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/admin/jobs"
 )
 
-// jobBoard shows long work: the jobs of its manager, and first syncs, which the status tells of. The Server owns it.
+// jobBoard serves the list of jobs: those of the manager, and the first syncs in the status. The Server owns it.
 type jobBoard struct {
 	manager *jobs.Manager
 	status  *statusCache
@@ -66,8 +66,8 @@ func (b jobBoard) cancel(_ context.Context, in calls.OfJob) (api.Job, error) {
 	return api.Job{}, fmt.Errorf("%w: a first sync ends with its volume or its group's replication", api.ErrConflict)
 }
 
-// jobFor is a job as the caller may see it: results have what the calls that make them are for operators for, such as the
-// names of the files that differ.
+// jobFor returns the view of a job that the caller may see. Results can hold data that only operators may read, such as the names of
+// changed files.
 func jobFor(ctx context.Context, j api.Job) api.Job {
 	if !auth.From(ctx).Role.May(auth.Operator) {
 		j.Result = nil
@@ -78,12 +78,12 @@ func jobFor(ctx context.Context, j api.Job) api.Job {
 // jobsPause is the least time between two events of a stream of jobs.
 const jobsPause = 200 * time.Millisecond
 
-// follow calls send at once and after each change, not too often, until it is done or the reader is gone.
+// follow calls send immediately and, rate-limited, after each change, until send is done or the client disconnects.
 func (b jobBoard) follow(w http.ResponseWriter, r *http.Request, send func(*stream) (done bool, err error)) error {
 	changed, stop := b.manager.Watch()
 	defer stop()
 	out := openStream(w)
-	tick := time.NewTicker(statusDefault) // first syncs are not told of
+	tick := time.NewTicker(statusDefault) // first syncs send no notifications
 	defer tick.Stop()
 	pause := time.NewTicker(jobsPause)
 	defer pause.Stop()
@@ -105,7 +105,7 @@ func (b jobBoard) follow(w http.ResponseWriter, r *http.Request, send func(*stre
 	}
 }
 
-// jobAfter says whether a job comes after the cursor: first syncs come first, then numbers, the highest first.
+// jobAfter reports whether a job comes after the cursor. First syncs come first, then the numbered jobs in descending order.
 func jobAfter(cursor string, j api.Job) (bool, error) {
 	sync, syncCursor := strings.HasPrefix(j.ID, firstSyncPrefix), strings.HasPrefix(cursor, firstSyncPrefix)
 	switch {
@@ -122,10 +122,10 @@ func jobAfter(cursor string, j api.Job) (bool, error) {
 	return n < at, err
 }
 
-// firstSyncPrefix begins the ID of a job that nobody asked for: the first sending of an adopted image.
+// firstSyncPrefix is the prefix of the job ID for the first sync of an adopted image, which starts without a request.
 const firstSyncPrefix = "first-sync-"
 
-// list is all jobs, what goes on by itself first.
+// list returns all jobs, with the first syncs at the front.
 func (b jobBoard) list() []api.Job {
 	var out []api.Job
 	for _, v := range b.status.get().Volumes {

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	journalKept    = 512 // events kept for late readers
-	subscriberRoom = 128 // events a reader may lag before it loses the oldest
+	journalKept    = 512 // events stored for new subscribers
+	subscriberRoom = 128 // events that a subscriber may fall behind before it loses the oldest
 )
 
-// Journal keeps the latest events and hands new ones to readers. Safe for concurrent use; Publish never waits.
+// Journal stores the latest events and delivers new ones to subscribers. It is safe for concurrent use, and Publish never blocks.
 type Journal struct {
 	mu struct {
 		sync.Mutex
@@ -29,8 +29,7 @@ func NewJournal() *Journal {
 	return j
 }
 
-// Publish numbers e, sets its time when it has none, and keeps it. A reader that is too slow loses the oldest event
-// that waits for it.
+// Publish numbers e, sets its time if it has none, and stores it. A subscriber that is too slow loses its oldest pending event.
 func (j *Journal) Publish(e api.Event) {
 	if e.Time.IsZero() {
 		e.Time = time.Now()
@@ -48,7 +47,7 @@ func (j *Journal) Publish(e api.Event) {
 	}
 }
 
-// offer puts e into c without waiting: when c is full, the oldest value gives way.
+// offer sends e on c without blocking. If c is full, it drops the oldest value.
 func offer[T any](c chan T, e T) {
 	for {
 		select {

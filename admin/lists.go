@@ -8,11 +8,11 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// listMax is the most items that a list in an answer has, unless listLimits names its items. It is as many groups, standby disks or pins as a
-// cluster admits.
+// listMax limits the items of a list in a response, unless listLimits has an entry for the item type. It equals the number of
+// groups, standby disks or pins that a cluster allows.
 const listMax = 1 << 16
 
-// listLimits has the lists that come in pages or have a limit in their query, and those that may be longer than listMax.
+// listLimits holds the limits of lists that are paged, have a limit parameter, or may be longer than listMax.
 var listLimits = map[reflect.Type]int{
 	reflect.TypeFor[api.Snapshot]():   calls.ListSnapshots.Limit(),
 	reflect.TypeFor[api.Session]():    calls.ListSessions.Limit(),
@@ -22,7 +22,7 @@ var listLimits = map[reflect.Type]int{
 	reflect.TypeFor[api.TopFile]():    calls.ListTopFiles.Limit(),
 	reflect.TypeFor[api.PointFile]():  calls.ListPointFiles.Limit(),
 	reflect.TypeFor[api.FileChange](): calls.DiffVolume.Limit(),
-	reflect.TypeFor[api.FileRun]():    1 << 21, // what is read of one file, in pieces of a volume manager
+	reflect.TypeFor[api.FileRun]():    1 << 21, // the extents read for one file, split up by a volume manager
 	reflect.TypeFor[api.Volume]():     1 << 18, // of all groups, at a cluster node
 }
 
@@ -33,7 +33,8 @@ func listLimit(item reflect.Type) int {
 	return listMax
 }
 
-// checkLists refuses an answer that has a list above its limit. Those who make lists bound them; none gets past here if they do not.
+// checkLists refuses a response with a list that exceeds its limit. The code that builds a list should enforce the limit; this is
+// the backstop.
 func checkLists(v reflect.Value) (err error) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -46,7 +47,7 @@ func checkLists(v reflect.Value) (err error) {
 		}
 	case reflect.Slice:
 		item := v.Type().Elem()
-		if item.Kind() == reflect.Uint8 { // a text in JSON
+		if item.Kind() == reflect.Uint8 { // encoded as a string in JSON
 			return nil
 		}
 		if limit := listLimit(item); v.Len() > limit {
@@ -55,7 +56,7 @@ func checkLists(v reflect.Value) (err error) {
 		for i := 0; i < v.Len() && err == nil; i++ {
 			err = checkLists(v.Index(i))
 		}
-	default: // no list within
+	default: // contains no list
 	}
 	return err
 }

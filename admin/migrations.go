@@ -7,34 +7,36 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Migrations moves a group's servers to its disks.
+// Migrations moves a group's machines to its standby disks.
 type Migrations interface {
-	// Migration is the group's latest; api.ErrNotFound if there never was one.
+	// Migration returns the group's latest migration, or api.ErrNotFound if there has been none.
 	Migration(ctx context.Context, group string) (api.Migration, error)
-	// StartMigration checks both sides; api.ErrConflict when one is active.
+	// StartMigration checks the source and the destination and starts a migration. It returns api.ErrConflict if one is active.
 	StartMigration(ctx context.Context, group string, m api.MigrationStart) (api.Migration, error)
-	// Cutover takes the migration through its steps. One that was cut off is resumed.
+	// Cutover runs the cutover, or resumes one that was interrupted.
 	Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error)
 	// AbortMigration ends a migration before its point of no return; nothing else changes.
 	AbortMigration(ctx context.Context, group string) (api.Migration, error)
 }
 
-// Failovers lets the standby side go on with a group whose gateway is gone. Only providers offer it.
+// Failovers lets the standby site take over a group whose gateway is lost. Only providers offer it.
 type Failovers interface {
-	// Failovers says of each group that has a point what a failover would start, or has.
+	// Failovers lists, for each group with a recovery point, the state that a failover would start from or has started from.
 	Failovers(ctx context.Context) ([]api.Failover, error)
-	// Failover fences the gateway and releases one disk for each volume, at the newest point. Called again it finishes what was cut off.
-	// api.ErrConflict, before anything is fenced, while the gateway is heard or a volume has no disk.
+	// Failover fences the gateway and releases one standby disk for each volume, at the newest recovery point. Calling it again
+	// completes an interrupted failover. If the gateway is still online or a volume has no disk, it returns api.ErrConflict before
+	// fencing anything.
 	Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error)
 }
 
 // Failbacks brings a group back to the gateway that it was cut over from.
 type Failbacks interface {
-	// StartFailback begins, or shows the one that goes on; api.ErrConflict when the gateway has the group.
+	// StartFailback starts a failback, or returns the one in progress. It returns api.ErrConflict if this gateway already owns the
+	// group.
 	StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error)
-	// Failback is the one that goes on, or that has failed; api.ErrNotFound when there is none.
+	// Failback returns the failback that is in progress or has failed, or api.ErrNotFound.
 	Failback(ctx context.Context, group string) (api.Failback, error)
-	// StopFailback ends it; what was filled in is removed, and nothing else has changed.
+	// StopFailback cancels the failback and removes the data that it fetched. Nothing else changes.
 	StopFailback(ctx context.Context, group string) error
 }
 

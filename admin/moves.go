@@ -9,12 +9,12 @@ import (
 
 // Mover moves volumes between the groups of a gateway.
 type Mover interface {
-	// MoveVolume returns when the new group has committed the volume and its standby disks have followed. The end of ctx, or of the process,
-	// undoes a move that still copies; a later one is finished all the same.
+	// MoveVolume returns when the new group has committed the volume and its standby disks are up to date. If ctx or the process ends
+	// during the copy, the move is undone. After the copy, the move is always completed.
 	MoveVolume(ctx context.Context, volume string, in api.VolumeMove, report func(api.Progress)) (api.VolumeMoved, error)
 }
 
-// Moments makes, finds and drops points of several groups together. A moment is given by any of its points.
+// Moments creates, finds and deletes snapshots that span several groups. Any of its points identifies a moment.
 type Moments interface {
 	CreateMoment(ctx context.Context, in api.MomentCreate) (api.Moment, error)
 	Moment(ctx context.Context, group, point string) (api.Moment, error)

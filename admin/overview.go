@@ -10,15 +10,14 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Overview describes the system without waiting for anything: no method takes a lock of the write path or asks
-// another machine.
+// Overview describes the system without blocking: no method takes a lock of the write path or makes a network call.
 type Overview interface {
-	// Health is ok or degraded exactly while all frontends of the role are open.
+	// Health is ok or degraded if and only if all frontends of the role are open.
 	Health() api.Health
-	// Status may be some hundred milliseconds old in what it says of other machines.
+	// Status may report data about other machines that is a few hundred milliseconds old.
 	Status() api.Status
-	// Counters is the part of Status that the pages note each second, whoever looks: the time, the cluster's nodes, and ID and counters of
-	// each group and volume, latencies without quantiles and histograms.
+	// Counters returns the part of Status that the pages sample every second: the time, the cluster's nodes, and the ID and counters of
+	// each group and volume. Its latencies have no quantiles or histograms.
 	Counters() api.Status
 	// Sessions lists the connections of hosts.
 	Sessions() []api.Session
@@ -32,7 +31,7 @@ func overviewRoutes(b Overview) []*route {
 		answering(calls.ListSessions, func(_ context.Context, in calls.Page) (api.SessionList, error) {
 			all := b.Sessions()
 			number := func(x api.Session) uint64 {
-				n, _ := strconv.ParseUint(x.ID, 10, 64) // what is none comes first
+				n, _ := strconv.ParseUint(x.ID, 10, 64) // an ID that is not a number sorts first
 				return n
 			}
 			slices.SortFunc(all, func(a, b api.Session) int { return cmp.Compare(number(a), number(b)) })

@@ -12,20 +12,20 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Packaging is how changes are packaged.
+// Packaging controls how changes are encoded for replication.
 type Packaging interface {
 	Packaging(ctx context.Context, volume string) (api.Packaging, error)
 	// SetPackaging takes effect with the next epoch, and is on stable storage when it returns.
 	SetPackaging(ctx context.Context, volume string, p api.Packaging) (api.Packaging, error)
-	// Decisions lists what was decided last for [off, off+n) of a volume, at most limit; n = 0 means to the end.
+	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n = 0 means to the end.
 	Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error)
-	// RecordTrace records the decisions of the next epochs, for a time, into a file of at most so many bytes.
+	// RecordTrace records the encoding decisions for a period, into a file of limited size.
 	RecordTrace(ctx context.Context, limit time.Duration, bytes int64, report func(api.Progress)) (api.TraceRecorded, error)
 }
 
-// TopFiler knows what replication costs by file.
+// TopFiler attributes replication traffic to files.
 type TopFiler interface {
-	// TopFiles lists the files of a volume that cost the most bytes on the wire since the gateway's start, at most limit.
+	// TopFiles lists at most limit files of a volume that have caused the most replication traffic since the gateway started.
 	TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error)
 }
 
@@ -60,10 +60,10 @@ func packagingRoutes(b Backend) []*route {
 
 const (
 	traceTimeMax  = 24 * time.Hour
-	traceBytesMax = 1 << 30 // it is written into the data folder
+	traceBytesMax = 1 << 30 // the trace is written to the data directory
 )
 
-// explanationFor leaves out the files of a volume for viewers: their names are content.
+// explanationFor removes the file names for viewers, who may not read a volume's content.
 func explanationFor(ctx context.Context, e api.Explanation) api.Explanation {
 	if auth.From(ctx).Role.May(auth.Operator) || !slices.ContainsFunc(e.Parts, func(p api.ExplainPart) bool { return p.Path != "" }) {
 		return e

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/web"
 )
 
-// pageSource lets the pages read: the status that all readers share, the journal, and the Backend for the rest.
+// pageSource supplies the pages with data from the shared status cache, the journal and the Backend.
 type pageSource struct {
 	Backend
 	status  *statusCache
@@ -41,10 +41,10 @@ func (p pageSource) Audit(before uint64, limit int) (api.AuditList, error) {
 	return p.audit.page(audit.Filter{Before: before}, limit)
 }
 
-// pageRoles are the roles as the pages know them.
+// pageRoles maps the roles of package auth to those of package web.
 var pageRoles = map[auth.Role]web.Role{auth.Viewer: web.RoleViewer, auth.Operator: web.RoleOperator, auth.Admin: web.RoleAdmin}
 
-// viewerOf says who looks at a page.
+// viewerOf returns the user who requests a page.
 func viewerOf(r *http.Request) web.Viewer {
 	c := auth.From(r.Context())
 	v := web.Viewer{Role: pageRoles[c.Role], CSRF: c.CSRF}

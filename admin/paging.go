@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// cut returns the page of all that begins after the item whose key is the cursor, and the cursor of the next one. all is
-// ordered so that after(cursor, item) is true for everything after the item of the cursor, also when that is gone.
+// cut returns the page of all that follows the cursor, and the cursor for the next page. all must be ordered so that after(cursor,
+// item) is true for every item after the cursor's, even if the cursor's item has been deleted.
 func cut[T any](p calls.Page, all []T, key func(T) string, after func(cursor string, item T) (bool, error)) (page []T, next string, err error) {
 	limit, cursor := p.Limit, p.Cursor
 	if cursor != "" {
@@ -32,7 +32,7 @@ func cut[T any](p calls.Page, all []T, key func(T) string, after func(cursor str
 	return all, "", nil
 }
 
-// cutByNumber is cut for items in the order of their numbers.
+// cutByNumber is like cut, for items that are ordered by number.
 func cutByNumber[T any](p calls.Page, all []T, number func(T) uint64) (page []T, next string, err error) {
 	return cut(p, all, func(x T) string { return strconv.FormatUint(number(x), 10) }, func(cursor string, x T) (bool, error) {
 		n, err := strconv.ParseUint(cursor, 10, 64)
@@ -40,7 +40,7 @@ func cutByNumber[T any](p calls.Page, all []T, number func(T) uint64) (page []T,
 	})
 }
 
-// numberAt reads the cursor of a list that counts down to 1; 0 for the first page.
+// numberAt parses the cursor of a list that counts down to 1. It returns 0 for the first page.
 func numberAt(cursor string) (uint64, error) {
 	n, err := strconv.ParseUint(cursor, 10, 64)
 	if cursor != "" && (err != nil || n == 0) {

@@ -9,40 +9,42 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Snapshots keeps and drops points. A group is given by name or UUID, a point by name or end sequence.
+// Snapshots creates, lists and deletes recovery points. A group is given by name or UUID, and a point by name or end sequence
+// number.
 type Snapshots interface {
 	Snapshots(ctx context.Context, group string) ([]api.Snapshot, error)
-	// SnapshotsBefore lists the newest points with a number below before, 0 for all, newest first: at most limit, and not more than come
-	// at a time. more tells that there are older ones.
+	// SnapshotsBefore lists the points numbered below before (0 for no bound), newest first. It returns at most limit points and at most
+	// one page. more reports that there are older ones.
 	SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error)
 	PointOutline(ctx context.Context, group string) (api.PointOutline, error)
 	// Snapshot describes one point, with what its epoch did to each volume.
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
 	// CreateSnapshot returns when the point is committed.
 	CreateSnapshot(ctx context.Context, group, name string) (api.Snapshot, error)
-	// ConsistentSnapshot does the same between the hooks freeze and thaw; api.ErrConflict when there is no hook freeze.
+	// ConsistentSnapshot is like CreateSnapshot, between the freeze and thaw hooks. It returns api.ErrConflict if there is no freeze
+	// hook.
 	ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error)
 	DeleteSnapshot(ctx context.Context, group, point string) error
 }
 
 // PointNames names points that exist.
 type PointNames interface {
-	// NameSnapshot gives a point a name, in place of the one that it has: no retention rule drops it then. An empty name
-	// leaves it to the rule again.
+	// NameSnapshot sets or replaces the name of a point, which exempts the point from retention. An empty name makes it subject to
+	// retention again.
 	NameSnapshot(ctx context.Context, group, point, name string) (api.Snapshot, error)
 }
 
 // Exporter writes points into images.
 type Exporter interface {
-	// ExportPoint returns when the image is complete, has the state hash of the point and is on stable storage. It appears
-	// under its name only then; nothing of it stays after an error. api.ErrConflict when the file is there already.
+	// ExportPoint returns when the image is complete, matches the point's state hash and is on stable storage. The file appears under
+	// its name only then, and an error leaves nothing behind. It returns api.ErrConflict if the file exists.
 	ExportPoint(ctx context.Context, group, point string, in api.Export, report func(api.Progress)) (api.Exported, error)
 }
 
 // Reverter brings volumes back to a point.
 type Reverter interface {
-	// Revert keeps the present state as a named point, reverts, and returns when the standby disks have followed. api.ErrConflict while a
-	// host is attached. Once it writes, it is finished whatever becomes of ctx or of the process.
+	// Revert saves the current state as a snapshot, reverts, and returns when the standby disks are up to date. It returns
+	// api.ErrConflict while a host is attached. Once it has begun to write, the revert is completed even if ctx or the process ends.
 	Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error)
 }
 

@@ -8,20 +8,21 @@ import (
 	"strings"
 )
 
-// proxies are the reverse proxies that are believed about where a request comes from.
+// proxies lists the reverse proxies whose forwarding headers are trusted.
 type proxies []netip.Prefix
 
 func (p proxies) has(a netip.Addr) bool {
 	return slices.ContainsFunc(p, func(n netip.Prefix) bool { return n.Contains(a) })
 }
 
-// original returns a request as the proxy got it: from the client's address, and over TLS if it came so. Others stay as they are.
+// original returns a request as a trusted proxy received it, with the client's address and TLS state. Other requests are returned
+// unchanged.
 func (p proxies) original(r *http.Request) *http.Request {
 	from, ok := parseHop(r.RemoteAddr)
 	if !ok || !p.has(from) {
 		return r
 	}
-	// Each proxy appends its peer. What stands before the last entry that is no proxy, the client has written itself.
+	// Each proxy appends its peer. Entries before the last one that is not a trusted proxy come from the client and cannot be trusted.
 	for _, hop := range slices.Backward(strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")) {
 		next, ok := parseHop(hop)
 		if !ok || !p.has(from) {
@@ -32,7 +33,7 @@ func (p proxies) original(r *http.Request) *http.Request {
 	r = r.WithContext(r.Context())
 	r.RemoteAddr = netip.AddrPortFrom(from, 0).String()
 	if r.TLS == nil && strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "https") {
-		r.TLS = &tls.ConnectionState{} // cookies and redirects ask only whether there is one
+		r.TLS = &tls.ConnectionState{} // cookies and redirects only check that it is not nil
 	}
 	return r
 }
@@ -48,10 +49,10 @@ func parseHop(s string) (netip.Addr, bool) {
 	return a.Unmap().WithZone(""), a.IsValid()
 }
 
-// proxyHeaders give away a proxy that the settings do not name.
+// proxyHeaders are the headers that reveal a proxy which is not configured.
 var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"}
 
-// local reports whether a request was made on this machine. Where there is a proxy, loopback does not show that.
+// local reports whether a request comes from this machine. Behind a proxy, a loopback address does not prove that.
 func (g *guard) local(r *http.Request) bool {
 	return g.loopback && len(g.proxies) == 0 && !slices.ContainsFunc(proxyHeaders, func(h string) bool { return r.Header.Get(h) != "" })
 }

@@ -13,11 +13,11 @@ type request struct {
 	http *http.Request
 
 	in     any   // decoded
-	status int   // of the answer
-	result any   // what it was answered
-	after  any   // the state of its resource, then
-	failed error // of a call that was answered as a stream
-	again  bool  // it was answered as before, by its idempotency key
+	status int   // HTTP status of the response
+	result any   // the response
+	after  any   // the state of the resource after the call
+	failed error // the error of a streamed call
+	again  bool  // the response was replayed for an idempotency key
 }
 
 // wantsStream reports whether the caller asked for server-sent events.

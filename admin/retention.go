@@ -12,28 +12,28 @@ import (
 // Retention decides which unnamed points stay.
 type Retention interface {
 	Retention(ctx context.Context, group string) (api.RetentionPlan, error)
-	// SetRetention replaces the rule of a group, or only tells what it would drop.
+	// SetRetention replaces a group's rule or, in a dry run, lists the points that it would delete.
 	SetRetention(ctx context.Context, group string, r api.RetentionSet) (api.RetentionPlan, error)
 }
 
-// Quotas bounds what the points of a group may take at the provider.
+// Quotas limits the space that a group's recovery points may use at the provider.
 type Quotas interface {
 	Quota(ctx context.Context, group string) (api.Quota, error)
-	// SetQuota replaces the quota of a group. Nothing is deleted when it has more already.
+	// SetQuota replaces a group's quota. Nothing is deleted if the group already exceeds it.
 	SetQuota(ctx context.Context, group string, q api.QuotaSet) (api.Quota, error)
 }
 
-// Locks keeps points that nobody at the source can delete.
+// Locks protects recovery points against deletion from the source site.
 type Locks interface {
 	Lock(ctx context.Context, group string) (api.Lock, error)
-	// SetLock replaces the lock of a group, or only tells what room it needs. api.ErrForbidden at a gateway.
+	// SetLock replaces a group's lock or, in a dry run, reports the space that it needs. At a gateway it returns api.ErrForbidden.
 	SetLock(ctx context.Context, group string, l api.LockSet) (api.Lock, error)
 }
 
-// Pins lists what keeps points from being deleted, and releases what nobody needs any more.
+// Pins lists and releases the pins that protect recovery points from deletion.
 type Pins interface {
 	Pins(ctx context.Context) ([]api.Pin, error)
-	// ReleasePin answers api.ErrConflict for what this daemon itself needs.
+	// ReleasePin returns api.ErrConflict for a pin that this daemon still needs.
 	ReleasePin(ctx context.Context, id string) error
 }
 
@@ -55,7 +55,7 @@ func retentionRoutes(b Backend) []*route {
 			return b.Lock(ctx, in.Group)
 		}),
 		answering(calls.SetLock, func(ctx context.Context, in calls.ToGroup[api.LockSet]) (api.Lock, error) {
-			// Who has broken in at the source may have found the passwords of the other site there.
+			// An attacker at the source site may have found the provider site's passwords there.
 			if in.Body.Shorten && auth.From(ctx).Via != auth.ViaLocal {
 				return api.Lock{}, api.Advise(fmt.Errorf("%w: no login and no API token shortens a lock", api.ErrForbidden),
 					"run the command as root on the machine of a provider node")

@@ -10,36 +10,36 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// route is a declared call with what serves it. in is what the declaration has decoded.
+// route is a declared call with its handler. in is the decoded input.
 type route struct {
 	*calls.Spec
 	serve func(ctx context.Context, in any, report func(api.Progress)) (any, error)
-	write func(w http.ResponseWriter, r *http.Request, in any) error // of a call that answers with Bytes, or Follows
+	write func(w http.ResponseWriter, r *http.Request, in any) error // for a call that returns Bytes or has Follows set
 }
 
-// answering serves a call that answers with JSON.
+// answering returns the route for a call with a JSON response.
 func answering[In, Out any](c calls.Call[In, Out], f func(context.Context, In) (Out, error)) *route {
 	return reporting(c, func(ctx context.Context, in In, _ func(api.Progress)) (Out, error) { return f(ctx, in) })
 }
 
-// reporting serves a long call.
+// reporting returns the route for a long call that reports progress.
 func reporting[In, Out any](c calls.Call[In, Out], f func(context.Context, In, func(api.Progress)) (Out, error)) *route {
 	return &route{Spec: c.Spec, serve: func(ctx context.Context, in any, report func(api.Progress)) (any, error) {
 		return f(ctx, in.(In), report)
 	}}
 }
 
-// doing serves a call without an answer.
+// doing returns the route for a call without a response body.
 func doing[In any](c calls.Call[In, calls.None], f func(context.Context, In) error) *route {
 	return &route{Spec: c.Spec, serve: func(ctx context.Context, in any, _ func(api.Progress)) (any, error) { return nil, f(ctx, in.(In)) }}
 }
 
-// writing serves a call that answers with bytes.
+// writing returns the route for a call that responds with bytes.
 func writing[In any](c calls.Call[In, calls.Bytes], f func(context.Context, In, http.ResponseWriter) error) *route {
 	return &route{Spec: c.Spec, write: func(w http.ResponseWriter, r *http.Request, in any) error { return f(r.Context(), in.(In), w) }}
 }
 
-// following serves a call that answers once, or as server-sent events.
+// following returns the route for a call that responds once or as server-sent events.
 func following[In, Out any](c calls.Call[In, Out], f func(context.Context, In) (Out, error), follow func(http.ResponseWriter, *http.Request, In) error) *route {
 	r := answering(c, f)
 	r.write = func(w http.ResponseWriter, r *http.Request, in any) error { return follow(w, r, in.(In)) }
@@ -69,7 +69,7 @@ func newRouteTable(parts ...[]*route) (routeTable, error) {
 // noReport is for callers who do not ask for progress.
 func noReport(api.Progress) {}
 
-// read makes a call that takes nothing but path parameters, for the server itself.
+// read makes an internal call that takes only path parameters.
 func (t routeTable) read(ctx context.Context, c *calls.Spec, path map[string]string) (any, error) {
 	in, err := c.Decode(calls.Request{Path: path})
 	if err != nil {

@@ -26,20 +26,20 @@ type Options struct {
 	Journal *Journal     // required
 	Logger  *slog.Logger // required
 
-	Gate *auth.Gate // who may do what; required
-	Dir  string     // where jobs and audit log are kept; made when it is not there; required
+	Gate *auth.Gate // authenticates callers; required
+	Dir  string     // directory for jobs and the audit log, created if necessary; required
 
-	// SSO is a provider of identities that people may log in by; nil without.
+	// SSO is the identity provider for logins, or nil.
 	SSO login.SSO
-	// Loopback opens /metrics to this machine, unless there are Proxies; set exactly when the listener is on loopback.
+	// Loopback makes /metrics public for this machine, unless there are Proxies. Set it if and only if the listener is on loopback.
 	Loopback bool
-	// Proxies are the reverse proxies whose X-Forwarded-For and X-Forwarded-Proto are believed.
+	// Proxies are the reverse proxies whose X-Forwarded-For and X-Forwarded-Proto are trusted.
 	Proxies []netip.Prefix
 	// Hosts are names that a request may give as Host besides addresses and localhost.
 	Hosts []string
 }
 
-// Server owns the listeners and the parts that the package comment lists. It has no state of the system.
+// Server owns the listeners and the components that the package comment lists. It holds none of the system's state.
 type Server struct {
 	guard      *guard
 	dispatcher *dispatcher
@@ -88,7 +88,7 @@ func New(opt Options) (*Server, error) {
 	return s, nil
 }
 
-// assemble makes the parts that store nothing.
+// assemble creates the components that have no persistent state.
 func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error) {
 	b, board := opt.Backend, jobBoard{s.jobs, s.status}
 	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
@@ -114,13 +114,13 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	return s.handler(logins.Handler()), nil
 }
 
-// Audit returns the audit log, for changes that come by other ways. It is open until Close.
+// Audit returns the audit log, for recording changes that do not come through the API. It is open until Close.
 func (s *Server) Audit() *audit.Log { return s.audit.Log }
 
 // Handler returns the server as an http.Handler, for tests and for serving it elsewhere.
 func (s *Server) Handler() http.Handler { return s.http.Handler }
 
-// Serve answers on l in a goroutine of its own until Close. It may be called for several listeners.
+// Serve serves l in a new goroutine until Close. It may be called for several listeners.
 func (s *Server) Serve(l net.Listener) {
 	s.serving.Add(1)
 	go func() {

@@ -13,10 +13,10 @@ import (
 
 const (
 	bodyTimeout  = 30 * time.Second // for the whole body of a request
-	writeTimeout = 60 * time.Second // for a client to take what is written at once
+	writeTimeout = 60 * time.Second // for a client to accept one write
 )
 
-// patient is a ResponseWriter whose client has to take what it is given within writeTimeout.
+// patient is a ResponseWriter that sets a deadline of writeTimeout for each write.
 type patient struct {
 	http.ResponseWriter
 	control *http.ResponseController
@@ -24,21 +24,20 @@ type patient struct {
 
 // Write implements http.ResponseWriter.
 func (p *patient) Write(b []byte) (int, error) {
-	_ = p.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // a recorder in a test has none
+	_ = p.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // a test recorder does not support deadlines
 	return p.ResponseWriter.Write(b)
 }
 
 // Unwrap lets http.ResponseController through.
 func (p *patient) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
-// takeBody reads the body before anything is done, at most so many bytes and not for ever, so that no handler waits for a
-// client.
+// takeBody reads the whole body up front, with limits on size and time, so that no handler waits for a slow client.
 func takeBody(w http.ResponseWriter, r *http.Request, most int64) error {
 	if r.Body == nil || r.Body == http.NoBody || r.ContentLength == 0 {
 		return nil
 	}
 	c := http.NewResponseController(w)
-	_ = c.SetReadDeadline(time.Now().Add(bodyTimeout)) // a recorder in a test has none
+	_ = c.SetReadDeadline(time.Now().Add(bodyTimeout)) // a test recorder does not support deadlines
 	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, most))
 	_ = c.SetReadDeadline(time.Time{})
 	var large *http.MaxBytesError

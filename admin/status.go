@@ -7,11 +7,11 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// statusKept is how long one status serves all readers of page, metrics and streams.
+// statusKept is how long a cached status is reused.
 const statusKept = 250 * time.Millisecond
 
-// statusCache keeps the latest status, so that page, metrics and streams together ask the system at most four times a
-// second while nothing is changed.
+// statusCache shares one status among pages, metrics and streams. Unless a call changes something, they query the system at most
+// four times a second.
 type statusCache struct {
 	read func() api.Status
 	mu   struct {
@@ -21,7 +21,7 @@ type statusCache struct {
 	}
 }
 
-// get returns a status at most statusKept old, and none from before the last change. The caller must not change it.
+// get returns a status that is at most statusKept old and newer than the last change. The caller must not modify it.
 func (c *statusCache) get() api.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -32,7 +32,7 @@ func (c *statusCache) get() api.Status {
 	return c.mu.status
 }
 
-// forget makes the next reader ask the system; a reading that is under way ends first, since it may be from before.
+// forget invalidates the cache. It waits for a query in progress, whose result may predate the change.
 func (c *statusCache) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

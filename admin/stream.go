@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	streamPing    = 15 * time.Second // a comment, so that a dead reader is noticed
-	statusDefault = time.Second      // between two states of /events?status
+	streamPing    = 15 * time.Second // interval of the keep-alive comment that detects disconnected clients
+	statusDefault = time.Second      // interval between statuses in /events?status
 )
 
 // stream writes server-sent events (WHATWG HTML, section 9.2). It belongs to one goroutine.
@@ -25,7 +25,7 @@ func openStream(w http.ResponseWriter) *stream {
 	h.Set("X-Accel-Buffering", "no")
 	w.WriteHeader(http.StatusOK)
 	s := &stream{w: w, c: http.NewResponseController(w)}
-	_ = s.c.Flush() // a reader that is gone is noticed by the next send
+	_ = s.c.Flush() // the next send detects a disconnected client
 	return s
 }
 

@@ -10,12 +10,11 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// secretFields are not names: nobody reads them, and people may choose what they like.
+// secretFields are exempt from checkText, because they are never displayed and users may choose any characters.
 var secretFields = []string{"password", "old", "new", "secret"}
 
-// checkText refuses a JSON body with text that would show as something else than it is: bytes that are no UTF-8, which the
-// decoder would replace, and characters that steer a terminal or turn the direction of writing. What is no JSON is left to
-// the decoder.
+// checkText refuses a JSON body with text that would be displayed misleadingly: invalid UTF-8, which the decoder would replace,
+// terminal control characters, and characters that change the writing direction. Invalid JSON is left to the decoder.
 func checkText(body []byte) error {
 	if !utf8.Valid(body) {
 		return fmt.Errorf("%w: the body is not UTF-8", api.ErrInvalid)
@@ -57,7 +56,7 @@ func checkValue(name string, v any) error {
 	return nil
 }
 
-// steers reports whether a character acts on what stands around it. Text of several lines is text.
+// steers reports whether a character affects how the text around it is displayed. Line breaks are allowed.
 func steers(r rune) bool {
 	return unicode.Is(unicode.Bidi_Control, r) || unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t'
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// turns lets one at a time have a name. The zero value is ready; safe for concurrent use.
+// turns is a mutex for each name. The zero value is ready to use.
 type turns struct {
 	mu     sync.Mutex
-	byName map[string]*turn // those that somebody has or waits for
+	byName map[string]*turn // the names that are held or waited for
 }
 
 type turn struct {

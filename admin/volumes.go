@@ -9,42 +9,41 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Volumes makes and changes volumes. What a method has done is on stable storage when it returns.
+// Volumes creates and changes volumes. Each change is on stable storage when its method returns.
 type Volumes interface {
-	// CreateVolume answers api.ErrConflict when the name is taken.
+	// CreateVolume returns api.ErrConflict if the name is taken.
 	CreateVolume(ctx context.Context, v api.VolumeCreate) (api.Volume, error)
 	// ResizeVolume grows a volume; a smaller size is api.ErrInvalid.
 	ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error)
-	// DeleteVolume removes a volume with its content on the gateway. Points that contain it stay. Clients that are
-	// attached are api.ErrConflict, unless drop is set: then their sessions end.
+	// DeleteVolume removes a volume and its content from the gateway. Recovery points that contain it remain. If clients are attached,
+	// it returns api.ErrConflict, or disconnects them if drop is set.
 	DeleteVolume(ctx context.Context, name string, drop bool) error
 	// Explain describes [off, off+n) of a volume, or of VOLUME@POINT; n = 0 means to the end.
 	Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error)
 }
 
-// Importer makes volumes of content that lies elsewhere.
+// Importer creates volumes from external content.
 type Importer interface {
-	// ImportVolume copies the content and makes the volume when all of it is there; until then, and when that fails or ends
-	// with ctx, there is no volume and nothing is left. api.ErrConflict when the name is taken or the source in use.
+	// ImportVolume copies the content and creates the volume only when the copy is complete. If the copy fails or ctx ends, nothing
+	// remains. It returns api.ErrConflict if the name is taken or the source is in use.
 	ImportVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error)
 }
 
-// Access is who may attach volumes, and who is attached.
+// Access manages the access rules of volumes and the sessions of hosts.
 type Access interface {
 	// Access returns the rules of a volume, without secrets.
 	Access(ctx context.Context, volume string) (api.Access, error)
-	// SetAccess replaces the rules. They are on stable storage, and clients that they do not let be are gone, when it
-	// returns.
+	// SetAccess replaces the rules. When it returns, they are on stable storage and the clients that they exclude are disconnected.
 	SetAccess(ctx context.Context, volume string, a api.Access) (api.Access, error)
 	// DropSession ends a session and returns when it is gone.
 	DropSession(ctx context.Context, id string) error
 }
 
-// Answers is when writes of hosts are answered.
+// Answers controls when the writes of hosts are acknowledged.
 type Answers interface {
 	Writes(ctx context.Context, volume string) (api.Writes, error)
-	// SetWrites returns when the choice is kept, and all that was answered before a choice of api.WritesStable is on stable
-	// storage.
+	// SetWrites returns when the setting is stored. After a change to api.WritesStable, all writes that were acknowledged earlier are on
+	// stable storage too.
 	SetWrites(ctx context.Context, volume string, w api.Writes) (api.Writes, error)
 }
 
@@ -100,7 +99,7 @@ func createVolume(ctx context.Context, b Volumes, v api.VolumeCreate) (api.Volum
 func findVolume(ctx context.Context, b Backend, name string) (api.Volume, error) {
 	named := func(v api.Volume) bool { return v.Name == name || v.ID == name }
 	st := b.Status()
-	if st.Role == api.RoleProvider && !slices.ContainsFunc(st.Volumes, named) { // it may be newer than the node's latest look
+	if st.Role == api.RoleProvider && !slices.ContainsFunc(st.Volumes, named) { // the volume may be newer than the node's last status
 		if _, err := b.Cluster(ctx); err != nil {
 			return api.Volume{}, err
 		}
