@@ -21,16 +21,16 @@ type Alerter interface {
 
 func alertRoutes(b Alerter) []*route {
 	return []*route{
-		answering(calls.ListAlerts, func(_ context.Context, _ calls.None) (api.Alerts, error) {
+		jsonRoute(calls.ListAlerts, func(_ context.Context, _ calls.None) (api.Alerts, error) {
 			return b.Alerts(), nil
 		}),
-		answering(calls.TestAlerts, func(ctx context.Context, _ calls.None) (api.AlertTest, error) {
+		jsonRoute(calls.TestAlerts, func(ctx context.Context, _ calls.None) (api.AlertTest, error) {
 			return b.TestAlerts(ctx)
 		}),
-		answering(calls.SilenceAlerts, func(ctx context.Context, in calls.With[api.SilenceCreate]) (api.Silence, error) {
+		jsonRoute(calls.SilenceAlerts, func(ctx context.Context, in calls.With[api.SilenceCreate]) (api.Silence, error) {
 			return b.SilenceAlerts(ctx, in.Body, auth.From(ctx).Name)
 		}),
-		doing(calls.EndSilence, func(ctx context.Context, in calls.OfSilence) error {
+		emptyRoute(calls.EndSilence, func(ctx context.Context, in calls.OfSilence) error {
 			return b.EndSilence(ctx, in.Silence)
 		}),
 	}

@@ -28,11 +28,11 @@ type Supporter interface {
 
 func archiveRoutes(b Backend, journal *Journal, status *statusCache) []*route {
 	return []*route{
-		writing(calls.TakeBackup, func(_ context.Context, _ calls.None, w http.ResponseWriter) error {
+		bytesRoute(calls.TakeBackup, func(_ context.Context, _ calls.None, w http.ResponseWriter) error {
 			offerArchive(w, "application/octet-stream", "backup", "tar")
 			return b.Backup(w)
 		}),
-		writing(calls.GetSupportBundle, func(ctx context.Context, _ calls.None, w http.ResponseWriter) error {
+		bytesRoute(calls.GetSupportBundle, func(ctx context.Context, _ calls.None, w http.ResponseWriter) error {
 			events, err := json.MarshalIndent(api.Filled(journal.Since(0)), "", "  ")
 			if err != nil {
 				return err

@@ -82,7 +82,7 @@ func TestHostileRequests(t *testing.T) {
 		"length and chunks":      {"POST /api/v1/verify HTTP/1.1\r\nHost: " + addr + "\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 401},
 		"header too long":        {"GET /metrics HTTP/1.1\r\nHost: " + addr + "\r\nX: " + strings.Repeat("x", 1<<20) + "\r\n\r\n", 431},
 		"body too long":          {"POST /api/v1/volumes HTTP/1.1\r\nHost: " + addr + "\r\n" + token + "Content-Length: 99999999\r\n\r\n" + strings.Repeat("x", bodyBytesMax+1), 413},
-		"stranger's long body":   {"POST /login HTTP/1.1\r\nHost: " + addr + "\r\nContent-Length: 99999999\r\n\r\n" + strings.Repeat("x", strangerBytesMax+1), 413},
+		"stranger's long body":   {"POST /login HTTP/1.1\r\nHost: " + addr + "\r\nContent-Length: 99999999\r\n\r\n" + strings.Repeat("x", anonymousBytesMax+1), 413},
 		"body without leave":     {"POST /api/v1/volumes HTTP/1.1\r\nHost: " + addr + "\r\nContent-Length: 99999999\r\n\r\n", 401},
 		"path beside assets":     {"GET /assets/../api/v1/status HTTP/1.1\r\nHost: " + addr + "\r\n\r\n", 404},
 		"path beside the login":  {"GET /login/%2e%2e/api/v1/status HTTP/1.1\r\nHost: " + addr + "\r\n\r\n", 404},

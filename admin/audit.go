@@ -18,7 +18,7 @@ import (
 // missing. The Server owns it. It is safe for concurrent use.
 type auditor struct {
 	*audit.Log
-	flood   flood
+	flood   auditLimits
 	journal *Journal
 	log     *slog.Logger
 }
@@ -32,12 +32,12 @@ func openAuditor(dir string, journal *Journal, log *slog.Logger) (*auditor, erro
 		journal.Publish(api.Event{Level: "warning", Kind: "audit.dropped",
 			Text: fmt.Sprintf("entries %d to %d of the audit log were removed to make room for newer ones", first, last)})
 	})
-	return &auditor{l, newFlood(time.Now), journal, log}, nil
+	return &auditor{l, newAuditLimits(time.Now), journal, log}, nil
 }
 
 func (a *auditor) routes() []*route {
 	return []*route{
-		answering(calls.ListAudit, func(_ context.Context, in calls.ListAuditIn) (api.AuditList, error) {
+		jsonRoute(calls.ListAudit, func(_ context.Context, in calls.ListAuditIn) (api.AuditList, error) {
 			before, err := numberAt(in.Cursor)
 			if err != nil {
 				return api.AuditList{}, err
@@ -56,13 +56,13 @@ func (a *auditor) page(f audit.Filter, limit int) (api.AuditList, error) {
 	return out, err
 }
 
-// noted logs the start of a change, and returns a function that logs its outcome.
-func (a *auditor) noted(ctx context.Context, action string, req *request, before any) func(status int, err error, after any) {
+// begin logs the start of a change, and returns a function that logs its outcome.
+func (a *auditor) begin(ctx context.Context, action string, req *request, before any) func(status int, err error, after any) {
 	who := auth.From(ctx)
 	seq, err := a.Begin(api.AuditEntry{Who: who.Name, Role: string(who.Role), Via: who.Via, From: who.Address, Action: action,
-		Target: clipped(req.http.URL.RequestURI()), Request: a.detail(who, audit.Redact(req.Body)), Before: a.detail(who, audit.RedactValue(before))})
+		Target: truncate(req.http.URL.RequestURI()), Request: a.detail(who, audit.Redact(req.Body)), Before: a.detail(who, audit.RedactValue(before))})
 	if err != nil {
-		a.failed(action, who, err)
+		a.reportFailure(action, who, err)
 		return func(int, error, any) {}
 	}
 	return func(status int, err error, after any) {
@@ -70,35 +70,35 @@ func (a *auditor) noted(ctx context.Context, action string, req *request, before
 		if err != nil {
 			p := api.ProblemOf(err)
 			status, problem = p.Status, p.Error()
-		} else if req.again {
+		} else if req.replayed {
 			problem = "answered again, for the same idempotency key"
 		}
-		if err := a.End(seq, status, clipped(problem), a.detail(who, audit.RedactValue(after))); err != nil {
-			a.failed(action, who, err)
+		if err := a.End(seq, status, truncate(problem), a.detail(who, audit.RedactValue(after))); err != nil {
+			a.reportFailure(action, who, err)
 		}
 	}
 }
 
-// failed reports that an entry could not be written to the audit log.
-func (a *auditor) failed(action string, who auth.Caller, err error) {
+// reportFailure reports that an entry could not be written to the audit log.
+func (a *auditor) reportFailure(action string, who auth.Caller, err error) {
 	a.log.Error("the audit log could not be written", "action", action, "who", who.Name, "from", who.Address, "error", err)
 	a.journal.Publish(api.Event{Level: "error", Kind: "audit.failed",
 		Text: fmt.Sprintf("%s by %s from %s is not in the audit log: %v", action, who.Name, who.Address, err)})
 }
 
-// noteLogin records a login or logout, or a failed attempt if failed is set. Anybody can cause failures, so beyond a few per minute
+// recordLogin records a login or logout, or a failed attempt if failed is set. Anybody can cause failures, so beyond a few per minute
 // they are only counted, and the next recorded entry includes the count.
-func (a *auditor) noteLogin(r *http.Request, action, who string, failed error) {
-	caller := auth.Caller{Name: clipped(who), Via: "login", Address: auth.Address(r)}
+func (a *auditor) recordLogin(r *http.Request, action, who string, failed error) {
+	caller := auth.Caller{Name: truncate(who), Via: "login", Address: auth.Address(r)}
 	status, problem := http.StatusSeeOther, ""
 	if failed != nil {
 		if a.flood.failed.Take("", 1) > 0 {
-			a.flood.unseen.Add(1)
+			a.flood.unlogged.Add(1)
 			return
 		}
 		p := api.ProblemOf(failed)
 		status, problem = p.Status, p.Error()
-		if n := a.flood.unseen.Swap(0); n > 0 {
+		if n := a.flood.unlogged.Swap(0); n > 0 {
 			problem += fmt.Sprintf(" (%d more before it, by anybody, are not in this log)", n)
 		}
 	}
@@ -107,6 +107,6 @@ func (a *auditor) noteLogin(r *http.Request, action, who string, failed error) {
 		err = a.End(seq, status, problem, nil)
 	}
 	if err != nil {
-		a.failed(action, caller, err)
+		a.reportFailure(action, caller, err)
 	}
 }

@@ -13,20 +13,20 @@ import (
 
 // Size limits for request bodies.
 const (
-	strangerBytesMax = 16 << 10 // unauthenticated requests, which carry only a name, passwords or a token
-	plainBytesMax    = 64 << 10 // calls that take no list
-	bodyBytesMax     = 1 << 20  // calls that take a list
+	anonymousBytesMax = 16 << 10 // unauthenticated requests, which carry only a name, passwords or a token
+	plainBytesMax     = 64 << 10 // calls that take no list
+	bodyBytesMax      = 1 << 20  // calls that take a list
 )
 
-// bodies limits the size of request bodies. Decoded JSON takes many times the size of its text, so each caller's large requests are
+// bodyLimiter limits the size of request bodies. Decoded JSON takes many times the size of its text, so each caller's large requests are
 // read and served one at a time.
-type bodies struct {
+type bodyLimiter struct {
 	lists *http.ServeMux // matches the calls that take lists
-	turns *turns         // by caller
+	turns *keyedMutex    // by caller
 }
 
-func newBodies(all []*calls.Spec) bodies {
-	b := bodies{lists: http.NewServeMux(), turns: new(turns)}
+func newBodyLimiter(all []*calls.Spec) bodyLimiter {
+	b := bodyLimiter{lists: http.NewServeMux(), turns: new(keyedMutex)}
 	for _, r := range all {
 		if r.Body != nil && hasList(r.Body) {
 			b.lists.Handle(r.Method+" "+calls.Root+r.Path, http.NotFoundHandler())
@@ -45,9 +45,9 @@ func hasList(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice || t.Kind() == reflect.Map
 }
 
-func (b bodies) limit(r *http.Request, caller auth.Caller) int64 {
+func (b bodyLimiter) limit(r *http.Request, caller auth.Caller) int64 {
 	if !caller.Known() {
-		return strangerBytesMax
+		return anonymousBytesMax
 	}
 	if _, pattern := b.lists.Handler(r); pattern == "" {
 		return plainBytesMax
@@ -55,15 +55,15 @@ func (b bodies) limit(r *http.Request, caller auth.Caller) int64 {
 	return bodyBytesMax
 }
 
-// take waits for the caller's turn and reads the body. If it succeeds, call done after the response.
-func (b bodies) take(w http.ResponseWriter, r *http.Request, caller auth.Caller) (done func(), err error) {
+// read waits for the caller's turn and reads the body. If it succeeds, call done after the response.
+func (b bodyLimiter) read(w http.ResponseWriter, r *http.Request, caller auth.Caller) (done func(), err error) {
 	most, done := b.limit(r, caller), func() {}
 	if most > plainBytesMax && (r.ContentLength < 0 || r.ContentLength > plainBytesMax) {
-		if done, err = b.turns.take(r.Context(), caller.Via+" "+caller.Name); err != nil {
+		if done, err = b.turns.lock(r.Context(), caller.Via+" "+caller.Name); err != nil {
 			return nil, err
 		}
 	}
-	if err := takeBody(w, r, most); err != nil {
+	if err := readBody(w, r, most); err != nil {
 		done()
 		return nil, err
 	}

@@ -17,23 +17,23 @@ func (d *dispatcher) change(w http.ResponseWriter, r *route, req *request) error
 		return err
 	}
 	if r.State != nil && !r.Long {
-		done, err := d.turns.take(ctx, d.routes.resource(ctx, r.Spec, req.Path))
+		done, err := d.turns.lock(ctx, d.routes.resource(ctx, r.Spec, req.Path))
 		if err != nil {
 			return err
 		}
 		defer done()
 	}
-	if err := d.audit.mayNote(ctx); err != nil {
+	if err := d.audit.checkRate(ctx); err != nil {
 		return err
 	}
 	if err := checkText(req.Body); err != nil {
 		return err
 	}
 	before := d.routes.state(ctx, r.Path, req.Path)
-	note := d.audit.noted(ctx, r.ID, req, before)
+	note := d.audit.begin(ctx, r.ID, req, before)
 	err := ifMatch(req, before, r.State != nil)
 	if err == nil {
-		err = d.onceOnly(w, r, req)
+		err = d.serveOnce(w, r, req)
 	}
 	after := req.after
 	if after == nil {
@@ -43,8 +43,8 @@ func (d *dispatcher) change(w http.ResponseWriter, r *route, req *request) error
 	return err
 }
 
-// onceOnly serves the call, or replays the response of an earlier call with the same idempotency key.
-func (d *dispatcher) onceOnly(w http.ResponseWriter, r *route, req *request) error {
+// serveOnce serves the call, or replays the response of an earlier call with the same idempotency key.
+func (d *dispatcher) serveOnce(w http.ResponseWriter, r *route, req *request) error {
 	key := req.http.Header.Get("Idempotency-Key")
 	if key == "" || r.Method != http.MethodPost || req.wantsStream() {
 		return d.answer(w, r, req)
@@ -61,7 +61,7 @@ func (d *dispatcher) onceOnly(w http.ResponseWriter, r *route, req *request) err
 			h[k] = v
 		}
 		h.Set("Idempotent-Replayed", "true")
-		req.status, req.again = earlier.Status, true
+		req.status, req.replayed = earlier.Status, true
 		w.WriteHeader(earlier.Status)
 		_, _ = w.Write(earlier.Body) // the client may have disconnected
 		return nil

@@ -29,7 +29,7 @@ type Scrubber interface {
 
 func checkRoutes(b Backend) []*route {
 	return []*route{
-		reporting(calls.WaitVolume, func(ctx context.Context, in calls.WaitVolumeIn, report func(api.Progress)) (api.WaitResult, error) {
+		progressRoute(calls.WaitVolume, func(ctx context.Context, in calls.WaitVolumeIn, report func(api.Progress)) (api.WaitResult, error) {
 			if in.Timeout > 0 {
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, in.Timeout, fmt.Errorf("%w: not done after %v", api.ErrTimeout, in.Timeout))
@@ -41,13 +41,13 @@ func checkRoutes(b Backend) []*route {
 			}
 			return res, err
 		}),
-		reporting(calls.Verify, func(ctx context.Context, in calls.VerifyIn, report func(api.Progress)) (api.VerifyResult, error) {
+		progressRoute(calls.Verify, func(ctx context.Context, in calls.VerifyIn, report func(api.Progress)) (api.VerifyResult, error) {
 			return b.Verify(ctx, in.Volume, report)
 		}),
-		reporting(calls.Scrub, func(ctx context.Context, in calls.ScrubIn, report func(api.Progress)) (api.ScrubResult, error) {
+		progressRoute(calls.Scrub, func(ctx context.Context, in calls.ScrubIn, report func(api.Progress)) (api.ScrubResult, error) {
 			return b.Scrub(ctx, in.Rate, report)
 		}),
-		doing(calls.RebuildIndex, func(ctx context.Context, _ calls.None) error {
+		emptyRoute(calls.RebuildIndex, func(ctx context.Context, _ calls.None) error {
 			return b.RebuildIndex(ctx)
 		}),
 	}

@@ -20,17 +20,17 @@ type Clones interface {
 
 func cloneRoutes(b Clones) []*route {
 	return []*route{
-		answering(calls.ListClones, func(ctx context.Context, _ calls.None) (api.CloneList, error) {
+		jsonRoute(calls.ListClones, func(ctx context.Context, _ calls.None) (api.CloneList, error) {
 			items, err := b.Clones(ctx)
 			return api.CloneList{Items: items}, err
 		}),
-		answering(calls.CreateClone, func(ctx context.Context, in calls.With[api.CloneCreate]) (api.Clone, error) {
+		jsonRoute(calls.CreateClone, func(ctx context.Context, in calls.With[api.CloneCreate]) (api.Clone, error) {
 			return b.CreateClone(ctx, in.Body)
 		}),
-		doing(calls.DeleteClone, func(ctx context.Context, in calls.DeleteCloneIn) error {
+		emptyRoute(calls.DeleteClone, func(ctx context.Context, in calls.DeleteCloneIn) error {
 			return b.DeleteClone(ctx, in.Clone, in.Force)
 		}),
-		reporting(calls.FillClone, func(ctx context.Context, in calls.OfClone, report func(api.Progress)) (api.Clone, error) {
+		progressRoute(calls.FillClone, func(ctx context.Context, in calls.OfClone, report func(api.Progress)) (api.Clone, error) {
 			return b.FillClone(ctx, in.Clone, report)
 		}),
 	}

@@ -39,44 +39,44 @@ type Rights interface {
 
 func clusterRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.GetCluster, func(ctx context.Context, _ calls.None) (api.Cluster, error) {
+		jsonRoute(calls.GetCluster, func(ctx context.Context, _ calls.None) (api.Cluster, error) {
 			return b.Cluster(ctx)
 		}),
-		answering(calls.RemoveNode, func(ctx context.Context, in calls.RemoveNodeIn) (api.Cluster, error) {
+		jsonRoute(calls.RemoveNode, func(ctx context.Context, in calls.RemoveNodeIn) (api.Cluster, error) {
 			return b.RemoveNode(ctx, in.Node, in.Force)
 		}),
-		answering(calls.ReplaceNode, func(ctx context.Context, in calls.ReplaceNodeIn) (api.Placement, error) {
+		jsonRoute(calls.ReplaceNode, func(ctx context.Context, in calls.ReplaceNodeIn) (api.Placement, error) {
 			return b.ReplaceNode(ctx, in.Node, in.Force)
 		}),
-		answering(calls.TransferLead, func(ctx context.Context, in calls.TransferLeadIn) (api.Cluster, error) {
+		jsonRoute(calls.TransferLead, func(ctx context.Context, in calls.TransferLeadIn) (api.Cluster, error) {
 			return b.TransferLead(ctx, in.Node)
 		}),
-		answering(calls.GetPlacement, func(ctx context.Context, _ calls.None) (api.Placement, error) {
+		jsonRoute(calls.GetPlacement, func(ctx context.Context, _ calls.None) (api.Placement, error) {
 			return b.Placement(ctx)
 		}),
-		answering(calls.GetAutopilot, func(ctx context.Context, _ calls.None) (api.Autopilot, error) {
+		jsonRoute(calls.GetAutopilot, func(ctx context.Context, _ calls.None) (api.Autopilot, error) {
 			return b.Autopilot(ctx, nil)
 		}),
-		answering(calls.SetAutopilot, func(ctx context.Context, in calls.With[api.Autopilot]) (api.Autopilot, error) {
+		jsonRoute(calls.SetAutopilot, func(ctx context.Context, in calls.With[api.Autopilot]) (api.Autopilot, error) {
 			return b.Autopilot(ctx, &in.Body)
 		}),
-		answering(calls.CreateJoinToken, func(ctx context.Context, in calls.With[api.JoinTokenCreate]) (api.JoinToken, error) {
+		jsonRoute(calls.CreateJoinToken, func(ctx context.Context, in calls.With[api.JoinTokenCreate]) (api.JoinToken, error) {
 			return b.CreateJoinToken(ctx, in.Body)
 		}),
-		answering(calls.ListJoinTokens, func(ctx context.Context, _ calls.None) (api.JoinTokenList, error) {
+		jsonRoute(calls.ListJoinTokens, func(ctx context.Context, _ calls.None) (api.JoinTokenList, error) {
 			items, err := b.JoinTokens(ctx)
 			return api.JoinTokenList{Items: items}, err
 		}),
-		doing(calls.RevokeJoinToken, func(ctx context.Context, in calls.OfToken) error {
+		emptyRoute(calls.RevokeJoinToken, func(ctx context.Context, in calls.OfToken) error {
 			return b.RevokeJoinToken(ctx, in.Token)
 		}),
-		answering(calls.ListCertificates, func(ctx context.Context, _ calls.None) (api.CertificateList, error) {
+		jsonRoute(calls.ListCertificates, func(ctx context.Context, _ calls.None) (api.CertificateList, error) {
 			return b.Rights().Certificates(ctx)
 		}),
-		answering(calls.RevokeCertificates, func(ctx context.Context, in calls.With[api.Revocation]) (api.CertificateList, error) {
+		jsonRoute(calls.RevokeCertificates, func(ctx context.Context, in calls.With[api.Revocation]) (api.CertificateList, error) {
 			return b.Rights().Revoke(ctx, in.Body)
 		}),
-		answering(calls.GrantGroup, func(ctx context.Context, in calls.With[api.Grant]) (api.Granted, error) {
+		jsonRoute(calls.GrantGroup, func(ctx context.Context, in calls.With[api.Grant]) (api.Granted, error) {
 			return b.Rights().Grant(ctx, in.Body)
 		}),
 	}

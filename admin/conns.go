@@ -13,9 +13,9 @@ import (
 // them.
 const connsMax = 1000
 
-// conns tracks the connections to the admin port. When there are too many, it closes one that is not serving an authenticated
+// connTracker tracks the connections to the admin port. When there are too many, it closes one that is not serving an authenticated
 // caller. It is safe for concurrent use.
-type conns struct {
+type connTracker struct {
 	mu     sync.Mutex
 	all    map[net.Conn]*conn
 	opened uint64 // total number of connections so far
@@ -32,13 +32,13 @@ type conn struct {
 
 type connKey struct{}
 
-// name is the ConnContext hook of the http.Server. It stores the connection in the request's context.
-func (s *conns) name(ctx context.Context, c net.Conn) context.Context {
+// connContext is the ConnContext hook of the http.Server. It stores the connection in the request's context.
+func (s *connTracker) connContext(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
 // track is the ConnState hook of the http.Server.
-func (s *conns) track(c net.Conn, state http.ConnState) {
+func (s *connTracker) track(c net.Conn, state http.ConnState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch state {
@@ -53,26 +53,26 @@ func (s *conns) track(c net.Conn, state http.ConnState) {
 	}
 }
 
-func (s *conns) addLocked(c net.Conn) {
+func (s *connTracker) addLocked(c net.Conn) {
 	if s.closed {
-		cutOff(c)
+		closeAbruptly(c)
 		return
 	}
 	if s.all == nil {
 		s.all = make(map[net.Conn]*conn)
 	}
 	s.opened++
-	s.all[c] = &conn{from: neighbours(c.RemoteAddr()), number: s.opened, silent: true}
+	s.all[c] = &conn{from: peerPrefix(c.RemoteAddr()), number: s.opened, silent: true}
 	if len(s.all) > connsMax {
-		c := s.leastLocked()
+		c := s.victimLocked()
 		delete(s.all, c)
-		cutOff(c)
+		closeAbruptly(c)
 	}
 }
 
-// leastLocked picks the connection to close when there are too many. Among the connections that serve no authenticated caller,
+// victimLocked picks the connection to close when there are too many. Among the connections that serve no authenticated caller,
 // including the newest one, it picks the oldest of the peer that has the most.
-func (s *conns) leastLocked() (least net.Conn) {
+func (s *connTracker) victimLocked() (least net.Conn) {
 	count := make(map[netip.Prefix]int)
 	for _, k := range s.all {
 		if k.calls == 0 {
@@ -90,8 +90,8 @@ func (s *conns) leastLocked() (least net.Conn) {
 	return least
 }
 
-// serving protects the connection of an authenticated request from eviction until done is called.
-func (s *conns) serving(ctx context.Context) (done func()) {
+// protect protects the connection of an authenticated request from eviction until done is called.
+func (s *connTracker) protect(ctx context.Context) (done func()) {
 	c, _ := ctx.Value(connKey{}).(net.Conn) // absent in tests that run without a server
 	add := func(n int) {
 		s.mu.Lock()
@@ -106,28 +106,28 @@ func (s *conns) serving(ctx context.Context) (done func()) {
 
 // close closes the connections that have sent no request, and any that arrive later. http.Server.Shutdown would wait five seconds
 // for them.
-func (s *conns) close() {
+func (s *connTracker) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
 	for c, k := range s.all {
 		if k.silent {
 			delete(s.all, c)
-			cutOff(c)
+			closeAbruptly(c)
 		}
 	}
 }
 
-// cutOff closes a connection without the TLS close_notify, which would block on a peer that does not read.
-func cutOff(c net.Conn) {
+// closeAbruptly closes a connection without the TLS close_notify, which would block on a peer that does not read.
+func closeAbruptly(c net.Conn) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
 	_ = c.Close() // unsent data does not matter
 }
 
-// neighbours returns the addresses that count as one peer. The holder of an IPv6 address controls its whole /64.
-func neighbours(a net.Addr) netip.Prefix {
+// peerPrefix returns the addresses that count as one peer. The holder of an IPv6 address controls its whole /64.
+func peerPrefix(a net.Addr) netip.Prefix {
 	at, err := netip.ParseAddrPort(a.String())
 	if err != nil {
 		return netip.Prefix{} // all Unix socket clients count as one peer

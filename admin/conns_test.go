@@ -108,7 +108,7 @@ func TestFloodOfConnections(t *testing.T) {
 
 // TestWhoseConnectionEnds: of those that serve nobody the oldest of whoever has most.
 func TestWhoseConnectionEnds(t *testing.T) {
-	var s conns
+	var s connTracker
 	at := func(ip string, port int) net.Conn {
 		return &addressed{from: &net.TCPAddr{IP: net.ParseIP(ip), Port: port}}
 	}
@@ -116,7 +116,7 @@ func TestWhoseConnectionEnds(t *testing.T) {
 	s.track(first, http.StateNew)
 	served := at("2001:db8::1", 1)
 	s.track(served, http.StateNew)
-	done := s.serving(s.name(t.Context(), served))
+	done := s.protect(s.connContext(t.Context(), served))
 	var flood []net.Conn
 	for i := range connsMax - 2 {
 		flood = append(flood, at(fmt.Sprintf("2001:db8::%x", i+2), 1)) // all of one network

@@ -26,20 +26,20 @@ type DiskRepairer interface {
 
 func diskRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.ListDisks, func(ctx context.Context, _ calls.None) (api.DiskList, error) {
+		jsonRoute(calls.ListDisks, func(ctx context.Context, _ calls.None) (api.DiskList, error) {
 			items, err := b.Disks(ctx)
 			return api.DiskList{Items: items}, err
 		}),
-		answering(calls.AddDisk, func(ctx context.Context, in calls.With[api.DiskAdd]) (api.Disk, error) {
+		jsonRoute(calls.AddDisk, func(ctx context.Context, in calls.With[api.DiskAdd]) (api.Disk, error) {
 			return b.AddDisk(ctx, in.Body)
 		}),
-		reporting(calls.VerifyDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskReport, error) {
+		progressRoute(calls.VerifyDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskReport, error) {
 			return b.VerifyDisk(ctx, in.Disk, report)
 		}),
-		reporting(calls.RepairDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskRepair, error) {
+		progressRoute(calls.RepairDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskRepair, error) {
 			return b.RepairDisk(ctx, in.Disk, report)
 		}),
-		doing(calls.DetachDisk, func(ctx context.Context, in calls.DetachDiskIn) error {
+		emptyRoute(calls.DetachDisk, func(ctx context.Context, in calls.DetachDiskIn) error {
 			return b.DetachDisk(ctx, in.Disk, in.Force)
 		}),
 	}

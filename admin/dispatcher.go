@@ -26,7 +26,7 @@ type dispatcher struct {
 	jobs   *jobs.Manager
 	status *statusCache
 	once   *once.Store // responses by idempotency key
-	turns  turns       // by resource
+	turns  keyedMutex  // by resource
 }
 
 func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error {
@@ -88,7 +88,7 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 // call runs the route and prepares its result for encoding.
 func (d *dispatcher) call(ctx context.Context, r *route, in any, report func(api.Progress)) (any, error) {
 	if r.Changes() {
-		defer d.status.forget() // so that every page shows the change once the caller has the response
+		defer d.status.invalidate() // so that every page shows the change once the caller has the response
 	}
 	v, err := r.serve(ctx, in, report)
 	if err != nil || v == nil {

@@ -11,25 +11,25 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// feed streams the journal, and optionally the status, to subscribers. The Server owns it.
-type feed struct {
+// eventFeed streams the journal, and optionally the status, to subscribers. The Server owns it.
+type eventFeed struct {
 	journal *Journal
 	status  *statusCache
 }
 
-func (f feed) routes() []*route {
+func (f eventFeed) routes() []*route {
 	return []*route{
-		following(calls.ListEvents, f.page, f.follow),
+		streamRoute(calls.ListEvents, f.page, f.follow),
 	}
 }
 
-func (f feed) page(_ context.Context, in calls.ListEventsIn) (api.EventList, error) {
+func (f eventFeed) page(_ context.Context, in calls.ListEventsIn) (api.EventList, error) {
 	seq, _ := strconv.ParseUint(in.After, 10, 64) // without a number, start at the beginning
-	items, next, err := cutByNumber(in.Page, f.journal.Since(seq), func(e api.Event) uint64 { return e.Seq })
+	items, next, err := paginateByNumber(in.Page, f.journal.Since(seq), func(e api.Event) uint64 { return e.Seq })
 	return api.EventList{Items: items, Next: next}, err
 }
 
-func (f feed) follow(w http.ResponseWriter, r *http.Request, in calls.ListEventsIn) error {
+func (f eventFeed) follow(w http.ResponseWriter, r *http.Request, in calls.ListEventsIn) error {
 	seq, _ := strconv.ParseUint(in.After, 10, 64)
 	past, next, stop := f.journal.Follow(seq)
 	defer stop()
@@ -41,7 +41,7 @@ func (f feed) follow(w http.ResponseWriter, r *http.Request, in calls.ListEvents
 	}
 	var tick <-chan time.Time
 	if r.URL.Query().Has("status") { // the parameter needs no value
-		t := time.NewTicker(max(cmp.Or(in.Status, statusDefault), statusKept))
+		t := time.NewTicker(max(cmp.Or(in.Status, statusDefault), statusTTL))
 		defer t.Stop()
 		if tick = t.C; out.send("status", 0, f.status.get()) != nil {
 			return nil
@@ -52,7 +52,7 @@ func (f feed) follow(w http.ResponseWriter, r *http.Request, in calls.ListEvents
 }
 
 // pump copies events and statuses to out until the client disconnects or the server stops.
-func (f feed) pump(r *http.Request, out *stream, next <-chan api.Event, tick <-chan time.Time) {
+func (f eventFeed) pump(r *http.Request, out *stream, next <-chan api.Event, tick <-chan time.Time) {
 	ping := time.NewTicker(streamPing)
 	defer ping.Stop()
 	for {

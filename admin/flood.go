@@ -16,23 +16,23 @@ import (
 const (
 	clipBytes = 1 << 10 // longest target or problem in the audit log
 
-	changesAtOnce, changesEach = 1000, 2.0        // changes per caller; a day at this rate is about 100 MB of log
-	detailAtOnce, detailEach   = 4 << 20, 1 << 10 // bytes per caller for the request and the states before and after
-	failedAtOnce, failedEach   = 60, 0.1          // failed logins of all callers together
+	changesBurst, changesPerSecond = 1000, 2.0        // changes per caller; a day at this rate is about 100 MB of log
+	detailBurst, detailPerSecond   = 4 << 20, 1 << 10 // bytes per caller for the request and the states before and after
+	failedBurst, failedPerSecond   = 60, 0.1          // failed logins of all callers together
 )
 
-// flood limits how much each caller can write to the audit log, so that nobody can push out other people's entries.
-type flood struct {
+// auditLimits bounds how much each caller can write to the audit log, so that nobody can push out other people's entries.
+type auditLimits struct {
 	changes, detail, failed *audit.Rate
-	unseen                  *atomic.Uint64 // failed logins that were not logged
+	unlogged                *atomic.Uint64 // failed logins that were not logged
 }
 
-func newFlood(now func() time.Time) flood {
-	return flood{
-		changes: &audit.Rate{Burst: changesAtOnce, Each: changesEach, Now: now},
-		detail:  &audit.Rate{Burst: detailAtOnce, Each: detailEach, Now: now},
-		failed:  &audit.Rate{Burst: failedAtOnce, Each: failedEach, Now: now},
-		unseen:  new(atomic.Uint64),
+func newAuditLimits(now func() time.Time) auditLimits {
+	return auditLimits{
+		changes:  &audit.Rate{Burst: changesBurst, Each: changesPerSecond, Now: now},
+		detail:   &audit.Rate{Burst: detailBurst, Each: detailPerSecond, Now: now},
+		failed:   &audit.Rate{Burst: failedBurst, Each: failedPerSecond, Now: now},
+		unlogged: new(atomic.Uint64),
 	}
 }
 
@@ -49,8 +49,8 @@ func (e *tooManyChanges) RetryAfter() time.Duration { return e.wait }
 // Unwrap returns api.ErrTooMany.
 func (e *tooManyChanges) Unwrap() error { return api.ErrTooMany }
 
-// mayNote refuses a change if the caller makes too many. The local token is exempt, because its holder can edit the log directly.
-func (a *auditor) mayNote(ctx context.Context) error {
+// checkRate refuses a change if the caller makes too many. The local token is exempt, because its holder can edit the log directly.
+func (a *auditor) checkRate(ctx context.Context) error {
 	who := auth.From(ctx)
 	if who.Via == auth.ViaLocal {
 		return nil
@@ -69,8 +69,8 @@ func (a *auditor) detail(who auth.Caller, v json.RawMessage) json.RawMessage {
 	return json.RawMessage(`"(not kept: this caller has changed too much)"`)
 }
 
-// clipped truncates a text to the length that the audit log keeps.
-func clipped(s string) string {
+// truncate truncates a text to the length that the audit log keeps.
+func truncate(s string) string {
 	if len(s) <= clipBytes {
 		return s
 	}

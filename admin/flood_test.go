@@ -21,34 +21,34 @@ import (
 func TestAuditIsNotPushedAround(t *testing.T) {
 	s, _ := start(t, newFake(), true)
 	now := time.Now()
-	s.audit.flood = newFlood(func() time.Time { return now })
+	s.audit.flood = newAuditLimits(func() time.Time { return now })
 	as := func(name, via string) context.Context {
 		return auth.With(t.Context(), auth.Caller{Name: name, Role: auth.Operator, Via: via})
 	}
-	for i := range changesAtOnce {
-		if err := s.audit.mayNote(as("op", auth.ViaToken)); err != nil {
+	for i := range changesBurst {
+		if err := s.audit.checkRate(as("op", auth.ViaToken)); err != nil {
 			t.Fatalf("change %d: %v", i, err)
 		}
 	}
-	err := s.audit.mayNote(as("op", auth.ViaToken))
+	err := s.audit.checkRate(as("op", auth.ViaToken))
 	w := httptest.NewRecorder()
 	if refuse(w, err); !errors.Is(err, api.ErrTooMany) || w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") != "1" {
 		t.Errorf("one too many: %v, status %d, Retry-After %q", err, w.Code, w.Header().Get("Retry-After"))
 	}
 	for _, ctx := range []context.Context{as("op", auth.ViaSession), as("eve", auth.ViaToken), as("op", auth.ViaLocal)} {
-		if err := s.audit.mayNote(ctx); err != nil {
+		if err := s.audit.checkRate(ctx); err != nil {
 			t.Errorf("%v is refused for what another has done: %v", auth.From(ctx), err)
 		}
 	}
 	now = now.Add(time.Second)
-	if err := s.audit.mayNote(as("op", auth.ViaToken)); err != nil {
+	if err := s.audit.checkRate(as("op", auth.ViaToken)); err != nil {
 		t.Errorf("a second later: %v", err)
 	}
 
 	r := httptest.NewRequest(http.MethodPost, "/api/v1/volumes?x="+strings.Repeat("ä", 20_000), nil)
 	body := []byte(`{"name":"` + strings.Repeat("n", 8<<10) + `"}`)
-	for range detailAtOnce/len(body) + 2 {
-		s.audit.noted(as("op", auth.ViaToken), "createVolume", &request{http: r, Request: calls.Request{Body: body}}, nil)(http.StatusCreated, nil, nil)
+	for range detailBurst/len(body) + 2 {
+		s.audit.begin(as("op", auth.ViaToken), "createVolume", &request{http: r, Request: calls.Request{Body: body}}, nil)(http.StatusCreated, nil, nil)
 	}
 	list, _, _, err := s.audit.Query(audit.Filter{Action: "createVolume"}, 1)
 	if err != nil || len(list) != 1 {
@@ -64,7 +64,7 @@ func TestAuditIsNotPushedAround(t *testing.T) {
 func TestRefusedLoginsAreKept(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	now := time.Now()
-	s.audit.flood = newFlood(func() time.Time { return now })
+	s.audit.flood = newAuditLimits(func() time.Time { return now })
 	resp, err := http.PostForm(h.URL+"/login", url.Values{"name": {"trudy"}, "password": {"wrong"}})
 	if err != nil {
 		t.Fatal(err)
@@ -76,14 +76,14 @@ func TestRefusedLoginsAreKept(t *testing.T) {
 	}
 	now = now.Add(time.Hour)
 	r := httptest.NewRequest(http.MethodPost, "/login", nil)
-	for range failedAtOnce + 7 {
-		s.audit.noteLogin(r, "login", "mallory", api.ErrUnauthorized)
+	for range failedBurst + 7 {
+		s.audit.recordLogin(r, "login", "mallory", api.ErrUnauthorized)
 	}
 	now = now.Add(time.Minute)
-	s.audit.noteLogin(r, "login", "mallory", api.ErrUnauthorized)
-	s.audit.noteLogin(r, "login", "ann", nil)
+	s.audit.recordLogin(r, "login", "mallory", api.ErrUnauthorized)
+	s.audit.recordLogin(r, "login", "ann", nil)
 	list, _, _, err = s.audit.Query(audit.Filter{Action: "login"}, 1000)
-	if err != nil || len(list) != failedAtOnce+3 {
+	if err != nil || len(list) != failedBurst+3 {
 		t.Fatalf("%d entries, %v", len(list), err)
 	}
 	if e := list[0]; e.Who != "ann" || e.Status != http.StatusSeeOther {

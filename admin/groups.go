@@ -35,25 +35,25 @@ type LagExplainer interface {
 
 func groupRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.ListGroups, func(_ context.Context, _ calls.None) (api.GroupList, error) {
+		jsonRoute(calls.ListGroups, func(_ context.Context, _ calls.None) (api.GroupList, error) {
 			return api.GroupList{Items: b.Status().Groups}, nil
 		}),
-		answering(calls.GetGroup, func(_ context.Context, in calls.OfGroup) (api.Group, error) {
+		jsonRoute(calls.GetGroup, func(_ context.Context, in calls.OfGroup) (api.Group, error) {
 			return b.Status().Group(in.Group)
 		}),
-		answering(calls.CreateGroup, func(ctx context.Context, in calls.With[api.GroupCreate]) (api.Group, error) {
+		jsonRoute(calls.CreateGroup, func(ctx context.Context, in calls.With[api.GroupCreate]) (api.Group, error) {
 			if err := checkWeight(cmp.Or(in.Body.Weight, api.WeightDefault)); err != nil {
 				return api.Group{}, err
 			}
 			return b.CreateGroup(ctx, in.Body)
 		}),
-		doing(calls.DeleteGroup, func(ctx context.Context, in calls.OfGroup) error {
+		emptyRoute(calls.DeleteGroup, func(ctx context.Context, in calls.OfGroup) error {
 			return b.DeleteGroup(ctx, in.Group)
 		}),
-		answering(calls.PurgeGroup, func(ctx context.Context, in calls.With[api.GroupPurge]) (api.GroupPurged, error) {
+		jsonRoute(calls.PurgeGroup, func(ctx context.Context, in calls.With[api.GroupPurge]) (api.GroupPurged, error) {
 			return b.PurgeGroup(ctx, in.Body.Group, in.Body.DryRun)
 		}),
-		answering(calls.ChangeGroup, func(ctx context.Context, in calls.ToGroup[api.GroupChange]) (api.Group, error) {
+		jsonRoute(calls.ChangeGroup, func(ctx context.Context, in calls.ToGroup[api.GroupChange]) (api.Group, error) {
 			if w := in.Body.Weight; w != nil {
 				if err := checkWeight(*w); err != nil {
 					return api.Group{}, err
@@ -61,13 +61,13 @@ func groupRoutes(b Backend) []*route {
 			}
 			return b.ChangeGroup(ctx, in.Group, in.Body)
 		}),
-		answering(calls.DecideGroup, func(ctx context.Context, in calls.ToGroup[api.GroupAct]) (api.GroupDecision, error) {
+		jsonRoute(calls.DecideGroup, func(ctx context.Context, in calls.ToGroup[api.GroupAct]) (api.GroupDecision, error) {
 			return b.DecideGroup(ctx, in.Group, in.Body)
 		}),
-		answering(calls.SetGroupMode, func(ctx context.Context, in calls.ToGroup[api.GroupMode]) (api.GroupMode, error) {
+		jsonRoute(calls.SetGroupMode, func(ctx context.Context, in calls.ToGroup[api.GroupMode]) (api.GroupMode, error) {
 			return b.SetGroupMode(ctx, in.Group, in.Body)
 		}),
-		answering(calls.ExplainLag, func(ctx context.Context, in calls.OfGroup) (api.Lag, error) {
+		jsonRoute(calls.ExplainLag, func(ctx context.Context, in calls.OfGroup) (api.Lag, error) {
 			return b.ExplainLag(ctx, in.Group)
 		}),
 	}

@@ -31,25 +31,25 @@ type guard struct {
 	loopback bool
 	proxies  proxies
 	hosts    []string
-	conns    *conns
+	conns    *connTracker
 	health   func() api.Health
 }
 
 // before checks Host and Origin, authenticates the caller, and checks access to the path. API routes check the role themselves.
 // Every other path that is not public requires the viewer role.
 func (g *guard) before(next http.Handler) http.Handler {
-	origin, bodies := http.NewCrossOriginProtection(), newBodies(calls.All())
+	origin, bodies := http.NewCrossOriginProtection(), newBodyLimiter(calls.All())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = g.proxies.original(r)
 		secureHeaders(w.Header(), r.TLS != nil)
-		w = &patient{ResponseWriter: w, control: http.NewResponseController(w)}
+		w = &deadlineWriter{ResponseWriter: w, control: http.NewResponseController(w)}
 		if err := g.checkSource(r, origin); err != nil {
 			refuse(w, err)
 			return
 		}
 		caller := g.gate.Identify(r, login.CookieName(r))
 		if err := g.admit(r, caller); err != nil {
-			g.sendAway(w, r, err)
+			g.denyOrRedirect(w, r, err)
 			return
 		}
 		ctx, done, err := g.gate.Enter(r.Context(), caller)
@@ -59,14 +59,14 @@ func (g *guard) before(next http.Handler) http.Handler {
 		}
 		defer done()
 		r = r.WithContext(ctx)
-		answered, err := bodies.take(w, r, caller)
+		answered, err := bodies.read(w, r, caller)
 		if err != nil {
 			refuse(w, err)
 			return
 		}
 		defer answered()
 		if caller.Known() {
-			defer g.conns.serving(ctx)()
+			defer g.conns.protect(ctx)()
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -89,7 +89,7 @@ func (g *guard) checkSource(r *http.Request, origin *http.CrossOriginProtection)
 
 // admit checks whether the caller may request the path at all.
 func (g *guard) admit(r *http.Request, caller auth.Caller) error {
-	if g.open(r) {
+	if g.isPublic(r) {
 		return nil
 	}
 	if !caller.Known() && r.Header.Get("Authorization") != "" {
@@ -100,7 +100,7 @@ func (g *guard) admit(r *http.Request, caller auth.Caller) error {
 		return api.Advise(fmt.Errorf("%w: this needs a login or a token", api.ErrUnauthorized),
 			"run the command as the user of the daemon, or give --data DIR, --token-file or WEIR_TOKEN")
 	}
-	if readsOnly(r) {
+	if isReadOnly(r) {
 		return nil
 	}
 	if !strings.HasPrefix(r.URL.Path, calls.Root+"/") && !caller.Role.May(auth.Operator) {
@@ -109,14 +109,14 @@ func (g *guard) admit(r *http.Request, caller auth.Caller) error {
 	return caller.CheckCSRF(r.Header.Get(csrfHeader))
 }
 
-// open reports whether a path is public. /logout checks its caller itself, because its form cannot send a header.
-func (g *guard) open(r *http.Request) bool {
+// isPublic reports whether a path is public. /logout checks its caller itself, because its form cannot send a header.
+func (g *guard) isPublic(r *http.Request) bool {
 	path := r.URL.Path
 	switch path {
 	case "/healthz", "/login", "/setup", "/logout":
 		return true
 	case "/metrics":
-		return g.local(r)
+		return g.isLocal(r)
 	}
 	return strings.HasPrefix(path, "/login/") || strings.HasPrefix(path, "/assets/")
 }
@@ -132,8 +132,8 @@ func forbidden(c auth.Caller, need auth.Role) error {
 	return api.Advise(err, "an admin can change the role: weir user role %s %s", c.Name, need)
 }
 
-// sendAway redirects a browser to the login page, and sends other clients an error.
-func (g *guard) sendAway(w http.ResponseWriter, r *http.Request, err error) {
+// denyOrRedirect redirects a browser to the login page, and sends other clients an error.
+func (g *guard) denyOrRedirect(w http.ResponseWriter, r *http.Request, err error) {
 	if !errors.Is(err, api.ErrUnauthorized) {
 		refuse(w, err)
 		return
@@ -156,11 +156,11 @@ func refuse(w http.ResponseWriter, err error) { writeProblem(w, api.ProblemOf(er
 
 // wantsPage reports whether the request is a browser's request for a page.
 func wantsPage(r *http.Request) bool {
-	return readsOnly(r) && strings.Contains(r.Header.Get("Accept"), "text/html") && !strings.HasPrefix(r.URL.Path, calls.Root+"/")
+	return isReadOnly(r) && strings.Contains(r.Header.Get("Accept"), "text/html") && !strings.HasPrefix(r.URL.Path, calls.Root+"/")
 }
 
-// readsOnly reports whether a call changes nothing.
-func readsOnly(r *http.Request) bool {
+// isReadOnly reports whether a call changes nothing.
+func isReadOnly(r *http.Request) bool {
 	return r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
 }
 
@@ -218,7 +218,7 @@ func writeProblem(w http.ResponseWriter, p *api.Problem, err error) {
 // state, because the reason may name volumes and paths.
 func (g *guard) healthz(w http.ResponseWriter, r *http.Request) {
 	h := g.health()
-	if !g.local(r) && !auth.From(r.Context()).Known() {
+	if !g.isLocal(r) && !auth.From(r.Context()).Known() {
 		h = api.Health{State: h.State}
 	}
 	status := http.StatusServiceUnavailable

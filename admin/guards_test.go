@@ -131,12 +131,12 @@ func FuzzEntries(f *testing.F) {
 
 func TestLargeBodiesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBodies(calls.All())
+		b := newBodyLimiter(calls.All())
 		take := func(size int) (func(), error) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			r := httptest.NewRequestWithContext(ctx, "PUT", calls.Root+"/volumes/v/access", strings.NewReader(strings.Repeat(" ", size)))
-			return b.take(httptest.NewRecorder(), r, auth.Caller{Name: "a", Role: auth.Operator})
+			return b.read(httptest.NewRecorder(), r, auth.Caller{Name: "a", Role: auth.Operator})
 		}
 		if _, err := take(bodyBytesMax + 1); !errors.Is(err, api.ErrTooLarge) {
 			t.Fatal(err)

@@ -15,35 +15,35 @@ import (
 	"github.com/weirstor/weir/admin/jobs"
 )
 
-// jobBoard serves the list of jobs: those of the manager, and the first syncs in the status. The Server owns it.
-type jobBoard struct {
+// jobService serves the list of jobs: those of the manager, and the first syncs in the status. The Server owns it.
+type jobService struct {
 	manager *jobs.Manager
 	status  *statusCache
 }
 
-func (b jobBoard) routes() []*route {
+func (b jobService) routes() []*route {
 	return []*route{
-		following(calls.ListJobs, b.page, b.followAll),
-		following(calls.GetJob, b.get, b.followOne),
-		answering(calls.CancelJob, b.cancel),
+		streamRoute(calls.ListJobs, b.page, b.followAll),
+		streamRoute(calls.GetJob, b.get, b.followOne),
+		jsonRoute(calls.CancelJob, b.cancel),
 	}
 }
 
-func (b jobBoard) page(_ context.Context, in calls.Page) (api.JobList, error) {
-	items, next, err := cut(in, b.list(), func(j api.Job) string { return j.ID }, jobAfter)
+func (b jobService) page(_ context.Context, in calls.Page) (api.JobList, error) {
+	items, next, err := paginate(in, b.list(), func(j api.Job) string { return j.ID }, jobAfter)
 	return api.JobList{Items: items, Next: next}, err
 }
 
-func (b jobBoard) followAll(w http.ResponseWriter, r *http.Request, _ calls.Page) error {
+func (b jobService) followAll(w http.ResponseWriter, r *http.Request, _ calls.Page) error {
 	return b.follow(w, r, func(out *stream) (bool, error) { return false, out.send("jobs", 0, api.JobList{Items: b.list()}) })
 }
 
-func (b jobBoard) get(ctx context.Context, in calls.OfJob) (api.Job, error) {
+func (b jobService) get(ctx context.Context, in calls.OfJob) (api.Job, error) {
 	j, err := b.job(in.Job)
 	return jobFor(ctx, j), err
 }
 
-func (b jobBoard) followOne(w http.ResponseWriter, r *http.Request, in calls.OfJob) error {
+func (b jobService) followOne(w http.ResponseWriter, r *http.Request, in calls.OfJob) error {
 	if _, err := b.job(in.Job); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (b jobBoard) followOne(w http.ResponseWriter, r *http.Request, in calls.OfJ
 	})
 }
 
-func (b jobBoard) cancel(_ context.Context, in calls.OfJob) (api.Job, error) {
+func (b jobService) cancel(_ context.Context, in calls.OfJob) (api.Job, error) {
 	if !strings.HasPrefix(in.Job, firstSyncPrefix) {
 		return b.manager.Cancel(in.Job)
 	}
@@ -79,7 +79,7 @@ func jobFor(ctx context.Context, j api.Job) api.Job {
 const jobsPause = 200 * time.Millisecond
 
 // follow calls send immediately and, rate-limited, after each change, until send is done or the client disconnects.
-func (b jobBoard) follow(w http.ResponseWriter, r *http.Request, send func(*stream) (done bool, err error)) error {
+func (b jobService) follow(w http.ResponseWriter, r *http.Request, send func(*stream) (done bool, err error)) error {
 	changed, stop := b.manager.Watch()
 	defer stop()
 	out := openStream(w)
@@ -126,7 +126,7 @@ func jobAfter(cursor string, j api.Job) (bool, error) {
 const firstSyncPrefix = "first-sync-"
 
 // list returns all jobs, with the first syncs at the front.
-func (b jobBoard) list() []api.Job {
+func (b jobService) list() []api.Job {
 	var out []api.Job
 	for _, v := range b.status.get().Volumes {
 		if v.FirstSync != nil {
@@ -142,7 +142,7 @@ func firstSyncJob(v api.Volume) api.Job {
 		Progress: &api.Progress{What: "sending", Done: v.FirstSync.TotalBytes - v.FirstSync.LeftBytes, Total: v.FirstSync.TotalBytes, Unit: "bytes"}}
 }
 
-func (b jobBoard) job(id string) (api.Job, error) {
+func (b jobService) job(id string) (api.Job, error) {
 	name, first := strings.CutPrefix(id, firstSyncPrefix)
 	if !first {
 		return b.manager.Get(id)

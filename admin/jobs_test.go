@@ -39,7 +39,7 @@ func TestJobs(t *testing.T) {
 	f.mu.Lock()
 	f.volumes["a"] = api.Volume{Name: "a", FirstSync: &api.FirstSync{TotalBytes: 10, LeftBytes: 4}}
 	f.mu.Unlock()
-	s.status.forget()
+	s.status.invalidate()
 	if j, err := c.Job(ctx, "first-sync-a"); err != nil || j.Progress.Done != 6 || !j.Fixed {
 		t.Errorf("%+v, %v", j, err)
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	journalKept    = 512 // events stored for new subscribers
-	subscriberRoom = 128 // events that a subscriber may fall behind before it loses the oldest
+	journalKept      = 512 // events stored for new subscribers
+	subscriberBuffer = 128 // events that a subscriber may fall behind before it loses the oldest
 )
 
 // Journal stores the latest events and delivers new ones to subscribers. It is safe for concurrent use, and Publish never blocks.
@@ -81,7 +81,7 @@ func (j *Journal) sinceLocked(seq uint64) []api.Event {
 // Follow returns the kept events above seq and a channel with all later ones; stop ends the subscription and must be
 // called once.
 func (j *Journal) Follow(seq uint64) (past []api.Event, next <-chan api.Event, stop func()) {
-	c := make(chan api.Event, subscriberRoom)
+	c := make(chan api.Event, subscriberBuffer)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.mu.subs[c] = struct{}{}

@@ -42,35 +42,35 @@ type Failbacks interface {
 
 func migrationRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.GetMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
+		jsonRoute(calls.GetMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
 			return b.Migration(ctx, in.Group)
 		}),
-		answering(calls.StartMigration, func(ctx context.Context, in calls.ToGroup[api.MigrationStart]) (api.Migration, error) {
+		jsonRoute(calls.StartMigration, func(ctx context.Context, in calls.ToGroup[api.MigrationStart]) (api.Migration, error) {
 			return b.StartMigration(ctx, in.Group, in.Body)
 		}),
-		reporting(calls.Cutover, func(ctx context.Context, in calls.OfGroup, report func(api.Progress)) (api.Migration, error) {
+		progressRoute(calls.Cutover, func(ctx context.Context, in calls.OfGroup, report func(api.Progress)) (api.Migration, error) {
 			return b.Cutover(ctx, in.Group, report)
 		}),
-		answering(calls.AbortMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
+		jsonRoute(calls.AbortMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
 			return b.AbortMigration(ctx, in.Group)
 		}),
-		answering(calls.ListFailovers, func(ctx context.Context, _ calls.None) (api.FailoverList, error) {
+		jsonRoute(calls.ListFailovers, func(ctx context.Context, _ calls.None) (api.FailoverList, error) {
 			items, err := b.Failovers(ctx)
 			return api.FailoverList{Items: items}, err
 		}),
-		reporting(calls.Failover, func(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
+		progressRoute(calls.Failover, func(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
 			if in.Disks == nil {
 				in.Disks = map[string]string{}
 			}
 			return b.Failover(ctx, in, report)
 		}),
-		answering(calls.GetFailback, func(ctx context.Context, in calls.OfGroup) (api.Failback, error) {
+		jsonRoute(calls.GetFailback, func(ctx context.Context, in calls.OfGroup) (api.Failback, error) {
 			return b.Failback(ctx, in.Group)
 		}),
-		answering(calls.StartFailback, func(ctx context.Context, in calls.ToGroup[api.FailbackStart]) (api.Failback, error) {
+		jsonRoute(calls.StartFailback, func(ctx context.Context, in calls.ToGroup[api.FailbackStart]) (api.Failback, error) {
 			return b.StartFailback(ctx, in.Group, in.Body)
 		}),
-		doing(calls.StopFailback, func(ctx context.Context, in calls.OfGroup) error {
+		emptyRoute(calls.StopFailback, func(ctx context.Context, in calls.OfGroup) error {
 			return b.StopFailback(ctx, in.Group)
 		}),
 	}

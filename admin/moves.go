@@ -23,16 +23,16 @@ type Moments interface {
 
 func moveRoutes(b Backend) []*route {
 	return []*route{
-		reporting(calls.MoveVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeMove], report func(api.Progress)) (api.VolumeMoved, error) {
+		progressRoute(calls.MoveVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeMove], report func(api.Progress)) (api.VolumeMoved, error) {
 			return b.MoveVolume(ctx, in.Volume, in.Body, report)
 		}),
-		answering(calls.CreateMoment, func(ctx context.Context, in calls.With[api.MomentCreate]) (api.Moment, error) {
+		jsonRoute(calls.CreateMoment, func(ctx context.Context, in calls.With[api.MomentCreate]) (api.Moment, error) {
 			return b.CreateMoment(ctx, in.Body)
 		}),
-		answering(calls.GetMoment, func(ctx context.Context, in calls.OfPoint) (api.Moment, error) {
+		jsonRoute(calls.GetMoment, func(ctx context.Context, in calls.OfPoint) (api.Moment, error) {
 			return b.Moment(ctx, in.Group, in.Point)
 		}),
-		doing(calls.DeleteMoment, func(ctx context.Context, in calls.OfPoint) error {
+		emptyRoute(calls.DeleteMoment, func(ctx context.Context, in calls.OfPoint) error {
 			return b.DeleteMoment(ctx, in.Group, in.Point)
 		}),
 	}

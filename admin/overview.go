@@ -25,17 +25,17 @@ type Overview interface {
 
 func overviewRoutes(b Overview) []*route {
 	return []*route{
-		answering(calls.GetStatus, func(_ context.Context, _ calls.None) (api.Status, error) {
+		jsonRoute(calls.GetStatus, func(_ context.Context, _ calls.None) (api.Status, error) {
 			return b.Status(), nil
 		}),
-		answering(calls.ListSessions, func(_ context.Context, in calls.Page) (api.SessionList, error) {
+		jsonRoute(calls.ListSessions, func(_ context.Context, in calls.Page) (api.SessionList, error) {
 			all := b.Sessions()
 			number := func(x api.Session) uint64 {
 				n, _ := strconv.ParseUint(x.ID, 10, 64) // an ID that is not a number sorts first
 				return n
 			}
 			slices.SortFunc(all, func(a, b api.Session) int { return cmp.Compare(number(a), number(b)) })
-			items, next, err := cutByNumber(in, all, number)
+			items, next, err := paginateByNumber(in, all, number)
 			return api.SessionList{Items: items, Next: next}, err
 		}),
 	}

@@ -31,24 +31,24 @@ type TopFiler interface {
 
 func packagingRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.ExplainVolume, func(ctx context.Context, in calls.ExplainVolumeIn) (api.Explanation, error) {
+		jsonRoute(calls.ExplainVolume, func(ctx context.Context, in calls.ExplainVolumeIn) (api.Explanation, error) {
 			e, err := b.Explain(ctx, in.Volume, in.Off, in.Len)
 			return explanationFor(ctx, e), err
 		}),
-		answering(calls.ListTopFiles, func(ctx context.Context, in calls.ListTopFilesIn) (api.TopFiles, error) {
+		jsonRoute(calls.ListTopFiles, func(ctx context.Context, in calls.ListTopFilesIn) (api.TopFiles, error) {
 			return b.TopFiles(ctx, in.Volume, in.Limit)
 		}),
-		answering(calls.GetPackaging, func(ctx context.Context, in calls.OfVolume) (api.Packaging, error) {
+		jsonRoute(calls.GetPackaging, func(ctx context.Context, in calls.OfVolume) (api.Packaging, error) {
 			return b.Packaging(ctx, in.Volume)
 		}),
-		answering(calls.SetPackaging, func(ctx context.Context, in calls.ToVolume[api.Packaging]) (api.Packaging, error) {
+		jsonRoute(calls.SetPackaging, func(ctx context.Context, in calls.ToVolume[api.Packaging]) (api.Packaging, error) {
 			return b.SetPackaging(ctx, in.Volume, in.Body)
 		}),
-		answering(calls.ListDecisions, func(ctx context.Context, in calls.ListDecisionsIn) (api.DecisionList, error) {
+		jsonRoute(calls.ListDecisions, func(ctx context.Context, in calls.ListDecisionsIn) (api.DecisionList, error) {
 			items, err := b.Decisions(ctx, in.Volume, in.Off, in.Len, in.Limit)
 			return api.DecisionList{Items: items}, err
 		}),
-		reporting(calls.RecordTrace, func(ctx context.Context, in calls.RecordTraceIn, report func(api.Progress)) (api.TraceRecorded, error) {
+		progressRoute(calls.RecordTrace, func(ctx context.Context, in calls.RecordTraceIn, report func(api.Progress)) (api.TraceRecorded, error) {
 			limit, size := cmp.Or(in.For, time.Minute), cmp.Or(in.Bytes, 16<<20)
 			if size < 4096 || size > traceBytesMax || limit > traceTimeMax {
 				return api.TraceRecorded{}, fmt.Errorf("%w: want 4096 to %d bytes and at most %v", api.ErrInvalid, traceBytesMax, traceTimeMax)

@@ -14,7 +14,7 @@ type pageSource struct {
 	Backend
 	status  *statusCache
 	journal *Journal
-	jobs    jobBoard
+	jobs    jobService
 	gate    *auth.Gate
 	audit   *auditor
 }

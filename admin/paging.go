@@ -8,9 +8,9 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// cut returns the page of all that follows the cursor, and the cursor for the next page. all must be ordered so that after(cursor,
+// paginate returns the page of all that follows the cursor, and the cursor for the next page. all must be ordered so that after(cursor,
 // item) is true for every item after the cursor's, even if the cursor's item has been deleted.
-func cut[T any](p calls.Page, all []T, key func(T) string, after func(cursor string, item T) (bool, error)) (page []T, next string, err error) {
+func paginate[T any](p calls.Page, all []T, key func(T) string, after func(cursor string, item T) (bool, error)) (page []T, next string, err error) {
 	limit, cursor := p.Limit, p.Cursor
 	if cursor != "" {
 		from := len(all)
@@ -32,9 +32,9 @@ func cut[T any](p calls.Page, all []T, key func(T) string, after func(cursor str
 	return all, "", nil
 }
 
-// cutByNumber is like cut, for items that are ordered by number.
-func cutByNumber[T any](p calls.Page, all []T, number func(T) uint64) (page []T, next string, err error) {
-	return cut(p, all, func(x T) string { return strconv.FormatUint(number(x), 10) }, func(cursor string, x T) (bool, error) {
+// paginateByNumber is like paginate, for items that are ordered by number.
+func paginateByNumber[T any](p calls.Page, all []T, number func(T) uint64) (page []T, next string, err error) {
+	return paginate(p, all, func(x T) string { return strconv.FormatUint(number(x), 10) }, func(cursor string, x T) (bool, error) {
 		n, err := strconv.ParseUint(cursor, 10, 64)
 		return number(x) > n, err
 	})

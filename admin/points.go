@@ -69,7 +69,7 @@ func fullPage(ctx context.Context, b Snapshots, group string, before uint64, lim
 
 func pointRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.ListSnapshots, func(ctx context.Context, in calls.ListSnapshotsIn) (api.SnapshotList, error) {
+		jsonRoute(calls.ListSnapshots, func(ctx context.Context, in calls.ListSnapshotsIn) (api.SnapshotList, error) {
 			before, err := numberAt(in.Cursor)
 			if err != nil {
 				return api.SnapshotList{}, err
@@ -81,25 +81,25 @@ func pointRoutes(b Backend) []*route {
 			}
 			return out, err
 		}),
-		answering(calls.CreateSnapshot, func(ctx context.Context, in calls.ToGroup[api.SnapshotCreate]) (api.Snapshot, error) {
+		jsonRoute(calls.CreateSnapshot, func(ctx context.Context, in calls.ToGroup[api.SnapshotCreate]) (api.Snapshot, error) {
 			if in.Body.Consistent {
 				return b.ConsistentSnapshot(ctx, in.Group, in.Body.Name)
 			}
 			return b.CreateSnapshot(ctx, in.Group, in.Body.Name)
 		}),
-		answering(calls.GetSnapshot, func(ctx context.Context, in calls.OfPoint) (api.Snapshot, error) {
+		jsonRoute(calls.GetSnapshot, func(ctx context.Context, in calls.OfPoint) (api.Snapshot, error) {
 			return b.Snapshot(ctx, in.Group, in.Point)
 		}),
-		answering(calls.NameSnapshot, func(ctx context.Context, in calls.ToPoint[api.SnapshotName]) (api.Snapshot, error) {
+		jsonRoute(calls.NameSnapshot, func(ctx context.Context, in calls.ToPoint[api.SnapshotName]) (api.Snapshot, error) {
 			return b.NameSnapshot(ctx, in.Group, in.Point, in.Body.Name)
 		}),
-		doing(calls.DeleteSnapshot, func(ctx context.Context, in calls.OfPoint) error {
+		emptyRoute(calls.DeleteSnapshot, func(ctx context.Context, in calls.OfPoint) error {
 			return b.DeleteSnapshot(ctx, in.Group, in.Point)
 		}),
-		reporting(calls.ExportSnapshot, func(ctx context.Context, in calls.ToPoint[api.Export], report func(api.Progress)) (api.Exported, error) {
+		progressRoute(calls.ExportSnapshot, func(ctx context.Context, in calls.ToPoint[api.Export], report func(api.Progress)) (api.Exported, error) {
 			return b.ExportPoint(ctx, in.Group, in.Point, in.Body, report)
 		}),
-		reporting(calls.Revert, func(ctx context.Context, in calls.RevertIn, report func(api.Progress)) (api.Revert, error) {
+		progressRoute(calls.Revert, func(ctx context.Context, in calls.RevertIn, report func(api.Progress)) (api.Revert, error) {
 			switch {
 			case in.AllVolumes == (in.Volume != ""):
 				return api.Revert{}, fmt.Errorf("%w: give either volume or all_volumes", api.ErrInvalid)

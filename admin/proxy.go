@@ -52,7 +52,7 @@ func parseHop(s string) (netip.Addr, bool) {
 // proxyHeaders are the headers that reveal a proxy which is not configured.
 var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"}
 
-// local reports whether a request comes from this machine. Behind a proxy, a loopback address does not prove that.
-func (g *guard) local(r *http.Request) bool {
+// isLocal reports whether a request comes from this machine. Behind a proxy, a loopback address does not prove that.
+func (g *guard) isLocal(r *http.Request) bool {
 	return g.loopback && len(g.proxies) == 0 && !slices.ContainsFunc(proxyHeaders, func(h string) bool { return r.Header.Get(h) != "" })
 }

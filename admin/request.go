@@ -12,12 +12,12 @@ type request struct {
 	calls.Request
 	http *http.Request
 
-	in     any   // decoded
-	status int   // HTTP status of the response
-	result any   // the response
-	after  any   // the state of the resource after the call
-	failed error // the error of a streamed call
-	again  bool  // the response was replayed for an idempotency key
+	in       any   // decoded
+	status   int   // HTTP status of the response
+	result   any   // the response
+	after    any   // the state of the resource after the call
+	failed   error // the error of a streamed call
+	replayed bool  // the response was replayed for an idempotency key
 }
 
 // wantsStream reports whether the caller asked for server-sent events.

@@ -39,22 +39,22 @@ type Pins interface {
 
 func retentionRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.GetRetention, func(ctx context.Context, in calls.OfGroup) (api.RetentionPlan, error) {
+		jsonRoute(calls.GetRetention, func(ctx context.Context, in calls.OfGroup) (api.RetentionPlan, error) {
 			return b.Retention(ctx, in.Group)
 		}),
-		answering(calls.SetRetention, func(ctx context.Context, in calls.ToGroup[api.RetentionSet]) (api.RetentionPlan, error) {
+		jsonRoute(calls.SetRetention, func(ctx context.Context, in calls.ToGroup[api.RetentionSet]) (api.RetentionPlan, error) {
 			return b.SetRetention(ctx, in.Group, in.Body)
 		}),
-		answering(calls.GetQuota, func(ctx context.Context, in calls.OfGroup) (api.Quota, error) {
+		jsonRoute(calls.GetQuota, func(ctx context.Context, in calls.OfGroup) (api.Quota, error) {
 			return b.Quota(ctx, in.Group)
 		}),
-		answering(calls.SetQuota, func(ctx context.Context, in calls.ToGroup[api.QuotaSet]) (api.Quota, error) {
+		jsonRoute(calls.SetQuota, func(ctx context.Context, in calls.ToGroup[api.QuotaSet]) (api.Quota, error) {
 			return b.SetQuota(ctx, in.Group, in.Body)
 		}),
-		answering(calls.GetLock, func(ctx context.Context, in calls.OfGroup) (api.Lock, error) {
+		jsonRoute(calls.GetLock, func(ctx context.Context, in calls.OfGroup) (api.Lock, error) {
 			return b.Lock(ctx, in.Group)
 		}),
-		answering(calls.SetLock, func(ctx context.Context, in calls.ToGroup[api.LockSet]) (api.Lock, error) {
+		jsonRoute(calls.SetLock, func(ctx context.Context, in calls.ToGroup[api.LockSet]) (api.Lock, error) {
 			// An attacker at the source site may have found the provider site's passwords there.
 			if in.Body.Shorten && auth.From(ctx).Via != auth.ViaLocal {
 				return api.Lock{}, api.Advise(fmt.Errorf("%w: no login and no API token shortens a lock", api.ErrForbidden),
@@ -62,11 +62,11 @@ func retentionRoutes(b Backend) []*route {
 			}
 			return b.SetLock(ctx, in.Group, in.Body)
 		}),
-		answering(calls.ListPins, func(ctx context.Context, _ calls.None) (api.PinList, error) {
+		jsonRoute(calls.ListPins, func(ctx context.Context, _ calls.None) (api.PinList, error) {
 			items, err := b.Pins(ctx)
 			return api.PinList{Items: items}, err
 		}),
-		doing(calls.ReleasePin, func(ctx context.Context, in calls.OfPin) error {
+		emptyRoute(calls.ReleasePin, func(ctx context.Context, in calls.OfPin) error {
 			return b.ReleasePin(ctx, in.Pin)
 		}),
 	}

@@ -17,31 +17,31 @@ type route struct {
 	write func(w http.ResponseWriter, r *http.Request, in any) error // for a call that returns Bytes or has Follows set
 }
 
-// answering returns the route for a call with a JSON response.
-func answering[In, Out any](c calls.Call[In, Out], f func(context.Context, In) (Out, error)) *route {
-	return reporting(c, func(ctx context.Context, in In, _ func(api.Progress)) (Out, error) { return f(ctx, in) })
+// jsonRoute returns the route for a call with a JSON response.
+func jsonRoute[In, Out any](c calls.Call[In, Out], f func(context.Context, In) (Out, error)) *route {
+	return progressRoute(c, func(ctx context.Context, in In, _ func(api.Progress)) (Out, error) { return f(ctx, in) })
 }
 
-// reporting returns the route for a long call that reports progress.
-func reporting[In, Out any](c calls.Call[In, Out], f func(context.Context, In, func(api.Progress)) (Out, error)) *route {
+// progressRoute returns the route for a long call that reports progress.
+func progressRoute[In, Out any](c calls.Call[In, Out], f func(context.Context, In, func(api.Progress)) (Out, error)) *route {
 	return &route{Spec: c.Spec, serve: func(ctx context.Context, in any, report func(api.Progress)) (any, error) {
 		return f(ctx, in.(In), report)
 	}}
 }
 
-// doing returns the route for a call without a response body.
-func doing[In any](c calls.Call[In, calls.None], f func(context.Context, In) error) *route {
+// emptyRoute returns the route for a call without a response body.
+func emptyRoute[In any](c calls.Call[In, calls.None], f func(context.Context, In) error) *route {
 	return &route{Spec: c.Spec, serve: func(ctx context.Context, in any, _ func(api.Progress)) (any, error) { return nil, f(ctx, in.(In)) }}
 }
 
-// writing returns the route for a call that responds with bytes.
-func writing[In any](c calls.Call[In, calls.Bytes], f func(context.Context, In, http.ResponseWriter) error) *route {
+// bytesRoute returns the route for a call that responds with bytes.
+func bytesRoute[In any](c calls.Call[In, calls.Bytes], f func(context.Context, In, http.ResponseWriter) error) *route {
 	return &route{Spec: c.Spec, write: func(w http.ResponseWriter, r *http.Request, in any) error { return f(r.Context(), in.(In), w) }}
 }
 
-// following returns the route for a call that responds once or as server-sent events.
-func following[In, Out any](c calls.Call[In, Out], f func(context.Context, In) (Out, error), follow func(http.ResponseWriter, *http.Request, In) error) *route {
-	r := answering(c, f)
+// streamRoute returns the route for a call that responds once or as server-sent events.
+func streamRoute[In, Out any](c calls.Call[In, Out], f func(context.Context, In) (Out, error), follow func(http.ResponseWriter, *http.Request, In) error) *route {
+	r := jsonRoute(c, f)
 	r.write = func(w http.ResponseWriter, r *http.Request, in any) error { return follow(w, r, in.(In)) }
 	return r
 }

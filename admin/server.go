@@ -52,7 +52,7 @@ type Server struct {
 	http    *http.Server
 	cancel  context.CancelFunc // ends all streams
 	serving sync.WaitGroup
-	conns   conns
+	conns   connTracker
 }
 
 // New returns a server that Serve can be called on.
@@ -81,7 +81,7 @@ func New(opt Options) (*Server, error) {
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
-		ConnContext:       s.conns.name,
+		ConnContext:       s.conns.connContext,
 		ConnState:         s.conns.track,
 		ErrorLog:          slog.NewLogLogger(opt.Logger.Handler(), slog.LevelDebug),
 	}
@@ -90,17 +90,17 @@ func New(opt Options) (*Server, error) {
 
 // assemble creates the components that have no persistent state.
 func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error) {
-	b, board := opt.Backend, jobBoard{s.jobs, s.status}
+	b, board := opt.Backend, jobService{s.jobs, s.status}
 	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
 		packagingRoutes(b), cloneRoutes(b), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b),
-		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), feed{opt.Journal, s.status}.routes(), s.audit.routes())
+		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.Journal, s.status}.routes(), s.audit.routes())
 	if err != nil {
 		return nil, err
 	}
 	s.dispatcher = &dispatcher{routes: routes, audit: s.audit, jobs: s.jobs, status: s.status, once: once.New(time.Now)}
 	s.guard = &guard{gate: opt.Gate, sso: opt.SSO != nil, loopback: opt.Loopback, proxies: opt.Proxies,
 		hosts: append([]string{"localhost"}, opt.Hosts...), conns: &s.conns, health: b.Health}
-	logins, err := login.New(opt.Gate, opt.SSO, s.audit.noteLogin)
+	logins, err := login.New(opt.Gate, opt.SSO, s.audit.recordLogin)
 	if err != nil {
 		return nil, err
 	}

@@ -421,7 +421,7 @@ func TestPage(t *testing.T) {
 	f.mu.Lock()
 	f.volumes["x"] = api.Volume{Name: "<script>", ID: "1", Group: "main", Chunks: []api.ChunkCount{{Class: "SmallData", Bytes: 10}}}
 	f.mu.Unlock()
-	s.status.forget()
+	s.status.invalidate()
 	body = get(t, h.URL+"/")
 	if strings.Contains(body, "<script>") || !strings.Contains(body, "&lt;script&gt;") {
 		t.Error("a volume's name is not escaped")

@@ -16,23 +16,23 @@ const (
 	writeTimeout = 60 * time.Second // for a client to accept one write
 )
 
-// patient is a ResponseWriter that sets a deadline of writeTimeout for each write.
-type patient struct {
+// deadlineWriter is a ResponseWriter that sets a deadline of writeTimeout for each write.
+type deadlineWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
 }
 
 // Write implements http.ResponseWriter.
-func (p *patient) Write(b []byte) (int, error) {
+func (p *deadlineWriter) Write(b []byte) (int, error) {
 	_ = p.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // a test recorder does not support deadlines
 	return p.ResponseWriter.Write(b)
 }
 
 // Unwrap lets http.ResponseController through.
-func (p *patient) Unwrap() http.ResponseWriter { return p.ResponseWriter }
+func (p *deadlineWriter) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
-// takeBody reads the whole body up front, with limits on size and time, so that no handler waits for a slow client.
-func takeBody(w http.ResponseWriter, r *http.Request, most int64) error {
+// readBody reads the whole body up front, with limits on size and time, so that no handler waits for a slow client.
+func readBody(w http.ResponseWriter, r *http.Request, most int64) error {
 	if r.Body == nil || r.Body == http.NoBody || r.ContentLength == 0 {
 		return nil
 	}

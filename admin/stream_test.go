@@ -71,17 +71,17 @@ func TestPageStream(t *testing.T) {
 func TestJournal(t *testing.T) {
 	j := NewJournal()
 	_, slow, stop := j.Follow(0)
-	for i := range journalKept + subscriberRoom {
+	for i := range journalKept + subscriberBuffer {
 		j.Publish(api.Event{Text: fmt.Sprint(i)})
 	}
-	if got := j.Since(0); len(got) != journalKept || got[0].Text != fmt.Sprint(subscriberRoom) {
+	if got := j.Since(0); len(got) != journalKept || got[0].Text != fmt.Sprint(subscriberBuffer) {
 		t.Errorf("kept %d events from %q on", len(got), got[0].Text)
 	}
 	if e := <-slow; e.Text != fmt.Sprint(journalKept) {
 		t.Errorf("a slow reader's oldest event is %q, want %d", e.Text, journalKept)
 	}
 	stop()
-	if got := j.Since(journalKept + subscriberRoom); got != nil {
+	if got := j.Since(journalKept + subscriberBuffer); got != nil {
 		t.Errorf("nothing is later than the last event, got %v", got)
 	}
 }

@@ -30,7 +30,7 @@ func checkValue(name string, v any) error {
 	switch v := v.(type) {
 	case string:
 		for _, r := range v {
-			if steers(r) {
+			if isControl(r) {
 				return fmt.Errorf("%w: %s: %q has the character %U, which is not shown as what it is", api.ErrInvalid, name, v, r)
 			}
 		}
@@ -56,7 +56,7 @@ func checkValue(name string, v any) error {
 	return nil
 }
 
-// steers reports whether a character affects how the text around it is displayed. Line breaks are allowed.
-func steers(r rune) bool {
+// isControl reports whether a character affects how the text around it is displayed. Line breaks are allowed.
+func isControl(r rune) bool {
 	return unicode.Is(unicode.Bidi_Control, r) || unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t'
 }

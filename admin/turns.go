@@ -8,18 +8,18 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// turns is a mutex for each name. The zero value is ready to use.
-type turns struct {
+// keyedMutex is a mutex for each name. The zero value is ready to use.
+type keyedMutex struct {
 	mu     sync.Mutex
-	byName map[string]*turn // the names that are held or waited for
+	byName map[string]*keyedMutexEntry // the names that are held or waited for
 }
 
-type turn struct {
+type keyedMutexEntry struct {
 	taken chan struct{}
 	users int
 }
 
-func (t *turns) take(ctx context.Context, name string) (done func(), err error) {
+func (t *keyedMutex) lock(ctx context.Context, name string) (done func(), err error) {
 	one := t.count(name, 1)
 	select {
 	case one.taken <- struct{}{}:
@@ -30,15 +30,15 @@ func (t *turns) take(ctx context.Context, name string) (done func(), err error) 
 	}
 }
 
-func (t *turns) count(name string, users int) *turn {
+func (t *keyedMutex) count(name string, users int) *keyedMutexEntry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byName == nil {
-		t.byName = map[string]*turn{}
+		t.byName = map[string]*keyedMutexEntry{}
 	}
 	one := t.byName[name]
 	if one == nil {
-		one = &turn{taken: make(chan struct{}, 1)}
+		one = &keyedMutexEntry{taken: make(chan struct{}, 1)}
 		t.byName[name] = one
 	}
 	if one.users += users; one.users == 0 {

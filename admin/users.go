@@ -11,39 +11,39 @@ import (
 
 func userRoutes(gate *auth.Gate) []*route {
 	return []*route{
-		answering(calls.GetMe, func(ctx context.Context, _ calls.None) (api.Me, error) {
+		jsonRoute(calls.GetMe, func(ctx context.Context, _ calls.None) (api.Me, error) {
 			c := auth.From(ctx)
 			return api.Me{Name: c.Name, Role: string(c.Role), Via: c.Via}, nil
 		}),
-		doing(calls.ChangePassword, func(ctx context.Context, in calls.With[api.PasswordChange]) error {
+		emptyRoute(calls.ChangePassword, func(ctx context.Context, in calls.With[api.PasswordChange]) error {
 			who := auth.From(ctx)
 			if _, err := gate.User(who.Name); err != nil || who.Via != auth.ViaSession || who.External {
 				return fmt.Errorf("%w: %s has no password here", api.ErrConflict, who.Name)
 			}
 			return gate.ChangePassword(ctx, who, in.Body.Old, in.Body.New)
 		}),
-		answering(calls.ListUsers, func(_ context.Context, _ calls.None) (api.UserList, error) {
+		jsonRoute(calls.ListUsers, func(_ context.Context, _ calls.None) (api.UserList, error) {
 			return api.UserList{Items: gate.Users()}, nil
 		}),
-		answering(calls.CreateUser, func(ctx context.Context, in calls.With[api.UserCreate]) (api.User, error) {
+		jsonRoute(calls.CreateUser, func(ctx context.Context, in calls.With[api.UserCreate]) (api.User, error) {
 			return gate.AddUser(ctx, in.Body)
 		}),
-		answering(calls.GetUser, func(_ context.Context, in calls.OfUser) (api.User, error) {
+		jsonRoute(calls.GetUser, func(_ context.Context, in calls.OfUser) (api.User, error) {
 			return gate.User(in.User)
 		}),
-		answering(calls.ChangeUser, func(ctx context.Context, in calls.ChangeUserIn) (api.User, error) {
+		jsonRoute(calls.ChangeUser, func(ctx context.Context, in calls.ChangeUserIn) (api.User, error) {
 			return changeUser(ctx, gate, in.User, in.Body)
 		}),
-		doing(calls.DeleteUser, func(_ context.Context, in calls.OfUser) error {
+		emptyRoute(calls.DeleteUser, func(_ context.Context, in calls.OfUser) error {
 			return gate.DeleteUser(in.User)
 		}),
-		answering(calls.ListTokens, func(_ context.Context, _ calls.None) (api.TokenList, error) {
+		jsonRoute(calls.ListTokens, func(_ context.Context, _ calls.None) (api.TokenList, error) {
 			return api.TokenList{Items: gate.Tokens()}, nil
 		}),
-		answering(calls.CreateToken, func(ctx context.Context, in calls.With[api.TokenCreate]) (api.TokenCreated, error) {
+		jsonRoute(calls.CreateToken, func(ctx context.Context, in calls.With[api.TokenCreate]) (api.TokenCreated, error) {
 			return gate.AddToken(auth.From(ctx).Name, in.Body)
 		}),
-		doing(calls.DeleteToken, func(_ context.Context, in calls.OfToken) error {
+		emptyRoute(calls.DeleteToken, func(_ context.Context, in calls.OfToken) error {
 			return gate.DeleteToken(in.Token)
 		}),
 	}

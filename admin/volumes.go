@@ -49,37 +49,37 @@ type Answers interface {
 
 func volumeRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.ListVolumes, func(_ context.Context, _ calls.None) (api.VolumeList, error) {
+		jsonRoute(calls.ListVolumes, func(_ context.Context, _ calls.None) (api.VolumeList, error) {
 			return api.VolumeList{Items: b.Status().Volumes}, nil
 		}),
-		answering(calls.CreateVolume, func(ctx context.Context, in calls.With[api.VolumeCreate]) (api.Volume, error) {
+		jsonRoute(calls.CreateVolume, func(ctx context.Context, in calls.With[api.VolumeCreate]) (api.Volume, error) {
 			return createVolume(ctx, b, in.Body)
 		}),
-		reporting(calls.ImportVolume, func(ctx context.Context, in calls.ImportVolumeIn, report func(api.Progress)) (api.Volume, error) {
+		progressRoute(calls.ImportVolume, func(ctx context.Context, in calls.ImportVolumeIn, report func(api.Progress)) (api.Volume, error) {
 			return b.ImportVolume(ctx, in.Volume, in.VolumeImport, report)
 		}),
-		answering(calls.GetVolume, func(ctx context.Context, in calls.OfVolume) (api.Volume, error) {
+		jsonRoute(calls.GetVolume, func(ctx context.Context, in calls.OfVolume) (api.Volume, error) {
 			return findVolume(ctx, b, in.Volume)
 		}),
-		answering(calls.ResizeVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeResize]) (api.Volume, error) {
+		jsonRoute(calls.ResizeVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeResize]) (api.Volume, error) {
 			return b.ResizeVolume(ctx, in.Volume, in.Body.Size)
 		}),
-		doing(calls.DeleteVolume, func(ctx context.Context, in calls.DeleteVolumeIn) error {
+		emptyRoute(calls.DeleteVolume, func(ctx context.Context, in calls.DeleteVolumeIn) error {
 			return b.DeleteVolume(ctx, in.Volume, in.Drop)
 		}),
-		answering(calls.GetAccess, func(ctx context.Context, in calls.OfVolume) (api.Access, error) {
+		jsonRoute(calls.GetAccess, func(ctx context.Context, in calls.OfVolume) (api.Access, error) {
 			return b.Access(ctx, in.Volume)
 		}),
-		answering(calls.SetAccess, func(ctx context.Context, in calls.ToVolume[api.Access]) (api.Access, error) {
+		jsonRoute(calls.SetAccess, func(ctx context.Context, in calls.ToVolume[api.Access]) (api.Access, error) {
 			return b.SetAccess(ctx, in.Volume, in.Body)
 		}),
-		doing(calls.DropSession, func(ctx context.Context, in calls.OfSession) error {
+		emptyRoute(calls.DropSession, func(ctx context.Context, in calls.OfSession) error {
 			return b.DropSession(ctx, in.Session)
 		}),
-		answering(calls.GetWrites, func(ctx context.Context, in calls.OfVolume) (api.Writes, error) {
+		jsonRoute(calls.GetWrites, func(ctx context.Context, in calls.OfVolume) (api.Writes, error) {
 			return b.Writes(ctx, in.Volume)
 		}),
-		answering(calls.SetWrites, func(ctx context.Context, in calls.ToVolume[api.Writes]) (api.Writes, error) {
+		jsonRoute(calls.SetWrites, func(ctx context.Context, in calls.ToVolume[api.Writes]) (api.Writes, error) {
 			return b.SetWrites(ctx, in.Volume, in.Body)
 		}),
 	}

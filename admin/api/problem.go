@@ -108,33 +108,33 @@ func (p *Problem) Unwrap() error {
 	return ErrInternal
 }
 
-// advised is an error with advice.
-type advised struct {
+// adviceError is an error with advice.
+type adviceError struct {
 	error
 	action string
 }
 
-func (e advised) Action() string { return e.action }
-func (e advised) Unwrap() error  { return e.error }
+func (e adviceError) Action() string { return e.action }
+func (e adviceError) Unwrap() error  { return e.error }
 
 // Advise returns err with advice for the operator.
 func Advise(err error, format string, args ...any) error {
-	return advised{err, fmt.Sprintf(format, args...)}
+	return adviceError{err, fmt.Sprintf(format, args...)}
 }
 
-// misplaced is an error that concerns one field of a request.
-type misplaced struct {
+// fieldError is an error that concerns one field of a request.
+type fieldError struct {
 	error
 	field string
 }
 
-func (e misplaced) Field() string { return e.field }
-func (e misplaced) Unwrap() error { return e.error }
+func (e fieldError) Field() string { return e.field }
+func (e fieldError) Unwrap() error { return e.error }
 
 // At returns err with the name of the request field that it concerns, so that a form can show it there. It returns nil for nil.
 func At(field string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return misplaced{err, field}
+	return fieldError{err, field}
 }

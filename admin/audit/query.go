@@ -21,7 +21,7 @@ type Filter struct {
 	Before      uint64 // only entries with a smaller number; 0 starts at the newest
 }
 
-func (f Filter) wants(e *api.AuditEntry) bool {
+func (f Filter) matches(e *api.AuditEntry) bool {
 	return (f.Who == "" || e.Who == f.Who) && (f.Action == "" || e.Action == f.Action) && strings.Contains(e.Target, f.Target) &&
 		(f.Since.IsZero() || !e.Time.Before(f.Since)) && (f.Until.IsZero() || e.Time.Before(f.Until)) &&
 		(!f.Failed || e.Status == 0 || e.Status >= 400) && (f.Before == 0 || e.Seq < f.Before)
@@ -54,7 +54,7 @@ func (l *Log) Query(f Filter, limit int) (out []api.AuditEntry, more bool, damag
 				ends[x.Seq] = x.End
 			default:
 				e := complete(x.Begin, ends)
-				if !f.wants(e) {
+				if !f.matches(e) {
 					continue
 				}
 				if len(out) == limit {

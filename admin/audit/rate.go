@@ -33,7 +33,7 @@ func (r *Rate) Take(caller string, n float64) time.Duration {
 	now := r.Now()
 	b, ok := r.mu.by[caller]
 	if !ok {
-		r.roomLocked(now)
+		r.evictLocked(now)
 		b = allowance{r.Burst, now}
 	}
 	b = r.filled(b, now)
@@ -51,9 +51,9 @@ func (r *Rate) filled(b allowance, now time.Time) allowance {
 	return allowance{min(r.Burst, b.left+max(now.Sub(b.at), 0).Seconds()*r.Each), now}
 }
 
-// roomLocked forgets the callers whose buckets are full, or all callers if there are none. That is safe because only admins can
+// evictLocked forgets the callers whose buckets are full, or all callers if there are none. That is safe because only admins can
 // create callers.
-func (r *Rate) roomLocked(now time.Time) {
+func (r *Rate) evictLocked(now time.Time) {
 	if r.mu.by == nil {
 		r.mu.by = make(map[string]allowance)
 	}

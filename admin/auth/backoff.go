@@ -98,7 +98,7 @@ func (b *backoff) failLocked(key string, now time.Time) {
 	if now.Sub(c.latest) > forgetAfter {
 		c.failures = 0
 		if len(b.mu.counters) >= countersMax {
-			b.forgetLocked(now)
+			b.evictLocked(now)
 		}
 	}
 	c.failures++
@@ -106,9 +106,9 @@ func (b *backoff) failLocked(key string, now time.Time) {
 	b.mu.counters[key] = c
 }
 
-// forgetLocked frees many counters at once. It drops those that are old or have few failures, and an arbitrary half if that is not
+// evictLocked frees many counters at once. It drops those that are old or have few failures, and an arbitrary half if that is not
 // enough.
-func (b *backoff) forgetLocked(now time.Time) {
+func (b *backoff) evictLocked(now time.Time) {
 	for k, c := range b.mu.counters {
 		if now.Sub(c.latest) > forgetAfter || c.failures <= freeTries {
 			delete(b.mu.counters, k)

@@ -31,7 +31,7 @@ type Gate struct {
 	store    *store
 	sessions *Sessions
 	backoff  *backoff
-	turns    *turns
+	turns    *loginQueue
 	streams  streams
 	used     lastUse
 	log      *slog.Logger
@@ -55,7 +55,7 @@ func Open(o Options) (*Gate, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Gate{local: sum(o.Local), store: st, sessions: o.Sessions, backoff: newBackoff(), turns: newTurns(), log: o.Logger, now: o.Now}, nil
+	return &Gate{local: sum(o.Local), store: st, sessions: o.Sessions, backoff: newBackoff(), turns: newLoginQueue(), log: o.Logger, now: o.Now}, nil
 }
 
 // SetupToken returns a one-time token for creating the first user, and invalidates any earlier one. It returns "" if users exist.
@@ -96,13 +96,13 @@ func (g *Gate) SetUp(ctx context.Context, setupToken, name, password, address st
 		return "", err
 	}
 	g.setup.token = ""
-	return g.enter(name, address), nil
+	return g.startLocalSession(name, address), nil
 }
 
 func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// nobody is the hash that is checked for an unknown user, so that the response time does not reveal which users exist.
-var nobody = sync.OnceValues(func() (string, error) { return hashPassword(context.Background(), rand.Text()) })
+// dummyHash is the hash that is checked for an unknown user, so that the response time does not reveal which users exist.
+var dummyHash = sync.OnceValues(func() (string, error) { return hashPassword(context.Background(), rand.Text()) })
 
 // checkLogin verifies a password. It returns api.ErrUnauthorized or a *TooMany on failure.
 func (g *Gate) checkLogin(ctx context.Context, name, password, address string) error {
@@ -122,7 +122,7 @@ func (g *Gate) checkLogin(ctx context.Context, name, password, address string) e
 	u, ok := g.store.user(name)
 	if !ok {
 		var err error
-		if u.Hash, err = nobody(); err != nil {
+		if u.Hash, err = dummyHash(); err != nil {
 			return err
 		}
 	}
@@ -145,18 +145,18 @@ func (g *Gate) Login(ctx context.Context, name, password, address string) (cooki
 	if err := g.checkLogin(ctx, name, password, address); err != nil {
 		return "", err
 	}
-	return g.enter(name, address), nil
+	return g.startLocalSession(name, address), nil
 }
 
-// enter starts a session for a local user.
-func (g *Gate) enter(name, address string) (cookie string) {
+// startLocalSession starts a session for a local user.
+func (g *Gate) startLocalSession(name, address string) (cookie string) {
 	g.log.Info("login", "user", name, "from", address)
 	now := g.now()
-	return g.begin(session{user: name, made: now, used: now})
+	return g.startSession(session{user: name, made: now, used: now})
 }
 
-// begin starts a session. Sessions that it evicts are ended, along with their streams.
-func (g *Gate) begin(n session) (cookie string) {
+// startSession starts a session. Sessions that it evicts are ended, along with their streams.
+func (g *Gate) startSession(n session) (cookie string) {
 	cookie, ended := g.sessions.add(n)
 	g.streams.end(ended...)
 	return cookie
@@ -166,7 +166,7 @@ func (g *Gate) begin(n session) (cookie string) {
 func (g *Gate) Admit(name string, role Role, address string) (cookie string) {
 	g.log.Info("login", "user", name, "role", role, "from", address, "by", "identity provider")
 	now := g.now()
-	return g.begin(session{user: name, role: role, external: true, made: now, used: now})
+	return g.startSession(session{user: name, role: role, external: true, made: now, used: now})
 }
 
 // Logout ends the session of a cookie with its streams.
@@ -260,7 +260,7 @@ func (g *Gate) Enter(ctx context.Context, c Caller) (bound context.Context, done
 	}
 	bound, cancel := context.WithCancel(With(ctx, c))
 	if !c.until.IsZero() {
-		bound, cancel = withEnd(bound, cancel, c.until.Sub(g.now()))
+		bound, cancel = withExpiry(bound, cancel, c.until.Sub(g.now()))
 	}
 	out, ok := g.streams.add(cancel, most, keys...)
 	if !ok {
@@ -270,8 +270,8 @@ func (g *Gate) Enter(ctx context.Context, c Caller) (bound context.Context, done
 	return bound, func() { out(); cancel() }, nil
 }
 
-// withEnd adds a timeout of left to a cancellable context.
-func withEnd(ctx context.Context, cancel context.CancelFunc, left time.Duration) (context.Context, context.CancelFunc) {
+// withExpiry adds a timeout of left to a cancellable context.
+func withExpiry(ctx context.Context, cancel context.CancelFunc, left time.Duration) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithTimeout(ctx, left)
 	return ctx, func() { end(); cancel() }
 }

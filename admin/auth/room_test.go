@@ -54,7 +54,7 @@ func TestRoomForSessions(t *testing.T) {
 	c.at = c.at.Add(time.Second)
 	other, otherDone := hold(t, g, g.Cookie(g.Admit("bob", Viewer, "")))
 	defer otherDone()
-	for range sessionsOfOne - 1 {
+	for range sessionsPerUser - 1 {
 		g.Admit("ann", Viewer, "")
 	}
 	if held.Err() != nil || !g.Cookie(oldest).Known() {

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	sessionIdle   = 12 * time.Hour     // a session expires after this time without use
-	sessionLife   = 7 * 24 * time.Hour // maximum lifetime of a session
-	externalLife  = 12 * time.Hour     // maximum lifetime after a login through an identity provider
-	sessionsMax   = 10_000
-	sessionsOfOne = 64 // limit per user; the oldest session is evicted
+	sessionIdle     = 12 * time.Hour     // a session expires after this time without use
+	sessionLife     = 7 * 24 * time.Hour // maximum lifetime of a session
+	externalLife    = 12 * time.Hour     // maximum lifetime after a login through an identity provider
+	sessionsMax     = 10_000
+	sessionsPerUser = 64 // limit per user; the oldest session is evicted
 )
 
 // session is one browser that has logged in.
@@ -47,13 +47,13 @@ func (s *Sessions) add(n session) (cookie string, ended []string) {
 	cookie = rand.Text()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ended = s.roomLocked(n.user, n.made)
+	ended = s.evictLocked(n.user, n.made)
 	s.mu.byHash[sum(cookie)] = &n
 	return cookie, ended
 }
 
-// roomLocked removes expired sessions, and the oldest ones if there are too many. It returns their keys.
-func (s *Sessions) roomLocked(user string, now time.Time) (dropped []string) {
+// evictLocked removes expired sessions, and the oldest ones if there are too many. It returns their keys.
+func (s *Sessions) evictLocked(user string, now time.Time) (dropped []string) {
 	drop := func(h string) {
 		delete(s.mu.byHash, h)
 		dropped = append(dropped, sessionKey(h))
@@ -76,7 +76,7 @@ func (s *Sessions) roomLocked(user string, now time.Time) (dropped []string) {
 			}
 		}
 	}
-	if count >= sessionsOfOne {
+	if count >= sessionsPerUser {
 		drop(own)
 	} else if len(s.mu.byHash) >= sessionsMax {
 		drop(oldest)

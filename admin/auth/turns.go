@@ -9,27 +9,27 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// turns queues the logins that come from addresses which are new for their account. Each network gets one place in the queue, and
+// loginQueue queues the logins that come from addresses which are new for their account. Each network gets one place in the queue, and
 // one login runs at a time, so that a flood can neither fill the queue nor use all hashing capacity. It is safe for concurrent use.
-type turns struct {
+type loginQueue struct {
 	front chan struct{}
 
 	mu       sync.Mutex
-	networks map[netip.Prefix]*line
+	networks map[netip.Prefix]*networkQueue
 }
 
-// line holds the waiting logins of one network.
-type line struct {
+// networkQueue holds the waiting logins of one network.
+type networkQueue struct {
 	front  chan struct{}
 	logins int
 }
 
-func newTurns() *turns {
-	return &turns{front: make(chan struct{}, 1), networks: make(map[netip.Prefix]*line)}
+func newLoginQueue() *loginQueue {
+	return &loginQueue{front: make(chan struct{}, 1), networks: make(map[netip.Prefix]*networkQueue)}
 }
 
 // take waits until the login may run. If it succeeds, the caller must call done.
-func (t *turns) take(ctx context.Context, address string) (done func(), err error) {
+func (t *loginQueue) take(ctx context.Context, address string) (done func(), err error) {
 	l, leave := t.join(siteOf(address))
 	if err := occupy(ctx, l.front); err != nil {
 		leave()
@@ -43,11 +43,11 @@ func (t *turns) take(ctx context.Context, address string) (done func(), err erro
 	return func() { <-t.front; <-l.front; leave() }, nil
 }
 
-func (t *turns) join(site netip.Prefix) (l *line, leave func()) {
+func (t *loginQueue) join(site netip.Prefix) (l *networkQueue, leave func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if l = t.networks[site]; l == nil {
-		l = &line{front: make(chan struct{}, 1)}
+		l = &networkQueue{front: make(chan struct{}, 1)}
 		t.networks[site] = l
 	}
 	l.logins++

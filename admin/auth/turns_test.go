@@ -13,7 +13,7 @@ import (
 
 func TestAFloodHasOnePlaceForEachNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q, served := newTurns(), make(chan string)
+		q, served := newLoginQueue(), make(chan string)
 		login := func(address string) {
 			done, err := q.take(t.Context(), address)
 			if err != nil {

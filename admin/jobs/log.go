@@ -12,9 +12,9 @@ const (
 	logTextsMax = 1 << 10 // bytes of one line
 )
 
-// note appends a line to the job's log. If the log is too long, lines in the middle are dropped, so that the beginning and the end
+// appendLog appends a line to the job's log. If the log is too long, lines in the middle are dropped, so that the beginning and the end
 // remain.
-func (j *job) note(at time.Time, text string) {
+func (j *job) appendLog(at time.Time, text string) {
 	if len(text) > logTextsMax {
 		text = text[:logTextsMax]
 	}

@@ -94,7 +94,7 @@ func Open(o Options) (*Manager, error) {
 // interrupted marks a job that was running when the process ended.
 func (m *Manager) interrupted(j *job) error {
 	j.State, j.Ended = api.JobInterrupted, m.opt.Now()
-	j.note(j.Ended, "interrupted: the process ended while the job ran")
+	j.appendLog(j.Ended, "interrupted: the process ended while the job ran")
 	m.opt.Event(api.Event{Level: "warning", Kind: "job.interrupted", Text: fmt.Sprintf("job %s, %s, was interrupted by the end of the process", j.ID, j.Title)})
 	return m.files.write(&j.Job)
 }
@@ -118,7 +118,7 @@ func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 	id := m.mu.last + 1
 	now := m.opt.Now()
 	j := &job{id: id, Job: api.Job{ID: strconv.FormatUint(id, 10), Kind: kind, Title: title, By: by, State: api.JobRunning, Started: now}}
-	j.note(now, "begun by "+by)
+	j.appendLog(now, "begun by "+by)
 	if err := m.files.write(&j.Job); err != nil {
 		return api.Job{}, fmt.Errorf("%w: job: %w", api.ErrUnavailable, err)
 	}
@@ -127,7 +127,7 @@ func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 	m.mu.byID[id], m.mu.last = j, id
 	m.all.Add(1)
 	go m.run(ctx, j, work)
-	m.tellLocked()
+	m.notifyLocked()
 	m.opt.Event(api.Event{Level: "info", Kind: "job.started", Text: fmt.Sprintf("job %s: %s, asked for by %s", j.ID, title, by)})
 	return j.copy(), nil
 }
@@ -136,7 +136,7 @@ func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 func (m *Manager) run(ctx context.Context, j *job, work Work) {
 	defer m.all.Done()
 	defer j.cancel(nil)
-	result, err := guarded(ctx, work, func(p api.Progress) { m.report(j, p) })
+	result, err := runRecovering(ctx, work, func(p api.Progress) { m.report(j, p) })
 	var raw json.RawMessage
 	if err == nil {
 		raw, err = json.Marshal(result)
@@ -144,8 +144,8 @@ func (m *Manager) run(ctx context.Context, j *job, work Work) {
 	m.end(ctx, j, raw, err)
 }
 
-// guarded runs the work and converts a panic into an error.
-func guarded(ctx context.Context, work Work, report func(api.Progress)) (result any, err error) {
+// runRecovering runs the work and converts a panic into an error.
+func runRecovering(ctx context.Context, work Work, report func(api.Progress)) (result any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: the work failed: %v", api.ErrInternal, p)
@@ -158,10 +158,10 @@ func (m *Manager) report(j *job, p api.Progress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if j.Progress == nil || j.Progress.What != p.What {
-		j.note(m.opt.Now(), p.What)
+		j.appendLog(m.opt.Now(), p.What)
 	}
 	j.Progress = &p
-	m.tellLocked()
+	m.notifyLocked()
 }
 
 // end records the outcome. Work that completed despite a cancellation counts as done.
@@ -185,14 +185,14 @@ func (m *Manager) end(ctx context.Context, j *job, result json.RawMessage, err e
 	if err != nil {
 		text += ": " + err.Error()
 	}
-	j.note(j.Ended, text)
+	j.appendLog(j.Ended, text)
 	if werr := m.files.write(&j.Job); werr != nil {
 		m.opt.Logger.Error("the end of a job could not be kept", "job", j.ID, "error", werr)
-		j.note(m.opt.Now(), "this end could not be kept: "+werr.Error())
+		j.appendLog(m.opt.Now(), "this end could not be kept: "+werr.Error())
 	}
 	m.opt.Event(api.Event{Level: level, Kind: "job." + j.State, Text: fmt.Sprintf("job %s, %s: %s", j.ID, j.Title, text)})
 	m.pruneLocked()
-	m.tellLocked()
+	m.notifyLocked()
 }
 
 // pruneLocked drops the oldest jobs that have ended.
@@ -224,9 +224,9 @@ func (m *Manager) Cancel(id string) (api.Job, error) {
 	if j.Over() {
 		return api.Job{}, fmt.Errorf("%w: job %s is %s already", api.ErrConflict, id, j.State)
 	}
-	j.note(m.opt.Now(), "asked to end")
+	j.appendLog(m.opt.Now(), "asked to end")
 	j.cancel(errCancelled)
-	m.tellLocked()
+	m.notifyLocked()
 	return j.copy(), nil
 }
 
@@ -281,7 +281,7 @@ func (m *Manager) Watch() (changed <-chan struct{}, stop func()) {
 	}
 }
 
-func (m *Manager) tellLocked() {
+func (m *Manager) notifyLocked() {
 	for c := range m.mu.watchers {
 		select {
 		case c <- struct{}{}:

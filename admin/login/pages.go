@@ -111,11 +111,11 @@ func (p *Pages) login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p.note(r, "login", v.Name, nil)
-	p.enter(w, r, session, v.Next)
+	p.startSession(w, r, session, v.Next)
 }
 
-// enter sets the cookie of a new session, ends the browser's previous session and redirects it.
-func (p *Pages) enter(w http.ResponseWriter, r *http.Request, session, next string) {
+// startSession sets the cookie of a new session, ends the browser's previous session and redirects it.
+func (p *Pages) startSession(w http.ResponseWriter, r *http.Request, session, next string) {
 	name := CookieName(r)
 	if old, err := r.Cookie(name); err == nil {
 		p.gate.Logout(old.Value)
@@ -149,7 +149,7 @@ func (p *Pages) finish(w http.ResponseWriter, r *http.Request) {
 	}
 	session := p.gate.Admit(name, role, auth.Address(r))
 	p.note(r, "login", name, nil)
-	p.enter(w, r, session, next)
+	p.startSession(w, r, session, next)
 }
 
 // refuse shows a form again with an error.
@@ -189,7 +189,7 @@ func (p *Pages) setUp(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p.note(r, "setup", v.Name, nil)
-	p.enter(w, r, session, "/")
+	p.startSession(w, r, session, "/")
 }
 
 func (p *Pages) showLogout(w http.ResponseWriter, r *http.Request) {

@@ -119,14 +119,14 @@ func (e *exposition) reset() {
 	}
 }
 
-// spare caches the buffers of the last scrape for the next one. It is safe for concurrent use.
-type spare struct {
+// expositionCache caches the buffers of the last scrape for the next one. It is safe for concurrent use.
+type expositionCache struct {
 	mu   sync.Mutex
 	last *exposition
 }
 
 // take returns an exposition without samples.
-func (s *spare) take() *exposition {
+func (s *expositionCache) take() *exposition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.last
@@ -138,7 +138,7 @@ func (s *spare) take() *exposition {
 }
 
 // put returns an exposition that is no longer in use.
-func (s *spare) put(e *exposition) {
+func (s *expositionCache) put(e *exposition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last = e

@@ -16,6 +16,6 @@ var (
 // standing adds a group's standing, under the same name as its other samples.
 func (s samples) standing(name string, is api.Standing) {
 	for _, x := range api.Standings() {
-		s.gauge(standingMetric, truth(x == is), name, strings.ReplaceAll(string(x), " ", "_"))
+		s.gauge(standingMetric, boolValue(x == is), name, strings.ReplaceAll(string(x), " ", "_"))
 	}
 }

@@ -16,7 +16,7 @@ import (
 func Handler(read func() api.Status) http.Handler {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	var memory spare
+	var memory expositionCache
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		format := expfmt.NewFormat(expfmt.TypeTextPlain)
 		w.Header().Set("Content-Type", string(format))
@@ -106,7 +106,7 @@ func expose(e *exposition, st api.Status) {
 	out := samples{e}
 	out.gauge(infoMetric, 1, st.Version, string(st.Role))
 	for _, state := range []string{api.HealthOK, api.HealthStarting, api.HealthDegraded, api.HealthFailed, api.HealthStopping} {
-		out.gauge(healthMetric, truth(st.Health.State == state), state)
+		out.gauge(healthMetric, boolValue(st.Health.State == state), state)
 	}
 	if st.Role == api.RoleProvider {
 		out.provider(st.Glances(), st.Volumes)
@@ -117,8 +117,8 @@ func expose(e *exposition, st api.Status) {
 		out.contact(g)
 	}
 	for _, d := range st.Disks {
-		out.gauge(behindMetric, unlessUnknown(truth(d.Behind), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
-		out.gauge(diskMetric, unlessUnknown(truth(d.State == "clean"), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
+		out.gauge(behindMetric, unlessUnknown(boolValue(d.Behind), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
+		out.gauge(diskMetric, unlessUnknown(boolValue(d.State == "clean"), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
 	}
 	for _, a := range st.Alerts {
 		out.gauge(alertMetric, 1, a.Rule, a.Subject, a.Level)
@@ -132,7 +132,7 @@ func expose(e *exposition, st api.Status) {
 	out.outage(&st)
 	if st.Cluster != nil {
 		for _, n := range st.Cluster.Nodes {
-			out.gauge(nodeMetric, truth(n.Reachable), n.Name)
+			out.gauge(nodeMetric, boolValue(n.Reachable), n.Name)
 		}
 	}
 }
@@ -216,8 +216,8 @@ func (s samples) replication(g api.Group) {
 	s.gauge(savedMetric, float64(g.Wire.SavedBytes), g.Name)
 	s.gauge(dirtyMetric, g.Rates.DirtyingBytes, g.Name)
 	s.gauge(drainMetric, g.Rates.DrainingBytes, g.Name)
-	s.gauge(overMetric, truth(g.Rates.Overflow), g.Name)
-	s.gauge(noSpaceMetric, truth(g.Log.NoSpace != ""), g.Name)
+	s.gauge(overMetric, boolValue(g.Rates.Overflow), g.Name)
+	s.gauge(noSpaceMetric, boolValue(g.Log.NoSpace != ""), g.Name)
 	for _, t := range g.Stages {
 		s.add(stageMetric, t.Seconds, g.Name, t.Stage)
 	}
@@ -227,14 +227,14 @@ func (s samples) replication(g api.Group) {
 		now = "moved"
 	}
 	for _, state := range []string{"on", "off", "blocked", "fenced", "stopped", "moved"} {
-		s.gauge(replMetric, truth(now == state), g.Name, state)
+		s.gauge(replMetric, boolValue(now == state), g.Name, state)
 	}
 	if g.ObjectiveSeconds > 0 {
 		s.gauge(objectiveMetric, g.ObjectiveSeconds, g.Name)
 	}
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -239,7 +239,7 @@ func TestMovedGroupIsNotFenced(t *testing.T) {
 		s.Groups[0].Replication, s.Groups[0].Moved = "fenced", moved
 		text := string(exposed(t, s))
 		for state, is := range map[string]bool{"fenced": !moved, "moved": moved, "on": false} {
-			if want := fmt.Sprintf("weir_replication{group=%q,state=%q} %v\n", s.Groups[0].Name, state, truth(is)); !strings.Contains(text, want) {
+			if want := fmt.Sprintf("weir_replication{group=%q,state=%q} %v\n", s.Groups[0].Name, state, boolValue(is)); !strings.Contains(text, want) {
 				t.Errorf("moved %v: no %s", moved, want)
 			}
 		}

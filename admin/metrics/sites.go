@@ -17,7 +17,7 @@ var (
 // outage keeps the nodes' series while none of them is reachable, because an alert rule does not fire on a missing series.
 func (s samples) outage(st *api.Status) {
 	if st.Cluster != nil || st.Outage != nil {
-		s.gauge(providerMetric, truth(st.Outage == nil || st.Outage.Slow))
+		s.gauge(providerMetric, boolValue(st.Outage == nil || st.Outage.Slow))
 	}
 	if st.Cluster == nil && st.Outage.Unreached() {
 		for _, name := range st.Outage.Nodes {
@@ -31,7 +31,7 @@ func (s samples) contact(g api.Group) {
 		return
 	}
 	c := g.Gateway
-	s.gauge(silentMetric, unlessUnknown(truth(g.GatewayMissed()), c.State == api.GatewayUnknown), c.Name, g.Name, g.ID)
+	s.gauge(silentMetric, unlessUnknown(boolValue(g.GatewayMissed()), c.State == api.GatewayUnknown), c.Name, g.Name, g.ID)
 	s.gauge(unheardMetric, unlessUnknown(c.UnheardSeconds, c.Heard.IsZero()), c.Name, g.Name, g.ID)
 	s.gauge(pointAgeMetric, unlessUnknown(c.PointAgeSeconds, g.Committed.Time.IsZero()), c.Name, g.Name, g.ID)
 }

@@ -68,7 +68,7 @@ func (s *Store) Begin(caller, key string, request []byte) (earlier *Answer, fini
 		}
 		return c.answer, nil, nil
 	}
-	s.roomLocked(now)
+	s.evictLocked(now)
 	c := &call{request: sum, at: now}
 	s.mu.calls[k] = c
 	return nil, func(a *Answer) {
@@ -94,8 +94,8 @@ func checkKey(key string) error {
 	return nil
 }
 
-// roomLocked removes expired entries, and the oldest ones if there are too many. It keeps the entries of running calls.
-func (s *Store) roomLocked(now time.Time) {
+// evictLocked removes expired entries, and the oldest ones if there are too many. It keeps the entries of running calls.
+func (s *Store) evictLocked(now time.Time) {
 	if len(s.mu.calls) < keptMax {
 		return
 	}

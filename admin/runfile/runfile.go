@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	runFolder     = "run"
+	runDir        = "run"
 	addressesName = "addresses.json"
 	tokenName     = "token"
 	certName      = "admin.crt"
@@ -56,7 +56,7 @@ func (a *Announcement) SetCertificate(pem []byte) error {
 // replace writes one file atomically. The daemon passes durable.Replace, which this package does not import because the
 // API client would then link Pebble's file system and its dependencies.
 func Announce(data string, d Daemon, replace func(path string, b []byte) error) (*Announcement, error) {
-	dir := filepath.Join(data, runFolder)
+	dir := filepath.Join(data, runDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("run folder: %w", err)
 	}
@@ -82,13 +82,13 @@ func Announce(data string, d Daemon, replace func(path string, b []byte) error) 
 		return nil, err
 	}
 	if p, err := pointerPath(d.Addresses.Admin); err == nil && d.Addresses.Admin != "" {
-		a.point(p, data)
+		a.writePointer(p, data)
 	}
 	return a, nil
 }
 
-// point writes the pointer from the admin address to the data directory.
-func (a *Announcement) point(path, data string) {
+// writePointer writes the pointer from the admin address to the data directory.
+func (a *Announcement) writePointer(path, data string) {
 	abs, err := filepath.Abs(data)
 	if err != nil || os.MkdirAll(filepath.Dir(path), 0o700) != nil {
 		return
@@ -138,7 +138,7 @@ func pointerPath(address string) (string, error) {
 // InFolder reads the run files in a daemon's data directory.
 func InFolder(data string) (Daemon, error) {
 	var d Daemon
-	b, err := os.ReadFile(filepath.Join(data, runFolder, addressesName))
+	b, err := os.ReadFile(filepath.Join(data, runDir, addressesName))
 	if errors.Is(err, os.ErrNotExist) {
 		return d, fmt.Errorf("%w in %s", ErrNoDaemon, data)
 	}
@@ -148,11 +148,11 @@ func InFolder(data string) (Daemon, error) {
 	if err := json.Unmarshal(b, &d.Addresses); err != nil {
 		return d, fmt.Errorf("addresses of the daemon: %w", err)
 	}
-	d.Certificate, err = os.ReadFile(filepath.Join(data, runFolder, certName))
+	d.Certificate, err = os.ReadFile(filepath.Join(data, runDir, certName))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return d, fmt.Errorf("certificate of the daemon: %w", err)
 	}
-	d.Token, err = readToken(filepath.Join(data, runFolder, tokenName))
+	d.Token, err = readToken(filepath.Join(data, runDir, tokenName))
 	return d, err
 }
 

@@ -80,14 +80,14 @@ func TestDamagedFiles(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	data := t.TempDir()
 	announce(t, data, Daemon{Addresses: api.Addresses{Admin: "127.0.0.1:1"}, Token: "a"})
-	token := filepath.Join(data, runFolder, tokenName)
+	token := filepath.Join(data, runDir, tokenName)
 	if err := os.WriteFile(token, []byte(strings.Repeat("x", tokenBytesMax+1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := InFolder(data); err == nil {
 		t.Error("a token file of any length is read")
 	}
-	if err := os.WriteFile(filepath.Join(data, runFolder, addressesName), []byte("{"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(data, runDir, addressesName), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := InFolder(data); err == nil {

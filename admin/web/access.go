@@ -23,7 +23,7 @@ type accessView struct {
 }
 
 func accessOf(ctx context.Context, v *visit, volume string) accessView {
-	a, err := remember(v, "access", accessEvery, func() (api.Access, error) { return v.site.opt.Source.Access(ctx, volume) })
+	a, err := cachedCall(v, "access", accessEvery, func() (api.Access, error) { return v.site.opt.Source.Access(ctx, volume) })
 	if err != nil {
 		return accessView{Problem: err.Error()}
 	}

@@ -24,7 +24,7 @@ func (s *Site) auditPage() *page {
 			return nil
 		},
 		parts: func(_ context.Context, v *visit) ([]part, error) {
-			list, err := remember(v, "audit", auditEvery, func() (api.AuditList, error) { return v.site.opt.Source.Audit(0, auditShown) })
+			list, err := cachedCall(v, "audit", auditEvery, func() (api.AuditList, error) { return v.site.opt.Source.Audit(0, auditShown) })
 			return []part{{"changes", "changelist", list}}, err
 		}}
 }

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	mapColumns = 64
-	mapRows    = 8
-	mapLook    = 4096 // number of encoding decisions that the map is built from
+	mapColumns   = 64
+	mapRows      = 8
+	mapDecisions = 4096 // number of encoding decisions that the map is built from
 )
 
 // changeMap shows where on a volume the latest changes fall.
@@ -34,7 +34,7 @@ type mapCell struct {
 // changeMap builds the map from the latest encoding decisions.
 func (s *Site) changeMap(ctx context.Context, v api.Volume) (changeMap, error) {
 	m := changeMap{Size: v.Size, Each: max((v.Size+mapColumns*mapRows-1)/(mapColumns*mapRows), 1)}
-	list, err := s.opt.Source.Decisions(ctx, v.Name, 0, 0, mapLook)
+	list, err := s.opt.Source.Decisions(ctx, v.Name, 0, 0, mapDecisions)
 	if err != nil {
 		return m, err
 	}

@@ -65,8 +65,8 @@ func clusterParts(ctx context.Context, v *visit) ([]part, error) {
 			view.Nodes = append(view.Nodes, nodeRow{n, v.site.history.forecastNode(n)})
 		}
 	}
-	view.Work = checking(v.site.opt.Source.Jobs())
-	view.Placement, _ = remember(v, "placement", placementEvery, func() (api.Placement, error) { // none without a cluster
+	view.Work = runningChecks(v.site.opt.Source.Jobs())
+	view.Placement, _ = cachedCall(v, "placement", placementEvery, func() (api.Placement, error) { // none without a cluster
 		return v.site.opt.Source.Placement(ctx)
 	})
 	return []part{{"nodes", "nodes", view}, {"placement", "placement", view}, {"work", "work", view}, {"store", "store", view}, {"disks", "clusterdisks", view}}, nil
@@ -81,8 +81,8 @@ type nodeRow struct {
 // checkingKinds are the jobs that check or repair what is stored.
 var checkingKinds = []string{"scrub", "verify", "verifyDisk", "repairDisk"}
 
-// checking returns the running jobs of checkingKinds.
-func checking(all []api.Job) (out []api.Job) {
+// runningChecks returns the running jobs of checkingKinds.
+func runningChecks(all []api.Job) (out []api.Job) {
 	for _, j := range all {
 		if !j.Over() && slices.Contains(checkingKinds, j.Kind) {
 			out = append(out, j)
@@ -102,8 +102,8 @@ func (h *history) forecastNode(n api.Node) forecast {
 	return forecastOf(n.DiskBytes, n.FreeBytes, r)
 }
 
-// noteStoresLocked records the disk usage of all nodes.
-func (h *history) noteStoresLocked(st api.Status) {
+// recordStoresLocked records the disk usage of all nodes.
+func (h *history) recordStoresLocked(st api.Status) {
 	h.mu.stored = st.Now
 	if st.Cluster == nil {
 		return

@@ -30,7 +30,7 @@ type failoverView struct {
 func (failoverView) Word(name string) string { return shell.Word(name) }
 
 func failoverParts(ctx context.Context, v *visit) ([]part, error) {
-	list, err := remember(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
+	list, err := cachedCall(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
 	groups := part{"groups", "failovergroups", list}
 	if err != nil {
 		groups = part{"groups", "problem", api.ProblemOf(err)}
@@ -43,10 +43,10 @@ func failoverParts(ctx context.Context, v *visit) ([]part, error) {
 	return []part{groups, {"acts", "failoveracts", views}}, nil
 }
 
-// elsewhereWord describes how the machines of a group are protected after a cutover or failover.
-func elsewhereWord(e api.Elsewhere) word {
+// elsewhereLabel describes how the machines of a group are protected after a cutover or failover.
+func elsewhereLabel(e api.Elsewhere) stateLabel {
 	sentence := func(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
-	w := word{"warn", sentence(e.Text()), sentence(e.Action()) + "."}
+	w := stateLabel{"warn", sentence(e.Text()), sentence(e.Action()) + "."}
 	if e.Holder != "" {
 		w.Mark = "ok"
 	}

@@ -108,19 +108,19 @@ func (h *history) run(ctx context.Context, read func() api.Status) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			h.note(read())
+			h.record(read())
 		}
 	}
 }
 
-// note records the samples of one status.
-func (h *history) note(st api.Status) {
+// record records the samples of one status.
+func (h *history) record(st api.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	there := make(map[string]bool, len(st.Volumes)+len(st.Groups))
 	for _, v := range st.Volumes {
 		there[v.ID] = true
-		h.noteVolumeLocked(v, st.Now)
+		h.recordVolumeLocked(v, st.Now)
 	}
 	for _, g := range st.Groups {
 		there[g.ID] = true
@@ -132,7 +132,7 @@ func (h *history) note(st api.Status) {
 		r.add(wireSample{st.Now, g.Wire.SentBytes, g.Wire.HostBytes})
 	}
 	if st.Now.Sub(h.mu.stored) >= storeEvery {
-		h.noteStoresLocked(st)
+		h.recordStoresLocked(st)
 	}
 	for id := range h.mu.volumes {
 		if !there[id] {
@@ -146,7 +146,7 @@ func (h *history) note(st api.Status) {
 	}
 }
 
-func (h *history) noteVolumeLocked(v api.Volume, now time.Time) {
+func (h *history) recordVolumeLocked(v api.Volume, now time.Time) {
 	x := h.mu.volumes[v.ID]
 	if x == nil {
 		x = &volumeHistory{samples: ring[sample]{kept: sampleKept}, mixes: ring[mix]{kept: mixKept}, mixAt: now, mixLast: classBytes(v.Chunks)}
@@ -163,7 +163,7 @@ func (h *history) noteVolumeLocked(v api.Volume, now time.Time) {
 	}
 	m, sum := mix{At: now}, classBytes(v.Chunks)
 	for i := range sum {
-		m.Bytes[i] = float32(since(x.mixLast[i], sum[i]))
+		m.Bytes[i] = float32(counterIncrease(x.mixLast[i], sum[i]))
 	}
 	x.mixes.add(m)
 	x.mixAt, x.mixLast = now, sum
@@ -172,8 +172,8 @@ func (h *history) noteVolumeLocked(v api.Volume, now time.Time) {
 func sampleOf(was, is api.HostCounters, now time.Time, sec float32) sample {
 	return sample{
 		At:   now,
-		Read: float32(since(was.ReadBytes, is.ReadBytes)) / sec, Written: float32(since(was.WrittenBytes, is.WrittenBytes)) / sec,
-		ReadOps: float32(since(was.ReadOps, is.ReadOps)) / sec, WriteOps: float32(since(was.WriteOps, is.WriteOps)) / sec,
+		Read: float32(counterIncrease(was.ReadBytes, is.ReadBytes)) / sec, Written: float32(counterIncrease(was.WrittenBytes, is.WrittenBytes)) / sec,
+		ReadOps: float32(counterIncrease(was.ReadOps, is.ReadOps)) / sec, WriteOps: float32(counterIncrease(was.WriteOps, is.WriteOps)) / sec,
 	}
 }
 
@@ -199,8 +199,8 @@ func latencyOf(v api.Volume, operation string) api.Latency {
 	return api.Latency{}
 }
 
-// since returns the increase of a counter. After a reset, the increase is the counter's value.
-func since(was, is uint64) uint64 {
+// counterIncrease returns the increase of a counter. After a reset, the increase is the counter's value.
+func counterIncrease(was, is uint64) uint64 {
 	if is < was {
 		return is
 	}
@@ -264,7 +264,7 @@ func (h *history) linkRate(group string) float64 {
 		}
 	})
 	if sec := last.At.Sub(first.At).Seconds(); sec > 0 {
-		return float64(since(first.Sent, last.Sent)) / sec
+		return float64(counterIncrease(first.Sent, last.Sent)) / sec
 	}
 	return 0
 }

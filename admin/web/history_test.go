@@ -12,7 +12,7 @@ func TestHistory(t *testing.T) {
 	var host api.HostCounters
 	var sent, small uint64
 	note := func() {
-		h.note(api.Status{Now: now, Groups: []api.Group{{ID: "g", Wire: api.Wire{SentBytes: sent}}},
+		h.record(api.Status{Now: now, Groups: []api.Group{{ID: "g", Wire: api.Wire{SentBytes: sent}}},
 			Volumes: []api.Volume{{ID: "v", Host: host, Chunks: []api.ChunkCount{{Class: "SmallData", Bytes: small}}}}})
 		now = now.Add(time.Second)
 	}
@@ -46,7 +46,7 @@ func TestHistory(t *testing.T) {
 	if got := h.samples("v", last); len(got) != 1 || got[0].Written != 5 {
 		t.Errorf("after a new start %+v", got)
 	}
-	h.note(api.Status{Now: now})
+	h.record(api.Status{Now: now})
 	if len(h.samples("v", time.Time{})) != 0 || h.linkRate("g") != 0 {
 		t.Error("what is gone is remembered")
 	}
@@ -60,7 +60,7 @@ func TestWaits(t *testing.T) {
 		seconds float64
 		want    float32
 	}{{10, 1, 0}, {14, 1.008, 2}, {14, 1.008, 0}, {3, 0.003, 1}} {
-		h.note(api.Status{Now: now, Volumes: []api.Volume{{ID: "v", Latency: []api.Latency{
+		h.record(api.Status{Now: now, Volumes: []api.Volume{{ID: "v", Latency: []api.Latency{
 			{Operation: "read"}, {Operation: "write", Ops: step.ops, Seconds: step.seconds}}}}})
 		got := h.samples("v", now.Add(-time.Nanosecond))
 		if i > 0 && (len(got) != 1 || got[0].ReadWait != 0 || got[0].WriteWait < step.want*0.99 || got[0].WriteWait > step.want*1.01) {
@@ -118,7 +118,7 @@ func TestWords(t *testing.T) {
 		{api.Group{Replication: "stopped"}, "bad"},
 		{api.Group{Replication: "on", Deciding: "restore"}, "busy"},
 	} {
-		w := groupWord(c.group)
+		w := groupLabel(c.group)
 		if w.Mark != c.mark || w.Text == "" || w.Todo == "" && (c.mark == "bad" || c.mark == "warn") {
 			t.Errorf("%+v: %+v, want %s, and what to do where something is wrong", c.group, w, c.mark)
 		}
@@ -135,7 +135,7 @@ func TestForecastOfNodes(t *testing.T) {
 	h, now := newHistory(), time.Unix(1000, 0)
 	nodes := []api.Node{{Name: "full", DiskBytes: 1000, FreeBytes: 600}, {Name: "calm", DiskBytes: 1000, FreeBytes: 600}, {Name: "silent"}}
 	for range 11 {
-		h.note(api.Status{Now: now, Cluster: &api.Cluster{Nodes: nodes}})
+		h.record(api.Status{Now: now, Cluster: &api.Cluster{Nodes: nodes}})
 		nodes[0].FreeBytes -= 10
 		now = now.Add(storeEvery)
 	}
@@ -148,7 +148,7 @@ func TestForecastOfNodes(t *testing.T) {
 	if f := h.forecastNode(nodes[2]); f.Known {
 		t.Errorf("a node that tells nothing: %+v", f)
 	}
-	h.note(api.Status{Now: now, Cluster: &api.Cluster{Nodes: nodes[1:]}})
+	h.record(api.Status{Now: now, Cluster: &api.Cluster{Nodes: nodes[1:]}})
 	if len(h.mu.nodes) != 1 {
 		t.Errorf("%d nodes are remembered", len(h.mu.nodes))
 	}
@@ -156,7 +156,7 @@ func TestForecastOfNodes(t *testing.T) {
 
 // TestChecking: the page of the cluster shows what checks or repairs what is stored, while it runs.
 func TestChecking(t *testing.T) {
-	got := checking([]api.Job{{ID: "4", Kind: "scrub", State: api.JobRunning}, {ID: "3", Kind: "scrub", State: api.JobDone}, {ID: "2", Kind: "fillClone", State: api.JobRunning},
+	got := runningChecks([]api.Job{{ID: "4", Kind: "scrub", State: api.JobRunning}, {ID: "3", Kind: "scrub", State: api.JobDone}, {ID: "2", Kind: "fillClone", State: api.JobRunning},
 		{ID: "1", Kind: "repairDisk", State: api.JobRunning}})
 	if len(got) != 2 || got[0].ID != "4" || got[1].ID != "1" {
 		t.Errorf("%+v", got)

@@ -54,7 +54,7 @@ func (m migrationView) Ready() bool { return m.Migration != nil && m.Migration.S
 
 func migrationOf(ctx context.Context, v *visit, g groupView) migrationView {
 	out := migrationView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage != nil}
-	m, err := remember(v, "migration "+g.ID, time.Second, func() (api.Migration, error) { return v.site.opt.Source.Migration(ctx, g.ID) })
+	m, err := cachedCall(v, "migration "+g.ID, time.Second, func() (api.Migration, error) { return v.site.opt.Source.Migration(ctx, g.ID) })
 	switch {
 	case err == nil:
 		out.Migration = &m
@@ -70,16 +70,16 @@ func migrationParts(ctx context.Context, v *visit) ([]part, error) {
 		return []part{{"gone", "gone", v.http.PathValue("group")}}, nil
 	}
 	m := migrationOf(ctx, v, groupViews(v, g)[0])
-	next := actOf(m)
+	next := migrationActionsOf(m)
 	if len(v.status.Groups) > 1 {
 		next.Argument = " " + shell.Word(g.Name)
 	}
 	return []part{{"where", "where", m}, {"hint", "hint", m}, {"act", "act", next}, {"steps", "steps", m}}, nil
 }
 
-// act holds the actions that are available for a migration. It contains no changing figures, so that its forms are replaced only
+// migrationActions holds the actions that are available for a migration. It contains no changing figures, so that its forms are replaced only
 // when the actions change.
-type act struct {
+type migrationActions struct {
 	Group     string
 	Argument  string   // the group's name as a command argument
 	Lacking   []string // volumes without a standby disk
@@ -94,8 +94,8 @@ type act struct {
 	Problem   *api.Problem
 }
 
-func actOf(m migrationView) act {
-	a := act{Group: m.Group.Name, Disks: len(m.Group.Disks), Moved: m.Group.Moved, Operator: m.Operator, Problem: m.Problem}
+func migrationActionsOf(m migrationView) migrationActions {
+	a := migrationActions{Group: m.Group.Name, Disks: len(m.Group.Disks), Moved: m.Group.Moved, Operator: m.Operator, Problem: m.Problem}
 	a.Elsewhere, a.Outage = m.Group.Elsewhere, m.Outage
 	if m.Migration != nil {
 		a.Protect = m.Migration.Protect

@@ -36,7 +36,7 @@ type totals struct {
 // groupView is a group on the overview.
 type groupView struct {
 	api.Group
-	Word    word
+	Word    stateLabel
 	Waiting int64    // bytes
 	Link    float64  // bytes per second now
 	Writing float64  // bytes per second now
@@ -67,7 +67,7 @@ type barPart struct {
 
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v, v.status.Groups...)
-	parts := []part{{"health", "health", headline(v.status)}, {"alerts", "alerts", besides(v.status.Health, firing(v.site.opt.Source.Alerts().Items))}}
+	parts := []part{{"health", "health", headline(v.status)}, {"alerts", "alerts", withoutHeadlineAlert(v.status.Health, firing(v.site.opt.Source.Alerts().Items))}}
 	if v.status.Role != api.RoleProvider { // a provider sees neither the hosts nor the link
 		parts = append(parts, part{"totals", "totals", totalsOf(v, groups)})
 	}
@@ -112,7 +112,7 @@ func groupViews(v *visit, groups ...api.Group) []groupView {
 	}
 	out := make([]groupView, 0, len(groups))
 	for _, g := range groups {
-		x := groupView{Group: g, Word: groupWord(g), Waiting: g.Pending.Bytes + g.Pending.ActiveBytes,
+		x := groupView{Group: g, Word: groupLabel(g), Waiting: g.Pending.Bytes + g.Pending.ActiveBytes,
 			Link: v.site.history.linkRate(g.ID), Saved: savedPercent(g.Wire.HostBytes, g.Wire.SentBytes),
 			Vols: slices.Concat(volumes[g.ID], volumes[g.Name]), Disks: slices.Concat(disks[g.ID], disks[g.Name]), Outage: v.status.Outage != nil}
 		if g.Log.BudgetBytes > 0 {
@@ -185,8 +185,8 @@ func newest(events []api.Event, n int) []api.Event {
 	return out
 }
 
-// besides removes the alert that would repeat the headline. It keeps a silenced alert, to show the silence.
-func besides(h api.Health, alerts []api.Alert) []api.Alert {
+// withoutHeadlineAlert removes the alert that would repeat the headline. It keeps a silenced alert, to show the silence.
+func withoutHeadlineAlert(h api.Health, alerts []api.Alert) []api.Alert {
 	repeats := func(a api.Alert) bool { return h.Action != "" && a.Action == h.Action && a.SilencedUntil.IsZero() }
 	if rest := slices.DeleteFunc(slices.Clone(alerts), repeats); len(rest) == len(alerts)-1 {
 		return rest

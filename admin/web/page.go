@@ -53,31 +53,31 @@ type visit struct {
 	status api.Status
 	title  string
 	model  any
-	memory map[string]remembered
+	memory map[string]cachedResult
 	cursor time.Time // up to which samples were sent
 }
 
-// remembered is the cached result of a call that costs more than a status.
-type remembered struct {
+// cachedResult is the cached result of a call that costs more than a status.
+type cachedResult struct {
 	at    time.Time
 	value any
 	err   error
 }
 
-// remember caches the result of read for this visit, and refreshes it after the interval every.
-func remember[T any](v *visit, key string, every time.Duration, read func() (T, error)) (T, error) {
+// cachedCall caches the result of read for this visit, and refreshes it after the interval every.
+func cachedCall[T any](v *visit, key string, every time.Duration, read func() (T, error)) (T, error) {
 	m, ok := v.memory[key]
 	if !ok || time.Since(m.at) >= every {
 		value, err := read()
-		m = remembered{time.Now(), value, err}
+		m = cachedResult{time.Now(), value, err}
 		v.memory[key] = m
 	}
 	value, _ := m.value.(T)
 	return value, m.err
 }
 
-// shown is the template data for the layout and the page's frame.
-type shown struct {
+// layoutData is the template data for the layout and the page's frame.
+type layoutData struct {
 	Status api.Status
 	Viewer Viewer
 	Title  string
@@ -87,7 +87,7 @@ type shown struct {
 }
 
 // Part returns a part by its ID, for a frame that positions its parts individually.
-func (s shown) Part(id string) template.HTML {
+func (s layoutData) Part(id string) template.HTML {
 	for _, p := range s.Parts {
 		if p.ID == id {
 			return p.HTML
@@ -99,7 +99,7 @@ func (s shown) Part(id string) template.HTML {
 // serve serves a page as HTML, or its changes as a stream.
 func (s *Site) serve(p *page) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		v := &visit{site: s, http: r, page: p, viewer: s.opt.Viewer(r), status: s.opt.Source.Status(), memory: map[string]remembered{}}
+		v := &visit{site: s, http: r, page: p, viewer: s.opt.Viewer(r), status: s.opt.Source.Status(), memory: map[string]cachedResult{}}
 		err := v.begin(r.Context())
 		streams := strings.Contains(r.Header.Get("Accept"), "text/event-stream")
 		switch {
@@ -112,12 +112,12 @@ func (s *Site) serve(p *page) http.Handler {
 		case err == nil && p.long != nil:
 			v.model, err = p.long(r.Context(), v, func(api.Progress) {})
 		}
-		var sh shown
+		var sh layoutData
 		if err == nil {
 			sh, err = v.show(r.Context())
 		}
 		if err != nil {
-			s.explain(w, v, err)
+			s.serveError(w, v, err)
 			return
 		}
 		s.write(w, r, p.tmpl, sh, http.StatusOK, p.fragment)
@@ -137,8 +137,8 @@ func (v *visit) begin(ctx context.Context) error {
 }
 
 // show renders the parts and the frame around them.
-func (v *visit) show(ctx context.Context) (shown, error) {
-	sh := shown{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model}
+func (v *visit) show(ctx context.Context) (layoutData, error) {
+	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model}
 	if v.page.parts == nil {
 		return sh, nil
 	}
@@ -165,7 +165,7 @@ func (v *visit) render(ctx context.Context) ([]rendered, error) {
 }
 
 // write sends a page, or a fragment.
-func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Template, sh shown, status int, fragment bool) {
+func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Template, sh layoutData, status int, fragment bool) {
 	name := "layout"
 	if fragment {
 		name = "content"
@@ -188,15 +188,15 @@ func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Templat
 // Missing serves the page for an unknown path.
 func (s *Site) Missing(w http.ResponseWriter, r *http.Request) {
 	v := &visit{site: s, http: r, page: new(page), viewer: s.opt.Viewer(r), status: s.opt.Source.Status()}
-	s.explain(w, v, fmt.Errorf("%w: there is no page %s", api.ErrNotFound, r.URL.Path))
+	s.serveError(w, v, fmt.Errorf("%w: there is no page %s", api.ErrNotFound, r.URL.Path))
 }
 
-// explain serves an error page with advice.
-func (s *Site) explain(w http.ResponseWriter, v *visit, err error) {
+// serveError serves an error page with advice.
+func (s *Site) serveError(w http.ResponseWriter, v *visit, err error) {
 	p := api.ProblemOf(err)
 	if p.Status >= http.StatusInternalServerError && !errors.Is(err, api.ErrUnsupported) && !errors.Is(err, api.ErrUnavailable) {
 		s.opt.Fail(v.http, err)
 	}
-	sh := shown{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p}
+	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p}
 	s.write(w, v.http, s.problem, sh, p.Status, v.page.fragment)
 }

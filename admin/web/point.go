@@ -51,7 +51,7 @@ func openPoint(ctx context.Context, v *visit) error {
 // pointOf finds the point that the page is about, and the clones of it.
 func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	view, src := pointView{Key: v.http.PathValue("point")}, v.site.opt.Source
-	p, err := remember(v, "point", pointEvery, func() (api.Snapshot, error) { return src.Snapshot(ctx, v.http.PathValue("group"), view.Key) })
+	p, err := cachedCall(v, "point", pointEvery, func() (api.Snapshot, error) { return src.Snapshot(ctx, v.http.PathValue("group"), view.Key) })
 	if err != nil {
 		return view, err
 	}
@@ -64,7 +64,7 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	for _, x := range p.Volumes {
 		view.Rows = append(view.Rows, pointVolume{x, barOf(x.Chunks)})
 	}
-	clones, err := remember(v, "clones", pointEvery, func() ([]api.Clone, error) { return src.Clones(ctx) })
+	clones, err := cachedCall(v, "clones", pointEvery, func() ([]api.Clone, error) { return src.Clones(ctx) })
 	if err != nil && !errors.Is(err, api.ErrUnsupported) {
 		return view, err
 	}
@@ -108,12 +108,12 @@ func (s *Site) filesPage() *page {
 type filesView struct {
 	api.PointFiles
 	Group string
-	Way   []step // from the root to the directory
-	File  string // URL prefix for downloads, to which the file's path is appended
+	Way   []breadcrumb // from the root to the directory
+	File  string       // URL prefix for downloads, to which the file's path is appended
 }
 
-// step is one directory in the breadcrumb trail.
-type step struct{ Name, Path string }
+// breadcrumb is one directory in the breadcrumb trail.
+type breadcrumb struct{ Name, Path string }
 
 func openFiles(ctx context.Context, v *visit) error {
 	group, point, q := v.http.PathValue("group"), v.http.PathValue("point"), v.http.URL.Query()
@@ -122,26 +122,26 @@ func openFiles(ctx context.Context, v *visit) error {
 		return err
 	}
 	v.title = "Files of " + f.Volume + " at " + point
-	v.model = filesView{PointFiles: f, Group: group, Way: wayTo(f.Path),
+	v.model = filesView{PointFiles: f, Group: group, Way: breadcrumbs(f.Path),
 		File: "/api/v1/groups/" + url.PathEscape(group) + "/snapshots/" + url.PathEscape(point) + "/file?volume=" + url.QueryEscape(f.Volume) + "&path="}
 	return nil
 }
 
-// wayTo splits a path into breadcrumbs. On a volume with several file systems, the first one is the file system.
-func wayTo(path string) []step {
+// breadcrumbs splits a path into breadcrumbs. On a volume with several file systems, the first one is the file system.
+func breadcrumbs(path string) []breadcrumb {
 	label, rest, labelled := strings.Cut(path, ":/")
-	way := []step{{"/", "/"}}
+	way := []breadcrumb{{"/", "/"}}
 	if !labelled {
 		label, rest = "", strings.TrimPrefix(path, "/")
 	} else {
 		label += ":"
-		way = append(way, step{label + "/", label + "/"})
+		way = append(way, breadcrumb{label + "/", label + "/"})
 	}
 	at := label
 	for _, name := range strings.Split(rest, "/") {
 		if name != "" {
 			at += "/" + name
-			way = append(way, step{name, at})
+			way = append(way, breadcrumb{name, at})
 		}
 	}
 	return way

@@ -32,7 +32,7 @@ type pointsView struct {
 
 func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 	view := pointsView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
-	points, err := remember(v, "points", pointsEvery, func() (p pointsView, err error) {
+	points, err := cachedCall(v, "points", pointsEvery, func() (p pointsView, err error) {
 		if o := view.Outage; o.Unreached() { // a query would delay the page
 			return p, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.OutageAction)
 		}
@@ -50,7 +50,7 @@ func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 		view.Problem = api.ProblemOf(err)
 	}
 	view.All, view.Named, view.Line, view.Rows, view.Older = points.All, points.Named, points.Line, points.Rows, points.Older
-	clones, _ := remember(v, "clones", pointsEvery, func() ([]api.Clone, error) { return v.site.opt.Source.Clones(ctx) })
+	clones, _ := cachedCall(v, "clones", pointsEvery, func() ([]api.Clone, error) { return v.site.opt.Source.Clones(ctx) })
 	for _, c := range clones {
 		if c.Group == g.Name || c.Group == g.ID {
 			view.Clones = append(view.Clones, c)

@@ -70,13 +70,13 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 		if len(groups) == 0 || !groups[0].Has(x) {
 			continue
 		}
-		p, err := remember(v, "packaging "+x.ID, settingsEvery, func() (api.Packaging, error) { return src.Packaging(ctx, x.Name) })
+		p, err := cachedCall(v, "packaging "+x.ID, settingsEvery, func() (api.Packaging, error) { return src.Packaging(ctx, x.Name) })
 		if err == nil { // a provider has no encoding settings
 			view.Volumes = append(view.Volumes, volumeSetting{x.ID, x.Name, p.Sensitivity})
 		}
 	}
 	for _, g := range groups {
-		plan, err := remember(v, "retention "+g.ID, settingsEvery, func() (api.RetentionPlan, error) { return src.Retention(ctx, g.ID) })
+		plan, err := cachedCall(v, "retention "+g.ID, settingsEvery, func() (api.RetentionPlan, error) { return src.Retention(ctx, g.ID) })
 		view.Groups = append(view.Groups, groupSetting{g, plan.Retention, err == nil})
 	}
 	if v.viewer.MayAdminister() {

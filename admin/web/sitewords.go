@@ -8,37 +8,37 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// providerWord returns a group's state as a provider sees it. The group counts as up to date only while its gateway reports that.
-func providerWord(g api.Group) word {
+// providerLabel returns a group's state as a provider sees it. The group counts as up to date only while its gateway reports that.
+func providerLabel(g api.Group) stateLabel {
 	c := g.Gateway
 	contact := sentence(c.Text())
 	switch {
 	case g.GatewayMissed():
-		return word{"bad", contact, "What hosts wrote after the newest point is not here."}
+		return stateLabel{"bad", contact, "What hosts wrote after the newest point is not here."}
 	case g.Error != "":
-		return word{"bad", "This node can not take in the group's points", ""}
+		return stateLabel{"bad", "This node can not take in the group's points", ""}
 	case c.State == api.GatewayMoved:
-		return word{"ok", contact, ""}
+		return stateLabel{"ok", contact, ""}
 	case len(g.Volumes) == 0:
-		return word{"ok", "No volume yet", contact + "."}
+		return stateLabel{"ok", "No volume yet", contact + "."}
 	case !c.Current():
-		return word{"warn", contact, ""}
+		return stateLabel{"warn", contact, ""}
 	case g.StalledDisks > 0:
-		return stalledWord(g)
+		return stalledLabel(g)
 	case g.LagUnknown:
-		return word{"busy", contact + ", and does not tell the lag of this group", ""}
+		return stateLabel{"busy", contact + ", and does not tell the lag of this group", ""}
 	case g.LagSeconds > api.InStepSeconds:
-		return word{"warn", spanText(g.LagSeconds) + " of lag at gateway " + c.Name, "The gateway's own page says why."}
+		return stateLabel{"warn", spanText(g.LagSeconds) + " of lag at gateway " + c.Name, "The gateway's own page says why."}
 	}
-	return followWord(g)
+	return replicationLabel(g)
 }
 
-func cutOffWord(g api.Group) word {
-	return word{"bad", "No provider is reached: " + g.ExposureText(), ""}
+func cutOffLabel(g api.Group) stateLabel {
+	return stateLabel{"bad", "No provider is reached: " + g.ExposureText(), ""}
 }
 
-func stalledWord(g api.Group) word {
-	return word{"bad", english.Plural(g.StalledDisks, "standby disk does", "standby disks do") + " not follow", "The page Cluster says why."}
+func stalledLabel(g api.Group) stateLabel {
+	return stateLabel{"bad", english.Plural(g.StalledDisks, "standby disk does", "standby disks do") + " not follow", "The page Cluster says why."}
 }
 
 // groupLagText is the lag of a group, where that is known.

@@ -66,7 +66,7 @@ func TestPagesOfAProvider(t *testing.T) {
 }
 
 func TestStalledDiskIsNotInStep(t *testing.T) {
-	if w := groupWord(api.Group{Replication: "on", StalledDisks: 1}); w.Text != "1 standby disk does not follow" {
+	if w := groupLabel(api.Group{Replication: "on", StalledDisks: 1}); w.Text != "1 standby disk does not follow" {
 		t.Errorf("%+v", w)
 	}
 }

@@ -106,7 +106,7 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 			view.Sessions = append(view.Sessions, s)
 		}
 	}
-	view.Map, _ = remember(v, "map", 3*time.Second, func() (changeMap, error) { return v.site.changeMap(ctx, x) })
+	view.Map, _ = cachedCall(v, "map", 3*time.Second, func() (changeMap, error) { return v.site.changeMap(ctx, x) })
 	return []part{
 		{"state", "volumestate", view}, {"wait", "volumewait", x.Latency}, {"mix", "volumemix", view}, {"map", "volumemap", view.Map},
 		{"clients", "clients", view}, {"access", "volumeaccess", accessOf(ctx, v, x.Name)}, {"disks", "volumedisks", view},

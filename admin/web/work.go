@@ -42,7 +42,7 @@ func (v *visit) finish(out *stream, model any, err error) {
 		_ = out.send("problem", api.ProblemOf(err))
 		return
 	}
-	html, err := execute(v.page.tmpl, "content", shown{Status: v.status, Viewer: v.viewer, Model: model})
+	html, err := execute(v.page.tmpl, "content", layoutData{Status: v.status, Viewer: v.viewer, Model: model})
 	if err != nil {
 		v.site.opt.Fail(v.http, err)
 		_ = out.send("problem", api.ProblemOf(err))

@@ -35,8 +35,8 @@ const (
 	defaultGroupsClaim = "groups"
 )
 
-// fill sets the defaults and validates the options.
-func (o *Options) fill() error {
+// applyDefaults sets the defaults and validates the options.
+func (o *Options) applyDefaults() error {
 	if o.Name == "" {
 		o.Name = "your organization"
 	}

@@ -40,7 +40,7 @@ const discoveryPause = 5 * time.Second
 
 // New returns a Provider. Discovery is deferred to the first login, so that Weir can start while the identity provider is down.
 func New(o Options) (*Provider, error) {
-	if err := o.fill(); err != nil {
+	if err := o.applyDefaults(); err != nil {
 		return nil, err
 	}
 	return &Provider{opt: o}, nil
@@ -180,15 +180,15 @@ func (p *Provider) exchange(ctx context.Context, x flow, code string) (claims, e
 		return claims{}, fmt.Errorf("%w: the identity is not valid: %w", api.ErrUnauthorized, err)
 	}
 	if all[p.opt.GroupsClaim] == nil || all[p.opt.NameClaim] == nil {
-		if err := p.ask(ctx, known, conf.TokenSource(ctx, token), id.Subject, all); err != nil {
+		if err := p.addUserInfo(ctx, known, conf.TokenSource(ctx, token), id.Subject, all); err != nil {
 			return claims{}, err
 		}
 	}
 	return p.read(all, id.Subject), nil
 }
 
-// ask fills in the claims that the ID token lacks from the userinfo endpoint.
-func (p *Provider) ask(ctx context.Context, known *oidc.Provider, source oauth2.TokenSource, subject string, all map[string]json.RawMessage) error {
+// addUserInfo fills in the claims that the ID token lacks from the userinfo endpoint.
+func (p *Provider) addUserInfo(ctx context.Context, known *oidc.Provider, source oauth2.TokenSource, subject string, all map[string]json.RawMessage) error {
 	if known.UserInfoEndpoint() == "" {
 		return nil
 	}

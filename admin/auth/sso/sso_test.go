@@ -15,7 +15,7 @@ func TestOptions(t *testing.T) {
 	good := func() Options {
 		return Options{Issuer: "https://id.example", ClientID: "weir", HTTP: http.DefaultClient, Roles: map[auth.Role][]string{auth.Viewer: {"staff"}}}
 	}
-	if o := good(); o.fill() != nil || o.GroupsClaim != "groups" || o.NameClaim != "preferred_username" || len(o.Scopes) != 3 {
+	if o := good(); o.applyDefaults() != nil || o.GroupsClaim != "groups" || o.NameClaim != "preferred_username" || len(o.Scopes) != 3 {
 		t.Errorf("%+v", o)
 	}
 	for name, spoil := range map[string]func(*Options){
@@ -29,12 +29,12 @@ func TestOptions(t *testing.T) {
 		"unknown role":      func(o *Options) { o.Roles["king"] = []string{"x"} },
 	} {
 		o := good()
-		if spoil(&o); o.fill() == nil {
+		if spoil(&o); o.applyDefaults() == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
 	o := good()
-	if o.Issuer = "http://127.0.0.1:8080"; o.fill() != nil {
+	if o.Issuer = "http://127.0.0.1:8080"; o.applyDefaults() != nil {
 		t.Error("loopback: refused")
 	}
 }
