@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
@@ -223,10 +225,11 @@ func stateOf(v ident.VolumeID, content []byte) leaf.State {
 
 // node is a Set on a file system in memory.
 type node struct {
-	tb  testing.TB
-	fs  vfs.FS
-	dir string
-	opt Options
+	tb    testing.TB
+	fs    vfs.FS
+	dir   string
+	opt   Options
+	specs []DiskSpec // from the last SetDisks
 	*Set
 }
 
@@ -266,6 +269,7 @@ func (n *node) open() {
 // openWithoutDisks leaves the node without a word on which disks there are, as it is when it has just started.
 func (n *node) openWithoutDisks() {
 	n.tb.Helper()
+	n.specs = nil
 	var err error
 	if n.opt.Packs, err = packs.Open(n.fs.PathJoin(n.dir, "packs"), packs.Options{FS: n.fs, Keys: n.opt.Keys}); err != nil {
 		n.tb.Fatal(err)
@@ -273,6 +277,11 @@ func (n *node) openWithoutDisks() {
 	if n.Set, err = Open(n.opt); err != nil {
 		n.tb.Fatal(err)
 	}
+}
+
+func (n *node) SetDisks(specs []DiskSpec) {
+	n.specs = slices.Clone(specs)
+	n.Set.SetDisks(specs)
 }
 
 func (n *node) close() {
@@ -290,11 +299,9 @@ func (n *node) wait(p *sourcePoint, disks bool) {
 	defer cancel()
 	var ids []ident.UUID
 	if disks {
-		n.Set.disks.mu.Lock()
-		for _, spec := range n.Set.disks.specs {
+		for _, spec := range n.specs {
 			ids = append(ids, spec.ID)
 		}
-		n.Set.disks.mu.Unlock()
 	}
 	if err := n.WaitApplied(ctx, p.point, ids...); err != nil {
 		n.tb.Fatalf("point %d: %v", p.entry.Number, err)
@@ -372,4 +379,14 @@ func (n *node) gone(p *sourcePoint) {
 	if _, err := n.Point(p.point); !errors.Is(err, ErrNotIngested) {
 		n.tb.Fatalf("point %d: %v, want ErrNotIngested", p.entry.Number, err)
 	}
+}
+
+// viewAt returns a volume at a point that the node has.
+func (n *node) viewAt(p *sourcePoint, v ident.VolumeID) *store.View {
+	n.tb.Helper()
+	rec, err := n.store.Index.Points.Lookup(p.point)
+	if err != nil {
+		n.tb.Fatal(err)
+	}
+	return n.store.View(rec.Find(v), rec.Number)
 }

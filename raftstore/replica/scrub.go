@@ -2,341 +2,47 @@ package replica
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/keys"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// damagesMax bounds the damages that one scrub lists.
-const damagesMax = 4096
-
-// damagePointsMax bounds the points that are listed for a damage.
-const damagePointsMax = 256
-
-// Damage is a range of a volume that this node can not read, at some of its points.
-type Damage struct {
-	Group    ident.GroupID
-	Volume   ident.VolumeID
-	Off, Len int64         // bytes
-	Points   []ident.Point // kept points that show the range, oldest first
-	Err      error
+// RebuildIndex rebuilds a node's snapshot index from its store packs and from the manifests in the bucket, if there are any. No
+// Set may be open on opt.Dir. Only Dir, FS, Keys and Logger of opt are used. report receives the bytes of packs read so far, and
+// their total.
+//
+// The old index is moved to IndexBefore once the new one is durable, so one of them survives a failure or a crash. If points had
+// to be left out, the packs are also kept in StoreBefore, which only the administrator removes. While that directory exists,
+// RebuildIndex refuses to run, unless again says that the call is part of the same attempt.
+func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bool, report func(done, of int64)) (index.Rebuilt, error) {
+	opt.fill()
+	return store.RebuildIndex(ctx, opt.forStore(), pasts, again, report)
 }
 
-// ScrubReport is what a scrub has found.
-type ScrubReport struct {
-	Packs    int   // store packs that were read
-	Bytes    int64 // their size
-	Damages  []Damage
-	Omitted  int   // damages that are not listed
-	Repaired int64 // bytes of volumes that were damaged and are not any more
+// MissingKey returns a keys.ErrKey that names the group and the key if one of the newest store packs is encrypted with a key that
+// the ring does not have. It ignores damage, which Scrub reports.
+func (s *Set) MissingKey() error { return s.store.MissingKey() }
 
-	// Keys that are missing: what is encrypted with them was not looked at. It is no damage, and not repaired: the key
-	// ring has to be restored.
-	Locked []error
-}
-
-// Scrub reads every store pack and the whole index of this node, at most bytesPerSecond of packs (0: as fast as it can), and
-// names what is damaged and can not be read from another replica either: what can be is stored anew. What a point has
-// stopped to need meanwhile is not damage.
+// Scrub checks every store pack, every referenced object and the whole index of this node. It reads at most bytesPerSecond, or
+// without limit if that is 0. It repairs damage from other replicas where it can, and reports the rest. Data that no point needs
+// any more does not count as damaged.
 func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrub(ctx, bytesPerSecond, false)
+	return s.scrubber.Scrub(ctx, bytesPerSecond, false)
 }
 
-// ScrubLocal is Scrub without the objects of the bucket, which are taken as sound: each byte that is read there may cost, and every
-// node would read them all.
+// ScrubLocal is like Scrub, but assumes that the objects in the bucket are intact. Downloads may cost money, and every node would
+// download all objects.
 func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrub(ctx, bytesPerSecond, true)
+	return s.scrubber.Scrub(ctx, bytesPerSecond, true)
 }
 
-func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
-	k := &scrub{s: s.stores, groups: s.groups, bucket: s.bucket, ctx: ctx, local: local,
-		pace: pace{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
-	if err := k.readPacks(); err != nil {
-		return k.report, err
-	}
-	if err := k.readObjects(); err != nil {
-		return k.report, err
-	}
-	if err := k.readIndex(); err != nil {
-		return k.report, err
-	}
-	return k.report, k.name(true)
-}
-
-// scrub is one Scrub or Mend under way.
-type scrub struct {
-	s      *stores
-	groups *groups
-	bucket *bucketView // nil: there is no bucket
-	ctx    context.Context
-	local  bool // objects of the bucket are not read
-	pace   pace
-	bad    map[uint32]bool         // packs in which something is damaged, maybe after what the index refers to
-	known  map[storepack.Ref]error // frames of such packs, once they were looked at
-	found  []suspect
-	report ScrubReport
-}
-
-// suspect is a run of blocks of an entry that could not be read.
-type suspect struct {
-	index.Written
-	first, count int // blocks of the slot
-	err          error
-}
-
-// pace keeps a rate.
-type pace struct {
-	rate  int64 // bytes per second; 0: none
-	since time.Time
-	bytes int64
-}
-
-// spend waits until n more bytes are due.
-func (p *pace) spend(ctx context.Context, n int64) error {
-	if p.rate <= 0 {
-		return ctx.Err()
-	}
-	if p.since.IsZero() {
-		p.since = time.Now()
-	}
-	p.bytes += n
-	wait := time.Duration(float64(p.bytes)/float64(p.rate)*float64(time.Second)) - time.Since(p.since)
-	if wait <= 0 {
-		return ctx.Err()
-	}
-	return backoff.Sleep(ctx, wait)
-}
-
-// readPacks reads all packs from end to end.
-func (k *scrub) readPacks() error {
-	for no, bytes := range k.s.store.Packs() {
-		if k.s.ctx.Err() != nil {
-			return ErrClosed
-		}
-		if err := k.pace.spend(k.ctx, bytes); err != nil {
-			return fmt.Errorf("scrub: %w", err)
-		}
-		err := k.s.store.Scan(no, func(_ storepack.Ref, typ uint8, payload []byte) error {
-			if typ == storepack.TypePoint {
-				return nil
-			}
-			_, err := storepack.DecodeFrame(typ, payload)
-			return err
-		})
-		k.report.Packs++
-		k.report.Bytes += bytes
-		k.bad[no] = err != nil && !k.locked(err)
-	}
-	return nil
-}
-
-// locked reports whether err says that a key is missing, and takes note of it. What is wrong with such a pack beside
-// that is not known.
-func (k *scrub) locked(err error) bool {
-	if !errors.Is(err, keys.ErrKey) {
-		return false
-	}
-	if len(k.report.Locked) < damagesMax {
-		k.report.Locked = append(k.report.Locked, err)
-	}
-	return true
-}
-
-// readIndex looks at every block that a point refers to and that lies in a pack with damage, or in none.
-func (k *scrub) readIndex() error {
-	err := k.s.index.Entries(func(e index.Written, s *index.Slot) error {
-		for i := 0; i < len(s); {
-			n, err := k.check(s, i)
-			if err != nil {
-				k.found = append(k.found, suspect{e, i, n, err})
-			}
-			i += n
-		}
-		return k.ctx.Err()
-	})
-	if err != nil {
-		return fmt.Errorf("scrub: %w", err)
-	}
-	return nil
-}
-
-// check looks at the block i of a slot, and at those after it that fare the same. It returns how many they are.
-func (k *scrub) check(s *index.Slot, i int) (n int, err error) {
-	err = k.block(&s[i])
-	for n = 1; i+n < len(s); n++ {
-		if other := k.block(&s[i+n]); (other == nil) != (err == nil) {
-			break
-		}
-	}
-	return n, err
-}
-
-func (k *scrub) block(b *index.Block) error {
-	if b.IsZero() {
-		return nil
-	}
-	bad, there := k.bad[b.Loc.Pack]
-	if there && !bad {
-		return nil
-	}
-	err, known := k.known[b.Loc.Ref]
-	if !known {
-		if _, err = k.read(b); k.locked(err) {
-			err = nil
-		}
-		k.known[b.Loc.Ref] = err
-	}
-	return err
-}
-
-// read reads a block past the cache.
-func (k *scrub) read(b *index.Block) ([]byte, error) {
-	f, err := k.s.store.ReadAnew(b.Loc.Ref)
-	if err != nil {
-		return nil, err
-	}
-	return frameBlock(f, b)
-}
-
-// name turns what was found into ranges of volumes at points, after repairing what a peer has, and leaves out what nobody refers
-// to any more.
-func (k *scrub) name(repair bool) error {
-	if len(k.found) == 0 {
-		return nil
-	}
-	volumes, err := k.s.scrubVolumes()
-	if err != nil {
-		return err
-	}
-	for _, x := range k.found {
-		still, err := k.still(x)
-		if err != nil {
-			return err
-		}
-		v := volumes[x.Volume]
-		if !still || v == nil {
-			continue
-		}
-		d := Damage{Group: v.group, Volume: v.id, Off: int64(x.Slot)*index.SlotBytes + int64(x.first)*leaf.BlockSize,
-			Len: int64(x.count) * leaf.BlockSize, Err: x.err}
-		var shows *index.Point
-		for _, p := range v.points {
-			if p.Number >= x.Number && (x.Newer == 0 || p.Number < x.Newer) {
-				d.Points, shows = append(d.Points, p.Point), p
-			}
-		}
-		if shows == nil {
-			continue
-		}
-		if n := len(d.Points); n > damagePointsMax {
-			d.Points = slices.Concat(d.Points[:damagePointsMax/2], d.Points[n-damagePointsMax/2:])
-			d.Err = fmt.Errorf("%w; also at the %d points between the oldest and the newest that are listed", d.Err, n-damagePointsMax)
-		}
-		if !repair {
-			k.add(d)
-			continue
-		}
-		err = k.repair(x, v, shows)
-		switch {
-		case k.ctx.Err() != nil:
-			return fmt.Errorf("scrub: %w", k.ctx.Err())
-		case err == nil:
-			k.report.Repaired += d.Len
-		default:
-			d.Err = fmt.Errorf("%w; not repaired: %w", d.Err, err)
-			k.add(d)
-		}
-	}
-	return nil
-}
-
-func (k *scrub) add(d Damage) {
-	if last := len(k.report.Damages) - 1; last >= 0 {
-		l := &k.report.Damages[last]
-		if l.Volume == d.Volume && l.Off+l.Len == d.Off && slices.Equal(l.Points, d.Points) {
-			l.Len += d.Len
-			return
-		}
-	}
-	if len(k.report.Damages) == damagesMax {
-		k.report.Omitted++
-		return
-	}
-	k.report.Damages = append(k.report.Damages, d)
-}
-
-// still reports whether the entry is in the index as it is now, and the block can not be read where it says.
-func (k *scrub) still(x suspect) (bool, error) {
-	r, err := k.s.index.NewReader()
-	if err != nil {
-		return false, err
-	}
-	var s index.Slot
-	number, err := r.Lookup(x.Volume, x.Slot, x.Number, &s)
-	if err = errors.Join(err, r.Close()); err != nil || number != x.Number {
-		return false, err
-	}
-	if s[x.first].IsZero() {
-		return false, nil
-	}
-	_, err = k.read(&s[x.first])
-	return err != nil, nil
-}
-
-// scrubVolume is what is known of a volume by its number in the index.
-type scrubVolume struct {
-	group  ident.GroupID
-	id     ident.VolumeID
-	points []*index.Point // that have it, oldest first
-}
-
-func (s *stores) scrubVolumes() (map[uint32]*scrubVolume, error) {
-	groups, err := s.index.Points.Groups()
-	if err != nil {
-		return nil, err
-	}
-	out := map[uint32]*scrubVolume{}
-	for _, g := range groups {
-		var before []index.Volume
-		err := s.index.Points.Numbers(g, func(number uint64, forgetting bool) error {
-			if forgetting {
-				return nil
-			}
-			p, err := s.index.Points.Point(g, number)
-			if err != nil {
-				return ignoreNoPoint(err)
-			}
-			if slices.Equal(before, p.Volumes) { // there may be very many points
-				p.Volumes = before
-			}
-			before, p.Commit = p.Volumes, nil
-			for _, v := range p.Volumes {
-				if out[v.Number] == nil {
-					out[v.Number] = &scrubVolume{group: g, id: v.ID}
-				}
-				out[v.Number].points = append(out[v.Number].points, p)
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
-}
-
-// ignoreNoPoint makes nothing of a point that was forgotten meanwhile.
-func ignoreNoPoint(err error) error {
-	if isNoPoint(err) {
-		return nil
-	}
-	return err
+// Mend repairs a range of a volume from content that the caller has, for example from a gateway. It stores a block again if the
+// node cannot read it at some point and the content matches the leaf in the index. Nothing else changes. off must be a multiple
+// of leaf.BlockSize, and the last block may be short. One call takes at most 4 MiB.
+//
+// Mend returns the number of bytes that were durably repaired, and the damage that remains in the range. It may run concurrently
+// with all other methods.
+func (s *Set) Mend(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
+	return s.scrubber.RepairFrom(ctx, id, v, off, content)
 }

@@ -44,9 +44,9 @@ func (r *results) add(b []byte) {
 	}
 }
 
-// room returns the buffer for the next n bytes of the stream, or nil if they would not be contiguous. The caller fills
+// nextBuffer returns the buffer for the next n bytes of the stream, or nil if they would not be contiguous. The caller fills
 // the buffer and then calls take to add it to the stream. The content stays valid until the ring wraps around to it.
-func (r *results) room(n int) []byte {
+func (r *results) nextBuffer(n int) []byte {
 	ring := int(r.ring())
 	at := len(r.buf)
 	if at == ring {
@@ -61,7 +61,7 @@ func (r *results) room(n int) []byte {
 	return r.buf[at : at+n]
 }
 
-// take adds to the stream the next n bytes, which the caller has written to the buffer from room.
+// take adds to the stream the next n bytes, which the caller has written to the buffer from nextBuffer.
 func (r *results) take(n int) {
 	if end := len(r.buf) + n; end <= int(r.ring()) {
 		r.buf = r.buf[:end]

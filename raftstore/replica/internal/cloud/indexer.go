@@ -1,0 +1,227 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
+
+// indexRetry is the delay before an object that could not be indexed is tried again.
+const indexRetry = 2 * time.Second
+
+// indexBatch is the number of slots that are updated while the group's work lock is held once.
+const indexBatch = 1024
+
+// Indexer redirects index entries from local store packs to the objects that the cluster has agreed on. It then triggers
+// compaction and deletion of those packs. It writes entries with the work lock of their group held.
+type Indexer struct {
+	s       *store.Store
+	objects *Objects
+	groups  *group.Table
+	compact func() // wakes the compactor
+	deleter PackDeleter
+}
+
+// NewIndexer returns an Indexer. It calls compact after it has moved blocks out of local packs.
+func NewIndexer(h *Objects, groups *group.Table, deleter PackDeleter, compact func()) *Indexer {
+	return &Indexer{s: h.s, objects: h, groups: groups, deleter: deleter, compact: compact}
+}
+
+// Run indexes objects until the store is closed.
+func (x *Indexer) Run() {
+	x.s.LowerPriority()
+	timer := time.NewTimer(indexRetry)
+	defer timer.Stop()
+	for {
+		select {
+		case <-x.s.Ctx.Done():
+			return
+		case <-x.objects.wake:
+		case <-timer.C:
+		}
+		err := x.round(x.s.Ctx)
+		if x.s.Ctx.Err() != nil {
+			return
+		}
+		x.objects.setError("reading catalogues of the bucket", err)
+		timer.Reset(indexRetry)
+	}
+}
+
+// round indexes every object whose points this node has ingested. A damaged catalogue does not hold up the other objects.
+func (x *Indexer) round(ctx context.Context) error {
+	todo := x.objects.Unindexed()
+	did := false
+	var failed error
+	for _, no := range todo {
+		o, err := x.objects.Find(no)
+		if err != nil || o.Condemned {
+			continue
+		}
+		g, ready := x.groups.IngestedUpTo(o.Group, o.Newest)
+		if !ready {
+			continue
+		}
+		if err := x.index(ctx, g, o); err != nil {
+			if failed = err; errors.Is(err, storepack.ErrUnreachable) {
+				break
+			}
+			continue
+		}
+		did = true
+	}
+	if !did {
+		return failed
+	}
+	x.compact()
+	return errors.Join(failed, x.deleter.DeleteDead())
+}
+
+// candidate is a block in an object that an index entry could refer to.
+type candidate struct {
+	point uint64
+	block storepack.BlockHead
+	loc   index.Loc
+}
+
+// candidates are an object's blocks for one slot, by position in the slot and then newest first.
+type candidates [index.SlotBlocks][]candidate
+
+type slotOf struct {
+	volume ident.VolumeID
+	slot   uint64
+}
+
+func candidatesOf(o BucketObject, c *storepack.Catalogue) map[slotOf]*candidates {
+	out := map[slotOf]*candidates{}
+	for i := range c.Frames {
+		f := &c.Frames[i]
+		ref := storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}
+		next := uint8(0)
+		for _, change := range f.Slots {
+			at := slotOf{c.Volumes[f.Volume], change.Slot}
+			if change.Data != 0 && out[at] == nil {
+				out[at] = &candidates{}
+			}
+			for m := change.Data; m != 0; m &= m - 1 {
+				i := bits.TrailingZeros16(m)
+				out[at][i] = append(out[at][i], candidate{point: f.Point, block: f.Blocks[next], loc: index.Loc{Ref: ref, Block: next}})
+				next++
+			}
+		}
+	}
+	for _, slot := range out {
+		for i := range slot {
+			slices.SortStableFunc(slot[i], func(a, b candidate) int { return int(int64(b.point) - int64(a.point)) })
+		}
+	}
+	return out
+}
+
+// index redirects the group's entries to the object wherever the object contains the same block.
+func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) error {
+	c, err := x.objects.catalogue(ctx, o)
+	if err != nil {
+		return err
+	}
+	if !x.objects.Pin(o.Pack) {
+		return nil // condemned meanwhile
+	}
+	defer x.objects.unpin(o.Pack)
+	if err := x.move(ctx, g, candidatesOf(o, c)); err != nil {
+		return fmt.Errorf("object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
+	}
+	if err := x.s.Index.Objects.PutIndexed(o.Pack, c.Nonce); err != nil {
+		return err
+	}
+	x.objects.noteIndexed(o, c.Nonce)
+	return nil
+}
+
+// move updates the entries in batches, holding the group's work lock for each batch.
+func (x *Indexer) move(ctx context.Context, g *group.Group, all map[slotOf]*candidates) error {
+	slots := slices.Collect(maps.Keys(all))
+	for len(slots) > 0 {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		n := min(len(slots), indexBatch)
+		var err error
+		g.Exclusive(func() { err = x.moveSome(g, slots[:n], all) })
+		if err != nil {
+			return err
+		}
+		slots = slots[n:]
+	}
+	return nil
+}
+
+func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candidates) error {
+	_, numbers, err := x.s.VolumesOf(g.ID())
+	if err != nil {
+		return err
+	}
+	m, err := x.s.Index.NewMover()
+	if err != nil {
+		return err
+	}
+	for _, at := range slots {
+		for _, volume := range numbers[at.volume] {
+			if err = moveSlot(m, volume, at.slot, all[at]); err != nil {
+				return errors.Join(err, m.Close())
+			}
+		}
+	}
+	return errors.Join(m.Commit(), m.Close())
+}
+
+func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates) error {
+	entries, err := m.Entries(volume, slot)
+	if err != nil {
+		return err
+	}
+	to := map[index.Loc]index.Loc{}
+	for k := range entries {
+		e := &entries[k]
+		for i := range e.Slot {
+			b := &e.Slot[i]
+			if b.IsZero() || to[b.Loc] != (index.Loc{}) {
+				continue
+			}
+			if next, ok := betterLocation(b, e.Number, have[i]); ok {
+				to[b.Loc] = next
+			}
+		}
+	}
+	if len(to) == 0 {
+		return nil
+	}
+	return m.Move(volume, slot, to)
+}
+
+// betterLocation returns the location in an object that an entry should use for block b. It prefers the copy from the newest
+// point up to the entry's number. If the block is only stored locally, a copy from any point will do. Of two objects, the one
+// that was agreed on later wins.
+func betterLocation(b *index.Block, number uint64, have []candidate) (index.Loc, bool) {
+	var fallback index.Loc
+	for _, o := range have {
+		if o.block.Leaf != b.Leaf || storepack.IsShared(b.Loc.Pack) && b.Loc.Pack >= o.loc.Pack {
+			continue
+		}
+		if o.point <= number {
+			return o.loc, true
+		}
+		fallback = o.loc
+	}
+	return fallback, fallback != (index.Loc{}) && !storepack.IsShared(b.Loc.Pack)
+}

@@ -1,0 +1,149 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+)
+
+// Options configure a Store. The fields have the meaning that they have in replica.Options.
+type Options struct {
+	Dir          string
+	FS           vfs.FS
+	Keys         *keys.Ring
+	Logger       *slog.Logger
+	Nice         int
+	ReserveBytes int64
+	HasBucket    bool // store packs are uploaded to a bucket
+
+	FrameCacheBytes int64
+	IndexCacheBytes int64
+	MemTableBytes   int64
+}
+
+// Store is the snapshot index and the store packs of a node. The other packages use both directly, and each does its own locking.
+// The exported fields must not be assigned after Open.
+type Store struct {
+	Opt       Options
+	Ctx       context.Context // ends when the replica is closed
+	Index     *index.DB
+	PackStore *storepack.Store
+
+	Written   atomic.Int64 // bytes of frames written for new points since Open
+	Rewritten atomic.Int64 // bytes of frames written by compaction since Open
+	used      sync.Once    // for MarkIndexUsed
+}
+
+// New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
+func New(ctx context.Context, opt Options) *Store {
+	return &Store{Opt: opt, Ctx: ctx}
+}
+
+// Path returns a path below the directory of the store.
+func (s *Store) Path(elem ...string) string {
+	return s.Opt.FS.PathJoin(append([]string{s.Opt.Dir}, elem...)...)
+}
+
+// Open opens the store packs and the index. remote reads objects in the bucket, and is nil if there is no bucket.
+func (s *Store) Open(remote storepack.Remote) error {
+	if err := durable.MkdirAll(s.Opt.FS, s.Path("disks")); err != nil {
+		return err
+	}
+	if err := errors.Join(s.removeLocators(), replaceIndex(s.Opt.FS, s.Opt.Dir)); err != nil {
+		return err
+	}
+	var err error
+	s.PackStore, err = storepack.Open(s.Path("store"), storepack.Options{
+		FS: s.Opt.FS, CacheBytes: s.Opt.FrameCacheBytes, Keys: s.Opt.Keys, ReserveBytes: s.Opt.ReserveBytes, Logger: s.Opt.Logger,
+		Remote: remote})
+	if err != nil {
+		return err
+	}
+	s.Index, err = index.Open(s.Path("index"), index.Options{
+		FS: s.Opt.FS, CacheBytes: s.Opt.IndexCacheBytes, MemTableBytes: s.Opt.MemTableBytes,
+		SpareBytes: spareOf(s.Opt.ReserveBytes), Logger: s.Opt.Logger})
+	if err != nil {
+		if !errors.Is(err, storepack.ErrFull) {
+			err = fmt.Errorf("%w; weir provider index rebuild makes a damaged one anew", err)
+		}
+		return errors.Join(err, s.PackStore.Close())
+	}
+	return nil
+}
+
+// spareOf returns the disk space that the index sets aside for itself, given the space that new points leave free.
+func spareOf(reserveBytes int64) int64 { return min(reserveBytes/8, 16<<20) }
+
+// Close closes the index and the store packs.
+func (s *Store) Close() error { return errors.Join(s.Index.Close(), s.PackStore.Close()) }
+
+// checkStore refuses an empty index if there are store packs from which it could be rebuilt.
+func (s *Store) checkStore(groups int, usage map[uint32]index.Usage) error {
+	count, bytes := s.PackStore.Usage()
+	if groups > 0 || len(usage) > 0 || count <= lostIndexPacks {
+		return nil
+	}
+	return fmt.Errorf("%w: it is empty beside %d store packs of %d bytes; weir provider index rebuild makes it anew", index.ErrDamaged, count, bytes)
+}
+
+// lostIndexPacks is the number of packs that may exist next to an empty index. The first, unfinished points of a new node can
+// leave that many.
+const lostIndexPacks = 16
+
+// CheckAgainstPacks returns an error if the index, which contains the given number of groups, does not match the store packs.
+// Otherwise it queues the unreferenced packs for deletion.
+func (s *Store) CheckAgainstPacks(groups int) error {
+	usage := s.Index.Packs.All()
+	for no := range usage {
+		if !storepack.IsShared(no) {
+			s.PackStore.Skip(no)
+		}
+	}
+	if err := errors.Join(s.checkStore(groups, usage), s.checkUnknown(usage)); err != nil {
+		return err
+	}
+	for no := range s.PackStore.Packs() {
+		if usage[no].Live == 0 && !s.Index.Packs.OnlyNotes(no) { // there can be a pack of notes for each point; gc.Deleter.Run handles them
+			s.Index.Packs.PutDead(no)
+		}
+	}
+	return nil
+}
+
+// LowerPriority locks the calling goroutine to a thread with the configured niceness. The thread ends with the goroutine, so no
+// other goroutine inherits the priority.
+func (s *Store) LowerPriority() {
+	if s.Opt.Nice <= 0 {
+		return
+	}
+	runtime.LockOSThread()
+	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), s.Opt.Nice); err != nil {
+		s.Opt.Logger.Warn("replica: lower the priority of a worker", "err", err)
+	}
+}
+
+// LocatorPrefix starts the name of the temporary directory that a group has while it is copied from a peer. See cloud.Locator.
+const LocatorPrefix = "book."
+
+// removeLocators removes the temporary directories that a killed process has left.
+func (s *Store) removeLocators() error {
+	names, err := s.Opt.FS.List(s.Opt.Dir)
+	for _, name := range names {
+		if len(name) > len(LocatorPrefix) && name[:len(LocatorPrefix)] == LocatorPrefix {
+			err = errors.Join(err, s.Opt.FS.RemoveAll(s.Path(name)))
+		}
+	}
+	return err
+}

@@ -1,0 +1,201 @@
+package replicate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/stages"
+)
+
+// Parameters of the deduplication queries, which ask the provider for blocks that it already stores.
+const (
+	dedupMinBytes    = 1 << 20  // an epoch with fewer written bytes makes no queries
+	dedupAlwaysBytes = 64 << 20 // an epoch with this many bytes always does, even after queries without hits
+	queryBlocks      = 8192     // written blocks covered by one query
+	queryRadius      = 256      // blocks on each side of a hit that the follow-up query includes
+	sampleDivisor    = 8        // the first query samples one block in this many
+	missesMax        = 5        // after this many epochs without hits, only one in 2^missesMax makes queries
+
+	queryTimeout = 20 * time.Second // after this, the rest of the epoch is sent without deduplication
+)
+
+// dedupPolicy is the Shipper's deduplication state across epochs. It is used by Run's goroutine.
+type dedupPolicy struct {
+	lender Lender
+	off    bool // the session's provider does not offer deduplication
+	misses int  // consecutive epochs without a hit
+	skip   int  // epochs to skip before the next query
+}
+
+// shouldQuery reports whether to make deduplication queries for an epoch with n written bytes.
+func (b *dedupPolicy) shouldQuery(n int64) bool {
+	if b.lender == nil || b.off || n < dedupMinBytes {
+		return false
+	}
+	if b.skip > 0 && n < dedupAlwaysBytes {
+		b.skip--
+		return false
+	}
+	return true
+}
+
+// record updates the backoff from the results of one epoch's queries.
+func (b *dedupPolicy) record(l *epochDedup) {
+	switch {
+	case l == nil:
+	case l.off:
+		b.off = true
+	case l.found > 0:
+		b.misses, b.skip = 0, 0
+	case l.queried > 0:
+		b.misses = min(b.misses+1, missesMax)
+		b.skip = 1<<b.misses - 1
+	}
+}
+
+// startDedup returns the deduplication state for an epoch with n written bytes, or nil if the epoch makes no queries.
+func (s *Shipper) startDedup(term uint64, n int64) *epochDedup {
+	if !s.dedup.shouldQuery(n) {
+		return nil
+	}
+	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: Loan{Cluster: s.cluster()}, stages: s.stages}
+}
+
+// epochDedup is the deduplication state of one epoch. The epoch's pieces use it concurrently.
+type epochDedup struct {
+	lender Lender
+	group  ident.GroupID
+	term   uint64
+	stages *stages.Meter
+
+	mu             sync.Mutex // guards the fields below while the epoch is encoded
+	loan           Loan
+	off            bool // the provider does not offer deduplication
+	failed         bool
+	queried, found int // blocks
+}
+
+// terms returns the Loan, and whether further queries are allowed.
+func (l *epochDedup) terms() (on Loan, open bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.loan, !l.failed
+}
+
+// forVolume returns the codec.Stored for one volume.
+func (l *epochDedup) forVolume(c *codec.VolumeChange) codec.Stored { return volumeDedup{l, c} }
+
+// volumeDedup implements codec.Stored for one volume.
+type volumeDedup struct {
+	*epochDedup
+	change *codec.VolumeChange
+}
+
+// Stored implements codec.Stored. It queries a sample of the blocks first, and then the neighbours of each hit. If a
+// query fails, the remaining blocks count as not stored.
+func (b volumeDedup) Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error) {
+	stored := make(map[int64]pack.Location)
+	for _, open := b.terms(); open && off < end && ctx.Err() == nil; _, open = b.terms() {
+		blocks, leaves, err := b.next(off, end)
+		if err != nil || len(blocks) == 0 {
+			return stored, err
+		}
+		var hooks []int
+		for i, l := range leaves {
+			if l != 0 && l%sampleDivisor == 0 {
+				hooks = append(hooks, i)
+			}
+		}
+		found := func(i int, at pack.Location) { stored[blocks[i]] = at }
+		b.find(ctx, leaves, nearHits(b.find(ctx, leaves, hooks, found), leaves), found)
+		off = (blocks[len(blocks)-1] + 1) * leaf.BlockSize
+	}
+	return stored, ctx.Err()
+}
+
+// hashBlocks is the number of blocks read at a time, few enough to stay in the CPU cache.
+const hashBlocks = 64
+
+// next returns the numbers and leaves of the first written blocks in [off, end), at most queryBlocks of them.
+func (b volumeDedup) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err error) {
+	var buf []byte
+	at := off / leaf.BlockSize
+	for _, x := range b.change.Within(off, end) {
+		if x.Zero {
+			continue
+		}
+		stop := blockdiff.Blocks(min(x.Off+x.Len, end))
+		for at = max(at, x.Off/leaf.BlockSize); at < stop && len(blocks) < queryBlocks; {
+			n := int(min(stop-at, hashBlocks, int64(queryBlocks-len(blocks))))
+			buf = slices.Grow(buf[:0], n*leaf.BlockSize)[:n*leaf.BlockSize]
+			if err := b.change.New.ReadAt(buf, at*leaf.BlockSize); err != nil {
+				return nil, nil, fmt.Errorf("content at %d+%d: %w", at*leaf.BlockSize, len(buf), err)
+			}
+			for i := range n {
+				blocks, leaves, at = append(blocks, at), append(leaves, leaf.Of(blockdiff.Block(buf, i))), at+1
+			}
+		}
+	}
+	return blocks, leaves, nil
+}
+
+// nearHits returns the indexes of the non-zero blocks within queryRadius of a hit, including the hits.
+func nearHits(hits []int, leaves []leaf.Leaf) (out []int) {
+	done := 0
+	for _, h := range hits {
+		for i := max(done, h-queryRadius); i < min(len(leaves), h+queryRadius+1); i++ {
+			if leaves[i] != 0 {
+				out = append(out, i)
+			}
+			done = i + 1
+		}
+	}
+	return out
+}
+
+// find queries the leaves at the indexes in wanted. It calls found for each one that the provider stores, and returns
+// those indexes. A failed query disables deduplication for the rest of the epoch.
+func (l *epochDedup) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
+	if len(wanted) == 0 {
+		return nil
+	}
+	defer l.stages.Await()()
+	q, got := make([]leaf.Leaf, len(wanted)), make([]pack.Location, len(wanted))
+	for i, w := range wanted {
+		q[i] = leaves[w]
+	}
+	var loan Loan
+	err := timed(ctx, l.stages, func(ctx context.Context) (err error) {
+		limited, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		loan, err = l.lender.Find(limited, l.group, l.term, q, got)
+		return err
+	})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queried += len(wanted)
+	if err != nil || loan.Challenge == nil {
+		l.failed, l.off = true, l.off || err == nil || status.Code(err) == codes.Unimplemented
+		return nil
+	}
+	l.loan.Challenge = loan.Challenge
+	for i, w := range wanted {
+		if !got[i].IsZero() {
+			hits = append(hits, w)
+			found(w, got[i])
+		}
+	}
+	l.found += len(hits)
+	return hits
+}
