@@ -154,7 +154,7 @@ type attach struct {
 	PortHost  string
 	PortPort  string
 	IQN       string
-	Loopback  bool // the frontends can not be reached from elsewhere
+	Loopback  bool // the frontends are not reachable from other machines
 	AdminAddr string
 }
 
