@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/target"
@@ -61,14 +62,12 @@ func (n *node) failing(src *source, want error) error {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	g, err := n.groups.get(src.group)
+	g, err := n.groups.Get(src.group)
 	if err != nil {
 		n.tb.Fatal(err)
 	}
 	for {
-		g.mu.Lock()
-		err, news := g.err, g.news
-		g.mu.Unlock()
+		news, err := g.Watch()
 		if errors.Is(err, want) {
 			return err
 		}
@@ -132,7 +131,7 @@ func TestGoneWithoutPeer(t *testing.T) {
 	saved := src.packs.all()
 	src.packs.forget()
 	n.Advance(p.entry)
-	err := n.failing(src, errGone)
+	err := n.failing(src, ingest.ErrUndecodable)
 	if !errors.Is(err, packs.ErrNotFound) {
 		t.Errorf("the error does not tell what is missing: %v", err)
 	}

@@ -8,26 +8,39 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/compression"
+	"github.com/weirstor/weir/raftstore/replica/internal/dedup"
+	"github.com/weirstor/weir/raftstore/replica/internal/gc"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
+	"github.com/weirstor/weir/raftstore/replica/internal/point"
+	"github.com/weirstor/weir/raftstore/replica/internal/scrub"
+	"github.com/weirstor/weir/raftstore/replica/internal/standby"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Set is everything that one node stores of its groups. It owns the parts and their goroutines and passes calls on to them; no part
-// knows the Set. Safe for concurrent use.
+// Set is everything that one node stores for its groups. It owns the parts and their goroutines, and forwards calls to them. It
+// is safe for concurrent use.
 type Set struct {
-	stores    *stores
-	groups    *groups
-	sched     *scheduler
-	disks     *disks
-	deleter   *deleter
-	compactor *compactor
+	store     *store.Store
+	groups    *group.Table
+	sched     *group.Scheduler
+	disks     *standby.Manager
+	deleter   *gc.Deleter
+	compactor *gc.Compactor
 	counter   *counter
-	bucket    *bucketView // nil: store packs stay on this node
+	policy    *compression.Policy
+	workers   *ingest.Workers
+	scrubber  *scrub.Scrubber
+	bucket    *cloud.Objects // nil if there is no bucket
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// Open opens the node's store below opt.Dir, which it creates if absent. Every point that was ingested is offered at
-// once; what was being taken in when the process ended waits for Advance or Reconcile.
+// Open opens the node's store in opt.Dir, creating it if necessary. All ingested points are readable at once. A point whose
+// ingestion was interrupted is ingested again after the next Advance or Reconcile.
 func Open(opt Options) (*Set, error) {
 	opt.fill()
 	if opt.Dir == "" || opt.Packs == nil {
@@ -38,187 +51,219 @@ func Open(opt Options) (*Set, error) {
 	if s.bucket != nil {
 		remote = s.bucket
 	}
-	if err := s.stores.open(remote); err != nil {
+	if err := s.store.Open(remote); err != nil {
 		s.cancel()
 		return nil, fmt.Errorf("replica: %w", err)
 	}
 	if err := s.load(); err != nil {
 		s.cancel()
-		return nil, errors.Join(fmt.Errorf("replica: %w", err), s.stores.close())
+		return nil, errors.Join(fmt.Errorf("replica: %w", err), s.store.Close())
 	}
 	s.start()
 	return s, nil
 }
 
-// newSet makes the parts, each after those that it calls.
+// newSet creates the parts in dependency order.
 func newSet(opt Options) *Set {
-	s := &Set{stores: &stores{opt: opt}, sched: newScheduler()}
-	s.stores.ctx, s.cancel = context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &Set{store: store.New(ctx, opt.forStore()), sched: group.NewScheduler(), policy: new(compression.Policy), cancel: cancel}
 	if opt.Bucket != nil {
-		s.bucket = newBucketView(s.stores, opt.Bucket)
+		s.bucket = cloud.NewObjects(s.store, opt.Bucket, opt.LiftAfter)
 	}
-	s.groups = &groups{s: s.stores, sched: s.sched, byID: map[ident.GroupID]*group{}}
-	s.disks = newDisks(s.stores, s.groups)
-	s.deleter = &deleter{s: s.stores}
-	s.compactor = newCompactor(s.stores, s.groups, s.deleter)
-	s.counter = newCounter(s.stores, s.groups, s.bucket)
+	s.groups = group.NewTable(s.store, s.sched)
+	s.disks = standby.NewManager(s.store, s.groups, opt.OpenBacking)
+	s.deleter = gc.NewDeleter(s.store, opt.forGC())
+	s.compactor = gc.NewCompactor(s.store, s.groups, s.deleter, s.policy)
+	s.counter = newCounter(s.store, s.groups, s.bucket)
+	s.scrubber = scrub.New(s.store, s.groups, s.bucket, opt.Peer)
+	forgetter := gc.NewForgetter(s.store, s.compactor, s.deleter, s.disks.PinsKnown)
+	s.workers = ingest.NewWorkers(s.store, s.sched, s.bucket, s.policy, opt.forIngest(),
+		ingest.Hooks{Forget: forgetter.Step, Ingested: s.disks.Wake, Compact: s.compactor.Signal})
 	return s
 }
 
-// load finds the newest point of every group and deletes store packs that nothing refers to.
+// load finds the newest point of every group, and deletes unreferenced store packs.
 func (s *Set) load() error {
-	if err := s.stores.checkIndex(); err != nil {
+	if err := s.store.CheckIndex(); err != nil {
 		return err
 	}
-	ids, err := s.stores.index.Points.Groups()
+	ids, err := s.store.Index.Points.Groups()
 	if err != nil {
 		return err
 	}
 	for _, id := range ids {
-		g, err := s.groups.get(id)
+		g, err := s.groups.Get(id)
 		if err != nil {
 			return err
 		}
-		g.schedule()
+		g.Schedule()
 	}
 	if s.bucket != nil {
-		if err := s.bucket.load(); err != nil {
+		if err := s.bucket.Load(); err != nil {
 			return err
 		}
 	}
-	if err := s.stores.compare(len(ids)); err != nil {
+	if err := s.store.CheckAgainstPacks(len(ids)); err != nil {
 		return err
 	}
-	s.compactor.signal()
-	return s.deleter.deleteDead()
+	s.compactor.Signal()
+	return s.deleter.DeleteDead()
 }
 
-// start begins the goroutines of the parts.
+// start starts the goroutines of the parts.
 func (s *Set) start() {
-	opt := &s.stores.opt
-	c := &crew{size: opt.crew, jobs: make(chan func())}
-	for range c.size - 1 {
-		s.wg.Go(func() {
-			opt.lowerPriority()
-			c.help(s.stores.ctx)
-		})
-	}
-	w := &workers{s: s.stores, sched: s.sched, turns: make(chan struct{}, opt.smallPoints), ingested: s.disks.wake,
-		ingester: &ingester{s: s.stores, bucket: s.bucket, crew: c}, compactor: s.compactor,
-		forgetter: &forgetter{s: s.stores, disksKnown: s.disks.knownOf, compactor: s.compactor, deleter: s.deleter}}
-	for range opt.smallPoints * waitersPerWorker {
-		s.wg.Go(func() { w.work(small) })
-	}
-	for range opt.largePoints {
-		s.wg.Go(func() { w.work(large) })
-	}
-	s.wg.Go(s.compactor.run)
+	s.workers.Start(&s.wg)
+	s.wg.Go(s.compactor.Run)
 	s.wg.Go(s.counter.run)
-	s.wg.Go(s.deleter.run)
-	s.wg.Go(s.disks.run)
-	s.wg.Go(s.disks.watch)
+	s.wg.Go(s.deleter.Run)
+	s.wg.Go(s.disks.Run)
+	s.wg.Go(s.disks.Watch)
 	if s.bucket != nil {
-		s.wg.Go((&indexer{s: s.stores, h: s.bucket, groups: s.groups, compactor: s.compactor, deleter: s.deleter}).run)
-		s.wg.Go(newLifter(s.bucket, s.groups, s.deleter).run)
+		s.wg.Go(cloud.NewIndexer(s.bucket, s.groups, s.deleter, s.compactor.Signal).Run)
+		s.wg.Go(cloud.NewUploader(s.bucket, s.groups, s.deleter).Run)
 	}
 }
 
-// Leave has calls that wait for room on a full disk return, now and from now on, with ErrFull or as if the Set were closed. Only Close
-// may follow; with room on the disk nothing changes until then.
-func (s *Set) Leave() { s.stores.index.Leave() }
+// Leave prepares for Close. From now on, calls that would wait for space on a full disk fail with ErrFull or as if the Set were
+// closed. It has no effect while there is free space. Only Close may follow.
+func (s *Set) Leave() { s.store.Index.Leave() }
 
-// Close ends all work, waits for it, and closes the stores. Points must not be read any more.
+// Close stops all work, waits for it to end, and closes the store. Points must not be read afterwards.
 func (s *Set) Close() error {
 	s.Leave()
-	if !s.groups.close() {
+	if !s.groups.Close() {
 		return nil
 	}
-	groups := s.groups.all()
+	groups := s.groups.All()
 	s.cancel()
-	s.sched.close()
+	s.sched.Close()
 	for _, g := range groups {
-		g.stopTimer()
+		g.StopTimer()
 	}
 	s.wg.Wait()
-	for _, g := range groups {
-		g.closeBook()
-	}
-	return errors.Join(s.disks.close(), s.stores.close())
+	s.workers.Release(groups)
+	return errors.Join(s.disks.Close(), s.store.Close())
 }
 
-// Empty reports whether no point was ever taken in here, or none is left.
+// Empty reports whether the node stores no point.
 func (s *Set) Empty() bool {
-	for _, g := range s.groups.all() {
-		g.mu.Lock()
-		has := g.newest != nil
-		g.mu.Unlock()
-		if has {
+	for _, g := range s.groups.All() {
+		if g.Newest() != nil {
 			return false
 		}
 	}
 	return true
 }
 
-// Advance tells of a commit. Entries of a group are given in order; one given again is ignored. It never blocks: the
-// entry is taken in by a worker, and Err tells if it can not be.
+// Advance queues a committed point for ingestion. The entries of a group must be given in order, and duplicates are ignored.
+// Advance never blocks; Err reports a failure to ingest the point.
 func (s *Set) Advance(e Entry) {
-	g, err := s.groups.get(e.Commit.Group)
+	g, err := s.groups.Get(e.Commit.Group)
 	if err != nil {
-		s.stores.opt.Logger.Error("replica: commit not taken in", "group", e.Commit.Group, "number", e.Number, "err", err)
+		s.store.Opt.Logger.Error("replica: commit not taken in", "group", e.Commit.Group, "number", e.Number, "err", err)
 		return
 	}
-	g.advance(e)
+	g.Enqueue(e)
 }
 
-// Verified returns the newest point of the group that is taken in and verified; the zero Point if there is none.
+// Verified returns the group's newest ingested and verified point, or the zero Point if there is none.
 func (s *Set) Verified(id ident.GroupID) ident.Point {
-	g, err := s.groups.get(id)
+	g, err := s.groups.Get(id)
 	if err != nil {
 		return ident.Point{}
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.newest == nil {
+	newest := g.Newest()
+	if newest == nil {
 		return ident.Point{}
 	}
-	return g.newest.Point.Point
+	return newest.Point.Point
 }
 
-// Err returns what keeps the group from taking in its next point; nil if nothing does.
+// Err returns the error that keeps the group from ingesting its next point, or nil.
 func (s *Set) Err(id ident.GroupID) error {
-	g, err := s.groups.get(id)
+	g, err := s.groups.Get(id)
 	if err != nil {
 		return err
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.err
+	_, err = g.Watch()
+	return err
 }
 
-// Retry has a group that Err speaks of try again at once rather than at its next turn.
+// Retry makes a failing group try again now instead of after its backoff delay.
 func (s *Set) Retry(id ident.GroupID) {
-	if g, err := s.groups.get(id); err == nil {
-		g.retry()
+	if g, err := s.groups.Get(id); err == nil {
+		g.Retry()
 	}
 }
 
-// Usage is what the node's store takes.
+// Usage describes the space that the node's store takes.
 type Usage struct {
-	Packs       int   // store packs
-	PackBytes   int64 // their size
-	BlocksLive  int64 // blocks of 4 KiB that a kept point sees
-	BlocksTotal int64 // blocks in all store packs that are there
+	Packs       int   // number of store packs
+	PackBytes   int64 // their total size
+	BlocksLive  int64 // 4 KiB blocks that a retained point refers to
+	BlocksTotal int64 // live and dead blocks in all store packs
 
-	// Since the set was opened: bytes written for new points, and bytes written again to free packs that are mostly dead.
-	// Their sum over the first is the write amplification of the store.
+	// The bytes written since Open for new points and by compaction. Their sum divided by WrittenBytes is the write
+	// amplification.
 	WrittenBytes, RewrittenBytes int64
 }
 
-// Usage returns what the node's store takes.
+// Usage returns the space that the node's store takes.
 func (s *Set) Usage() Usage {
-	u := Usage{WrittenBytes: s.stores.written.Load(), RewrittenBytes: s.stores.rewritten.Load()}
-	u.Packs, u.PackBytes = s.stores.store.Usage()
-	sum := s.stores.index.Packs.Sum()
+	u := Usage{WrittenBytes: s.store.Written.Load(), RewrittenBytes: s.store.Rewritten.Load()}
+	u.Packs, u.PackBytes = s.store.PackStore.Usage()
+	sum := s.store.Index.Packs.Sum()
 	u.BlocksLive, u.BlocksTotal = sum.Live, sum.Total
 	return u
 }
+
+// Reconcile sets the retained points of a group, in ascending order. Call it at startup, after SetDisks, and whenever points have
+// been deleted. Entries that are newer than the newest stored point are ingested.
+//
+// Points that are not listed are forgotten in the background, except the newest point, pinned points, and points after the last
+// listed one. The cluster never deletes a group's newest point, so the caller cannot have known of those.
+//
+// An empty list means that the node no longer stores the group. The queue is dropped, and the newest point is forgotten too.
+func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
+	g, err := s.groups.Get(id)
+	if err != nil {
+		s.store.Opt.Logger.Error("replica: reconcile", "group", id, "err", err)
+		return
+	}
+	g.Reconcile(kept)
+}
+
+// Groups returns the groups that the Set knows.
+func (s *Set) Groups() []ident.GroupID {
+	var out []ident.GroupID
+	for _, g := range s.groups.All() {
+		out = append(out, g.ID())
+	}
+	return out
+}
+
+// Forget marks single points, given by number, as no longer retained. It replaces Reconcile when the caller knows what has
+// changed.
+func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
+	g, err := s.groups.Get(id)
+	if err != nil {
+		s.store.Opt.Logger.Error("replica: forget", "group", id, "err", err)
+		return
+	}
+	g.Forget(numbers)
+}
+
+// Lack returns what the node is missing of a group.
+func (s *Set) Lack(id ident.GroupID) Lack {
+	g, err := s.groups.Get(id)
+	if err != nil {
+		return Lack{}
+	}
+	return g.Lack()
+}
+
+// Point returns a reader of p, or ErrNotIngested.
+func (s *Set) Point(p ident.Point) (*Point, error) { return point.Open(s.store, s.groups, p) }
+
+// NewLender returns a new finder of duplicate blocks for one domain of groups.
+func (s *Set) NewLender() *Lender { return dedup.NewFinder(s.store, s.groups) }

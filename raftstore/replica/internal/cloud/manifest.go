@@ -1,0 +1,302 @@
+package cloud
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/past"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+)
+
+// The pause after a manifest was written, and after a failed attempt, as multiples of the time that the attempt took.
+const (
+	manifestPause      = 100
+	manifestRetryPause = 10
+)
+
+// manifestPin owns the pin on the point whose manifest is pending. The other pins are owned by standby disks.
+var manifestPin = ident.UUID{'p', 'a', 's', 't'}
+
+// ManifestWriter uploads each group's list of recovery points to the bucket, so that a lost cluster can be rebuilt from it.
+// Package past defines the format. The writer pins the group's newest point until all its blocks are in the bucket, and then
+// lists that point and the retained points before it. The objects that a manifest refers to are kept until the next manifest is
+// stored. It is not safe for concurrent use.
+type ManifestWriter struct {
+	objects    *Objects
+	groups     *group.Table
+	deleter    PackDeleter
+	state      map[ident.GroupID]*manifestState
+	byOthers   map[ident.GroupID]bool   // groups whose manifest another node writes
+	oldestSeen map[ident.GroupID]string // the oldest manifest in the bucket when another node took over
+}
+
+// manifestState is the writer's progress for one group.
+type manifestState struct {
+	number    uint64            // the newest point in a manifest written since Open
+	about     [sha256.Size]byte // hash of the group's description in that manifest
+	upTo      time.Time         // when that point was picked as the newest
+	next      uint64            // the point whose blocks are being uploaded, or 0
+	picked    time.Time         // when next was picked as the newest
+	notBefore time.Time         // the earliest time for the next attempt
+}
+
+// NewManifestWriter returns a ManifestWriter that has not written anything yet.
+func NewManifestWriter(h *Objects, groups *group.Table, deleter PackDeleter) *ManifestWriter {
+	return &ManifestWriter{objects: h, groups: groups, deleter: deleter,
+		state: map[ident.GroupID]*manifestState{}, byOthers: map[ident.GroupID]bool{}, oldestSeen: map[ident.GroupID]string{}}
+}
+
+// round writes the manifests that are due.
+func (t *ManifestWriter) round(ctx context.Context, now time.Time) error {
+	var errs []error
+	groups := t.groups.All()
+	for _, g := range groups {
+		rank := t.objects.bucket.Rank(g.ID())
+		if t.byOthers[g.ID()] = rank > 0; rank > 0 {
+			errs = append(errs, t.handOver(ctx, g))
+		}
+		if rank != 0 { // a negative rank may only mean that the cluster's state is not known yet
+			continue
+		}
+		delete(t.oldestSeen, g.ID())
+		k := t.state[g.ID()]
+		if k == nil {
+			k = &manifestState{}
+			t.state[g.ID()] = k
+		}
+		if now.Before(k.notBefore) || k.next == 0 && !t.pick(g, k, now) {
+			continue
+		}
+		if err := t.writePicked(ctx, g, k, now); err != nil && !errors.Is(err, index.ErrLocal) {
+			errs = append(errs, fmt.Errorf("group %s: %w", g.ID(), err))
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	t.deleter.EndLingering(t.writtenUpTo(groups, now))
+	return errors.Join(errs...)
+}
+
+// WriteNow writes all pending manifests without the usual pause between two of them. Tests use it in place of the Uploader's loop.
+func (t *ManifestWriter) WriteNow(ctx context.Context) error {
+	for _, k := range t.state {
+		k.notBefore = time.Time{}
+	}
+	return t.round(ctx, time.Now())
+}
+
+// handOver stops writing the manifest of a group that another node is now responsible for. The objects of this node's last
+// manifest are kept until the other node's manifest has replaced it.
+func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
+	if k := t.state[g.ID()]; k != nil && k.next != 0 {
+		g.Unpin(manifestPin)
+		g.Schedule()
+	}
+	delete(t.state, g.ID())
+	if !t.objects.HasManifest(g.ID()) {
+		return nil
+	}
+	all, err := past.All(ctx, t.objects.bucket, g.ID())
+	if err != nil || t.mayBeOurs(g.ID(), all) {
+		return err
+	}
+	delete(t.oldestSeen, g.ID())
+	return t.objects.dropManifestObjects(g.ID())
+}
+
+// mayBeOurs reports whether any of the group's manifests in the bucket may be this node's. A manifest from an older release does
+// not name its writer, and counts as this node's until it disappears.
+func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []past.Made) bool {
+	nameless := false
+	for _, p := range all {
+		if p.By == t.objects.bucket.Self() {
+			return true
+		}
+		nameless = nameless || p.By.IsZero()
+	}
+	if !nameless {
+		return false
+	}
+	oldest := all[len(all)-1].Name
+	was, known := t.oldestSeen[g]
+	t.oldestSeen[g] = oldest
+	return !known || was == oldest
+}
+
+// writtenUpTo returns a time up to which all points that this node is responsible for are in manifests.
+func (t *ManifestWriter) writtenUpTo(groups []*group.Group, now time.Time) time.Time {
+	for _, g := range groups {
+		if t.byOthers[g.ID()] {
+			continue
+		}
+		k := t.state[g.ID()]
+		if k == nil {
+			k = &manifestState{}
+		}
+		if newest := g.Newest(); newest != nil && newest.Number != k.number && k.upTo.Before(now) {
+			now = k.upTo
+		}
+	}
+	return now
+}
+
+// pick pins the group's newest point if the manifest is out of date, and reports whether it did.
+func (t *ManifestWriter) pick(g *group.Group, k *manifestState, now time.Time) bool {
+	k.notBefore = now.Add(t.objects.uploadAfter)
+	same := !t.objects.manifestHasDead(g.ID()) && t.sameAbout(g.ID(), k)
+	number, ok := g.PinNewestIfChanged(manifestPin, k.number, !same)
+	if ok {
+		k.next, k.picked = number, now
+	}
+	return ok
+}
+
+func (t *ManifestWriter) sameAbout(id ident.GroupID, k *manifestState) bool {
+	about, err := t.objects.bucket.About(id)
+	return err == nil && sha256.Sum256(about) == k.about
+}
+
+// writePicked writes the manifest up to the picked point. It returns index.ErrLocal if some blocks are not in the bucket yet.
+func (t *ManifestWriter) writePicked(ctx context.Context, g *group.Group, k *manifestState, now time.Time) error {
+	began := time.Now()
+	about, err := t.write(ctx, g, k.next)
+	took := time.Since(began)
+	if err != nil {
+		k.notBefore = later(k.notBefore, now.Add(manifestRetryPause*took))
+		return err
+	}
+	k.number, k.upTo, k.next, k.about = k.next, k.picked, 0, sha256.Sum256(about)
+	t.objects.setManifestPoint(g.ID(), k.number)
+	k.notBefore = later(k.notBefore, now.Add(manifestPause*took))
+	g.Unpin(manifestPin)
+	g.Schedule()
+	return nil
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// write uploads a manifest and returns the description of the group that it contains.
+func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64) (about []byte, err error) {
+	h := t.objects
+	encrypter, err := h.s.Opt.Keys.Encrypter(ctx, g.ID())
+	if err != nil {
+		return nil, err
+	}
+	if encrypter != nil {
+		if err := h.publishKey(ctx, encrypter.Key()); err != nil {
+			return nil, err
+		}
+	}
+	w, err := past.NewWriter(ctx, h.bucket, g.ID(), h.bucket.Self(), encrypter)
+	if err != nil {
+		return nil, err
+	}
+	objects, err := h.s.Index.WritePast(w, g.ID(), upTo)
+	if err == nil {
+		err = h.addManifestObjects(g.ID(), objects)
+	}
+	if err == nil {
+		about, err = h.bucket.About(g.ID()) // called last, so that the description includes the objects
+	}
+	if err != nil {
+		return nil, errors.Join(err, w.Abandon())
+	}
+	if err := w.Finish(about); err != nil {
+		return nil, err // either manifest may be in the bucket now, so the objects of both are kept
+	}
+	return about, h.setManifestObjects(g.ID(), objects)
+}
+
+// addManifestObjects protects the objects of a new manifest from deletion, in addition to those of the previous one.
+func (h *Objects) addManifestObjects(id ident.GroupID, objects *roaring64.Bitmap) error {
+	h.mu.Lock()
+	both := objects.Clone()
+	if h.manifests[id] != nil {
+		both.Or(h.manifests[id])
+	}
+	gone := false
+	for it := objects.Iterator(); it.HasNext(); {
+		o := h.byNumber[uint32(it.Next())]
+		gone = gone || o == nil || o.Condemned
+	}
+	if !gone {
+		h.manifests[id] = both
+	}
+	h.mu.Unlock()
+	if gone {
+		return errors.New("an object that the past needs is being deleted; it is told anew")
+	}
+	return h.s.Index.Objects.PutPast(id, both)
+}
+
+// setManifestObjects protects exactly the given objects for the group's manifest.
+func (h *Objects) setManifestObjects(id ident.GroupID, objects *roaring64.Bitmap) error {
+	if err := h.s.Index.Objects.PutPast(id, objects); err != nil {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.manifests[id] = objects
+	return nil
+}
+
+// HasManifest reports whether this node protects objects for a manifest of the group.
+func (h *Objects) HasManifest(id ident.GroupID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.manifests[id] != nil
+}
+
+// dropManifestObjects stops protecting objects for the group's manifest.
+func (h *Objects) dropManifestObjects(id ident.GroupID) error {
+	h.mu.Lock()
+	_, had := h.manifests[id]
+	delete(h.manifests, id)
+	delete(h.manifestPoint, id)
+	h.mu.Unlock()
+	if !had {
+		return nil
+	}
+	return h.s.Index.Objects.ForgetPast(id)
+}
+
+func (h *Objects) setManifestPoint(id ident.GroupID, number uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.manifestPoint[id] = number
+}
+
+// manifestHasDead reports whether the group's manifest protects an object that no index entry refers to.
+func (h *Objects) manifestHasDead(id ident.GroupID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.manifests[id] == nil {
+		return false
+	}
+	for it := h.manifests[id].Iterator(); it.HasNext(); {
+		if no := uint32(it.Next()); h.byNumber[no] != nil && h.s.Index.Packs.Usage(no).Live == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// ManifestPoint returns the number of the newest point in a manifest that this node has written for the group since Open, or 0.
+func (h *Objects) ManifestPoint(id ident.GroupID) uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.manifestPoint[id]
+}
