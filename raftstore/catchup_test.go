@@ -90,16 +90,16 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 // lacking is a node's content that says of each group what it is told to.
 type lacking struct {
 	store.Copies
-	lack atomic.Pointer[replica.Lack]
+	lack atomic.Pointer[replica.MissingPoints]
 }
 
-func (l *lacking) Lack(ident.GroupID) replica.Lack { return *l.lack.Load() }
+func (l *lacking) MissingPoints(ident.GroupID) replica.MissingPoints { return *l.lack.Load() }
 
 // startLacking starts a node that says that it has these gaps.
 func (c *testCluster) startLacking(name string, gaps ...replica.Gap) *lacking {
 	c.t.Helper()
 	opt, content := c.options(name), &lacking{}
-	content.lack.Store(&replica.Lack{Gaps: gaps})
+	content.lack.Store(&replica.MissingPoints{Gaps: gaps})
 	opt.copies = func(n *Node) (_ store.Copies, err error) {
 		content.Copies, err = c.openFakeCopies(n)
 		return content, err
@@ -117,14 +117,14 @@ func TestPointThatIsCopiedStays(t *testing.T) {
 	copier := c.startLacking("n3")
 	g := c.gateway()
 	g.mustOpen()
-	copier.lack.Store(&replica.Lack{Needs: []uint64{2}})
+	copier.lack.Store(&replica.MissingPoints{Needs: []uint64{2}})
 	for range 4 {
 		g.commit("")
 	}
 	testenv.Until(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.PointInUse(g.group, 2) })
 	g.keepLast(1)
 	c.thinned(g.group, 2)
-	copier.lack.Store(&replica.Lack{})
+	copier.lack.Store(&replica.MissingPoints{})
 	c.thinned(g.group, 1)
 }
 
@@ -148,7 +148,7 @@ func shortfalls(t *testing.T, cl *rpc.Client) (out []string) {
 func TestGapsAreToldAndGuarded(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
-	c.startLacking("n1").lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 3}}, Behind: 7})
+	c.startLacking("n1").lack.Store(&replica.MissingPoints{Gaps: []replica.Gap{{First: 1, Last: 3}}, Behind: 7})
 	c.startLacking("n2", replica.Gap{First: 1, Last: 2})
 	c.startLacking("n3", replica.Gap{First: 1, Last: 1})
 	g := c.gateway()
@@ -218,7 +218,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	}
 	for _, n := range c.nodes {
 		if l, ok := n.store.Copies.(*lacking); ok {
-			l.lack.Store(&replica.Lack{})
+			l.lack.Store(&replica.MissingPoints{})
 		}
 	}
 	testenv.Until(t, "the node is removed once others have all", removed)

@@ -149,12 +149,12 @@ func (f *fakeCopies) RepairDisk(context.Context, ident.UUID) (disk.Repair, error
 	return disk.Repair{}, replica.ErrNoDisk
 }
 
-func (f *fakeCopies) VerifyUnlessKnown(context.Context, ident.UUID) (replica.Report, bool, error) {
-	return replica.Report{}, false, replica.ErrNoDisk
+func (f *fakeCopies) VerifyUnlessKnown(context.Context, ident.UUID) (replica.VerifyReport, bool, error) {
+	return replica.VerifyReport{}, false, replica.ErrNoDisk
 }
 
-func (f *fakeCopies) VerifyDisk(context.Context, ident.UUID) (replica.Report, error) {
-	return replica.Report{}, replica.ErrNoDisk
+func (f *fakeCopies) VerifyDisk(context.Context, ident.UUID) (replica.VerifyReport, error) {
+	return replica.VerifyReport{}, replica.ErrNoDisk
 }
 
 func (f *fakeCopies) Close() error {
@@ -197,7 +197,7 @@ func (fakeReader) Device(ident.VolumeID) (target.Device, error) { return nil, re
 
 func (f *fakeCopies) Usage() replica.Usage { return replica.Usage{} }
 
-func (f *fakeCopies) Mend(context.Context, ident.GroupID, ident.VolumeID, int64, []byte) (int64, []replica.Damage, error) {
+func (f *fakeCopies) Repair(context.Context, ident.GroupID, ident.VolumeID, int64, []byte) (int64, []replica.Damage, error) {
 	return 0, nil, nil
 }
 
@@ -211,18 +211,18 @@ func (f *fakeCopies) ScrubLocal(context.Context, int64) (replica.ScrubReport, er
 
 // fakeCopies have no store packs, so they use no bucket and have nothing to deduplicate against.
 
-func (*fakeCopies) SetObjects([]replica.BucketObject)              {}
-func (*fakeCopies) ChangeObjects([]replica.BucketObject, []uint32) {}
-func (*fakeCopies) Groups() []ident.GroupID                        { return nil }
-func (*fakeCopies) Empty() bool                                    { return true }
-func (*fakeCopies) Lack(ident.GroupID) replica.Lack                { return replica.Lack{} }
-func (*fakeCopies) StoredBytes(ident.GroupID) (int64, bool)        { return 0, false }
-func (*fakeCopies) NewLender() *replica.Lender                     { return nil }
-func (*fakeCopies) BucketErr() error                               { return nil }
-func (*fakeCopies) LocalBytes() int64                              { return 0 }
-func (*fakeCopies) Untold() int                                    { return 0 }
-func (*fakeCopies) Leave()                                         {}
+func (*fakeCopies) SetObjects([]replica.BucketObject)                 {}
+func (*fakeCopies) ChangeObjects([]replica.BucketObject, []uint32)    {}
+func (*fakeCopies) Groups() []ident.GroupID                           { return nil }
+func (*fakeCopies) Empty() bool                                       { return true }
+func (*fakeCopies) MissingPoints(ident.GroupID) replica.MissingPoints { return replica.MissingPoints{} }
+func (*fakeCopies) StoredBytes(ident.GroupID) (int64, bool)           { return 0, false }
+func (*fakeCopies) NewBlockFinder() *replica.BlockFinder              { return nil }
+func (*fakeCopies) BucketErr() error                                  { return nil }
+func (*fakeCopies) LocalBytes() int64                                 { return 0 }
+func (*fakeCopies) PendingManifests() int                             { return 0 }
+func (*fakeCopies) PrepareClose()                                     {}
 
-func (*fakeCopies) ObjectUse(func(ident.GroupID) bool, int) (replica.Objects, error) {
-	return replica.Objects{}, nil
+func (*fakeCopies) ObjectUse(func(ident.GroupID) bool, int) (replica.UnusedObjects, error) {
+	return replica.UnusedObjects{}, nil
 }

@@ -26,7 +26,7 @@ func (c *testCluster) told(name string, g ident.GroupID) uint64 {
 	testenv.Until(c.t, "the bucket tells of the newest point", func() bool {
 		info, err := consensus.Try(c.nodes[name].raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
 		number = info.Number
-		return err == nil && number > 0 && c.nodes[name].store.Copies.(interface{ Told(ident.GroupID) uint64 }).Told(g) == number
+		return err == nil && number > 0 && c.nodes[name].store.Copies.(interface{ ManifestPoint(ident.GroupID) uint64 }).ManifestPoint(g) == number
 	})
 	return number
 }

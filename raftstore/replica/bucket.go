@@ -19,9 +19,9 @@ func (s *Set) ChangeObjects(changed []BucketObject, gone []uint32) {
 // ObjectUse reports which objects this node no longer references. It examines the groups for which follows returns true, and
 // lists at most limit objects of each kind. While the disk of the index is full, it confirms only objects that it has confirmed
 // before.
-func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
+func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (UnusedObjects, error) {
 	if s.bucket == nil {
-		return Objects{}, nil
+		return UnusedObjects{}, nil
 	}
 	return s.bucket.Unused(follows, limit)
 }
@@ -40,22 +40,22 @@ func (s *Set) LocalBytes() int64 {
 	return n - s.deleter.LingeringBytes()
 }
 
-// Told returns the number of the group's newest point in a manifest that this node has written since Open, or 0.
-func (s *Set) Told(id ident.GroupID) uint64 {
+// ManifestPoint returns the number of the group's newest point in a manifest that this node has written since Open, or 0.
+func (s *Set) ManifestPoint(id ident.GroupID) uint64 {
 	if s.bucket == nil {
 		return 0
 	}
 	return s.bucket.ManifestPoint(id)
 }
 
-// Untold returns how many of the groups whose manifest this node writes have a point that is newer than their manifest.
-func (s *Set) Untold() (groups int) {
+// PendingManifests returns how many of the groups whose manifest this node writes have a point that is newer than their manifest.
+func (s *Set) PendingManifests() (groups int) {
 	if s.bucket == nil {
 		return 0
 	}
 	for _, g := range s.groups.All() {
 		newest := g.Newest()
-		if newest != nil && newest.Number != s.Told(g.ID()) && s.bucket.Rank(g.ID()) == 0 {
+		if newest != nil && newest.Number != s.ManifestPoint(g.ID()) && s.bucket.Rank(g.ID()) == 0 {
 			groups++
 		}
 	}

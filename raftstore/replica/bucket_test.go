@@ -303,7 +303,7 @@ func TestLiftBesideDamage(t *testing.T) {
 	}
 	content := make([]byte, 64<<10)
 	copy(content, v.content)
-	if mended, left, err := n.Mend(t.Context(), src.group, v.id, 0, content); mended != 64<<10 || len(left) != 0 || err != nil {
+	if mended, left, err := n.Repair(t.Context(), src.group, v.id, 0, content); mended != 64<<10 || len(left) != 0 || err != nil {
 		t.Fatalf("mended %d, left %v, %v", mended, left, err)
 	}
 	n.mustLift()
@@ -444,7 +444,7 @@ func TestObjectUse(t *testing.T) {
 	p := newPool(t)
 	src, v, n, _ := lifted(t, p, 57, nil)
 	all := func(ident.GroupID) bool { return true }
-	use := func() Objects {
+	use := func() UnusedObjects {
 		t.Helper()
 		u, err := n.ObjectUse(all, 10)
 		if err != nil {

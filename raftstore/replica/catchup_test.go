@@ -101,7 +101,7 @@ func TestDeletedPointsArePassed(t *testing.T) {
 	for _, p := range kept {
 		b.check(p)
 	}
-	if l := b.Lack(src.group); l.Behind != 0 || len(l.Gaps)+len(l.Needs) != 0 {
+	if l := b.MissingPoints(src.group); l.Behind != 0 || len(l.Gaps)+len(l.Needs) != 0 {
 		t.Errorf("it has all, and lacks %+v", l)
 	}
 }
@@ -115,7 +115,7 @@ func TestLostPointsAreAGap(t *testing.T) {
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{a} })
 	hasGaps := func(when string, want ...Gap) {
 		t.Helper()
-		if got := b.Lack(src.group).Gaps; !slices.Equal(got, want) {
+		if got := b.MissingPoints(src.group).Gaps; !slices.Equal(got, want) {
 			t.Errorf("%s: gaps %v, want %v", when, got, want)
 		}
 	}
@@ -157,7 +157,7 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 	for range 20 { // enough failures to reach the longest wait, as after a minute
 		g.MarkFailed(all[0].entry, failure)
 	}
-	if l := b.Lack(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
+	if l := b.MissingPoints(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
 		t.Errorf("a node that keeps failing tells %+v", l)
 	}
 	answers.Store(true)
@@ -213,8 +213,8 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 	kept := []*sourcePoint{all[1], all[3], all[4]}
 	from := &hookedPeer{peer: peer{having(t, src, kept...)}}
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = from })
-	seen := make(chan Lack, 1<<10)
-	from.before = func() { seen <- b.Lack(src.group) }
+	seen := make(chan MissingPoints, 1<<10)
+	from.before = func() { seen <- b.MissingPoints(src.group) }
 	b.keep(src, kept...)
 	close(seen)
 	var got [][]uint64

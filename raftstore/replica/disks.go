@@ -23,7 +23,7 @@ func (s *Set) SetDisks(specs []DiskSpec) { s.disks.Set(specs) }
 func (s *Set) Disks() []DiskStatus { return s.disks.List() }
 
 // VerifyDisk compares every block of a disk with the point that the disk is at, and its state hash with that of the commit.
-func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r Report, err error) {
+func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r VerifyReport, err error) {
 	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, err = d.Verify(ctx, v)
 		return err
@@ -33,7 +33,7 @@ func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r Report, err erro
 
 // VerifyUnlessKnown is like VerifyDisk, but skips the check and sets known if nobody else can have written to the disk since the
 // last verification.
-func (s *Set) VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r Report, known bool, err error) {
+func (s *Set) VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r VerifyReport, known bool, err error) {
 	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, known, err = d.VerifyUnlessKnown(ctx, v)
 		return err

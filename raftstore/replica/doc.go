@@ -22,7 +22,7 @@
 //
 //   - Every read checks the frame's checksum, and that the block has the leaf that the index names. A failure is a target.MediumError.
 //   - Set.Scrub reads everything that is stored, and repairs damage from another replica.
-//   - Set.Mend repairs damage from content that the caller supplies.
-//   - A point that cannot be decoded is copied from another replica. Set.Lack reports retained points that the node had to skip.
+//   - Set.Repair repairs damage from content that the caller supplies.
+//   - A point that cannot be decoded is copied from another replica. Set.MissingPoints reports any that were skipped.
 //   - RebuildIndex rebuilds a lost index from the store packs and the bucket.
 package replica

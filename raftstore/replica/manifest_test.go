@@ -115,7 +115,7 @@ func TestPastOfNode(t *testing.T) {
 						return n.local() == 0
 					})
 					n.tell(historian)
-					if got := n.Told(src.group); got != q.entry.Number {
+					if got := n.ManifestPoint(src.group); got != q.entry.Number {
 						t.Fatalf("told up to %d of %d: %d blocks are local", got, q.entry.Number, n.local())
 					}
 				}
@@ -123,7 +123,7 @@ func TestPastOfNode(t *testing.T) {
 				if i%8 != 4 && i%8 != 6 {
 					continue
 				}
-				told := n.Told(src.group)
+				told := n.ManifestPoint(src.group)
 				all := i%8 == 6
 				out := p.remake(n, src, all)
 				historian = cloud.NewManifestWriter(n.bucket, n.groups, n.deleter)

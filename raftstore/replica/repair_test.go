@@ -46,7 +46,7 @@ func TestMend(t *testing.T) {
 	offer := func(content []byte) (total int64, left []Damage) {
 		t.Helper()
 		for off := 0; off < len(content); off += 256 << 10 {
-			m, d, err := n.Mend(context.Background(), src.group, v.id, int64(off), content[off:min(off+256<<10, len(content))])
+			m, d, err := n.Repair(context.Background(), src.group, v.id, int64(off), content[off:min(off+256<<10, len(content))])
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -90,7 +90,7 @@ func TestMend(t *testing.T) {
 			n.check(p)
 		}
 	}
-	if _, _, err := n.Mend(context.Background(), src.group, ident.VolumeID{UUID: ident.NewUUID()}, 0, head[:4096]); !errors.Is(err, ErrNoVolume) {
+	if _, _, err := n.Repair(context.Background(), src.group, ident.VolumeID{UUID: ident.NewUUID()}, 0, head[:4096]); !errors.Is(err, ErrNoVolume) {
 		t.Errorf("an unknown volume: %v", err)
 	}
 }

@@ -37,12 +37,12 @@ func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport
 	return s.scrubber.Scrub(ctx, bytesPerSecond, true)
 }
 
-// Mend repairs a range of a volume from content that the caller has, for example from a gateway. It stores a block again if the
+// Repair repairs a range of a volume from content that the caller has, for example from a gateway. It stores a block again if the
 // node cannot read it at some point and the content matches the leaf in the index. Nothing else changes. off must be a multiple
 // of leaf.BlockSize, and the last block may be short. One call takes at most 4 MiB.
 //
-// Mend returns the number of bytes that were durably repaired, and the damage that remains in the range. It may run concurrently
+// Repair returns the number of bytes that were durably repaired, and the damage that remains in the range. It may run concurrently
 // with all other methods.
-func (s *Set) Mend(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
+func (s *Set) Repair(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
 	return s.scrubber.RepairFrom(ctx, id, v, off, content)
 }

@@ -124,13 +124,13 @@ func (s *Set) start() {
 	}
 }
 
-// Leave prepares for Close. From now on, calls that would wait for space on a full disk fail with ErrFull or as if the Set were
+// PrepareClose unblocks a shutdown. From now on, calls that would wait for space on a full disk fail with ErrFull or as if the Set were
 // closed. It has no effect while there is free space. Only Close may follow.
-func (s *Set) Leave() { s.store.Index.Leave() }
+func (s *Set) PrepareClose() { s.store.Index.Leave() }
 
 // Close stops all work, waits for it to end, and closes the store. Points must not be read afterwards.
 func (s *Set) Close() error {
-	s.Leave()
+	s.PrepareClose()
 	if !s.groups.Close() {
 		return nil
 	}
@@ -253,17 +253,17 @@ func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
 	g.Forget(numbers)
 }
 
-// Lack returns what the node is missing of a group.
-func (s *Set) Lack(id ident.GroupID) Lack {
+// MissingPoints returns what the node is missing of a group.
+func (s *Set) MissingPoints(id ident.GroupID) MissingPoints {
 	g, err := s.groups.Get(id)
 	if err != nil {
-		return Lack{}
+		return MissingPoints{}
 	}
-	return g.Lack()
+	return g.MissingPoints()
 }
 
 // Point returns a reader of p, or ErrNotIngested.
 func (s *Set) Point(p ident.Point) (*Point, error) { return point.Open(s.store, s.groups, p) }
 
-// NewLender returns a new finder of duplicate blocks for one domain of groups.
-func (s *Set) NewLender() *Lender { return dedup.NewFinder(s.store, s.groups) }
+// NewBlockFinder returns a new finder of duplicate blocks for one domain of groups.
+func (s *Set) NewBlockFinder() *BlockFinder { return dedup.NewFinder(s.store, s.groups) }

@@ -30,7 +30,7 @@ const (
 // Types for ingesting points. They are documented in the internal packages that define them.
 type (
 	Entry         = group.Entry
-	Lack          = group.Lack
+	MissingPoints = group.MissingPoints
 	Gap           = group.Gap
 	DecodeFunc    = ingest.DecodeFunc
 	FetchFunc     = ingest.FetchFunc
@@ -44,21 +44,21 @@ type (
 	Point       = point.Reader
 	Change      = store.Change
 	Explanation = store.Explanation
-	Lender      = dedup.Finder
+	BlockFinder = dedup.Finder
 )
 
 // Types for the bucket.
 type (
-	Bucket       = cloud.Bucket
-	BucketObject = cloud.BucketObject
-	Objects      = cloud.Unused
+	Bucket        = cloud.Bucket
+	BucketObject  = cloud.BucketObject
+	UnusedObjects = cloud.Unused
 )
 
 // Types for standby disks.
 type (
-	DiskSpec   = disk.Spec
-	DiskStatus = disk.Status
-	Report     = disk.Report
+	DiskSpec     = disk.Spec
+	DiskStatus   = disk.Status
+	VerifyReport = disk.Report
 )
 
 // Types for scrubbing.

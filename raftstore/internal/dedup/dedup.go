@@ -23,7 +23,7 @@ import (
 
 // Copies is the part of the node's local copies that offers content for deduplication.
 type Copies interface {
-	NewLender() *replica.Lender // nil: these copies offer no content for deduplication
+	NewBlockFinder() *replica.BlockFinder // nil: these copies offer no content for deduplication
 }
 
 // Packs checks session terms and stores wire packs on a quorum. commit.PackService implements it.
@@ -72,11 +72,11 @@ type lenders struct {
 	secret [32]byte // keys the challenges; new in each run of the node
 
 	mu sync.Mutex
-	by map[string]*replica.Lender
+	by map[string]*replica.BlockFinder
 }
 
 func newLenders() *lenders {
-	l := &lenders{by: map[string]*replica.Lender{}}
+	l := &lenders{by: map[string]*replica.BlockFinder{}}
 	rand.Read(l.secret[:])
 	return l
 }
@@ -90,11 +90,11 @@ func (l *lenders) challenge(group ident.GroupID, term uint64) []byte {
 }
 
 // of returns the index of a domain, or nil if the copies offer no content for deduplication.
-func (l *lenders) of(domain string, c Copies) *replica.Lender {
+func (l *lenders) of(domain string, c Copies) *replica.BlockFinder {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.by[domain] == nil {
-		lender := c.NewLender()
+		lender := c.NewBlockFinder()
 		if lender == nil {
 			return nil
 		}

@@ -24,7 +24,7 @@ import (
 type Copies interface {
 	Scrub(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
 	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
-	Mend(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
+	Repair(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
 }
 
 // Service checks and repairs stored content. It runs one scrub at a time, and remembers the result of the last one.
@@ -231,7 +231,7 @@ func (s *Service) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendReply,
 			return rpc.NewPointsClient(cc).Mend(ctx, r)
 		})
 	}
-	n, left, err := s.copies.Mend(ctx, group, ident.VolumeID{UUID: v}, r.GetOffset(), r.GetData())
+	n, left, err := s.copies.Repair(ctx, group, ident.VolumeID{UUID: v}, r.GetOffset(), r.GetData())
 	if err != nil {
 		return nil, err
 	}

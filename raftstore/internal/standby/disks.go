@@ -27,8 +27,8 @@ import (
 type Copies interface {
 	Disks() []replica.DiskStatus
 	WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error
-	VerifyDisk(ctx context.Context, id ident.UUID) (replica.Report, error)
-	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.Report, known bool, err error)
+	VerifyDisk(ctx context.Context, id ident.UUID) (replica.VerifyReport, error)
+	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.VerifyReport, known bool, err error)
 	RepairDisk(ctx context.Context, id ident.UUID) (disk.Repair, error)
 }
 
@@ -247,7 +247,7 @@ func atDisk[Rep any](ctx context.Context, s *DiskService, id []byte, ask func(co
 }
 
 func (s *DiskService) verifyDisk(ctx context.Context, d meta.Disk, unlessKnown bool) (*rpc.VerifyDiskReply, error) {
-	var rep replica.Report
+	var rep replica.VerifyReport
 	var known bool
 	var err error
 	if unlessKnown {
@@ -263,7 +263,7 @@ func (s *DiskService) verifyDisk(ctx context.Context, d meta.Disk, unlessKnown b
 	return m, nil
 }
 
-func fromReport(rep replica.Report) *rpc.VerifyDiskReply {
+func fromReport(rep replica.VerifyReport) *rpc.VerifyDiskReply {
 	want, got := rep.StateWant.Bytes(), rep.StateGot.Bytes()
 	return &rpc.VerifyDiskReply{
 		Point: rpc.FromPoint(rep.Point), Blocks: rep.Blocks, Differences: convert.FromExtents(rep.Differences),

@@ -69,7 +69,7 @@ func (rp *Reporter) Local() *peer.ReportReply {
 	}
 	for _, g := range rp.store.Followed() {
 		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g)}
-		addLack(m, rp.store.Copies.Lack(g))
+		addLack(m, rp.store.Copies.MissingPoints(g))
 		r.Groups = append(r.Groups, m)
 	}
 	return r
@@ -78,7 +78,7 @@ func (rp *Reporter) Local() *peer.ReportReply {
 // reportedErrorMax limits the length of a group's error in characters, because a report must fit in one message.
 const reportedErrorMax = 500
 
-func addLack(m *peer.GroupReport, l replica.Lack) {
+func addLack(m *peer.GroupReport, l replica.MissingPoints) {
 	m.Pinned, m.Behind = append(m.Pinned, l.Needs...), uint64(l.Behind)
 	if l.Err != nil {
 		m.Error = fmt.Sprintf("%.*s", reportedErrorMax, strings.ReplaceAll(strings.ToValidUTF8(l.Err.Error(), "?"), "\n", "; "))

@@ -101,21 +101,21 @@ type Copies interface {
 	Err(group ident.GroupID) error
 	Disks() []replica.DiskStatus
 	Usage() replica.Usage
-	VerifyDisk(ctx context.Context, id ident.UUID) (replica.Report, error)
-	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.Report, known bool, err error)
+	VerifyDisk(ctx context.Context, id ident.UUID) (replica.VerifyReport, error)
+	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.VerifyReport, known bool, err error)
 	RepairDisk(ctx context.Context, id ident.UUID) (disk.Repair, error)
 	Scrub(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
 	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
-	Mend(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
+	Repair(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
 	Empty() bool
-	Lack(group ident.GroupID) replica.Lack
+	MissingPoints(group ident.GroupID) replica.MissingPoints
 	StoredBytes(group ident.GroupID) (bytes int64, ok bool)
-	NewLender() *replica.Lender // nil: these copies offer no content for deduplication
-	ObjectUse(follows func(ident.GroupID) bool, limit int) (replica.Objects, error)
+	NewBlockFinder() *replica.BlockFinder // nil: these copies offer no content for deduplication
+	ObjectUse(follows func(ident.GroupID) bool, limit int) (replica.UnusedObjects, error)
 	BucketErr() error
 	LocalBytes() int64
-	Untold() (groups int)
-	Leave()
+	PendingManifests() (groups int)
+	PrepareClose()
 	Close() error
 }
 

@@ -87,7 +87,7 @@ func (s *Store) BucketUse() *BucketUse {
 		return nil
 	}
 	u := &BucketUse{Stats: s.bucket.Stats(), Address: s.bucket.Config().Address, BucketErr: s.BucketErr()}
-	u.Waiting, u.Untold = s.Copies.LocalBytes(), s.Copies.Untold()
+	u.Waiting, u.Untold = s.Copies.LocalBytes(), s.Copies.PendingManifests()
 	s.raft.Read(func(st *meta.State) {
 		for _, o := range st.Objects.All() {
 			u.Objects++

@@ -104,7 +104,7 @@ func (s *Store) Open(ctx context.Context, b *cloud.Bucket, openCopies func() (Co
 // block running calls, and with them the node's shutdown. It has no effect while the disk has space.
 func (s *Store) StopWaitingForSpace() {
 	if s.Copies != nil {
-		s.Copies.Leave()
+		s.Copies.PrepareClose()
 	}
 }
 

@@ -144,8 +144,8 @@ func (g *Group) PinNewestIfChanged(owner ident.UUID, known uint64, force bool) (
 	return g.newest.Number, true
 }
 
-// Lack describes the points of a group that a node is missing, apart from those that it is ingesting normally.
-type Lack struct {
+// MissingPoints describes the points of a group that a node is missing, apart from those that it is ingesting normally.
+type MissingPoints struct {
 	Behind int   // retained points that wait while the node copies from a peer or keeps failing
 	Err    error // why the node keeps failing
 	Gaps   []Gap // in ascending order
@@ -176,11 +176,11 @@ func (g *Group) FindGaps(have []uint64) {
 	}
 }
 
-// Lack returns what the node is missing of the group.
-func (g *Group) Lack() Lack {
+// MissingPoints returns what the node is missing of the group.
+func (g *Group) MissingPoints() MissingPoints {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	l := Lack{Gaps: slices.Clone(g.gaps)}
+	l := MissingPoints{Gaps: slices.Clone(g.gaps)}
 	if len(g.queue) == 0 {
 		return l
 	}

@@ -19,7 +19,7 @@ import (
 // repairBytesMax limits the content of one call to RepairFrom.
 const repairBytesMax = 4 << 20
 
-// RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Mend documents the contract.
+// RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Repair documents the contract.
 func (s *Scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
 	k := &pass{s: s.s, groups: s.groups, ctx: ctx}
 	n, err := k.repairRange(id, v, off, content)
