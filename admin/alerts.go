@@ -8,29 +8,29 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Alerter watches the system and tells people.
+// Alerter monitors the system and sends alerts.
 type Alerter interface {
 	Alerts() api.Alerts
 	// TestAlerts sends a test message to each receiver, and returns when all have answered.
 	TestAlerts(ctx context.Context) (api.AlertTest, error)
-	// SilenceAlerts keeps receivers from being told for a while, over restarts too; by is who asks. Durable on return.
+	// SilenceAlerts suppresses notifications for a period. by is the caller's name. The silence is durable when the method returns.
 	SilenceAlerts(ctx context.Context, s api.SilenceCreate, by string) (api.Silence, error)
-	// EndSilence ends a silence before its time. Durable on return.
+	// EndSilence ends a silence early. The change is durable when the method returns.
 	EndSilence(ctx context.Context, id string) error
 }
 
 func alertRoutes(b Alerter) []*route {
 	return []*route{
-		answering(calls.ListAlerts, func(_ context.Context, _ calls.None) (api.Alerts, error) {
+		jsonRoute(calls.ListAlerts, func(_ context.Context, _ calls.None) (api.Alerts, error) {
 			return b.Alerts(), nil
 		}),
-		answering(calls.TestAlerts, func(ctx context.Context, _ calls.None) (api.AlertTest, error) {
+		jsonRoute(calls.TestAlerts, func(ctx context.Context, _ calls.None) (api.AlertTest, error) {
 			return b.TestAlerts(ctx)
 		}),
-		answering(calls.SilenceAlerts, func(ctx context.Context, in calls.With[api.SilenceCreate]) (api.Silence, error) {
+		jsonRoute(calls.SilenceAlerts, func(ctx context.Context, in calls.With[api.SilenceCreate]) (api.Silence, error) {
 			return b.SilenceAlerts(ctx, in.Body, auth.From(ctx).Name)
 		}),
-		doing(calls.EndSilence, func(ctx context.Context, in calls.OfSilence) error {
+		emptyRoute(calls.EndSilence, func(ctx context.Context, in calls.OfSilence) error {
 			return b.EndSilence(ctx, in.Silence)
 		}),
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// statusKept is how long one status serves all readers of page, metrics and streams.
-const statusKept = 250 * time.Millisecond
+// statusTTL is how long a cached status is reused.
+const statusTTL = 250 * time.Millisecond
 
-// statusCache keeps the latest status, so that page, metrics and streams together ask the system at most four times a
-// second while nothing is changed.
+// statusCache shares one status among pages, metrics and streams. Unless a call changes something, they query the system at most
+// four times a second.
 type statusCache struct {
 	read func() api.Status
 	mu   struct {
@@ -21,19 +21,19 @@ type statusCache struct {
 	}
 }
 
-// get returns a status at most statusKept old, and none from before the last change. The caller must not change it.
+// get returns a status that is at most statusTTL old and newer than the last change. The caller must not modify it.
 func (c *statusCache) get() api.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.at.IsZero() || time.Since(c.mu.at) > statusKept {
+	if c.mu.at.IsZero() || time.Since(c.mu.at) > statusTTL {
 		c.mu.status, c.mu.at = c.read(), time.Now()
 		api.Fill(&c.mu.status)
 	}
 	return c.mu.status
 }
 
-// forget makes the next reader ask the system; a reading that is under way ends first, since it may be from before.
-func (c *statusCache) forget() {
+// invalidate invalidates the cache. It waits for a query in progress, whose result may predate the change.
+func (c *statusCache) invalidate() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.at = time.Time{}

@@ -9,78 +9,77 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Volumes makes and changes volumes. What a method has done is on stable storage when it returns.
+// Volumes creates and changes volumes. Each change is on stable storage when its method returns.
 type Volumes interface {
-	// CreateVolume answers api.ErrConflict when the name is taken.
+	// CreateVolume returns api.ErrConflict if the name is taken.
 	CreateVolume(ctx context.Context, v api.VolumeCreate) (api.Volume, error)
 	// ResizeVolume grows a volume; a smaller size is api.ErrInvalid.
 	ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error)
-	// DeleteVolume removes a volume with its content on the gateway. Points that contain it stay. Clients that are
-	// attached are api.ErrConflict, unless drop is set: then their sessions end.
+	// DeleteVolume removes a volume and its content from the gateway. Recovery points that contain it remain. If clients are attached,
+	// it returns api.ErrConflict, or disconnects them if drop is set.
 	DeleteVolume(ctx context.Context, name string, drop bool) error
 	// Explain describes [off, off+n) of a volume, or of VOLUME@POINT; n = 0 means to the end.
 	Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error)
 }
 
-// Importer makes volumes of content that lies elsewhere.
+// Importer creates volumes from external content.
 type Importer interface {
-	// ImportVolume copies the content and makes the volume when all of it is there; until then, and when that fails or ends
-	// with ctx, there is no volume and nothing is left. api.ErrConflict when the name is taken or the source in use.
+	// ImportVolume copies the content and creates the volume only when the copy is complete. If the copy fails or ctx ends, nothing
+	// remains. It returns api.ErrConflict if the name is taken or the source is in use.
 	ImportVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error)
 }
 
-// Access is who may attach volumes, and who is attached.
+// Access manages the access rules of volumes and the sessions of hosts.
 type Access interface {
 	// Access returns the rules of a volume, without secrets.
 	Access(ctx context.Context, volume string) (api.Access, error)
-	// SetAccess replaces the rules. They are on stable storage, and clients that they do not let be are gone, when it
-	// returns.
+	// SetAccess replaces the rules. When it returns, they are on stable storage and the clients that they exclude are disconnected.
 	SetAccess(ctx context.Context, volume string, a api.Access) (api.Access, error)
 	// DropSession ends a session and returns when it is gone.
 	DropSession(ctx context.Context, id string) error
 }
 
-// Answers is when writes of hosts are answered.
+// Answers controls when the writes of hosts are acknowledged.
 type Answers interface {
 	Writes(ctx context.Context, volume string) (api.Writes, error)
-	// SetWrites returns when the choice is kept, and all that was answered before a choice of api.WritesStable is on stable
-	// storage.
+	// SetWrites returns when the setting is stored. After a change to api.WritesStable, all writes that were acknowledged earlier are on
+	// stable storage too.
 	SetWrites(ctx context.Context, volume string, w api.Writes) (api.Writes, error)
 }
 
 func volumeRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.ListVolumes, func(_ context.Context, _ calls.None) (api.VolumeList, error) {
+		jsonRoute(calls.ListVolumes, func(_ context.Context, _ calls.None) (api.VolumeList, error) {
 			return api.VolumeList{Items: b.Status().Volumes}, nil
 		}),
-		answering(calls.CreateVolume, func(ctx context.Context, in calls.With[api.VolumeCreate]) (api.Volume, error) {
+		jsonRoute(calls.CreateVolume, func(ctx context.Context, in calls.With[api.VolumeCreate]) (api.Volume, error) {
 			return createVolume(ctx, b, in.Body)
 		}),
-		reporting(calls.ImportVolume, func(ctx context.Context, in calls.ImportVolumeIn, report func(api.Progress)) (api.Volume, error) {
+		progressRoute(calls.ImportVolume, func(ctx context.Context, in calls.ImportVolumeIn, report func(api.Progress)) (api.Volume, error) {
 			return b.ImportVolume(ctx, in.Volume, in.VolumeImport, report)
 		}),
-		answering(calls.GetVolume, func(ctx context.Context, in calls.OfVolume) (api.Volume, error) {
+		jsonRoute(calls.GetVolume, func(ctx context.Context, in calls.OfVolume) (api.Volume, error) {
 			return findVolume(ctx, b, in.Volume)
 		}),
-		answering(calls.ResizeVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeResize]) (api.Volume, error) {
+		jsonRoute(calls.ResizeVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeResize]) (api.Volume, error) {
 			return b.ResizeVolume(ctx, in.Volume, in.Body.Size)
 		}),
-		doing(calls.DeleteVolume, func(ctx context.Context, in calls.DeleteVolumeIn) error {
+		emptyRoute(calls.DeleteVolume, func(ctx context.Context, in calls.DeleteVolumeIn) error {
 			return b.DeleteVolume(ctx, in.Volume, in.Drop)
 		}),
-		answering(calls.GetAccess, func(ctx context.Context, in calls.OfVolume) (api.Access, error) {
+		jsonRoute(calls.GetAccess, func(ctx context.Context, in calls.OfVolume) (api.Access, error) {
 			return b.Access(ctx, in.Volume)
 		}),
-		answering(calls.SetAccess, func(ctx context.Context, in calls.ToVolume[api.Access]) (api.Access, error) {
+		jsonRoute(calls.SetAccess, func(ctx context.Context, in calls.ToVolume[api.Access]) (api.Access, error) {
 			return b.SetAccess(ctx, in.Volume, in.Body)
 		}),
-		doing(calls.DropSession, func(ctx context.Context, in calls.OfSession) error {
+		emptyRoute(calls.DropSession, func(ctx context.Context, in calls.OfSession) error {
 			return b.DropSession(ctx, in.Session)
 		}),
-		answering(calls.GetWrites, func(ctx context.Context, in calls.OfVolume) (api.Writes, error) {
+		jsonRoute(calls.GetWrites, func(ctx context.Context, in calls.OfVolume) (api.Writes, error) {
 			return b.Writes(ctx, in.Volume)
 		}),
-		answering(calls.SetWrites, func(ctx context.Context, in calls.ToVolume[api.Writes]) (api.Writes, error) {
+		jsonRoute(calls.SetWrites, func(ctx context.Context, in calls.ToVolume[api.Writes]) (api.Writes, error) {
 			return b.SetWrites(ctx, in.Volume, in.Body)
 		}),
 	}
@@ -100,7 +99,7 @@ func createVolume(ctx context.Context, b Volumes, v api.VolumeCreate) (api.Volum
 func findVolume(ctx context.Context, b Backend, name string) (api.Volume, error) {
 	named := func(v api.Volume) bool { return v.Name == name || v.ID == name }
 	st := b.Status()
-	if st.Role == api.RoleProvider && !slices.ContainsFunc(st.Volumes, named) { // it may be newer than the node's latest look
+	if st.Role == api.RoleProvider && !slices.ContainsFunc(st.Volumes, named) { // the volume may be newer than the node's last status
 		if _, err := b.Cluster(ctx); err != nil {
 			return api.Volume{}, err
 		}

@@ -26,7 +26,7 @@ const joinTimeout = 10 * time.Second
 // Membership adds and removes members, chooses the voters, and transfers leadership. It is the only code that changes
 // Raft's configuration. A node moves through these states:
 //
-//	non-member -Admit-> non-voter <-passVotes-> voter -Expel-> removed
+//	non-member -Admit-> non-voter <-adjustVoters-> voter -RemoveMember-> removed
 type Membership struct {
 	ctx       context.Context // canceled when the node closes
 	opt       *Options
@@ -39,9 +39,9 @@ type Membership struct {
 	transfers transfers // leadership transfers
 }
 
-// Enter brings a node that has just started into the cluster. A sole voter elects itself at once, a new node asks to
+// JoinOrAnnounce brings a node that has just started into the cluster. A sole voter elects itself at once, a new node asks to
 // join, and a node whose address has changed reports the new one.
-func (ms *Membership) Enter() {
+func (ms *Membership) JoinOrAnnounce() {
 	members := ms.raft.Members()
 	self := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(ms.raft.ID()) })
 	if self >= 0 && len(members) == 1 {
@@ -72,7 +72,7 @@ func (ms *Membership) join(targets []string) {
 	}
 	defer func() { _ = c.Close() }() // the calls have finished
 	for ms.ctx.Err() == nil {
-		for _, a := range ms.raft.HeardAt() {
+		for _, a := range ms.raft.ReportedAddresses() {
 			c.Learn(a)
 		}
 		ctx, cancel := context.WithTimeout(ms.ctx, joinTimeout)
@@ -92,20 +92,20 @@ func (ms *Membership) join(targets []string) {
 // Admit adds a node, or updates its address, in both Raft and the State. A member with the same name but another ID has
 // lost its disk and is removed first. If the State would reject the node, nothing changes.
 func (ms *Membership) Admit(node meta.Node) error {
-	if err := consensus.View(ms.raft, func(s *meta.State) error { return s.MayBe(node) }); err != nil {
+	if err := consensus.View(ms.raft, func(s *meta.State) error { return s.CheckMember(node) }); err != nil {
 		return err
 	}
 	members := ms.raft.Members()
 	voters := 0
 	for _, m := range members {
-		if m.Suffrage == raft.Voter {
-			voters++
-		}
 		if port.NodeName(m) == node.Name && m.ID != raft.ServerID(node.ID) {
 			if err := ms.raft.Core().RemoveServer(m.ID, 0, consensus.ProposeTimeout).Error(); err != nil {
 				return fmt.Errorf("%w: putting out %s: %w", rpc.ErrNoQuorum, m.ID, err)
 			}
-			voters--
+			continue
+		}
+		if m.Suffrage == raft.Voter {
+			voters++
 		}
 	}
 	if err := ms.admitToRaft(node, members, voters); err != nil {
@@ -133,7 +133,7 @@ func (ms *Membership) admitToRaft(node meta.Node, members []raft.Server, voters 
 	}
 	resume := func() {}
 	if i >= 0 && node.ID != ms.raft.ID() {
-		resume = ms.raft.Quiet(node)
+		resume = ms.raft.PauseTraffic(node)
 	}
 	f := add(id, addr, 0, consensus.ProposeTimeout)
 	resume()
@@ -143,14 +143,14 @@ func (ms *Membership) admitToRaft(node meta.Node, members []raft.Server, voters 
 	return nil
 }
 
-// Expel removes a node from the cluster and invalidates its certificate. After a failure, calling it again completes
+// RemoveMember removes a node from the cluster and invalidates its certificate. After a failure, calling it again completes
 // the removal.
-func (ms *Membership) Expel(name string) error {
+func (ms *Membership) RemoveMember(name string) error {
 	if name == ms.raft.Name() {
 		if len(ms.raft.Voters()) == 1 {
 			return fmt.Errorf("%w: node %s is the only one of its cluster that votes; let another join before it is removed", rpc.ErrInUse, name)
 		}
-		ms.HandOver()
+		ms.TryTransferLeadership()
 		return ms.raft.NotLeader() // the caller retries at the next leader
 	}
 	found := false
@@ -178,9 +178,9 @@ func (ms *Membership) Expel(name string) error {
 	return nil
 }
 
-// Establish initializes the cluster if necessary, and registers this node at its current address. A newly elected
+// InitCluster initializes the cluster if necessary, and registers this node at its current address. A newly elected
 // leader calls it.
-func (ms *Membership) Establish() error {
+func (ms *Membership) InitCluster() error {
 	founded := consensus.View(ms.raft, func(s *meta.State) bool { return !s.Cluster().IsZero() })
 	if !founded {
 		_, err := ms.raft.Propose(&meta.Init{
@@ -199,11 +199,11 @@ func (ms *Membership) Establish() error {
 	return ms.levels.upgrade(Level)
 }
 
-// Tend runs one round of the leader's membership housekeeping: it collects reports, adjusts the voters, updates the
+// Maintain runs one round of the leader's membership housekeeping: it collects reports, adjusts the voters, updates the
 // roster, removes dead members and raises the feature level.
-func (ms *Membership) Tend(ctx context.Context) {
+func (ms *Membership) Maintain(ctx context.Context) {
 	ms.reports.Collect(ctx)
-	if err := errors.Join(ms.passVotes(), ms.registrar.keep(ctx), ms.CleanUp()); err != nil {
+	if err := errors.Join(ms.adjustVoters(), ms.registrar.maintain(ctx), ms.CleanUp()); err != nil {
 		ms.log.Info("housekeeping", "err", err)
 	}
 	if err := ms.levels.upgrade(Level); err != nil {

@@ -1,0 +1,214 @@
+package meta
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Only returns a State with just one group and its objects. A snapshot of that State is enough to recover the group if
+// the rest of the cluster is lost.
+func (s *State) Only(id ident.GroupID) (*State, error) {
+	g := s.groups[id]
+	if g == nil {
+		return nil, fmt.Errorf("%w: group %s", rpc.ErrUnknown, id)
+	}
+	c := New()
+	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
+	c.upgrade, c.roster = s.upgrade, s.roster
+	c.groups[id] = g.clone()
+	c.groups[id].lock = g.lock.restarted()
+	c.takePins(s, id)
+	if r, ok := s.rules[id]; ok {
+		c.rules[id] = r
+	}
+	if q := s.quotas[id]; q > 0 {
+		c.quotas[id] = q
+	}
+	c.Objects.bucket, c.Objects.last = s.Objects.bucket, s.Objects.last|lastRounding
+	for _, o := range s.Objects.Of(id) {
+		c.Objects.known.add(o)
+	}
+	return c, nil
+}
+
+// lastRounding rounds up the last object number, so that the result of Only does not change whenever another group adds
+// an object.
+const lastRounding = 1<<16 - 1
+
+// generationShift selects the upper half of a session term, which counts how often the group was recovered from a lost
+// cluster. As a result no term is reused, and gateways with a session from before a recovery are told to open a new
+// one.
+const generationShift = 32
+
+// staleTerm returns the error for a session whose term is below the group's. rpc.ErrBadRequest makes the gateway open a
+// new session. rpc.ErrStaleTerm means that another gateway has opened one.
+func (g *group) staleTerm(term uint64) error {
+	if term>>generationShift < g.term>>generationShift {
+		return fmt.Errorf("%w: session %d of group %s is of before the cluster was recovered: begin another", rpc.ErrBadRequest, term, g.id)
+	}
+	return fmt.Errorf("%w: term is %d, session has %d", rpc.ErrStaleTerm, g.term, term)
+}
+
+// RecoveryInput holds the surviving data of a cluster whose Raft state is lost. It is the input for building a new State.
+type RecoveryInput struct {
+	Cluster   ident.ClusterID
+	Node      Node             // the only member
+	Key       Key              // the key of the node's certificate
+	Bucket    ident.UUID       // zero if there is no bucket
+	Replicas  uint32           // replicas per group, once there are enough nodes again
+	KeepLast  uint32           // number of unnamed points that new groups keep
+	Manifests []*State         // results of Only, at most one per group
+	Saved     []*State         // results of GroupMetadata, or complete States; each may be newer than Manifests for a group
+	Points    []SurvivingPoint // the points that the node has
+	Objects   map[uint32]bool  // numbers of the objects in the bucket that are still needed
+
+	KeepLastSet bool // KeepLast was set explicitly and overrides the cluster's previous default rule
+}
+
+// SurvivingPoint is a surviving point whose data is readable.
+type SurvivingPoint struct {
+	Group  ident.GroupID
+	Number uint64
+	Commit string // canonical encoding
+}
+
+// State builds the State of the recovered cluster. Points keep their numbers, and no number is reused. A group whose
+// retention rule is in neither Manifests nor Saved keeps every point until it is given a rule. Locks restart with their full
+// duration. There are no sessions, and no standby disks, because the disks may hold points that were lost.
+func (r *RecoveryInput) State() (*State, error) {
+	s := New()
+	s.cluster, s.Members.replicas, s.keepLast = r.Cluster, max(r.Replicas, 1), r.KeepLast
+	s.Members.nodes[r.Node.Name] = r.Node
+	told := map[ident.GroupID]*State{}
+	newest := map[ident.GroupID]uint64{} // per group, the highest point number in any object
+	var objects []Object
+	for _, t := range r.Manifests {
+		for id := range t.groups {
+			told[id] = t
+		}
+		for _, o := range t.Objects.All() {
+			if o.Condemned = false; r.Objects[o.Number] {
+				objects = append(objects, o)
+			}
+			newest[o.Group] = max(newest[o.Group], o.Newest)
+			s.Objects.last = max(s.Objects.last, t.Objects.last)
+		}
+	}
+	slices.SortFunc(objects, func(a, b Object) int { return cmp.Compare(a.Number, b.Number) })
+	for _, o := range objects {
+		if !s.Objects.known.add(o) {
+			return nil, fmt.Errorf("%w: object %d, %s, is told of twice", rpc.ErrBadRequest, o.Number, o.ID)
+		}
+	}
+	s.Objects.bucket = r.Bucket
+	s.roster = NewestRoster(slices.Concat(r.Manifests, r.Saved))
+	if s.roster.version > 0 && r.Key != (Key{}) { // nodes that join a closed roster accept only keys that it lists
+		s.roster = s.roster.With(&SetKeys{Keys: []Key{r.Key}})
+	}
+	for _, k := range slices.Concat(r.Manifests, r.Saved) {
+		if k.Level() > s.Level() {
+			s.upgrade = k.upgrade
+		}
+	}
+	if r.KeepLastSet {
+		s.upgrade.Default = Rule{}
+	}
+	known := describe(told, r.Saved)
+	slices.SortFunc(r.Points, func(a, b SurvivingPoint) int { return cmp.Compare(a.Number, b.Number) })
+	for _, p := range r.Points {
+		if err := s.addSurvivingPoint(p, known[p.Group], r); err != nil {
+			return nil, err
+		}
+	}
+	for _, g := range s.groups {
+		g.finishRecovery(known[g.id], newest[g.id])
+		if k := known[g.id]; k != nil {
+			s.takePins(k, g.id)
+		}
+	}
+	return s, nil
+}
+
+// NewestRoster returns the Roster with the highest version among states, which is the one that a recovery uses.
+func NewestRoster(states []*State) (newest Roster) {
+	for _, s := range states {
+		if s.roster.version > newest.version {
+			newest = s.roster
+		}
+	}
+	return newest
+}
+
+// addSurvivingPoint adds a surviving point to s. Points must be added in ascending order. known holds the metadata of the point's
+// group, or is nil.
+func (s *State) addSurvivingPoint(p SurvivingPoint, known *State, r *RecoveryInput) error {
+	c, err := chain.DecodeCommit([]byte(p.Commit))
+	if err != nil || c.Group != p.Group {
+		return fmt.Errorf("%w: commit of point %d of group %s: %v", rpc.ErrBadRequest, p.Number, p.Group, err)
+	}
+	g := s.groups[p.Group]
+	if g == nil {
+		g = newGroup(p.Group, "", 0, []string{r.Node.Name})
+		g.term = 1 << generationShift
+		if known != nil {
+			old := known.groups[p.Group]
+			g.name, g.keepLast, g.gateway, g.gatewayName = old.name, old.keepLast, old.gateway, old.gatewayName
+			g.origin, g.lock, g.shifts = old.origin, old.lock.restarted(), slices.Clip(old.shifts)
+			g.owners = old.owners.kept()
+			g.term += old.term >> generationShift << generationShift
+			if rule, ok := known.rules[p.Group]; ok {
+				s.rules[p.Group] = rule
+			}
+			if q := known.quotas[p.Group]; q > 0 {
+				s.quotas[p.Group] = q
+			}
+		}
+		s.groups[p.Group] = g
+	}
+	g.numbers = p.Number - 1
+	g.append(c, p.Commit, s.nextTime(g, c.Time))
+	return nil
+}
+
+// finishRecovery restores the known names of the surviving points, and advances the group's counter so that no point number
+// is reused. newest is the highest point number in the group's objects.
+func (g *group) finishRecovery(known *State, newest uint64) {
+	g.assigned = g.numbers
+	if known != nil {
+		old := known.groups[g.id]
+		names := cloneMap(old.names)
+		for number, name := range g.names {
+			if number > old.numbers {
+				names[number] = name
+			}
+		}
+		there := map[uint64]bool{}
+		g.tree.Scan(func(p packedPoint) bool {
+			there[p.number()] = true
+			return true
+		})
+		for number := range names {
+			if !there[number] {
+				delete(names, number)
+			}
+		}
+		g.names = names
+		g.lock.points = slices.DeleteFunc(g.lock.points, func(p lockedPoint) bool { return !there[p.number] })
+		g.numbers = max(g.numbers, old.numbers)
+	}
+	g.numbers = max(g.numbers, newest)
+	if g.owners.cutOver == g.numbers { // a cutover is in effect only while cutOver equals numbers
+		g.owners.cutOver += numbersLost
+	}
+	g.numbers += numbersLost
+	g.released = g.numbers
+}
+
+// numbersLost is the gap that a recovery leaves in the point numbers. It exceeds the number of points that can have
+// been lost after the last surviving one. Objects and packs may still contain the numbers of those points.
+const numbersLost = 1 << 20
