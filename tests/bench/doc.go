@@ -9,7 +9,7 @@
 // The servers take turns within each cell (one fio job) and round, so that all see the same noise. The result is the
 // median of the ratios within each round.
 //
-//	cells       fio's NBD engine against nbdkit file, nbdkit null, qemu-nbd, and Weir with replication and a disk
+//	cells       fio's NBD engine against nbdkit file, qemu-nbd, and Weir with replication and a standby disk
 //	writes      writes of fresh data with replication against nbdkit file, both synced and both cached
 //	neighbours  flushed 4 KiB writes beside a flood of 1 MiB writes: in its group, in another one, and with nbdkit file
 //	paused      the cells with replication off, and each server's CPU time per request
