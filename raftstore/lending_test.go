@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/gatewaytest"
 	"github.com/weirstor/weir/replicate/lend"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/pack/packtest"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -77,7 +78,7 @@ func (g *borrowingGateway) shows(c *testCluster, want []byte) {
 	g.t.Helper()
 	head := g.Commit()
 	for name, n := range c.nodes {
-		testenv.Until(g.t, name+" has verified the point", func() bool { return n.store.copies.Verified(g.Group()) == head })
+		testenv.Until(g.t, name+" has verified the point", func() bool { return n.store.Copies.Verified(g.Group()) == head })
 		d, err := n.Device(head, g.Volume())
 		if err != nil {
 			g.t.Fatal(err)
@@ -239,7 +240,7 @@ func TestGuessedContent(t *testing.T) {
 	if err != nil || places[0].IsZero() {
 		t.Fatalf("found %v, %v", places[0], err)
 	}
-	w := pack.NewWriter(pack.Wire)
+	w := packtest.NewWriter(pack.Wire)
 	if _, err := w.Append(1, secret[:leaf.BlockSize]); err != nil {
 		t.Fatal(err)
 	}

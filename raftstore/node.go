@@ -14,22 +14,28 @@ import (
 
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/internal/cloud"
+	"github.com/weirstor/weir/raftstore/internal/leader"
+	"github.com/weirstor/weir/raftstore/internal/status"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/port"
 )
 
-// Node is one member of the provider cluster. It opens, wires and closes the parts that the package comment lists. All methods are safe
-// for concurrent use.
+// Node is one member of the provider cluster. It opens, connects and closes the parts that the package comment lists. All
+// methods are safe for concurrent use.
 type Node struct {
 	opt Options
 	log *slog.Logger
 
-	folder   *consensus.Folder
+	folder   *consensus.DataDir
 	port     *port.Port
 	peers    *port.Peers
 	raft     *consensus.Server
 	contacts *contact.Book
-	store    *store
+	remote   *store.RemoteReplicas
+	bucket   *cloud.Bucket // nil: no bucket is configured
+	store    *store.Store
 	members  *members.Parts
 	services services
 	server   *grpc.Server
@@ -40,9 +46,9 @@ type Node struct {
 	once   sync.Once
 }
 
-// Open starts a node on its data folder and returns when it answers its port; WaitReady tells when the cluster works.
-// A new folder founds a cluster (Bootstrap), joins one (Join, in the background, until it succeeds), or waits to be
-// made a member.
+// Open starts a node on its data directory, and returns once the node answers on its port. Use WaitReady to wait for the
+// cluster. With a new directory, the node creates a cluster (Bootstrap), keeps trying in the background to join one (Join),
+// or waits to be added.
 func Open(opt Options) (*Node, error) {
 	if err := opt.complete(); err != nil {
 		return nil, errors.Join(err, closeListener(opt.Listener))
@@ -68,31 +74,34 @@ func (n *Node) open() error {
 	}
 	o := &n.opt
 	n.keepContacts()
-	n.store = &store{opt: o, raft: n.raft, folder: n.folder, remote: &otherReplicas{raft: n.raft, peers: n.peers}}
-	report := &reporter{raft: n.raft, store: n.store, contacts: n.contacts, log: n.log, strays: newStrays(),
-		dataDir: o.DataDir, reserveBytes: o.ReserveBytes, strayAge: o.strayAge, keepLastSet: o.keepLastSet}
+	n.remote = store.NewRemoteReplicas(n.raft, n.peers)
+	n.store = store.New(n.raft, n.folder, n.remote, store.Options{
+		PackBytesMax: o.PackBytesMax, ReserveBytes: o.ReserveBytes, MemoryBytes: o.MemoryBytes, Encryption: o.Encryption,
+		DiskPlace: o.DiskPlace, DiskPlaces: o.DiskPlaces, Logger: o.Logger,
+	})
+	report := status.NewReporter(n.raft, n.store, n.contacts, status.ReporterOptions{
+		DataDir: o.DataDir, ReserveBytes: o.ReserveBytes, OrphanAge: o.orphanAge, KeepLastSet: o.keepLastSet,
+	}, n.log)
 	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
 		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
 		VoterGoneAfter: o.voterGoneAfter, AuthorityCertificate: o.AuthorityCertificate, Authority: o.Authority, Renew: o.Renew, Issued: o.Issued,
-		Noted: n.folder.NotedRoster(), Report: report.report, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
+		SavedRoster: n.folder.SavedRoster(), Report: report.Local, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
 	})
 	n.members = m
-	objects := &objectKeeper{raft: n.raft, reports: m.Reports, levels: m.Levels, settings: o.Bucket, fault: o.fault, log: n.log}
-	if o.Bucket.set() {
-		b, err := o.Bucket.open(n.folder, n.log)
-		if err != nil {
+	objects := cloud.NewCollector(n.raft, m.Reports, m.Levels, o.fault, n.log)
+	if o.Bucket.Enabled() {
+		var err error
+		if n.bucket, err = cloud.Open(o.Bucket, n.folder, n.peers, objects); err != nil {
 			return err
 		}
-		objects.bucket = &clusterBucket{Bucket: b, raft: n.raft, peers: n.peers, fault: o.fault, share: objects.Share}
-		n.store.bucket = objects.bucket
 	}
-	if err := n.store.open(n.ctx, n.log); err != nil {
+	if err := n.store.Open(n.ctx, n.bucket, func() (store.Copies, error) { return o.copies(n) }, n.log); err != nil {
 		return err
 	}
-	keeper := &housekeeper{raft: n.raft, membership: m.Membership, reports: m.Reports, objects: objects, log: n.log}
+	keeper := leader.New(n.raft, m.Membership, m.Reports, objects, n.log)
 	err := n.raft.Start(consensus.Hooks{
-		Observer: newHerald(o.Name, n.store.removal, n.store.copies, n.log), Admit: m.Admission.Stream, Empty: n.store.empty,
-		TakeOffice: m.Membership.Establish, Lead: keeper.run, Proposed: o.proposed,
+		Observer: store.NewApplyNotifier(o.Name, n.store.Deleter, n.store.Copies, n.log), Admit: m.Admission.Stream, Empty: n.store.Copies.Empty,
+		InitLeader: m.Membership.InitCluster, Lead: keeper.Run, Proposed: o.proposed,
 	})
 	if err != nil {
 		return err
@@ -100,12 +109,12 @@ func (n *Node) open() error {
 	n.services = n.newServices()
 	n.serve(report, objects)
 	n.wg.Go(m.Enrolment.Serve)
-	n.wg.Go(m.Membership.Enter)
-	n.wg.Go(n.services.scrubs.keepScrubbed)
+	n.wg.Go(m.Membership.JoinOrAnnounce)
+	n.wg.Go(n.services.scrubs.RunSchedule)
 	return nil
 }
 
-// openPort takes the folder and the port. The listener is the node's from here on, whatever fails.
+// openPort opens the data directory and the port. The node owns the listener from here on, even after a failure.
 func (n *Node) openPort() (err error) {
 	o, ln := &n.opt, n.opt.Listener
 	if ln == nil {
@@ -115,21 +124,21 @@ func (n *Node) openPort() (err error) {
 	}
 	self, err := port.OwnIdentity(o.TLS, o.Name)
 	if err == nil {
-		n.folder, err = consensus.OpenFolder(o.DataDir, self, false, n.log)
+		n.folder, err = consensus.OpenDataDir(o.DataDir, self, false, n.log)
 	}
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}
-	o.ReserveBytes = Reserve(o.DataDir, o.ReserveBytes)
+	o.ReserveBytes = store.Reserve(o.DataDir, o.ReserveBytes)
 	n.port, n.peers = port.New(ln, o.TLS, self.Cluster, o.AuthorityCertificate, n.log), port.NewPeers(o.TLS)
 	n.raft = consensus.New(n.ctx, n.folder, n.port, consensus.Options{
 		Identity: self, Address: cmp.Or(o.Advertise, ln.Addr().String()), TLS: o.TLS, Bootstrap: o.Bootstrap, Join: o.Join,
-		SegmentBytes: segmentOf(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Fault: o.termFault, Logger: n.log,
+		SegmentBytes: store.SegmentBytes(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Fault: o.termFault, Logger: n.log,
 	})
 	return nil
 }
 
-// keepContacts opens the book of gateways, and keeps it until the node closes.
+// keepContacts loads the record of the gateways' last calls, and keeps saving it until the node closes.
 func (n *Node) keepContacts() {
 	path := n.folder.Path(contactsFile)
 	n.contacts = contact.NewBook(time.Now)
@@ -142,8 +151,8 @@ func (n *Node) keepContacts() {
 // contactsFile is where a node keeps its contact.Book.
 const contactsFile = "gateways.json"
 
-// Close stops the node: calls under way end, leadership is handed over where somebody can take it, and what was
-// acknowledged is on stable storage. It returns when nothing of the node runs any more.
+// Close stops the node. It ends running calls and transfers leadership if another node can take it. Everything that was
+// acknowledged is on stable storage. It returns when all of the node's goroutines have ended.
 func (n *Node) Close() error {
 	var errs []error
 	n.once.Do(func() { errs = n.close() })
@@ -157,18 +166,18 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// close takes down in the reverse order of open: first no new calls, then Raft, then what Raft drives.
+// close shuts down in the reverse order of open: first the server, then Raft, then the parts that Raft drives.
 func (n *Node) close() []error {
 	n.cancel()
 	if n.raft == nil {
 		return nil
 	}
-	n.store.leaveFullDisk()
+	n.store.StopWaitingForSpace()
 	if n.raft.Elected() && len(n.raft.Voters()) > 1 {
-		n.members.Membership.HandOver()
+		n.members.Membership.TryTransferLeadership()
 	}
-	defer n.raft.Withdraw()()
+	defer n.raft.DisconnectSoon()()
 	n.stopServing()
 	n.wg.Wait()
-	return []error{n.raft.Close(), ignoreClosed(n.port.Close()), n.store.close(), n.peers.Close(), n.folder.Close()}
+	return []error{n.raft.Close(), ignoreClosed(n.port.Close()), n.store.Close(), n.peers.Close(), n.folder.Close()}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	jobsKept   = 200 // that have ended
+	jobsKept   = 200 // finished jobs that are kept
 	runningMax = 32
 )
 
@@ -24,15 +24,14 @@ var (
 	errClosing   = errors.New("the daemon ends")
 )
 
-// Work does what a job is for. It returns soon after ctx ends. report may be called from any goroutine until Work has
-// returned.
+// Work is the body of a job. It must return soon after ctx ends. report may be called from any goroutine until Work returns.
 type Work func(ctx context.Context, report func(api.Progress)) (result any, err error)
 
 // Options of a Manager.
 type Options struct {
-	Dir    string           // of the files; made when it is not there; required
+	Dir    string           // directory for the job files, created if necessary; required
 	Logger *slog.Logger     // required
-	Event  func(api.Event)  // is told of beginnings and ends; may be nil
+	Event  func(api.Event)  // called when a job starts or ends; may be nil
 	Now    func() time.Time // the clock; time.Now when nil
 }
 
@@ -92,15 +91,15 @@ func Open(o Options) (*Manager, error) {
 	return m, nil
 }
 
-// interrupted says of a job that the process ended while it ran.
+// interrupted marks a job that was running when the process ended.
 func (m *Manager) interrupted(j *job) error {
 	j.State, j.Ended = api.JobInterrupted, m.opt.Now()
-	j.note(j.Ended, "interrupted: the process ended while the job ran")
+	j.appendLog(j.Ended, "interrupted: the process ended while the job ran")
 	m.opt.Event(api.Event{Level: "warning", Kind: "job.interrupted", Text: fmt.Sprintf("job %s, %s, was interrupted by the end of the process", j.ID, j.Title)})
 	return m.files.write(&j.Job)
 }
 
-// Start begins work as a job. The job is on stable storage on return. api.ErrTooMany when too many run.
+// Start runs work as a job. The job is on stable storage when Start returns. It returns api.ErrTooMany if too many jobs are running.
 func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -119,7 +118,7 @@ func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 	id := m.mu.last + 1
 	now := m.opt.Now()
 	j := &job{id: id, Job: api.Job{ID: strconv.FormatUint(id, 10), Kind: kind, Title: title, By: by, State: api.JobRunning, Started: now}}
-	j.note(now, "begun by "+by)
+	j.appendLog(now, "begun by "+by)
 	if err := m.files.write(&j.Job); err != nil {
 		return api.Job{}, fmt.Errorf("%w: job: %w", api.ErrUnavailable, err)
 	}
@@ -128,7 +127,7 @@ func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 	m.mu.byID[id], m.mu.last = j, id
 	m.all.Add(1)
 	go m.run(ctx, j, work)
-	m.tellLocked()
+	m.notifyLocked()
 	m.opt.Event(api.Event{Level: "info", Kind: "job.started", Text: fmt.Sprintf("job %s: %s, asked for by %s", j.ID, title, by)})
 	return j.copy(), nil
 }
@@ -137,7 +136,7 @@ func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 func (m *Manager) run(ctx context.Context, j *job, work Work) {
 	defer m.all.Done()
 	defer j.cancel(nil)
-	result, err := guarded(ctx, work, func(p api.Progress) { m.report(j, p) })
+	result, err := runRecovering(ctx, work, func(p api.Progress) { m.report(j, p) })
 	var raw json.RawMessage
 	if err == nil {
 		raw, err = json.Marshal(result)
@@ -145,8 +144,8 @@ func (m *Manager) run(ctx context.Context, j *job, work Work) {
 	m.end(ctx, j, raw, err)
 }
 
-// guarded makes a panic of the work an error of the job.
-func guarded(ctx context.Context, work Work, report func(api.Progress)) (result any, err error) {
+// runRecovering runs the work and converts a panic into an error.
+func runRecovering(ctx context.Context, work Work, report func(api.Progress)) (result any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: the work failed: %v", api.ErrInternal, p)
@@ -159,13 +158,13 @@ func (m *Manager) report(j *job, p api.Progress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if j.Progress == nil || j.Progress.What != p.What {
-		j.note(m.opt.Now(), p.What)
+		j.appendLog(m.opt.Now(), p.What)
 	}
 	j.Progress = &p
-	m.tellLocked()
+	m.notifyLocked()
 }
 
-// end notes how the work ended. Work that was done although it was cancelled is done.
+// end records the outcome. Work that completed despite a cancellation counts as done.
 func (m *Manager) end(ctx context.Context, j *job, result json.RawMessage, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -186,14 +185,14 @@ func (m *Manager) end(ctx context.Context, j *job, result json.RawMessage, err e
 	if err != nil {
 		text += ": " + err.Error()
 	}
-	j.note(j.Ended, text)
+	j.appendLog(j.Ended, text)
 	if werr := m.files.write(&j.Job); werr != nil {
 		m.opt.Logger.Error("the end of a job could not be kept", "job", j.ID, "error", werr)
-		j.note(m.opt.Now(), "this end could not be kept: "+werr.Error())
+		j.appendLog(m.opt.Now(), "this end could not be kept: "+werr.Error())
 	}
 	m.opt.Event(api.Event{Level: level, Kind: "job." + j.State, Text: fmt.Sprintf("job %s, %s: %s", j.ID, j.Title, text)})
 	m.pruneLocked()
-	m.tellLocked()
+	m.notifyLocked()
 }
 
 // pruneLocked drops the oldest jobs that have ended.
@@ -214,7 +213,7 @@ func (m *Manager) pruneLocked() {
 	}
 }
 
-// Cancel asks a job to end; it has ended when its state says so. api.ErrConflict when it has ended already.
+// Cancel asks a job to stop; its state shows when it has. Cancel returns api.ErrConflict if the job has already ended.
 func (m *Manager) Cancel(id string) (api.Job, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -225,9 +224,9 @@ func (m *Manager) Cancel(id string) (api.Job, error) {
 	if j.Over() {
 		return api.Job{}, fmt.Errorf("%w: job %s is %s already", api.ErrConflict, id, j.State)
 	}
-	j.note(m.opt.Now(), "asked to end")
+	j.appendLog(m.opt.Now(), "asked to end")
 	j.cancel(errCancelled)
-	m.tellLocked()
+	m.notifyLocked()
 	return j.copy(), nil
 }
 
@@ -269,7 +268,7 @@ func (m *Manager) List() []api.Job {
 	return out
 }
 
-// Watch returns a channel that gets a value soon after anything has changed; stop has to be called once.
+// Watch returns a channel that is signalled soon after any change. The caller must call stop once.
 func (m *Manager) Watch() (changed <-chan struct{}, stop func()) {
 	c := make(chan struct{}, 1)
 	m.mu.Lock()
@@ -282,16 +281,16 @@ func (m *Manager) Watch() (changed <-chan struct{}, stop func()) {
 	}
 }
 
-func (m *Manager) tellLocked() {
+func (m *Manager) notifyLocked() {
 	for c := range m.mu.watchers {
 		select {
 		case c <- struct{}{}:
-		default: // the reader has not looked since the last change
+		default: // a signal is already pending
 		}
 	}
 }
 
-// Close ends all jobs, as interrupted, and waits for them.
+// Close cancels all jobs, marks them as interrupted and waits for them.
 func (m *Manager) Close() error {
 	m.mu.Lock()
 	m.cancel(errClosing)

@@ -12,11 +12,11 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Handler answers a scrape with what read tells, and with what the runtime tells of the process.
+// Handler serves a scrape with the status from read and the Go runtime's process metrics.
 func Handler(read func() api.Status) http.Handler {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	var memory spare
+	var memory expositionCache
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		format := expfmt.NewFormat(expfmt.TypeTextPlain)
 		w.Header().Set("Content-Type", string(format))
@@ -24,9 +24,9 @@ func Handler(read func() api.Status) http.Handler {
 		defer memory.put(e)
 		expose(e, read())
 		if e.writeTo(w, allMetrics) != nil {
-			return // the reader is gone
+			return // the client has disconnected
 		}
-		families, _ := r.Gather() // what could be gathered
+		families, _ := r.Gather() // on an error, serve the partial result
 		enc := expfmt.NewEncoder(w, format)
 		for _, f := range families {
 			if enc.Encode(f) != nil {
@@ -41,11 +41,11 @@ func Text(st api.Status) []byte {
 	var b bytes.Buffer
 	e := newExposition()
 	expose(e, st)
-	_ = e.writeTo(&b, allMetrics) // into memory
+	_ = e.writeTo(&b, allMetrics) // writing to memory cannot fail
 	return b.Bytes()
 }
 
-// The metrics, in the order in which a write travels. Others read them by name: names and labels stay.
+// The metrics, in the order of the write path. Dashboards and alert rules depend on the names and labels, so they must not change.
 var (
 	infoMetric     = gauge("info", "Always 1; version and role are labels.", "version", "role")
 	healthMetric   = gauge("health", "1 for the present state, 0 for the others.", "state")
@@ -76,7 +76,7 @@ var (
 	nodeMetric     = gauge("node_reachable", "1 while a provider node answers.", "node")
 )
 
-// What says how the system does.
+// Metrics for the health of the system.
 var (
 	stageMetric     = counter("stage_seconds_total", "Time of replication by stage; what waits for a provider counts when it has answered.", "group", "stage")
 	cpuMetric       = counter("packaging_cpu_seconds_total", "Processor time of packaging.", "group")
@@ -98,6 +98,7 @@ var allMetrics = []*metric{
 	bucketBytesMetric, bucketErrorsMetric, bucketLatencyMetric, bucketHitsMetric, bucketCacheMetric, bucketStoredMetric, bucketObjectsMetric,
 	bucketWaitingMetric, bucketUpMetric, storedMetric, quotaMetric,
 	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, weightMetric, memberMetric,
+	groupNameMetric, volumeNameMetric,
 }
 
 // expose adds the samples of one status to e.
@@ -105,7 +106,7 @@ func expose(e *exposition, st api.Status) {
 	out := samples{e}
 	out.gauge(infoMetric, 1, st.Version, string(st.Role))
 	for _, state := range []string{api.HealthOK, api.HealthStarting, api.HealthDegraded, api.HealthFailed, api.HealthStopping} {
-		out.gauge(healthMetric, truth(st.Health.State == state), state)
+		out.gauge(healthMetric, boolValue(st.Health.State == state), state)
 	}
 	if st.Role == api.RoleProvider {
 		out.provider(st.Glances(), st.Volumes)
@@ -116,42 +117,48 @@ func expose(e *exposition, st api.Status) {
 		out.contact(g)
 	}
 	for _, d := range st.Disks {
-		out.gauge(behindMetric, unlessUnknown(truth(d.Behind), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
-		out.gauge(diskMetric, unlessUnknown(truth(d.State == "clean"), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
+		out.gauge(behindMetric, unlessUnknown(boolValue(d.Behind), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
+		out.gauge(diskMetric, unlessUnknown(boolValue(d.State == "clean"), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
 	}
 	for _, a := range st.Alerts {
 		out.gauge(alertMetric, 1, a.Rule, a.Subject, a.Level)
+		duplicate := func(b api.Alert) bool { return b.Rule == a.Alias && b.Subject == a.Subject }
+		if a.Alias != "" && !slices.ContainsFunc(st.Alerts, duplicate) {
+			out.gauge(alertMetric, 1, a.Alias, a.Subject, a.Level)
+		}
 	}
 	out.gauge(startMetric, float64(st.Started.UnixMilli())/1000)
 	out.store(st.Store)
 	out.outage(&st)
 	if st.Cluster != nil {
 		for _, n := range st.Cluster.Nodes {
-			out.gauge(nodeMetric, truth(n.Reachable), n.Name)
+			out.gauge(nodeMetric, boolValue(n.Reachable), n.Name)
 		}
 	}
 }
 
-// samples knows which figures of a status are samples of which metric.
+// samples maps the fields of a status to metrics.
 type samples struct{ *exposition }
 
 func (s samples) gauge(m *metric, v float64, labels ...string) { s.add(m, v, labels...) }
 
 func (s samples) counter(m *metric, v uint64, labels ...string) { s.add(m, float64(v), labels...) }
 
-// source adds what a gateway knows of its groups and volumes.
+// source adds a gateway's metrics for its groups and volumes.
 func (s samples) source(groups []api.Glance, volumes []api.Volume) {
 	for _, v := range volumes {
+		s.gauge(volumeNameMetric, 1, v.Name, v.Name)
 		s.volume(v)
 		s.hosts(v)
 	}
 	for _, g := range groups {
+		s.gauge(groupNameMetric, 1, g.Name, g.Name)
 		s.group(g)
 		s.replication(g.Group)
 	}
 }
 
-// hosts adds what only the gateway of a volume knows.
+// hosts adds the metrics of a volume that only its gateway has.
 func (s samples) hosts(v api.Volume) {
 	if v.FirstSync != nil {
 		s.gauge(firstMetric, float64(v.FirstSync.LeftBytes), v.Name)
@@ -196,7 +203,7 @@ func (s samples) group(g api.Glance) {
 	s.quota(g.Name, g.Quota)
 }
 
-// replication adds what only the gateway of a group knows.
+// replication adds the metrics of a group that only its gateway has.
 func (s samples) replication(g api.Group) {
 	s.gauge(weightMetric, float64(g.Weight), g.Name)
 	s.counter(sealedMetric, g.Sealed, g.Name)
@@ -209,25 +216,25 @@ func (s samples) replication(g api.Group) {
 	s.gauge(savedMetric, float64(g.Wire.SavedBytes), g.Name)
 	s.gauge(dirtyMetric, g.Rates.DirtyingBytes, g.Name)
 	s.gauge(drainMetric, g.Rates.DrainingBytes, g.Name)
-	s.gauge(overMetric, truth(g.Rates.Overflow), g.Name)
-	s.gauge(noSpaceMetric, truth(g.Log.NoSpace != ""), g.Name)
+	s.gauge(overMetric, boolValue(g.Rates.Overflow), g.Name)
+	s.gauge(noSpaceMetric, boolValue(g.Log.NoSpace != ""), g.Name)
 	for _, t := range g.Stages {
 		s.add(stageMetric, t.Seconds, g.Name, t.Stage)
 	}
 	s.add(cpuMetric, g.PackagingCPU, g.Name)
 	now := g.Replication
-	if g.Moved { // as it should be: what fences it was asked for, and rules look for trouble
+	if g.Moved { // the fence is intended, so it must not trigger alert rules
 		now = "moved"
 	}
 	for _, state := range []string{"on", "off", "blocked", "fenced", "stopped", "moved"} {
-		s.gauge(replMetric, truth(now == state), g.Name, state)
+		s.gauge(replMetric, boolValue(now == state), g.Name, state)
 	}
 	if g.ObjectiveSeconds > 0 {
 		s.gauge(objectiveMetric, g.ObjectiveSeconds, g.Name)
 	}
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -11,34 +11,34 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/intercept/durable"
 )
 
 const (
-	runFolder     = "run"
+	runDir        = "run"
 	addressesName = "addresses.json"
 	tokenName     = "token"
 	certName      = "admin.crt"
 	tokenBytesMax = 256
 )
 
-// ErrNoDaemon says that no daemon has left its addresses where they were looked for.
+// ErrNoDaemon reports that no daemon's run files were found.
 var ErrNoDaemon = errors.New("no running daemon found")
 
-// Daemon is where a daemon is reached.
+// Daemon holds the address and credentials of a daemon.
 type Daemon struct {
 	Addresses   api.Addresses
 	Token       string
-	Certificate []byte // PEM; of an admin port with TLS, empty without
+	Certificate []byte // PEM certificate of the admin port; empty without TLS
 }
 
 // NewToken returns a fresh bearer token.
 func NewToken() string { return "weir_" + rand.Text() }
 
-// Announcement is what a daemon has written about itself. Safe for concurrent use.
+// Announcement is the set of run files that a daemon has written. It is safe for concurrent use.
 type Announcement struct {
-	dir string
-	mu  struct {
+	dir     string
+	replace func(path string, b []byte) error
+	mu      struct {
 		sync.Mutex
 		files     []string // that were written
 		withdrawn bool
@@ -50,10 +50,13 @@ func (a *Announcement) SetCertificate(pem []byte) error {
 	return a.write(filepath.Join(a.dir, certName), pem)
 }
 
-// Announce writes addresses and token below the data folder, and the pointer to it. A cache folder that can not be
-// written is no failure: commands then need --data.
-func Announce(data string, d Daemon) (*Announcement, error) {
-	dir := filepath.Join(data, runFolder)
+// Announce writes the addresses and the token into the data directory, and a pointer to that directory into the user's cache. An
+// unwritable cache is not an error, but commands then need --data.
+//
+// replace writes one file atomically. The daemon passes durable.Replace, which this package does not import because the
+// API client would then link Pebble's file system and its dependencies.
+func Announce(data string, d Daemon, replace func(path string, b []byte) error) (*Announcement, error) {
+	dir := filepath.Join(data, runDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("run folder: %w", err)
 	}
@@ -61,13 +64,13 @@ func Announce(data string, d Daemon) (*Announcement, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Announcement{dir: dir}
+	a := &Announcement{dir: dir, replace: replace}
 	if err := a.write(filepath.Join(dir, tokenName), []byte(d.Token+"\n")); err != nil {
 		return nil, err
 	}
 	certificate := filepath.Join(dir, certName)
 	if err := os.Remove(certificate); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("run file: %w", err) // of an earlier start
+		return nil, fmt.Errorf("run file: %w", err) // left over from an earlier start
 	}
 	if len(d.Certificate) > 0 {
 		if err := a.write(certificate, d.Certificate); err != nil {
@@ -79,13 +82,13 @@ func Announce(data string, d Daemon) (*Announcement, error) {
 		return nil, err
 	}
 	if p, err := pointerPath(d.Addresses.Admin); err == nil && d.Addresses.Admin != "" {
-		a.point(p, data)
+		a.writePointer(p, data)
 	}
 	return a, nil
 }
 
-// point leaves the pointer from the admin address to the data folder.
-func (a *Announcement) point(path, data string) {
+// writePointer writes the pointer from the admin address to the data directory.
+func (a *Announcement) writePointer(path, data string) {
 	abs, err := filepath.Abs(data)
 	if err != nil || os.MkdirAll(filepath.Dir(path), 0o700) != nil {
 		return
@@ -95,14 +98,14 @@ func (a *Announcement) point(path, data string) {
 	}
 }
 
-// write replaces path as one step; the reader of a running daemon never sees half a file.
+// write replaces path atomically, so that a reader never sees a partial file.
 func (a *Announcement) write(path string, b []byte) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.mu.withdrawn {
 		return nil
 	}
-	if err := durable.Replace(path, b); err != nil {
+	if err := a.replace(path, b); err != nil {
 		return fmt.Errorf("run file: %w", err)
 	}
 	a.mu.files = append(a.mu.files, path)
@@ -132,10 +135,10 @@ func pointerPath(address string) (string, error) {
 	return filepath.Join(cache, "weir", "run", name), nil
 }
 
-// InFolder reads what a daemon has written below its data folder.
+// InFolder reads the run files in a daemon's data directory.
 func InFolder(data string) (Daemon, error) {
 	var d Daemon
-	b, err := os.ReadFile(filepath.Join(data, runFolder, addressesName))
+	b, err := os.ReadFile(filepath.Join(data, runDir, addressesName))
 	if errors.Is(err, os.ErrNotExist) {
 		return d, fmt.Errorf("%w in %s", ErrNoDaemon, data)
 	}
@@ -145,15 +148,15 @@ func InFolder(data string) (Daemon, error) {
 	if err := json.Unmarshal(b, &d.Addresses); err != nil {
 		return d, fmt.Errorf("addresses of the daemon: %w", err)
 	}
-	d.Certificate, err = os.ReadFile(filepath.Join(data, runFolder, certName))
+	d.Certificate, err = os.ReadFile(filepath.Join(data, runDir, certName))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return d, fmt.Errorf("certificate of the daemon: %w", err)
 	}
-	d.Token, err = readToken(filepath.Join(data, runFolder, tokenName))
+	d.Token, err = readToken(filepath.Join(data, runDir, tokenName))
 	return d, err
 }
 
-// At reads what the daemon of this user that listens at address has written; ErrNoDaemon when there is none.
+// At reads the run files of the current user's daemon that listens on address. It returns ErrNoDaemon if there is none.
 func At(address string) (Daemon, error) {
 	path, err := pointerPath(address)
 	if err != nil {

@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 func announce(t *testing.T, data string, d Daemon) *Announcement {
 	t.Helper()
-	a, err := Announce(data, d)
+	a, err := Announce(data, d, durable.Replace)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,14 +80,14 @@ func TestDamagedFiles(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	data := t.TempDir()
 	announce(t, data, Daemon{Addresses: api.Addresses{Admin: "127.0.0.1:1"}, Token: "a"})
-	token := filepath.Join(data, runFolder, tokenName)
+	token := filepath.Join(data, runDir, tokenName)
 	if err := os.WriteFile(token, []byte(strings.Repeat("x", tokenBytesMax+1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := InFolder(data); err == nil {
 		t.Error("a token file of any length is read")
 	}
-	if err := os.WriteFile(filepath.Join(data, runFolder, addressesName), []byte("{"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(data, runDir, addressesName), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := InFolder(data); err == nil {

@@ -17,19 +17,20 @@ func (s *Site) failoverPage() *page {
 		}}
 }
 
-// failoverView is what can be done about a group. It has no figures: a form in it is replaced only when there is something else to do.
+// failoverView holds the actions that are available for a group. It contains no changing figures, so that its forms are replaced
+// only when the actions change.
 type failoverView struct {
 	api.Failover
-	Gone    bool // its gateway
+	Gone    bool // the group's gateway is gone
 	Protect string
 	Admin   bool
 }
 
-// Word is a name as one word of a shell: the gateway has chosen it, and may have been broken into.
+// Word quotes a name for a shell. The name comes from the gateway, which may be compromised.
 func (failoverView) Word(name string) string { return shell.Word(name) }
 
 func failoverParts(ctx context.Context, v *visit) ([]part, error) {
-	list, err := remember(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
+	list, err := cachedCall(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
 	groups := part{"groups", "failovergroups", list}
 	if err != nil {
 		groups = part{"groups", "problem", api.ProblemOf(err)}
@@ -42,10 +43,10 @@ func failoverParts(ctx context.Context, v *visit) ([]part, error) {
 	return []part{groups, {"acts", "failoveracts", views}}, nil
 }
 
-// elsewhereWord says what protects the servers of a group that was moved or failed over.
-func elsewhereWord(e api.Elsewhere) word {
+// elsewhereLabel describes how the machines of a group are protected after a cutover or failover.
+func elsewhereLabel(e api.Elsewhere) stateLabel {
 	sentence := func(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
-	w := word{"warn", sentence(e.Text()), sentence(e.Action()) + "."}
+	w := stateLabel{"warn", sentence(e.Text()), sentence(e.Action()) + "."}
 	if e.Holder != "" {
 		w.Mark = "ok"
 	}

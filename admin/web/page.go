@@ -12,20 +12,20 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// page is one kind of page, or a fragment of one that is fetched by itself.
+// page is a kind of page, or a fragment that is fetched separately.
 type page struct {
 	path     string
 	file     string // in templates; defines "content" and the parts
-	nav      string // entry of the navigation that is the page's
-	role     Role   // least role that may see it
-	fragment bool   // "content" alone, for a place in another page
-	// open finds what the page is about and fills title and model of the visit. It is called once.
+	nav      string // the page's navigation entry
+	role     Role   // the required role
+	fragment bool   // render only "content", for insertion into another page
+	// open loads the page's subject and sets the visit's title and model. It is called once.
 	open func(ctx context.Context, v *visit) error
-	// parts lists what is live. It is called once a second; nil for a page that never changes.
+	// parts returns the live parts. It is called once a second, and is nil for a static page.
 	parts func(ctx context.Context, v *visit) ([]part, error)
-	// long does what takes long and returns what "content" shows; progress is told meanwhile. Instead of parts.
+	// long replaces parts for a slow operation. It reports progress and returns the data for "content".
 	long func(ctx context.Context, v *visit, report func(api.Progress)) (any, error)
-	// samples returns what the charts of the page have to add since the last call; nil for none.
+	// samples returns the new chart data since the last call. It is nil for a page without charts.
 	samples func(v *visit) any
 
 	tmpl *template.Template
@@ -44,7 +44,7 @@ type rendered struct {
 	HTML template.HTML `json:"html"`
 }
 
-// visit is one reader of one page. It belongs to one goroutine.
+// visit is one viewer's request for one page. It is not safe for concurrent use.
 type visit struct {
 	site   *Site
 	http   *http.Request
@@ -53,31 +53,31 @@ type visit struct {
 	status api.Status
 	title  string
 	model  any
-	memory map[string]remembered
+	memory map[string]cachedResult
 	cursor time.Time // up to which samples were sent
 }
 
-// remembered is the answer of a call that is dearer than a status.
-type remembered struct {
+// cachedResult is the cached result of a call that costs more than a status.
+type cachedResult struct {
 	at    time.Time
 	value any
 	err   error
 }
 
-// remember calls read at most once in every, for this reader.
-func remember[T any](v *visit, key string, every time.Duration, read func() (T, error)) (T, error) {
+// cachedCall caches the result of read for this visit, and refreshes it after the interval every.
+func cachedCall[T any](v *visit, key string, every time.Duration, read func() (T, error)) (T, error) {
 	m, ok := v.memory[key]
 	if !ok || time.Since(m.at) >= every {
 		value, err := read()
-		m = remembered{time.Now(), value, err}
+		m = cachedResult{time.Now(), value, err}
 		v.memory[key] = m
 	}
 	value, _ := m.value.(T)
 	return value, m.err
 }
 
-// shown is what the layout and the frame of a page are rendered from.
-type shown struct {
+// layoutData is the template data for the layout and the page's frame.
+type layoutData struct {
 	Status api.Status
 	Viewer Viewer
 	Title  string
@@ -86,8 +86,8 @@ type shown struct {
 	Parts  []rendered
 }
 
-// Part returns a part by its id, for a frame that puts its parts in places of their own.
-func (s shown) Part(id string) template.HTML {
+// Part returns a part by its ID, for a frame that positions its parts individually.
+func (s layoutData) Part(id string) template.HTML {
 	for _, p := range s.Parts {
 		if p.ID == id {
 			return p.HTML
@@ -96,10 +96,10 @@ func (s shown) Part(id string) template.HTML {
 	return ""
 }
 
-// serve answers one page: HTML, or its changes as a stream.
+// serve serves a page as HTML, or its changes as a stream.
 func (s *Site) serve(p *page) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		v := &visit{site: s, http: r, page: p, viewer: s.opt.Viewer(r), status: s.opt.Source.Status(), memory: map[string]remembered{}}
+		v := &visit{site: s, http: r, page: p, viewer: s.opt.Viewer(r), status: s.opt.Source.Status(), memory: map[string]cachedResult{}}
 		err := v.begin(r.Context())
 		streams := strings.Contains(r.Header.Get("Accept"), "text/event-stream")
 		switch {
@@ -112,19 +112,19 @@ func (s *Site) serve(p *page) http.Handler {
 		case err == nil && p.long != nil:
 			v.model, err = p.long(r.Context(), v, func(api.Progress) {})
 		}
-		var sh shown
+		var sh layoutData
 		if err == nil {
 			sh, err = v.show(r.Context())
 		}
 		if err != nil {
-			s.explain(w, v, err)
+			s.serveError(w, v, err)
 			return
 		}
 		s.write(w, r, p.tmpl, sh, http.StatusOK, p.fragment)
 	})
 }
 
-// begin checks who looks, and opens the page.
+// begin checks the viewer's role and opens the page.
 func (v *visit) begin(ctx context.Context) error {
 	if v.viewer.Role < v.page.role {
 		return api.Advise(fmt.Errorf("%w: this needs the role %s, and yours is %s", api.ErrForbidden, v.page.role, v.viewer.Role),
@@ -136,9 +136,9 @@ func (v *visit) begin(ctx context.Context) error {
 	return v.page.open(ctx, v)
 }
 
-// show renders the parts and what stands around them.
-func (v *visit) show(ctx context.Context) (shown, error) {
-	sh := shown{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model}
+// show renders the parts and the frame around them.
+func (v *visit) show(ctx context.Context) (layoutData, error) {
+	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model}
 	if v.page.parts == nil {
 		return sh, nil
 	}
@@ -165,7 +165,7 @@ func (v *visit) render(ctx context.Context) ([]rendered, error) {
 }
 
 // write sends a page, or a fragment.
-func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Template, sh shown, status int, fragment bool) {
+func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Template, sh layoutData, status int, fragment bool) {
 	name := "layout"
 	if fragment {
 		name = "content"
@@ -181,22 +181,22 @@ func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Templat
 	h.Set("Cache-Control", "no-store")
 	z := compress(w, r)
 	z.WriteHeader(status)
-	_, _ = z.Write([]byte(html)) // the reader may be gone
+	_, _ = z.Write([]byte(html)) // the client may have disconnected
 	_ = z.Close()
 }
 
-// Missing answers a browser that asks for a page that there is not.
+// Missing serves the page for an unknown path.
 func (s *Site) Missing(w http.ResponseWriter, r *http.Request) {
 	v := &visit{site: s, http: r, page: new(page), viewer: s.opt.Viewer(r), status: s.opt.Source.Status()}
-	s.explain(w, v, fmt.Errorf("%w: there is no page %s", api.ErrNotFound, r.URL.Path))
+	s.serveError(w, v, fmt.Errorf("%w: there is no page %s", api.ErrNotFound, r.URL.Path))
 }
 
-// explain answers with what went wrong and what to do about it.
-func (s *Site) explain(w http.ResponseWriter, v *visit, err error) {
+// serveError serves an error page with advice.
+func (s *Site) serveError(w http.ResponseWriter, v *visit, err error) {
 	p := api.ProblemOf(err)
 	if p.Status >= http.StatusInternalServerError && !errors.Is(err, api.ErrUnsupported) && !errors.Is(err, api.ErrUnavailable) {
 		s.opt.Fail(v.http, err)
 	}
-	sh := shown{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p}
+	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p}
 	s.write(w, v.http, s.problem, sh, p.Status, v.page.fragment)
 }

@@ -13,7 +13,7 @@ import (
 
 const (
 	filesShown = 1000
-	pointEvery = 3 * time.Second // between two questions to the cluster for one reader
+	pointEvery = 3 * time.Second // interval between cluster queries for one viewer
 )
 
 func (s *Site) pointPage() *page {
@@ -23,11 +23,11 @@ func (s *Site) pointPage() *page {
 // pointView is one point.
 type pointView struct {
 	api.Snapshot
-	Key    string // by which calls find it: its name, or its end
-	Ref    string // by which they find its group
-	Scope  string // stands before the name of a volume in commands, where that alone may mean another group
+	Key    string // identifies the point in API calls: its name or its end
+	Ref    string // identifies the group in API calls
+	Scope  string // prefix for volume names in commands, where the name alone is ambiguous
 	Rows   []pointVolume
-	Moment []api.Snapshot // with those of other groups; empty when it was made alone
+	Moment []api.Snapshot // the points of the same moment in all groups; empty for a single snapshot
 	Clones []api.Clone
 }
 
@@ -51,7 +51,7 @@ func openPoint(ctx context.Context, v *visit) error {
 // pointOf finds the point that the page is about, and the clones of it.
 func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	view, src := pointView{Key: v.http.PathValue("point")}, v.site.opt.Source
-	p, err := remember(v, "point", pointEvery, func() (api.Snapshot, error) { return src.Snapshot(ctx, v.http.PathValue("group"), view.Key) })
+	p, err := cachedCall(v, "point", pointEvery, func() (api.Snapshot, error) { return src.Snapshot(ctx, v.http.PathValue("group"), view.Key) })
 	if err != nil {
 		return view, err
 	}
@@ -64,7 +64,7 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	for _, x := range p.Volumes {
 		view.Rows = append(view.Rows, pointVolume{x, barOf(x.Chunks)})
 	}
-	clones, err := remember(v, "clones", pointEvery, func() ([]api.Clone, error) { return src.Clones(ctx) })
+	clones, err := cachedCall(v, "clones", pointEvery, func() ([]api.Clone, error) { return src.Clones(ctx) })
 	if err != nil && !errors.Is(err, api.ErrUnsupported) {
 		return view, err
 	}
@@ -76,7 +76,7 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	return view, nil
 }
 
-// pointParts lists what may change of a point: why it is kept, whether it was checked, its clones, and that it is gone.
+// pointParts returns the live parts of a point: why it is kept, whether it was verified, its clones, and whether it was deleted.
 func pointParts(ctx context.Context, v *visit) ([]part, error) {
 	view, err := pointOf(ctx, v)
 	out := pointProblem{Key: view.Key}
@@ -88,11 +88,11 @@ func pointParts(ctx context.Context, v *visit) ([]part, error) {
 	default:
 		v.model = view
 	}
-	last, _ := v.model.(pointView) // while the cluster does not answer, what it said before
+	last, _ := v.model.(pointView) // keep the last state while the cluster is unreachable
 	return []part{{"trouble", "pointtrouble", out}, {"about", "pointabout", last}, {"open", "pointclones", last}}, nil
 }
 
-// pointProblem is why a point can not be shown as it is now.
+// pointProblem says why the current state of a point cannot be shown.
 type pointProblem struct {
 	Key     string
 	Gone    bool
@@ -108,12 +108,12 @@ func (s *Site) filesPage() *page {
 type filesView struct {
 	api.PointFiles
 	Group string
-	Way   []step // from the root to the directory
-	File  string // address of the content of a file; its path is to be added
+	Way   []breadcrumb // from the root to the directory
+	File  string       // URL prefix for downloads, to which the file's path is appended
 }
 
-// step is a directory on the way.
-type step struct{ Name, Path string }
+// breadcrumb is one directory in the breadcrumb trail.
+type breadcrumb struct{ Name, Path string }
 
 func openFiles(ctx context.Context, v *visit) error {
 	group, point, q := v.http.PathValue("group"), v.http.PathValue("point"), v.http.URL.Query()
@@ -122,26 +122,26 @@ func openFiles(ctx context.Context, v *visit) error {
 		return err
 	}
 	v.title = "Files of " + f.Volume + " at " + point
-	v.model = filesView{PointFiles: f, Group: group, Way: wayTo(f.Path),
+	v.model = filesView{PointFiles: f, Group: group, Way: breadcrumbs(f.Path),
 		File: "/api/v1/groups/" + url.PathEscape(group) + "/snapshots/" + url.PathEscape(point) + "/file?volume=" + url.QueryEscape(f.Volume) + "&path="}
 	return nil
 }
 
-// wayTo splits a path into the directories on the way; one of several file systems is the first of them.
-func wayTo(path string) []step {
+// breadcrumbs splits a path into breadcrumbs. On a volume with several file systems, the first one is the file system.
+func breadcrumbs(path string) []breadcrumb {
 	label, rest, labelled := strings.Cut(path, ":/")
-	way := []step{{"/", "/"}}
+	way := []breadcrumb{{"/", "/"}}
 	if !labelled {
 		label, rest = "", strings.TrimPrefix(path, "/")
 	} else {
 		label += ":"
-		way = append(way, step{label + "/", label + "/"})
+		way = append(way, breadcrumb{label + "/", label + "/"})
 	}
 	at := label
 	for _, name := range strings.Split(rest, "/") {
 		if name != "" {
 			at += "/" + name
-			way = append(way, step{name, at})
+			way = append(way, breadcrumb{name, at})
 		}
 	}
 	return way

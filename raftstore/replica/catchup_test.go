@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
 	"github.com/weirstor/weir/target"
 )
 
@@ -100,7 +101,7 @@ func TestDeletedPointsArePassed(t *testing.T) {
 	for _, p := range kept {
 		b.check(p)
 	}
-	if l := b.Lack(src.group); l.Behind != 0 || len(l.Gaps)+len(l.Needs) != 0 {
+	if l := b.MissingPoints(src.group); l.Behind != 0 || len(l.Gaps)+len(l.Needs) != 0 {
 		t.Errorf("it has all, and lacks %+v", l)
 	}
 }
@@ -114,7 +115,7 @@ func TestLostPointsAreAGap(t *testing.T) {
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{a} })
 	hasGaps := func(when string, want ...Gap) {
 		t.Helper()
-		if got := b.Lack(src.group).Gaps; !slices.Equal(got, want) {
+		if got := b.MissingPoints(src.group).Gaps; !slices.Equal(got, want) {
 			t.Errorf("%s: gaps %v, want %v", when, got, want)
 		}
 	}
@@ -148,15 +149,15 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 		}}
 	})
 	b.Reconcile(src.group, entriesOf(all))
-	_ = b.failing(src, errSilent)
-	g, err := b.groups.get(src.group)
+	failure := b.failing(src, errSilent)
+	g, err := b.groups.Get(src.group)
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.mu.Lock()
-	g.wait = retryMax // as after a minute
-	g.mu.Unlock()
-	if l := b.Lack(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
+	for range 20 { // enough failures to reach the longest wait, as after a minute
+		g.MarkFailed(all[0].entry, failure)
+	}
+	if l := b.MissingPoints(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
 		t.Errorf("a node that keeps failing tells %+v", l)
 	}
 	answers.Store(true)
@@ -212,8 +213,8 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 	kept := []*sourcePoint{all[1], all[3], all[4]}
 	from := &hookedPeer{peer: peer{having(t, src, kept...)}}
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = from })
-	seen := make(chan Lack, 1<<10)
-	from.before = func() { seen <- b.Lack(src.group) }
+	seen := make(chan MissingPoints, 1<<10)
+	from.before = func() { seen <- b.MissingPoints(src.group) }
 	b.keep(src, kept...)
 	close(seen)
 	var got [][]uint64
@@ -284,14 +285,14 @@ func TestCopyCostsWhatChanged(t *testing.T) {
 func TestScatteredBlocksAreReadSideBySide(t *testing.T) {
 	src := newSource(t, 8)
 	v := src.addVolume(1 << 20)
-	for i := range int64(copyCalls) {
+	for i := range int64(ingest.CopyCalls) {
 		v.write(2*i*leaf.BlockSize, src.random(leaf.BlockSize))
 	}
 	p := src.seal()
 	var reads atomic.Int64
 	all := make(chan struct{})
 	from := &hookedPeer{peer{having(t, src, p)}, func() {
-		if reads.Add(1) == copyCalls {
+		if reads.Add(1) == ingest.CopyCalls {
 			close(all)
 		}
 		select {

@@ -6,35 +6,38 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// StoredBytes returns how many bytes of store packs, compressed as they are stored, the points of a group take here; of objects in the
-// bucket too, which other replicas count as well. ok is false while that is being found out, once after Open and for each group
-// that is asked for. It never blocks.
+// StoredBytes returns the compressed size of a group's points on this node. The size includes objects in the bucket, which the
+// other replicas count as well. The first call for a group after Open starts a count in the background, and ok is false until it
+// ends. StoredBytes never blocks.
 //
-// What is live counts, not what waits to be compacted; see index.Size for how exact that is.
+// Only live blocks count, not those that wait for compaction. See index.Size for the accuracy.
 func (s *Set) StoredBytes(id ident.GroupID) (bytes int64, ok bool) {
-	if h, ok := s.stores.index.Sizes.Of(id); ok {
+	if h, ok := s.store.Index.Sizes.Of(id); ok {
 		return h.Bytes, true
 	}
 	s.counter.ask(id)
 	return 0, false
 }
 
-// counter counts what groups store, one after the other. The Set owns it and its goroutine. It only reads, and guards which
-// groups were asked for.
+// counter measures the stored size of groups in the background, one group at a time. It only reads the store.
 type counter struct {
-	s      *stores
-	groups *groups
-	bucket *bucketView   // nil: there is no bucket
-	wake   chan struct{} // buffers one
+	s      *store.Store
+	groups *group.Table
+	bucket *cloud.Objects // nil if there is no bucket
+	wake   chan struct{}  // has a buffer of one
 
 	mu    sync.Mutex
 	asked map[ident.GroupID]bool
 }
 
-func newCounter(s *stores, groups *groups, inBucket *bucketView) *counter {
+func newCounter(s *store.Store, groups *group.Table, inBucket *cloud.Objects) *counter {
 	return &counter{s: s, groups: groups, bucket: inBucket, wake: make(chan struct{}, 1), asked: map[ident.GroupID]bool{}}
 }
 
@@ -48,7 +51,7 @@ func (c *counter) ask(id ident.GroupID) {
 	}
 }
 
-// take returns the groups that were asked for, and forgets them.
+// take returns and clears the set of groups that wait to be counted.
 func (c *counter) take() map[ident.GroupID]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,43 +60,41 @@ func (c *counter) take() map[ident.GroupID]bool {
 	return asked
 }
 
-// run works until the set is closed.
+// run counts groups until the Set is closed.
 func (c *counter) run() {
-	c.s.opt.lowerPriority()
+	c.s.LowerPriority()
 	for {
 		select {
-		case <-c.s.ctx.Done():
+		case <-c.s.Ctx.Done():
 			return
 		case <-c.wake:
 		}
 		for id := range c.take() {
-			if _, known := c.s.index.Sizes.Of(id); known || c.s.ctx.Err() != nil {
+			if _, known := c.s.Index.Sizes.Of(id); known || c.s.Ctx.Err() != nil {
 				continue
 			}
-			if err := c.count(id); err != nil && c.s.ctx.Err() == nil && !errors.Is(err, ErrClosed) {
-				c.s.opt.Logger.Error("replica: count what a group stores", "group", id, "err", err)
+			if err := c.count(id); err != nil && c.s.Ctx.Err() == nil && !errors.Is(err, ErrClosed) {
+				c.s.Opt.Logger.Error("replica: count what a group stores", "group", id, "err", err)
 			}
 		}
 	}
 }
 
 func (c *counter) count(id ident.GroupID) error {
-	g, err := c.groups.get(id)
+	g, err := c.groups.Get(id)
 	if err != nil {
 		return err
 	}
-	g.work.Lock()
-	count, err := c.s.index.BeginCount(id)
-	g.work.Unlock()
+	var count *index.Count
+	g.Exclusive(func() { count, err = c.s.Index.BeginCount(id) })
 	if err != nil {
 		return err
 	}
-	return count.Run(c.s.ctx, c.blockBytes())
+	return count.Run(c.s.Ctx, c.blockBytes())
 }
 
-// blockBytes returns what a block takes, on the mean, of a pack: of its size, what all blocks that were written to it have in equal
-// parts. Of a pack that is written to meanwhile the blocks are counted before the size is looked up, so that what comes in between
-// makes a share too large, and at most a whole block, rather than too small.
+// blockBytes returns a function that gives the mean size of a block in a pack. The function reads the block count before the
+// size, so a concurrent append can only make the result too large. The result is at most a whole block.
 func (c *counter) blockBytes() func(pack uint32) float64 {
 	known := map[uint32]float64{}
 	return func(pack uint32) float64 {
@@ -101,14 +102,14 @@ func (c *counter) blockBytes() func(pack uint32) float64 {
 		if ok {
 			return each
 		}
-		total := c.s.index.Packs.Usage(pack).Total
-		size := c.s.store.Size(pack)
+		total := c.s.Index.Packs.Usage(pack).Total
+		size := c.s.PackStore.Size(pack)
 		if storepack.IsShared(pack) && c.bucket != nil {
-			if o, err := c.bucket.find(pack); err == nil {
+			if o, err := c.bucket.Find(pack); err == nil {
 				size = int64(o.Size)
 			}
 		}
-		each = leaf.BlockSize // of a pack that is gone since
+		each = leaf.BlockSize // used if the pack has been deleted
 		if size > 0 && total > 0 {
 			each = min(each, float64(size)/float64(total))
 		}

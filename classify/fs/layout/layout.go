@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -10,36 +11,39 @@ import (
 	"github.com/weirstor/weir/classify/fs/xfs"
 )
 
-// Bounds of layers, which may be made to hold themselves: how deep they may lie in each other (array, partition, logical
-// volume, partition), how many are looked at, and of how many pieces one is. What lies beyond is not known.
+// These limits stop the search in layers that are crafted to contain themselves. They bound the nesting depth (array,
+// partition, logical volume, partition), the number of layers examined, and the segments of one layer. Anything beyond
+// them is ignored.
 const (
 	maxDepth    = 4
 	maxLayers   = 1024
 	maxSegments = 1 << 16
 )
 
-// Layout is what was found on a volume.
+// Layout lists the file systems and other content found on a volume.
 type Layout struct {
-	Systems []Found
-	Unread  []Unread // only with replay, which is for people: classifying writes has no use for them
-	names   []string
-	add     func(off, n int64, kind fs.Region)
-	replay  bool
-	layers  int   // looked at so far
-	text    int64 // bytes of LVM's metadata that were read
+	Systems    []Found
+	Unread     []Unread // filled by Survey, and by Find with replay
+	names      []string
+	add        func(off, n int64, kind fs.Region)
+	replay     bool
+	listUnread bool
+	layers     int   // number of layers examined so far
+	text       int64 // bytes of LVM metadata read so far
 }
 
-// Found is a file system and where it lies.
+// Found is a file system together with its location on the volume.
 type Found struct {
 	fs.FileSystem
-	Label    string    // "" on the whole volume, else the way to it: "partition 2", "partition 3: lvm vg0/root"
-	Replayed fs.Replay // what its journal brought
-	View     fs.View   // the file system as a mount would show it, by its own offsets
+	Label    string    // location, such as "partition 2" or "partition 3: lvm vg0/root"; "" for the whole volume
+	Replayed fs.Replay // result of the journal replay
+	View     fs.View   // content as a mount would see it, addressed by file system offsets
 	on       *layer
 	beside   bool // its volume group has logical volumes that are not linear
 }
 
-// OnVolume calls f for the pieces of n bytes at off of the file system: the offset there and that on the volume.
+// OnVolume maps the n bytes at offset off of the file system to the volume. It calls f with the file system offset,
+// volume offset and length of each piece.
 func (s Found) OnVolume(off, n int64, f func(in, out, n int64)) {
 	s.on.each(off, n, func(in, out, n int64) bool {
 		f(in, out, n)
@@ -47,31 +51,42 @@ func (s Found) OnVolume(off, n int64, f func(in, out, n int64)) {
 	})
 }
 
-// Regions reports, in offsets of the volume, where structures of the file system lie.
+// Regions is like fs.FileSystem.Regions, but reports volume offsets.
 func (s Found) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
 	return s.FileSystem.Regions(fuel, func(off, n int64, kind fs.Region) {
 		s.OnVolume(off, n, func(_, out, n int64) { add(out, n, kind) })
 	})
 }
 
-// Find looks at a volume of size bytes. add, which may be nil, learns where partition tables and the metadata of volume
-// managers lie. With replay, file systems are opened as a mount would show them, where that is known (ext4, XFS). Structures
-// that make no sense only lower what is found; an error is that of a read of r.
+// Find locates the file systems on a volume of size bytes. add, which may be nil, is called for partition tables and the metadata of volume
+// managers. Invalid structures only reduce what is found; an error always comes from reading r.
+//
+// With replay, the result is fit for reading files: the journals of ext4 and XFS are applied, and only file systems with a confirmed layout
+// are opened. Without it, the result is a cheap guess for classifying writes.
 func Find(r fs.View, size int64, replay bool, add func(off, n int64, kind fs.Region)) (*Layout, error) {
-	if add == nil {
-		add = func(int64, int64, fs.Region) {}
+	return (&Layout{add: add, replay: replay, listUnread: replay}).find(r, size)
+}
+
+// Survey is Find without replay, but it lists in Unread everything that is recognized and cannot be opened. Systems also has the file
+// systems whose layout is not confirmed, and their Unused method gives the reason.
+func Survey(r fs.View, size int64) (*Layout, error) {
+	return (&Layout{listUnread: true}).find(r, size)
+}
+
+func (l *Layout) find(r fs.View, size int64) (*Layout, error) {
+	if l.add == nil {
+		l.add = func(int64, int64, fs.Region) {}
 	}
-	l := &Layout{add: add, replay: replay}
 	if err := l.look(whole(r, 0, size), "", 0); err != nil {
 		return nil, err
 	}
 	return l, nil
 }
 
-// Name says for people what was found: "ext4", "gpt: ext4, xfs", "" for nothing.
+// Name summarizes the layout for the user, such as "ext4" or "gpt: ext4, xfs". It returns "" if nothing was found.
 func (l *Layout) Name() string { return strings.Join(l.names, ", ") }
 
-// look searches one device: a file system, else an array member, a physical volume or a partition table.
+// look searches one device for a file system, an array member, a physical volume or a partition table, in that order.
 func (l *Layout) look(on *layer, label string, depth int) error {
 	if depth >= maxDepth || l.layers == maxLayers {
 		return nil
@@ -89,19 +104,27 @@ func (l *Layout) look(on *layer, label string, depth int) error {
 	return l.unread(on, label)
 }
 
-// system opens the file system that fills a device.
+// system opens the file system at the start of a device, and reports whether there is one.
 func (l *Layout) system(on *layer, label string) (bool, error) {
 	size := on.size()
 	for _, open := range []func(fs.View, int64) (fs.FileSystem, fs.View, fs.Replay, error){l.openExt4, l.openXFS, openNTFS} {
 		f, view, replayed, err := open(on, size)
-		if err != nil {
-			return false, fmt.Errorf("file system of %s: %w", or(label, "the whole volume"), err)
+		if f == nil && err == nil {
+			continue
 		}
-		if f != nil {
-			l.Systems = append(l.Systems, Found{FileSystem: f, Label: label, Replayed: replayed, View: view, on: on})
-			l.names = append(l.names, f.Kind())
-			return true, nil
+		s, why := Found{FileSystem: f, Label: label, Replayed: replayed, View: view, on: on}, ""
+		if err == nil && l.replay {
+			why, err = s.unconfirmed()
 		}
+		switch {
+		case err != nil:
+			return false, wrap(err, "file system", label)
+		case why != "":
+			l.addUnread(Unread{f.Kind(), label, why})
+		default:
+			l.Systems, l.names = append(l.Systems, s), append(l.names, f.Kind())
+		}
+		return true, nil
 	}
 	return false, nil
 }
@@ -141,7 +164,7 @@ func openNTFS(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Replay, error) 
 	return orNil(f), r, fs.Replay{}, err
 }
 
-// orNil keeps a nil pointer from becoming an interface that is not nil.
+// orNil converts f to the interface type, so that a nil pointer becomes a nil interface.
 func orNil[T any, P interface {
 	*T
 	fs.FileSystem
@@ -152,7 +175,7 @@ func orNil[T any, P interface {
 	return f
 }
 
-// partitions looks into each partition of a table.
+// partitions searches each partition of the device, and reports whether there is a partition table.
 func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	table, parts, err := readPartitions(on, on.size(), func(off, n int64, kind fs.Region) { l.report(on, off, n, kind) })
 	if err != nil || table == "" {
@@ -160,15 +183,20 @@ func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	}
 	before := len(l.names)
 	for _, p := range parts {
-		if err := l.look(on.within([]segment{{0, p.len, p.off}}), join(label, fmt.Sprintf("partition %d", p.number)), depth+1); err != nil {
+		in, name, known := on.within([]segment{{0, p.len, p.off}}), join(label, fmt.Sprintf("partition %d", p.number)), len(l.names)
+		in.doubt = cmp.Or(in.doubt, p.doubt(parts))
+		if err := l.look(in, name, depth+1); err != nil {
 			return true, err
+		}
+		if known == len(l.names) && containerTypes[p.kind] != "" {
+			l.addUnread(Unread{"container", name, in.doubt})
 		}
 	}
 	l.prefix(table, before)
 	return true, nil
 }
 
-// prefix names the container of all that was found since before.
+// prefix puts the container's name in front of the names from index before onward, or appends it if there are none.
 func (l *Layout) prefix(container string, before int) {
 	if before == len(l.names) {
 		l.names = append(l.names, container)
@@ -177,7 +205,7 @@ func (l *Layout) prefix(container string, before int) {
 	l.names[before] = container + ": " + l.names[before]
 }
 
-// report notes a structure that lies on a layer.
+// report passes a metadata range of a layer to l.add, in volume offsets.
 func (l *Layout) report(on *layer, off, n int64, kind fs.Region) {
 	if off < 0 || n <= 0 {
 		return

@@ -13,7 +13,7 @@ type bmap struct {
 	fuel *fs.Fuel
 }
 
-// records notes n extents. An unwritten extent is no content.
+// records adds n extent records to the inode's runs. It skips unwritten extents, which read as zeroes.
 func (w *bmap) records(b []byte, n int) {
 	for i := range min(n, len(b)/16) {
 		hi, lo := be64(b, 16*i), be64(b, 16*i+8)
@@ -61,9 +61,11 @@ func (w *bmap) header() int {
 	return 24
 }
 
+// node walks one block of the tree. An invalid block marks the inode as partial, because its extents must not read as a hole.
 func (w *bmap) node(block uint64, level int) error {
 	span := w.f.fsSpan(block, 1)
 	if span.Len == 0 || level < 0 || level >= maxDepth {
+		w.ino.Partial = true
 		return nil
 	}
 	if !w.fuel.Use(1) {

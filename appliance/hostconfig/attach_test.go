@@ -1,0 +1,34 @@
+package hostconfig
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// The disk for libvirt has its place in a domain, by libvirt's own schema, and asks for reconnection.
+func TestDiskForLibvirtIsValid(t *testing.T) {
+	testenv.Need(t, "virt-xml-validate")
+	testenv.Need(t, "xmllint")
+	for _, uri := range []string{"nbd://10.0.0.5:10809/v", "nbds://gw.example:1/v", "nbd+unix:///v?socket=/run/a%20b%26c"} {
+		w := attachment{export: "v@p", isPoint: true, blockSize: 4096}
+		disk := strings.Join(w.libvirt(uri, strings.HasPrefix(uri, "nbds")).Lines, "\n")
+		o := Machine{Name: "web", MemoryBytes: 1 << 30, CPUs: 1}
+		text, err := o.domain(nil)
+		if err != nil || !strings.Contains(disk, `<reconnect delay="300">`) {
+			t.Fatalf("%v: %s", err, disk)
+		}
+		disk = strings.Replace(disk, `<reconnect delay="300"></reconnect>`, "", 1) // earlier schemas lack it for NBD, earlier libvirts ignore it
+		file := filepath.Join(t.TempDir(), "domain.xml")
+		if err := os.WriteFile(file, []byte(strings.Replace(text, "<devices>", "<devices>"+disk, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := exec.Command("virt-xml-validate", file, "domain").CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s\n%s", uri, err, out, disk)
+		}
+	}
+}

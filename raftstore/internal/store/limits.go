@@ -1,0 +1,201 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/bucket"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// backlogPacks refuses wire packs while too much content is waiting for upload to the bucket. The gateways then keep their
+// data.
+type backlogPacks struct {
+	packStore
+	store *Store
+}
+
+// Put implements packStore.
+func (s backlogPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
+	if err := s.store.CheckBacklog(); err != nil {
+		return err
+	}
+	return s.packStore.Put(group, id, b)
+}
+
+// CheckBacklog returns packs.ErrFull while too much content is waiting for upload to the bucket.
+func (s *Store) CheckBacklog() error {
+	if s.bucket == nil {
+		return nil
+	}
+	_, wire := s.Packs.Usage()
+	stored, limit := s.Copies.LocalBytes(), s.bucket.Config().LocalMax
+	if stored+wire <= limit || stored <= limit && !s.ingestBlocked() {
+		return nil
+	}
+	stored += wire
+	err := s.BucketErr()
+	if err == nil {
+		err = errors.New("the bucket takes them slowly")
+	}
+	return fmt.Errorf("%w: %d bytes of packs wait for the bucket, at most %d may: %w", packs.ErrFull, stored, limit, err)
+}
+
+// ingestBlocked reports whether a point cannot be ingested because the bucket is unreachable. Only then do wire packs count
+// as backlog. Otherwise they are waiting for their commit: the packs of merged epochs can exceed LocalMax, and cannot be
+// released before it.
+func (s *Store) ingestBlocked() bool {
+	return slices.ContainsFunc(s.Followed(), func(g ident.GroupID) bool { return errors.Is(s.Copies.Err(g), storepack.ErrUnreachable) })
+}
+
+// BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is configured.
+func (s *Store) BucketErr() error {
+	if s.bucket == nil {
+		return nil
+	}
+	if err := s.Copies.BucketErr(); err != nil {
+		return err
+	}
+	return s.bucket.Stats().Err
+}
+
+// BucketUse describes a node's use of its bucket.
+type BucketUse struct {
+	bucket.Stats
+	Address string
+	Objects int   // number of the cluster's objects in the bucket
+	Bytes   int64 // their size
+	Waiting int64 // bytes of content on this node that are not uploaded yet
+	Untold  int   // groups that this node uploads and whose newest point is not in the manifest yet
+
+	BucketErr error // the error that keeps the node from using the bucket, if any
+}
+
+// BucketUse returns this node's use of the bucket, or nil if none is configured. It sends no request.
+func (s *Store) BucketUse() *BucketUse {
+	if s.bucket == nil {
+		return nil
+	}
+	u := &BucketUse{Stats: s.bucket.Stats(), Address: s.bucket.Config().Address, BucketErr: s.BucketErr()}
+	u.Waiting, u.Untold = s.Copies.LocalBytes(), s.Copies.PendingManifests()
+	s.raft.Read(func(st *meta.State) {
+		for _, o := range st.Objects.All() {
+			u.Objects++
+			u.Bytes += int64(o.Size)
+		}
+	})
+	return u
+}
+
+// ProbeBucket writes, reads and deletes a test object. It returns nil if no bucket is configured.
+func (s *Store) ProbeBucket(ctx context.Context) error {
+	if s.bucket == nil {
+		return nil
+	}
+	return s.bucket.Probe(ctx)
+}
+
+// HasBucket reports whether a bucket is configured.
+func (s *Store) HasBucket() bool { return s.bucket != nil }
+
+// quotaPacks refuses wire packs of a group that has reached its quota on this node. Each replica decides by its own usage,
+// so a group stops when a quorum of its replicas is at the quota. Packs that are already stored but not yet ingested can
+// exceed the quota.
+type quotaPacks struct {
+	packStore
+	store *Store
+}
+
+// Put implements packStore. A pack that is already stored is not refused.
+func (s quotaPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
+	if err := s.store.checkQuota(group); err != nil && !s.Has(id) {
+		return err
+	}
+	return s.packStore.Put(group, id, b)
+}
+
+// StoredBytes returns how many bytes of store packs a group's points take on this node, or 0 while that is unknown.
+func (s *Store) StoredBytes(group ident.GroupID) uint64 {
+	if bytes, known := s.Copies.StoredBytes(group); known {
+		return uint64(max(bytes, 0))
+	}
+	return 0
+}
+
+func (s *Store) hasQuota(group ident.GroupID) bool {
+	return consensus.View(s.raft, func(st *meta.State) bool { return st.QuotaOf(group) > 0 })
+}
+
+// checkQuota returns rpc.ErrQuota if the group has reached its quota on this node.
+func (s *Store) checkQuota(group ident.GroupID) error {
+	quota, name := consensus.Try(s.raft, func(st *meta.State) (uint64, string) {
+		quota := st.QuotaOf(group)
+		if quota == 0 {
+			return 0, ""
+		}
+		g, err := st.Group(group)
+		if err != nil {
+			return 0, ""
+		}
+		return quota, g.GatewayName + "/" + g.Name
+	})
+	if quota == 0 {
+		return nil
+	}
+	stored := s.StoredBytes(group)
+	if stored < quota {
+		return nil
+	}
+	return fmt.Errorf("%w: points of group %s hold %d bytes on node %s, %d are allowed; raise the quota, delete snapshots or shorten retention",
+		rpc.ErrQuota, name, stored, s.raft.Name(), quota)
+}
+
+// DiskSpace returns the size and the free space of the file system of dir, in bytes. Both are 0 if they are unknown.
+func DiskSpace(dir string) (size, free uint64) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return 0, 0
+	}
+	return st.Blocks * uint64(st.Bsize), st.Bavail * uint64(st.Bsize)
+}
+
+// Limits of the reserve of free space and of the segments of the Raft log. The log keeps back another 9/8 of a segment.
+const (
+	reserveDivisor  = 8 // the reserve is at most the size of the file system divided by this
+	segmentDivisor  = 8 // a segment is the reserve divided by this
+	segmentBytesMin = 1 << 20
+	segmentBytesMax = 16 << 20
+)
+
+// reserveOf limits the wanted reserve to a fraction of the file system, so that a small disk still has space for data. A
+// size of 0 means unknown.
+func reserveOf(want int64, size uint64) int64 {
+	if size == 0 {
+		return want
+	}
+	return min(want, int64(size/reserveDivisor))
+}
+
+// Reserve returns how many bytes a node that wants reserveBytes leaves free on the file system of dir.
+func Reserve(dir string, reserveBytes int64) int64 {
+	size, _ := DiskSpace(dir)
+	return reserveOf(reserveBytes, size)
+}
+
+// SegmentBytes returns the size of the Raft log's segments for a node with the given reserve.
+func SegmentBytes(reserve int64) int {
+	if reserve <= 0 {
+		return segmentBytesMax
+	}
+	return int(min(max(reserve/segmentDivisor, segmentBytesMin), segmentBytesMax))
+}

@@ -1,0 +1,101 @@
+package store
+
+import (
+	"errors"
+
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+)
+
+// SaveNotes copies the notes of a pack that is about to be deleted into another pack, and makes them durable. Notes are what
+// rebuilding the index needs apart from content: the records of retained points, and the records of zeroed blocks that a point
+// still reads as zero. If the pack contains only notes and most of them are needed, SaveNotes copies nothing and returns stays.
+func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
+	n := notes{s: s, b: storepack.Builder{Frees: true}}
+	if n.m, err = s.Index.NewMover(); err != nil {
+		return false, err
+	}
+	err = s.PackStore.Survey(no, n.frame, func(storepack.Ref, error) {}) // damaged frames are lost anyway
+	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
+		if errors.Is(err, storepack.ErrNotFound) {
+			return false, nil
+		}
+		return false, err
+	}
+	if s.Index.Packs.OnlyNotes(no) && int64(n.b.Len())*CompactDivisor > s.PackStore.Size(no) {
+		return true, nil
+	}
+	_, batch, err := s.PackStore.Append(&n.b)
+	if err != nil {
+		return false, err
+	}
+	defer batch.Release()
+	return false, errors.Join(batch.Sync(), s.Index.Packs.Know(batch.Pack()))
+}
+
+// notes collects the notes of a pack that are still needed.
+type notes struct {
+	s      *Store
+	m      *index.Mover
+	b      storepack.Builder
+	volume uint32 // volume, point and last slot of the frame that is being built
+	point  uint64
+	slot   uint64
+}
+
+func (n *notes) frame(_ storepack.Ref, typ uint8, payload []byte) error {
+	if typ == storepack.TypePoint {
+		return n.record(payload)
+	}
+	h, err := storepack.ParseHead(payload)
+	if err != nil {
+		return err
+	}
+	for _, c := range h.Slots {
+		if c.Zero == 0 {
+			continue
+		}
+		entries, err := n.m.Entries(h.Volume, c.Slot)
+		if err != nil {
+			return err
+		}
+		if zero := c.Zero &^ nonZeroBlocks(entries, h.Point); zero != 0 {
+			n.zero(h.Volume, h.Point, c.Slot, zero)
+		}
+	}
+	return nil
+}
+
+// zero records that blocks of a slot were zeroed. Such a frame has no content and is not encrypted.
+func (n *notes) zero(volume uint32, point, slot uint64, mask uint16) {
+	n.b.Encrypter = nil
+	if n.volume != volume || n.point != point || slot <= n.slot {
+		n.b.Start(volume, point)
+	}
+	n.volume, n.point, n.slot = volume, point, slot
+	var blocks []storepack.Block
+	for i := range uint8(index.SlotBlocks) {
+		if mask>>i&1 != 0 {
+			blocks = append(blocks, storepack.Block{Index: i})
+		}
+	}
+	n.b.Add(slot, blocks)
+}
+
+func (n *notes) record(payload []byte) error {
+	p, err := index.DecodePoint(payload)
+	if err != nil {
+		return err
+	}
+	q, err := n.s.Index.Points.Point(p.Group, p.Number)
+	if err != nil || q.Point != p.Point {
+		return IgnoreNoPoint(err)
+	}
+	n.b.Start(0, 0) // ends the current frame, which is not encrypted
+	n.volume = 0
+	if n.b.Encrypter, err = n.s.Opt.Keys.Encrypter(n.s.Ctx, p.Group); err != nil {
+		return err
+	}
+	n.b.Record(index.EncodePoint(q))
+	return nil
+}
