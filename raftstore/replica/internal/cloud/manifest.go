@@ -21,6 +21,19 @@ const (
 	manifestRetryPause = 10
 )
 
+// manifestPauseMax bounds the pause, as a multiple of the upload delay. Without a bound, one slow reply of the bucket would keep newer
+// recovery points out of the manifest for a hundred times as long.
+const manifestPauseMax = 60
+
+// pauseAfter returns the pause after an attempt that took the given time.
+func (t *ManifestWriter) pauseAfter(took time.Duration, failed bool) time.Duration {
+	pause := manifestPause * took
+	if failed {
+		pause = manifestRetryPause * took
+	}
+	return min(pause, manifestPauseMax*t.objects.uploadAfter)
+}
+
 // manifestPin owns the pin on the point whose manifest is pending. The other pins are owned by standby disks.
 var manifestPin = ident.UUID{'p', 'a', 's', 't'}
 
@@ -168,14 +181,12 @@ func (t *ManifestWriter) sameAbout(id ident.GroupID, k *manifestState) bool {
 func (t *ManifestWriter) writePicked(ctx context.Context, g *group.Group, k *manifestState, now time.Time) error {
 	began := time.Now()
 	about, err := t.write(ctx, g, k.next)
-	took := time.Since(began)
+	k.notBefore = later(k.notBefore, now.Add(t.pauseAfter(time.Since(began), err != nil)))
 	if err != nil {
-		k.notBefore = later(k.notBefore, now.Add(manifestRetryPause*took))
 		return err
 	}
 	k.number, k.upTo, k.next, k.about = k.next, k.picked, 0, sha256.Sum256(about)
 	t.objects.setManifestPoint(g.ID(), k.number)
-	k.notBefore = later(k.notBefore, now.Add(manifestPause*took))
 	g.Unpin(manifestPin)
 	g.Schedule()
 	return nil
