@@ -23,9 +23,9 @@ func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, er
 		return c.takeImport(info, spec.Import)
 	}
 	if path == "" {
-		return createBase(c.folder.fs, c.folder.path, info.Number, info.ID, info.Size)
+		return createBase(c.dir.fs, c.dir.path, info.Number, info.ID, info.Size)
 	}
-	image, err := c.folder.claimImage(info, path)
+	image, err := c.dir.claimImage(info, path)
 	if err != nil {
 		return nil, err
 	}
@@ -34,20 +34,20 @@ func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, er
 		image.Close()
 		return nil, err
 	}
-	b, err := c.folder.adopt(info, image, path)
+	b, err := c.dir.adopt(info, image, path)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.firstSyncs.add(b, m); err != nil {
 		b.close()
-		b.remove(c.folder.fs, c.folder.path)
+		b.remove(c.dir.fs, c.dir.path)
 		return nil, err
 	}
 	return b, nil
 }
 
 // claimImage opens an image that nobody else uses and checks that it can be a volume.
-func (dir *folder) claimImage(info *checkpoint.Volume, path string) (vfs.File, error) {
+func (dir *groupDir) claimImage(info *checkpoint.Volume, path string) (vfs.File, error) {
 	if rel, err := filepath.Rel(dir.path, path); err == nil && !strings.HasPrefix(rel, "..") {
 		return nil, fmt.Errorf("%w: %s lies in the folder of the group", ErrImage, path)
 	}
@@ -95,7 +95,7 @@ func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 
 // adopt makes the image the base of a volume: the group's folder gets a name for it and a leaf table that knows nothing
 // yet. The image is closed if that fails.
-func (dir *folder) adopt(info *checkpoint.Volume, image vfs.File, path string) (*base, error) {
+func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string) (*base, error) {
 	raw, leaves := baseNames(dir.path, info.ID)
 	b := &base{number: info.Number, id: info.ID, file: image, path: path}
 	err := rememberDevice(dir.fs, path, deviceName(dir.path, info.ID))
@@ -141,7 +141,7 @@ func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 
 // awaitImage seals and returns when the base has everything.
 func (c *catalog) awaitImage(b *base) error {
-	ctx, cancel := context.WithTimeout(context.Background(), c.patience)
+	ctx, cancel := context.WithTimeout(context.Background(), c.imageWait)
 	defer cancel()
 	end, err := c.sealer.seal(ctx, "")
 	if err != nil {

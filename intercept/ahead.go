@@ -19,7 +19,7 @@ func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
 		return nil, nil
 	}
 	next := o.gatherAfter(e)
-	if next == nil && e.leavesPieces() { // there is something to send though no host writes
+	if next == nil && e.firstSyncContinues() { // there is something to send though no host writes
 		if err := o.sealer.sealEmpty(ctx); err != nil {
 			return nil, err
 		}
@@ -43,7 +43,7 @@ func (o *outbox) gatherAfter(e *Epoch) *Epoch {
 			return nil
 		}
 		if l := run[0]; len(run) == 1 {
-			l.handed.Store(true)
+			l.handedOut.Store(true)
 			next := &Epoch{shadows: o.shadows, first: l.first, end: l.end, name: l.name, sealedAt: l.sealedAt, layer: l, before: e.after, after: l.after,
 				old: o.content.pinLocked(e.end, e.after), new: o.content.pinLocked(l.end, l.after)}
 			o.stacks.Unlock()
@@ -54,8 +54,8 @@ func (o *outbox) gatherAfter(e *Epoch) *Epoch {
 	}
 }
 
-// leavesPieces reports whether a first sync goes on after e.
-func (e *Epoch) leavesPieces() bool {
+// firstSyncContinues reports whether a first sync goes on after e.
+func (e *Epoch) firstSyncContinues() bool {
 	for _, p := range e.pieces {
 		if p.next.Bytes() > 0 {
 			return true

@@ -31,9 +31,9 @@ func (v *Volume) SetCached(on bool) error {
 	return nil
 }
 
-// answerable returns when n bytes of writes that end at seq may be answered: they are as durable as promised, and the host is welcome
+// awaitAck returns when n bytes of writes that end at seq may be answered: they are as durable as promised, and the host is welcome
 // to write more. hungUp may be nil.
-func (v *Volume) answerable(seq ident.Seq, n int64, fua bool, hungUp func() bool) (err error) {
+func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) (err error) {
 	g, large := v.group, n >= largeWriteBytes
 	switch {
 	case fua:
@@ -53,11 +53,11 @@ func (v *Volume) answerable(seq ident.Seq, n int64, fua bool, hungUp func() bool
 	if large {
 		wait = g.disk.Pause()
 	}
-	if g.brake.on.Load() {
-		wait = max(wait, g.brake.wait(n, &v.braked, len(g.stacks.table.Load().volumes), time.Now()))
+	if g.destageThrottle.on.Load() {
+		wait = max(wait, g.destageThrottle.wait(n, &v.throttleSchedule, len(g.stacks.table.Load().volumes), time.Now()))
 	}
 	time.Sleep(wait)
-	g.throttle.slow(n)
+	g.replicationThrottle.delay(n)
 	return v.check(0, 0) // deleted meanwhile: its image may have been given back without these writes
 }
 

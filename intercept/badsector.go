@@ -25,8 +25,8 @@ func readError(err error, what string, off int64, n int) error {
 	return fmt.Errorf("%s at %d: %w", what, off, err)
 }
 
-// givesUp reports whether a block that is partly overwritten, and can not be read, counts as damaged. It is read twice, for the redo file and
+// treatAsDamaged reports whether a block that is partly overwritten, and can not be read, counts as damaged. It is read twice, for the redo file and
 // for the base, and must fail both times: between them the group's disk has made that file durable. Of an adopted image that proves nothing.
-func (d *baseWriter) givesUp(b *base, block int64) bool {
-	return b.path == "" && (d.intending || slices.Contains(d.redo.blocks, redoBlock{number: b.number, block: block, leaf: leaf.Bad}))
+func (d *baseWriter) treatAsDamaged(b *base, block int64) bool {
+	return b.path == "" && (d.preparingRedo || slices.Contains(d.redo.blocks, redoBlock{number: b.number, block: block, leaf: leaf.Bad}))
 }

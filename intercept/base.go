@@ -27,11 +27,11 @@ type base struct {
 
 	size atomic.Int64 // of the volume, bytes; 0: not known, as for a shadow or a volume that is deleted
 
-	fileSyncs, leafSyncs syncs
+	fileSyncs, leafSyncs syncLatch
 
 	// writing is locked while blocks and their leaves change together. Who finds that the two differ looks again with it.
 	writing sync.Mutex
-	half    *half // guarded by writing; nil: every block has its leaf
+	partial *partialBlocks // guarded by writing; nil: every block has its leaf
 }
 
 const (
@@ -173,14 +173,14 @@ func (b *base) writebackLeaves() error {
 	return b.leafSyncs.do("leaf table", func() error { return vfs.Writeback(b.leafF) })
 }
 
-// syncs are the syncs of one file that several goroutines write to. After one that failed all fail: it may have lost what
+// syncLatch are the syncs of one file that several goroutines write to. After one that failed all fail: it may have lost what
 // others had written, and the next sync of the file would not tell them.
-type syncs struct {
+type syncLatch struct {
 	sync.Mutex
 	failed error
 }
 
-func (s *syncs) do(what string, fn func() error) error {
+func (s *syncLatch) do(what string, fn func() error) error {
 	s.Lock()
 	defer s.Unlock()
 	if s.failed != nil {

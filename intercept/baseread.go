@@ -28,8 +28,8 @@ var basePool = sync.Pool{New: func() any { return new(baseScratch) }}
 // baseReadMax bounds what one call reads, and so the scratch that it keeps.
 const baseReadMax = 1 << 20
 
-// past is a point at which the base is read, though it may have gone on since.
-type past struct {
+// pastPoint is a point at which the base is read, though it may have gone on since.
+type pastPoint struct {
 	shadows *shadows
 	end     ident.Seq
 	hole    atomic.Pointer[hole] // that was found last
@@ -42,7 +42,7 @@ type hole struct {
 }
 
 // read tells which of n blocks have changed since the point, and replaces them in data unless that is nil. kept is nil without a point or a shadow.
-func (at *past) read(data []byte, volume uint32, first int64, n int) (kept []bool, err error) {
+func (at *pastPoint) read(data []byte, volume uint32, first int64, n int) (kept []bool, err error) {
 	if at == nil || len(*at.shadows.chain.Load()) == 0 {
 		return nil, nil
 	}
@@ -52,13 +52,13 @@ func (at *past) read(data []byte, volume uint32, first int64, n int) (kept []boo
 
 // read fills p with the content at off and checks it. What the file does not have reads as zeroes. With at, blocks that
 // changed since that point are taken from its shadows.
-func (b *base) read(p []byte, off int64, at *past) error {
+func (b *base) read(p []byte, off int64, at *pastPoint) error {
 	for len(p) > 0 {
 		n := int(min(int64(len(p)), baseReadMax-off%baseReadMax))
 		err := b.readSome(p[:n], off, at, nil)
 		if errors.Is(err, errLeaf) { // or it was being written
 			b.writing.Lock()
-			err = b.readSome(p[:n], off, at, b.half)
+			err = b.readSome(p[:n], off, at, b.partial)
 			b.writing.Unlock()
 		}
 		if err != nil {
@@ -71,7 +71,7 @@ func (b *base) read(p []byte, off int64, at *past) error {
 
 // readSome is read of a range within baseReadMax. With h, blocks that were half written when that failed are accepted if
 // what is kept of them checks.
-func (b *base) readSome(p []byte, off int64, at *past, h *half) error {
+func (b *base) readSome(p []byte, off int64, at *pastPoint, h *partialBlocks) error {
 	sc := basePool.Get().(*baseScratch)
 	defer basePool.Put(sc)
 	first, end := off/leaf.BlockSize, (off+int64(len(p))+leaf.BlockSize-1)/leaf.BlockSize
@@ -92,7 +92,7 @@ func (b *base) readSome(p []byte, off int64, at *past, h *half) error {
 }
 
 // readWhole is readSome of whole blocks from number first on, with room for their entries.
-func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *past, h *half) error {
+func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *pastPoint, h *partialBlocks) error {
 	shadowed := func(into []byte) bool { // an error comes again below
 		kept, err := at.read(into, b.number, first, len(entries))
 		return err == nil && kept != nil && !slices.Contains(kept, false)
@@ -115,10 +115,10 @@ func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *pas
 }
 
 // check compares whole blocks, the first of which is number first, with what the leaf table has, except those in skip.
-func (b *base) check(data []byte, entries []leaf.Entry, first int64, skip []bool, h *half) error {
+func (b *base) check(data []byte, entries []leaf.Entry, first int64, skip []bool, h *partialBlocks) error {
 	for i := range entries {
 		block := data[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
-		if skip != nil && skip[i] || entries[i].Matches(leaf.Of(block)) || h.holds(first+int64(i), block, entries[i]) {
+		if skip != nil && skip[i] || entries[i].Matches(leaf.Of(block)) || h.verifies(first+int64(i), block, entries[i]) {
 			continue
 		}
 		return &target.MediumError{Off: (first + int64(i)) * leaf.BlockSize, Len: leaf.BlockSize,
@@ -133,7 +133,7 @@ const holeMin = 64 << 10
 
 // content fills p, whole blocks, with what the file has at off; expected is what their leaves say. Only where that is zeroes alone the
 // file is asked for a hole: the question waits for whoever writes to the file, and a host's read should not.
-func (b *base) content(p []byte, off int64, expected []leaf.Entry, at *past) error {
+func (b *base) content(p []byte, off int64, expected []leaf.Entry, at *pastPoint) error {
 	if len(p) >= holeMin && !slices.ContainsFunc(expected, mayHoldData) && b.inHole(off, off+int64(len(p)), at) {
 		clear(p)
 		return nil
@@ -146,7 +146,7 @@ func (b *base) content(p []byte, off int64, expected []leaf.Entry, at *past) err
 
 // inHole reports whether the file has nothing in [off, end), of which the leaves say the same. One answer serves all reads of the point at,
 // if there is one: what has been written since has other leaves.
-func (b *base) inHole(off, end int64, at *past) bool {
+func (b *base) inHole(off, end int64, at *pastPoint) bool {
 	if at != nil {
 		if h := at.hole.Load(); h != nil && h.of == b && h.off <= off && end <= h.end {
 			return true

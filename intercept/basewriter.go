@@ -17,24 +17,24 @@ import (
 // baseWriter writes layers to the bases: first what shadows need of the old content (saving.go), then the redo file (redo.go), then
 // step by step the new content (window.go). The destager owns it and is its only caller.
 type baseWriter struct {
-	folder  *folder
-	log     *wal.Log
-	bases   *bases
-	shadows *shadows
-	content *content
-	logger  *slog.Logger
-	disk    *fair.User
-	breathe func(done float64) // between steps, with the fraction of the layer that is done
-	leisure func() bool        // destaging has time to spare
+	dir      *groupDir
+	log      *wal.Log
+	bases    *bases
+	shadows  *shadows
+	content  *contentReader
+	logger   *slog.Logger
+	disk     *fair.User
+	progress func(done float64) // between steps, with the fraction of the layer that is done
+	hasSlack func() bool        // destaging has time to spare
 
-	redoFiles redoFiles
-	redo      redo // what the layer that is being destaged makes of blocks that it overwrites in part
-	halves    []*half
-	intending bool // redo is being made
+	redoFiles     redoFiles
+	redo          redo // what the layer that is being destaged makes of blocks that it overwrites in part
+	partials      []*partialBlocks
+	preparingRedo bool // redo is being made
 
 	work, done   int64 // bytes that the layer has to be saved and written for; those that it was
-	outflow      outflow
-	passing      passing
+	pacer        writebackPacer
+	evictor      cacheEvictor
 	ahead        *prefetcher // for the volume at hand
 	*stepScratch             // nil between layers
 }
@@ -52,8 +52,8 @@ var stepPool = sync.Pool{New: func() any { return new(stepScratch) }}
 // begin makes ready for l, with or without saving the old content first; end follows. awaited: l will be packaged from the base.
 func (d *baseWriter) begin(l *layer, saves, awaited bool) {
 	d.stepScratch, d.work, d.done = stepPool.Get().(*stepScratch), 1, 0
-	d.outflow.begin()
-	d.passing = passing{on: l.large >= passingLeast && !awaited}
+	d.pacer.begin()
+	d.evictor = cacheEvictor{on: l.large >= evictLayerBytesMin && !awaited}
 	for i := range l.after.volumes {
 		for e := range l.sealed(l.after.volumes[i].Number).All() {
 			d.work += workOf(e)
@@ -79,9 +79,9 @@ func workOf(e extent.Entry) int64 {
 
 // sync makes the file at hand durable, and then leaves the disk to the neighbours whom that has kept waiting.
 func (d *baseWriter) sync(b *base) error {
-	err := d.outflow.sync(b)
+	err := d.pacer.sync(b)
 	if err == nil {
-		d.passing.drop(b)
+		d.evictor.drop(b)
 	}
 	time.Sleep(d.disk.Pause())
 	return err
@@ -89,10 +89,10 @@ func (d *baseWriter) sync(b *base) error {
 
 // write takes l to the bases; durable on return.
 func (d *baseWriter) write(l *layer) error {
-	if err := d.finishTry(l); err != nil {
+	if err := d.finishAttempt(l); err != nil {
 		return err
 	}
-	if err := d.intend(l); err != nil {
+	if err := d.prepareRedo(l); err != nil {
 		return err
 	}
 	for i := range l.after.volumes {
@@ -123,15 +123,15 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	steps, from := 0, int64(0)
 	for w := range windows(sealed, info.Size) {
 		if b.path == "" && steps%destageWriteback == 0 {
-			if err := d.room(b, sealed, info.Size); err != nil {
+			if err := d.ensureSpace(b, sealed, info.Size); err != nil {
 				return err
 			}
 		}
-		d.outflow.beginStep(d.leisure())
+		d.pacer.beginStep(d.hasSlack())
 		if err := d.window(b, w, info.Size); err != nil {
 			return err
 		}
-		if steps++; d.outflow.piled() {
+		if steps++; d.pacer.syncDue() {
 			if err := d.sync(b); err != nil {
 				return err
 			}
@@ -142,7 +142,7 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 		for _, e := range w.entries {
 			d.done += workOf(e)
 		}
-		d.breathe(float64(d.done) / float64(d.work))
+		d.progress(float64(d.done) / float64(d.work))
 		if d.log.Err() != nil {
 			return d.log.Err()
 		}
@@ -153,10 +153,10 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	return latchSync(d.log, b.syncLeaves())
 }
 
-// room fails when there is no room for what m, which is being destaged, writes to b. On a full disk it first gives back what m discards,
+// ensureSpace fails when there is no room for what m, which is being destaged, writes to b. On a full disk it first gives back what m discards,
 // wherever in the volume that lies: that may be all that makes room.
-func (d *baseWriter) room(b *base, m *extent.Sealed, size int64) error {
-	err := d.folder.room()
+func (d *baseWriter) ensureSpace(b *base, m *extent.Sealed, size int64) error {
+	err := d.dir.checkSpace()
 	if err == nil {
 		return nil
 	}
@@ -171,5 +171,5 @@ func (d *baseWriter) room(b *base, m *extent.Sealed, size int64) error {
 	if !data {
 		return nil
 	}
-	return d.folder.room()
+	return d.dir.checkSpace()
 }

@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	brakeMargin  = 8                      // part of the log that is still free when hosts write as fast as it is destaged
-	brakeLeast   = 16                     // part of the rate of destaging that hosts keep, however full the log is
-	brakeMost    = 1.5                    // times that rate, when a large layer has just made room: a rush would be paid for by a crawl
-	brakeMemory  = 3 * time.Second        // of earlier destaging that counts for its rate
-	brakeWaitMin = 2 * time.Millisecond   // shorter waits add up: a timer would make them longer
-	brakeWaitMax = 400 * time.Millisecond // of one answer
+	destageThrottleMargin     = 8                      // part of the log that is still free when hosts write as fast as it is destaged
+	destageThrottleMinDivisor = 16                     // part of the rate of destaging that hosts keep, however full the log is
+	destageThrottleMaxFactor  = 1.5                    // times that rate, when a large layer has just made room: a rush would be paid for by a crawl
+	destageRateWindow         = 3 * time.Second        // of earlier destaging that counts for its rate
+	destageDelayMin           = 2 * time.Millisecond   // shorter waits add up: a timer would make them longer
+	destageDelayMax           = 400 * time.Millisecond // of one answer
 )
 
-// brake keeps hosts from running into a full log, where all would stand until a whole layer has gone to the base. While a log that
+// destageThrottle keeps hosts from running into a full log, where all would stand until a whole layer has gone to the base. While a log that
 // is more than half full is destaged, answers are delayed so that its room lasts until then. That follows the disk, never the link.
 // The destager tells it how far it is; it calls no other part.
-type brake struct {
+type destageThrottle struct {
 	used func() (used, limit int64) // of the log
 	on   atomic.Bool                // a layer is being destaged
 
@@ -42,7 +42,7 @@ func (s *schedule) take(n int64, rate float64, now time.Time, most time.Duration
 }
 
 // begin notes that a layer of n bytes of log is destaged from now on.
-func (b *brake) begin(n int64, now time.Time) {
+func (b *destageThrottle) begin(n int64, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.began, b.bytes, b.done = now, float64(n), 0
@@ -50,34 +50,34 @@ func (b *brake) begin(n int64, now time.Time) {
 }
 
 // advance notes which share of it is done.
-func (b *brake) advance(share float64) {
+func (b *destageThrottle) advance(share float64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.done = b.bytes * min(share, 1)
 }
 
-// rested notes that destaging has stood still by its own choice, which says nothing of what the disk can do.
-func (b *brake) rested(d time.Duration) {
+// excludePause notes that destaging has stood still by its own choice, which says nothing of what the disk can do.
+func (b *destageThrottle) excludePause(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.began = b.began.Add(d)
 }
 
-func (b *brake) end(now time.Time) {
+func (b *destageThrottle) end(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.on.Store(false)
 	b.pastBytes, b.pastTime = b.pastBytes+b.done, b.pastTime+now.Sub(b.began)
-	if b.pastTime > brakeMemory {
-		b.pastBytes, b.pastTime = b.pastBytes*float64(brakeMemory)/float64(b.pastTime), brakeMemory
+	if b.pastTime > destageRateWindow {
+		b.pastBytes, b.pastTime = b.pastBytes*float64(destageRateWindow)/float64(b.pastTime), destageRateWindow
 	}
 }
 
 // wait returns how long the answer to n bytes waits. own is the schedule of its volume, one of so many: a volume that writes less than
 // its part of the rate does not wait for the others.
-func (b *brake) wait(n int64, own *schedule, volumes int, now time.Time) time.Duration {
+func (b *destageThrottle) wait(n int64, own *schedule, volumes int, now time.Time) time.Duration {
 	used, limit := b.used()
-	if used < limit/4 || used < limit/2 && !b.bites(now) {
+	if used < limit/4 || used < limit/2 && !b.delayedRecently(now) {
 		return 0
 	}
 	b.mu.Lock()
@@ -86,18 +86,18 @@ func (b *brake) wait(n int64, own *schedule, volumes int, now time.Time) time.Du
 		return 0 // no rate is known yet
 	}
 	destaging := (b.pastBytes + b.done) / max(b.pastTime+now.Sub(b.began), 1).Seconds()
-	lasts := float64(limit-used) / (b.bytes - b.done + float64(limit)/brakeMargin)
-	rate := max(destaging*min(lasts, brakeMost), destaging/brakeLeast, throttleRateMin)
-	wait := min(b.all.take(n, rate, now, brakeWaitMax), own.take(n, rate/float64(max(volumes, 1)), now, brakeWaitMax))
-	if wait < brakeWaitMin {
+	lasts := float64(limit-used) / (b.bytes - b.done + float64(limit)/destageThrottleMargin)
+	rate := max(destaging*min(lasts, destageThrottleMaxFactor), destaging/destageThrottleMinDivisor, throttleRateMin)
+	wait := min(b.all.take(n, rate, now, destageDelayMax), own.take(n, rate/float64(max(volumes, 1)), now, destageDelayMax))
+	if wait < destageDelayMin {
 		return 0
 	}
 	b.delayed = now
 	return wait
 }
 
-// bites reports whether hosts have of late wanted to write faster than they may.
-func (b *brake) bites(now time.Time) bool {
+// delayedRecently reports whether hosts have of late wanted to write faster than they may.
+func (b *destageThrottle) delayedRecently(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return now.Sub(b.delayed) < time.Second

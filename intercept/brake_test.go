@@ -11,7 +11,7 @@ func TestBrake(t *testing.T) {
 	const limit, rate = 4096 * mib, 200 * mib
 	for _, layer := range []int64{64 * mib, 1024 * mib, 2048 * mib} {
 		used, now := int64(limit/2), time.Unix(0, 0)
-		b := &brake{used: func() (int64, int64) { return used, limit }}
+		b := &destageThrottle{used: func() (int64, int64) { return used, limit }}
 		var flood, modest schedule
 		var longest time.Duration
 		takes := time.Duration(layer) * time.Second / rate
@@ -42,9 +42,9 @@ func TestBrake(t *testing.T) {
 // The time for which the destager has yielded to hosts does not make the disk look slow.
 func TestBrakeAfterRest(t *testing.T) {
 	waitAfter := func(rest time.Duration) time.Duration {
-		b, began := &brake{used: func() (int64, int64) { return 3 << 30, 4 << 30 }}, time.Unix(0, 0)
+		b, began := &destageThrottle{used: func() (int64, int64) { return 3 << 30, 4 << 30 }}, time.Unix(0, 0)
 		b.begin(200*mib, began)
-		b.rested(rest)
+		b.excludePause(rest)
 		b.advance(0.5)
 		var own schedule
 		now := began.Add(time.Second + rest)

@@ -16,13 +16,13 @@ import (
 
 // catalog is the volumes of a group: it makes, grows and deletes them, each by a record in the log, and guards their list.
 type catalog struct {
-	folder     *folder
+	dir        *groupDir
 	log        *wal.Log
 	stacks     *stacks
 	bases      *bases
 	firstSyncs *firstSyncs
 	sealer     *sealer
-	patience   time.Duration // with an image that has to get all its writes
+	imageWait  time.Duration // with an image that has to get all its writes
 	newVolume  func(*checkpoint.Volume, *base) *Volume
 
 	changing sync.Mutex // one change of the volume table at a time
@@ -117,7 +117,7 @@ func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	c.bases.put(b)
 	if err := c.change(tableChange{op: tableCreate, volume: info}); err != nil {
 		if c.log.Err() == nil { // it did not reach the log
-			c.forget(b)
+			c.removeBase(b)
 		}
 		return nil, fmt.Errorf("volume %q: %w", spec.Name, err)
 	}
@@ -146,13 +146,13 @@ func (c *catalog) unlist(v *Volume) {
 	c.list = slices.DeleteFunc(c.list, func(o *Volume) bool { return o == v })
 }
 
-// forget removes and closes the files of a volume that nothing needs any more.
-func (c *catalog) forget(b *base) {
-	b.remove(c.folder.fs, c.folder.path)
+// removeBase removes and closes the files of a volume that nothing needs any more.
+func (c *catalog) removeBase(b *base) {
+	b.remove(c.dir.fs, c.dir.path)
 	if b.path != "" {
 		b.close() // an image is free for others once the volume is gone
 	} else {
-		c.folder.free(b)
+		c.dir.free(b)
 	}
 	c.firstSyncs.forget(b)
 	c.bases.drop(b) // last: from here on a volume that moves back makes files of the same names
@@ -185,7 +185,7 @@ func (c *catalog) delete(name string) error {
 	defer c.changing.Unlock()
 	v, err := c.find(name)
 	if err == nil {
-		err = v.staying()
+		err = v.checkNotMoving()
 	}
 	if err != nil {
 		return err
@@ -213,7 +213,7 @@ func (v *Volume) Resize(size int64) error { return v.group.catalog.resize(v, siz
 func (c *catalog) resize(v *Volume, size int64) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
-	if err := cmp.Or(v.check(0, 0), v.staying()); err != nil {
+	if err := cmp.Or(v.check(0, 0), v.checkNotMoving()); err != nil {
 		return err
 	}
 	if size < v.Size() || size%int64(v.blockSize) != 0 {

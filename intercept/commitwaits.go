@@ -83,7 +83,7 @@ func (w *commitWaits) await(seq ident.Seq, hungUp func() bool) error {
 	}
 	w.addWaiting(1)
 	defer w.addWaiting(-1)
-	w.sealer.soon() // after the reservation of seq: what is sealed holds it
+	w.sealer.requestSeal() // after the reservation of seq: what is sealed holds it
 	began := time.Now()
 	for {
 		changed := w.stacks.next()
@@ -163,8 +163,8 @@ func (w *commitWaits) degrade(on bool, why string) {
 	w.stacks.notify()
 }
 
-// keepsUp ends a degradation when an epoch was committed in less time than a flush may wait.
-func (w *commitWaits) keepsUp(sealed time.Time) {
+// noteCommit ends a degradation when an epoch was committed in less time than a flush may wait.
+func (w *commitWaits) noteCommit(sealed time.Time) {
 	st := w.status()
 	if took := w.now().Sub(sealed); st.Degraded && took < st.DegradeAfter {
 		w.degrade(false, fmt.Sprintf("an epoch was committed %v after it was sealed", took.Round(time.Millisecond)))

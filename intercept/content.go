@@ -9,26 +9,26 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// content reads volumes: through the layers of a stack from the log, the rest from the base, or from shadows where the base has gone
+// contentReader reads volumes: through the layers of a stack from the log, the rest from the base, or from shadows where the base has gone
 // on. It changes nothing.
-type content struct {
+type contentReader struct {
 	log     *wal.Log
 	stacks  *stacks
 	shadows *shadows
 }
 
-// reader is the scratch of one read.
-type reader struct {
+// readScratch is the scratch of one read.
+type readScratch struct {
 	todo, next []target.Range
 	entries    []extent.Entry
 }
 
-var readerPool = sync.Pool{New: func() any { return new(reader) }}
+var readerPool = sync.Pool{New: func() any { return new(readScratch) }}
 
 // read fills p with the content of b's volume at off as st, which the caller has pinned, shows it.
 // With at, the base is read as it was at that point.
-func (c *content) read(st *stack, b *base, p []byte, off int64, at *past) error {
-	r := readerPool.Get().(*reader)
+func (c *contentReader) read(st *stack, b *base, p []byte, off int64, at *pastPoint) error {
+	r := readerPool.Get().(*readScratch)
 	defer readerPool.Put(r)
 	r.todo = append(r.todo[:0], target.Range{Off: off, Len: int64(len(p))})
 	for i := len(st.layers) - 1; i >= 0 && len(r.todo) > 0; i-- {
@@ -49,7 +49,7 @@ func (c *content) read(st *stack, b *base, p []byte, off int64, at *past) error 
 }
 
 // readLayer fills what m holds of r.todo and leaves the rest there.
-func (c *content) readLayer(r *reader, m extent.Map, p []byte, off int64) error {
+func (c *contentReader) readLayer(r *readScratch, m extent.Map, p []byte, off int64) error {
 	r.next = r.next[:0]
 	for _, s := range r.todo {
 		at := s.Off
@@ -72,7 +72,7 @@ func (c *content) readLayer(r *reader, m extent.Map, p []byte, off int64) error 
 }
 
 // readEntry fills p with the content of e.
-func (c *content) readEntry(e extent.Entry, p []byte) error {
+func (c *contentReader) readEntry(e extent.Entry, p []byte) error {
 	if e.Zero() {
 		clear(p)
 		return nil

@@ -13,22 +13,22 @@ import (
 const (
 	copyStepBytes  = 2 << 20
 	copyEpochBytes = 16 << 20 // two of them at most wait for their commit, ahead of what the group's own hosts write
-	copyLookBytes  = 1 << 30  // of one question for extents
+	copyScanBytes  = 1 << 30  // of one question for extents
 )
 
 // copier makes the hidden copy of a volume equal to it, by writes to the log of the copy's group. One goroutine uses it.
 type copier struct {
 	from, to *Volume
-	todo     *uncopied
+	todo     *dirtyBlocks
 	buf      []byte
 	copied   int64 // bytes
 }
 
-// survey notes all that is not zero.
-func (c *copier) survey(ctx context.Context) error {
+// markAllocated notes all that is not zero.
+func (c *copier) markAllocated(ctx context.Context) error {
 	size := c.from.Size()
 	for off := c.from.DataFrom(0, size); off < size && ctx.Err() == nil; {
-		n := min(copyLookBytes, size-off)
+		n := min(copyScanBytes, size-off)
 		list, err := c.from.Extents(off, n)
 		if err != nil {
 			return err
@@ -43,10 +43,10 @@ func (c *copier) survey(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// roomForCopy refuses n more bytes that would take the room of hosts' writes.
-func roomForCopy(g *Group, n int64) error {
+// checkSpaceForCopy refuses n more bytes that would take the room of hosts' writes.
+func checkSpaceForCopy(g *Group, n int64) error {
 	spare := importSpare + g.opt.LeaveBytes
-	if free, short := g.folder.lacks(n + spare); short {
+	if free, short := g.dir.lacksSpace(n + spare); short {
 		return fmt.Errorf("%w: %d bytes for a copy and %d to spare are wanted, %d are free", target.ErrNoSpace, n, spare, free)
 	}
 	return nil
@@ -58,7 +58,7 @@ func (c *copier) round(ctx context.Context, paced bool, report func(copied, left
 	var sealed ident.Seq
 	for off, next := int64(0), c.copied+copyEpochBytes; off < c.todo.size; {
 		report(c.copied, c.todo.bytes())
-		err := cmp.Or(ctx.Err(), c.from.checkWrite(0, 0), roomForCopy(g, 0))
+		err := cmp.Or(ctx.Err(), c.from.checkWrite(0, 0), checkSpaceForCopy(g, 0))
 		if err == nil {
 			off, err = c.step(off)
 		}
@@ -128,7 +128,7 @@ func (c *copier) step(off int64) (end int64, err error) {
 
 // skipHole copies the hole at off with one record, and returns its end: a host discards terabytes faster than they are read.
 func (c *copier) skipHole(off int64) (end int64, err error) {
-	n, err := c.holeAt(off, min(copyLookBytes, c.todo.size-off))
+	n, err := c.holeAt(off, min(copyScanBytes, c.todo.size-off))
 	if n == 0 {
 		return off, err
 	}

@@ -11,7 +11,7 @@ const (
 	paceBusy   = 40 << 20 // bytes a second from which on the frontends are busy
 	paceLayers = 8        // layers that wait at most: every read looks through all of them
 
-	leisureMost = 2 * time.Second // for one layer: whoever waits for an image or a move waits for that
+	slackTimeMax = 2 * time.Second // for one layer: whoever waits for an image or a move waits for that
 )
 
 // hostLoad knows how busy the frontends are. It is used by the destager alone.
@@ -21,8 +21,8 @@ type hostLoad struct {
 	busy bool
 }
 
-// look takes note of how far the log has grown by now, and reports whether the frontends are busy.
-func (p *hostLoad) look(tail int64, now time.Time) bool {
+// sample takes note of how far the log has grown by now, and reports whether the frontends are busy.
+func (p *hostLoad) sample(tail int64, now time.Time) bool {
 	passed := now.Sub(p.at)
 	if passed < paceTick {
 		return p.busy
@@ -33,9 +33,9 @@ func (p *hostLoad) look(tail int64, now time.Time) bool {
 	return p.busy
 }
 
-// yields reports whether destaging shall leave the frontends alone at present. It ends by itself: either they become quiet, or
+// shouldYield reports whether destaging shall leave the frontends alone at present. It ends by itself: either they become quiet, or
 // what they write fills half of the log.
-func (d *destager) yields() bool {
+func (d *destager) shouldYield() bool {
 	if d.log.Err() != nil {
 		return false
 	}
@@ -45,24 +45,24 @@ func (d *destager) yields() bool {
 	return d.busy() && len(d.stacks.current.Load().layers) <= paceLayers
 }
 
-func (d *destager) busy() bool { return !d.foreground && d.pace.look(d.log.Logged(), time.Now()) }
+func (d *destager) busy() bool { return !d.foreground && d.pace.sample(d.log.Logged(), time.Now()) }
 
-// leisure reports whether the layer at hand may take its time: the log has much room, and the next layer is not due yet.
-func (d *destager) leisure() bool {
+// hasSlack reports whether the layer at hand may take its time: the log has much room, and the next layer is not due yet.
+func (d *destager) hasSlack() bool {
 	next := d.stacks.current.Load().layers[1]
 	due := next.complete.Load() && (next.end <= d.ledger.committedEnd() || !d.ledger.replicating.Load())
 	used, budget := d.log.Used()
-	return !due && used < budget/4 && time.Since(d.began) < leisureMost && !d.closing()
+	return !due && used < budget/4 && time.Since(d.began) < slackTimeMax && !d.closing()
 }
 
-// breathe notes which fraction of a layer is done, and waits while destaging shall yield.
-func (d *destager) breathe(share float64) {
-	d.brake.advance(share)
-	for d.yields() {
+// progress notes which fraction of a layer is done, and waits while destaging shall yield.
+func (d *destager) progress(share float64) {
+	d.throttle.advance(share)
+	for d.shouldYield() {
 		began := time.Now()
 		if !d.pause(paceTick) {
 			return
 		}
-		d.brake.rested(time.Since(began))
+		d.throttle.excludePause(time.Since(began))
 	}
 }

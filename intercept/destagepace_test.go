@@ -23,7 +23,7 @@ func TestPacer(t *testing.T) {
 		{paceTick, 100 << 10, false},
 	} {
 		now, tail = now.Add(step.after), tail+step.grown
-		if got := p.look(tail, now); got != step.busy {
+		if got := p.sample(tail, now); got != step.busy {
 			t.Errorf("step %d: busy %v, want %v", i, got, step.busy)
 		}
 	}

@@ -22,7 +22,7 @@ type destager struct {
 	shadows    *shadows
 	catalog    *catalog
 	arrivals   *arrivals
-	brake      *brake
+	throttle   *destageThrottle
 	writer     *baseWriter
 	logger     *slog.Logger
 	recordCost int64 // as in Pool
@@ -33,7 +33,7 @@ type destager struct {
 	overflowing bool
 	began       time.Time // with the layer at hand
 	pace        hostLoad
-	space       space
+	space       spaceStatus
 }
 
 const (
@@ -60,7 +60,7 @@ func (d *destager) run() {
 			d.logger.Info("there is room on the disk again")
 		}
 		if vfs.IsNoSpace(err) && d.log.Err() == nil {
-			d.leave(l)
+			d.abandon(l)
 		}
 		if err != nil && (d.log.Err() != nil || !d.pause(d.retry)) {
 			return
@@ -88,7 +88,7 @@ func (d *destager) await() (l *layer, kept ident.Seq) {
 		changed := d.stacks.next()
 		overflow := d.overflow()
 		var again <-chan time.Time
-		if d.yields() {
+		if d.shouldYield() {
 			again = time.After(paceTick)
 		} else {
 			l, kept = d.destageable(overflow)
@@ -151,8 +151,8 @@ func (d *destager) recycle() {
 // durable, then the checkpoint, then the layer is dropped. It may be repeated after a failure or a crash at any step.
 func (d *destager) destage(l *layer, kept ident.Seq) error {
 	d.began = time.Now()
-	d.brake.begin(d.logBytes(l), d.began)
-	defer func() { d.brake.end(time.Now()) }()
+	d.throttle.begin(d.logBytes(l), d.began)
+	defer func() { d.throttle.end(time.Now()) }()
 	d.writer.begin(l, kept != 0, l.end > d.ledger.committedEnd() && d.ledger.replicating.Load())
 	defer d.writer.end()
 	if err := d.log.Sync(l.end); err != nil {
@@ -172,25 +172,25 @@ func (d *destager) destage(l *layer, kept ident.Seq) error {
 	if err := d.moveStart(l); err != nil {
 		return err
 	}
-	d.brake.advance(1)
-	d.writer.whole()
+	d.throttle.advance(1)
+	d.writer.clearPartial()
 	d.stacks.drop(l)
 	d.shadows.prune()
-	d.forgetDeleted(l.after)
+	d.removeDeleted(l.after)
 	d.recycle()
 	return nil
 }
 
-// leave gives up l, which found no room, so that it can be merged. What it wrote to the base so far stays covered by the log.
-func (d *destager) leave(l *layer) {
-	if d.writer.finishTry(l) != nil {
+// abandon gives up l, which found no room, so that it can be merged. What it wrote to the base so far stays covered by the log.
+func (d *destager) abandon(l *layer) {
+	if d.writer.finishAttempt(l) != nil {
 		return // it is tried again as it is
 	}
-	d.writer.whole()
+	d.writer.clearPartial()
 	d.stacks.Lock()
 	l.busy = false
 	d.stacks.Unlock()
-	d.merger.squeeze()
+	d.merger.mergeOldest()
 }
 
 // moveStart records that the base has l; durable on return. A named point that no commit names yet gets a shadow with
@@ -213,11 +213,11 @@ func (d *destager) moveStart(l *layer) error {
 		change)
 }
 
-// forgetDeleted removes the files of volumes that are not in t, the table at the base, and are older than it.
-func (d *destager) forgetDeleted(t *table) {
+// removeDeleted removes the files of volumes that are not in t, the table at the base, and are older than it.
+func (d *destager) removeDeleted(t *table) {
 	for _, b := range d.bases.all() {
 		if b.number < t.next && t.find(b.number) == nil && !d.shadows.keptVolume(b.number) {
-			d.catalog.forget(b)
+			d.catalog.removeBase(b)
 		}
 	}
 }
@@ -235,7 +235,7 @@ func (d *destager) overflow() bool {
 		return true
 	}
 	used, budget := d.log.Used()
-	on := used >= budget/4*overflowAt || d.overflowing && (used > budget/4*overflowTo || used > budget/4 && d.brake.bites(time.Now()))
+	on := used >= budget/4*overflowAt || d.overflowing && (used > budget/4*overflowTo || used > budget/4 && d.throttle.delayedRecently(time.Now()))
 	if full, reason := d.log.Full(); !full.IsZero() && reason == nil { // the budget is with neighbours, or in the ends of segments
 		on = true
 	}

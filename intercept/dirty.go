@@ -37,7 +37,7 @@ func (sh *shadows) dirty(b *base, within target.Range, from, to ident.Seq, fn fu
 		if s.end < from || info == nil {
 			continue
 		}
-		saved, err := s.file(sh.folder, info, false)
+		saved, err := s.file(sh.dir, info, false)
 		switch {
 		case saved == nil:
 		case s.end < to:

@@ -23,7 +23,7 @@ func Dump(w io.Writer, path string) error {
 		return err
 	}
 	if st.IsDir() {
-		return dumpFolder(w, path)
+		return dumpGroupDir(w, path)
 	}
 	if strings.HasSuffix(path, leafSuffix) {
 		err = dumpLeaves(w, path)
@@ -71,14 +71,14 @@ func dumpRedo(w io.Writer, b []byte) error {
 	return nil
 }
 
-// folderFiles are the names of the files of a group that have a format, in the order in which they are printed.
-var folderFiles = []string{checkpoint.FileName, "log-*.seg", redoName + "-*", todoPrefix + "*" + todoSuffix, "*" + leafSuffix}
+// dumpPatterns are the names of the files of a group that have a format, in the order in which they are printed.
+var dumpPatterns = []string{checkpoint.FileName, "log-*.seg", redoName + "-*", todoPrefix + "*" + todoSuffix, "*" + leafSuffix}
 
-func dumpFolder(w io.Writer, dir string) error {
+func dumpGroupDir(w io.Writer, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, checkpoint.FileName)); err != nil {
 		return fmt.Errorf("%s: %w", dir, ErrNotGroup)
 	}
-	for _, pattern := range folderFiles {
+	for _, pattern := range dumpPatterns {
 		paths, err := filepath.Glob(filepath.Join(dir, pattern))
 		if err != nil {
 			return err

@@ -17,7 +17,7 @@ type Epoch struct {
 	layer    *layer // what of it the base did not have when it was taken; nil: nothing
 	before   *table // the volume table at the last committed point
 	after    *table // and at the end
-	old, new *pinned
+	old, new *pinnedPoint
 	vols     []EpochVolume
 	pieces   map[uint32]*piece // of volumes that the provider does not have in full, by number
 	taken    time.Time

@@ -26,7 +26,7 @@ import (
 // firstSyncs is the volumes of which the provider does not have everything yet. Each epoch takes a piece of what is missing
 // along; what no epoch took reads as zeroes in its views, on both sides. It guards the maps of what is missing, and their files.
 type firstSyncs struct {
-	folder             *folder
+	dir                *groupDir
 	log                *wal.Log
 	bases              *bases
 	logger             *slog.Logger
@@ -44,7 +44,7 @@ type firstSyncs struct {
 type firstSync struct {
 	number uint32
 	id     ident.VolumeID
-	hidden *todo.Map               // at the last committed point
+	unsent *todo.Map               // at the last committed point
 	stored map[ident.Seq]*todo.Map // durable, by the end of their point
 	layout *classify.Map           // where metadata lies; nil: not looked yet
 	rate   float64                 // bytes per second that the provider got of late; 0: not measured yet
@@ -101,7 +101,7 @@ func (s *firstSyncs) files(keep map[string]bool) {
 	defer s.Unlock()
 	for _, f := range s.volumes {
 		for end := range f.stored {
-			keep[todoName(s.folder.path, f.id, end)] = true
+			keep[todoName(s.dir.path, f.id, end)] = true
 		}
 	}
 }
@@ -113,14 +113,14 @@ func (s *firstSyncs) add(b *base, m *todo.Map) error {
 	}
 	s.Lock()
 	defer s.Unlock()
-	s.putLocked(&firstSync{number: b.number, id: b.id, hidden: m, stored: map[ident.Seq]*todo.Map{0: m}})
+	s.putLocked(&firstSync{number: b.number, id: b.id, unsent: m, stored: map[ident.Seq]*todo.Map{0: m}})
 	return nil
 }
 
 // storeTodo writes a map; durable on return.
 func (s *firstSyncs) storeTodo(id ident.VolumeID, end ident.Seq, m *todo.Map) error {
-	name := todoName(s.folder.path, id, end)
-	f, err := durable.Put(s.folder.fs, name, name+newSuffix, func(f vfs.File) error {
+	name := todoName(s.dir.path, id, end)
+	f, err := durable.Put(s.dir.fs, name, name+newSuffix, func(f vfs.File) error {
 		_, err := f.WriteAt(m.Encode(end), 0)
 		return err
 	})
@@ -132,7 +132,7 @@ func (s *firstSyncs) storeTodo(id ident.VolumeID, end ident.Seq, m *todo.Map) er
 
 // load reads the maps of the volumes that are there.
 func (s *firstSyncs) load(committed ident.Seq) error {
-	names, err := s.folder.fs.List(s.folder.path)
+	names, err := s.dir.fs.List(s.dir.path)
 	if err != nil {
 		return fmt.Errorf("map of what is to do: %w", err)
 	}
@@ -145,7 +145,7 @@ func (s *firstSyncs) load(committed ident.Seq) error {
 			if !ok || !whole || err != nil {
 				continue
 			}
-			if f.stored[ident.Seq(end)], err = s.loadTodo(filepath.Join(s.folder.path, name), ident.Seq(end)); err != nil {
+			if f.stored[ident.Seq(end)], err = s.loadTodo(filepath.Join(s.dir.path, name), ident.Seq(end)); err != nil {
 				return err
 			}
 		}
@@ -157,7 +157,7 @@ func (s *firstSyncs) load(committed ident.Seq) error {
 }
 
 func (s *firstSyncs) loadTodo(name string, end ident.Seq) (*todo.Map, error) {
-	f, err := s.folder.fs.Open(name)
+	f, err := s.dir.fs.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("map of what is to do: %w", err)
 	}
@@ -213,9 +213,9 @@ func (s *firstSyncs) advance(end ident.Seq) (failed error) {
 		if last < 0 {
 			continue
 		}
-		f.hidden = f.stored[ends[last]]
+		f.unsent = f.stored[ends[last]]
 		err := s.dropTodo(f, ends[:last])
-		if f.hidden.Bytes() > 0 {
+		if f.unsent.Bytes() > 0 {
 			continue
 		}
 		err = errors.Join(err, s.dropTodo(f, ends[last+1:]))
@@ -223,7 +223,7 @@ func (s *firstSyncs) advance(end ident.Seq) (failed error) {
 		// An older map that stays, or comes back after a power loss, would hide again what the provider has: the newest goes
 		// when the others are gone for good.
 		if err == nil {
-			err = s.folder.fs.SyncDir(s.folder.path)
+			err = s.dir.fs.SyncDir(s.dir.path)
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("map of what is to do: %w", err))
@@ -238,7 +238,7 @@ func (s *firstSyncs) advance(end ident.Seq) (failed error) {
 // dropTodo removes the maps at ends. One that can not be removed stays known, for the next try.
 func (s *firstSyncs) dropTodo(f *firstSync, ends []ident.Seq) (failed error) {
 	for _, end := range ends {
-		if err := s.folder.fs.Remove(todoName(s.folder.path, f.id, end)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := s.dir.fs.Remove(todoName(s.dir.path, f.id, end)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = errors.Join(failed, err)
 			continue
 		}
@@ -257,7 +257,7 @@ func (s *firstSyncs) forget(b *base) {
 	}
 	delete(s.volumes, b.number)
 	for end := range f.stored {
-		_ = s.folder.fs.Remove(todoName(s.folder.path, f.id, end))
+		_ = s.dir.fs.Remove(todoName(s.dir.path, f.id, end))
 	}
 }
 
@@ -300,5 +300,5 @@ func (v *Volume) FirstSync() (FirstSync, bool) {
 	if f == nil {
 		return FirstSync{}, false
 	}
-	return FirstSync{Total: f.hidden.Total(), Left: f.hidden.Bytes(), Rate: f.rate}, true
+	return FirstSync{Total: f.unsent.Total(), Left: f.unsent.Bytes(), Rate: f.rate}, true
 }

@@ -17,18 +17,18 @@ import (
 
 const lockName = "LOCK"
 
-// folder is where a group's files lie, locked against other processes. It calls no other part.
-type folder struct {
-	fs    vfs.FS
-	path  string
-	leave int64     // bytes of the disk that volumes leave free
-	lock  io.Closer // nil: given up
+// groupDir is where a group's files lie, locked against other processes. It calls no other part.
+type groupDir struct {
+	fs           vfs.FS
+	path         string
+	reserveBytes int64     // bytes of the disk that volumes leave free
+	lock         io.Closer // nil: given up
 
 	freeing sync.RWMutex // read-locked for each file without a name that is being closed
 }
 
-// lockFolder takes the folder dir; nothing is read yet.
-func lockFolder(dir string, opt Options) (*folder, error) {
+// lockGroupDir takes the folder dir; nothing is read yet.
+func lockGroupDir(dir string, opt Options) (*groupDir, error) {
 	lock, err := opt.FS.Lock(filepath.Join(dir, lockName))
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
@@ -38,17 +38,17 @@ func lockFolder(dir string, opt Options) (*folder, error) {
 	case err != nil:
 		return nil, fmt.Errorf("group folder: %w", err)
 	}
-	return &folder{fs: opt.FS, path: dir, leave: opt.LeaveBytes, lock: lock}, nil
+	return &groupDir{fs: opt.FS, path: dir, reserveBytes: opt.LeaveBytes, lock: lock}, nil
 }
 
-func (dir *folder) unlock() {
+func (dir *groupDir) unlock() {
 	dir.awaitFreed()
 	dir.lock.Close()
 	dir.lock = nil
 }
 
-// unfounded returns the names in a folder that is to become a group; ErrExists if it is one.
-func (dir *folder) unfounded() ([]string, error) {
+// listIfNotGroup returns the names in a folder that is to become a group; ErrExists if it is one.
+func (dir *groupDir) listIfNotGroup() ([]string, error) {
 	names, err := dir.fs.List(dir.path)
 	if err != nil {
 		return nil, fmt.Errorf("group folder: %w", err)
@@ -60,7 +60,7 @@ func (dir *folder) unfounded() ([]string, error) {
 }
 
 // remove removes those of names that are doomed.
-func (dir *folder) remove(names []string, doomed func(name string) bool) error {
+func (dir *groupDir) remove(names []string, doomed func(name string) bool) error {
 	for _, name := range names {
 		if !doomed(name) {
 			continue
@@ -74,7 +74,7 @@ func (dir *folder) remove(names []string, doomed func(name string) bool) error {
 
 // free closes the files of b, whose names are removed, and does not wait for that. A file system gives the space back at the last close,
 // which takes seconds for a file of many extents: the destager would leave hosts with a full log meanwhile, and nothing would be sent.
-func (dir *folder) free(b *base) {
+func (dir *groupDir) free(b *base) {
 	dir.freeing.RLock()
 	go func() {
 		defer dir.freeing.RUnlock()
@@ -83,7 +83,7 @@ func (dir *folder) free(b *base) {
 }
 
 // awaitFreed returns when the disk has the space of all that free was given.
-func (dir *folder) awaitFreed() {
+func (dir *groupDir) awaitFreed() {
 	dir.freeing.Lock()
 	defer dir.freeing.Unlock()
 }
@@ -93,12 +93,12 @@ func isSegment(name string) bool {
 	return ok
 }
 
-// leaveBytes is what volumes leave free on the disk of the group's folder unless Options say more: for the log, the checkpoint and what
+// defaultLeaveBytes is what volumes leave free on the disk of the group's folder unless Options say more: for the log, the checkpoint and what
 // else lives there and could not go on, or start, without room.
-const leaveBytes = 16 << 20
+const defaultLeaveBytes = 16 << 20
 
-// lacks reports whether the disk has less than n bytes free, and how many, once it has got back what is being freed.
-func (dir *folder) lacks(n int64) (free int64, short bool) {
+// lacksSpace reports whether the disk has less than n bytes free, and how many, once it has got back what is being freed.
+func (dir *groupDir) lacksSpace(n int64) (free int64, short bool) {
 	free, ok := dir.fs.Free(dir.path)
 	if ok && free < n {
 		dir.awaitFreed()
@@ -107,20 +107,20 @@ func (dir *folder) lacks(n int64) (free int64, short bool) {
 	return free, ok && free < n
 }
 
-// room fails when the volumes of the group have to leave the rest of the disk alone.
-func (dir *folder) room() error {
-	free, short := dir.lacks(dir.leave)
+// checkSpace fails when the volumes of the group have to leave the rest of the disk alone.
+func (dir *groupDir) checkSpace() error {
+	free, short := dir.lacksSpace(dir.reserveBytes)
 	if !short {
 		return nil
 	}
-	return fmt.Errorf("base: %w: %d bytes are free in %s, and volumes leave %d", syscall.ENOSPC, free, dir.path, dir.leave)
+	return fmt.Errorf("base: %w: %d bytes are free in %s, and volumes leave %d", syscall.ENOSPC, free, dir.path, dir.reserveBytes)
 }
 
-// ownName are the names of files that the group makes for volumes.
-var ownName = regexp.MustCompile(`^((base|import|shadow-[0-9]+)-` + uuidPattern + `\.(raw|leaf|leaf\.new|device)|todo-` + uuidPattern + `-[0-9]+\.map(\.new)?)$`)
+// volumeFilePattern are the names of files that the group makes for volumes.
+var volumeFilePattern = regexp.MustCompile(`^((base|import|shadow-[0-9]+)-` + uuidPattern + `\.(raw|leaf|leaf\.new|device)|todo-` + uuidPattern + `-[0-9]+\.map(\.new)?)$`)
 
 const uuidPattern = `[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`
 
-// inPlace are the names of files that the group writes in place, and a start reads anew. The bases of volumes are not among them:
+// inPlaceFilePattern are the names of files that the group writes in place, and a start reads anew. The bases of volumes are not among them:
 // what they have since the checkpoint comes from the log, which writes it again, and the pages that hosts read stay in memory.
-var inPlace = regexp.MustCompile(`^(` + checkpoint.FileName + `|log-[0-9]+\.seg|` + redoName + `-[01]|base-.*\.leaf|shadow-.*\.(raw|leaf))$`)
+var inPlaceFilePattern = regexp.MustCompile(`^(` + checkpoint.FileName + `|log-[0-9]+\.seg|` + redoName + `-[01]|base-.*\.leaf|shadow-.*\.(raw|leaf))$`)

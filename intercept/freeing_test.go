@@ -93,12 +93,12 @@ func TestNothingWaitsForFreeing(t *testing.T) {
 // A disk that is short of room is not called full while it is getting some back.
 func TestRoomWaitsForFreeing(t *testing.T) {
 	disk := &shortUntilFreed{asked: make(chan struct{}, 2)}
-	dir := &folder{fs: disk, leave: mib}
+	dir := &groupDir{fs: disk, reserveBytes: mib}
 	dir.free(&base{file: &slowFile{File: nothingToClose{}, release: func() {
 		<-disk.asked
 		disk.free.Store(mib)
 	}}})
-	if err := dir.room(); err != nil {
+	if err := dir.checkSpace(); err != nil {
 		t.Error(err)
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// gate holds the writes of one volume before they have chosen a log. Those that waited go through one at a time, in the order in which they
+// writeGate holds the writes of one volume before they have chosen a log. Those that waited go through one at a time, in the order in which they
 // came, and nobody passes them (G12). The zero gate is open. It calls nothing.
-type gate struct {
+type writeGate struct {
 	busy atomic.Bool // held, or there is a queue
 
 	mu     sync.Mutex
@@ -20,25 +20,25 @@ type gate struct {
 
 // ticket is a writer in the queue of a gate.
 type ticket struct {
-	let    chan struct{} // closed when it is inside
-	inside bool
+	admitted chan struct{} // closed when it is inside
+	inside   bool
 }
 
 // enter never waits. With nil the caller is inside; otherwise once the ticket says so. It leaves in any case.
-func (g *gate) enter() *ticket {
+func (g *writeGate) enter() *ticket {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.busy.Load() {
 		g.inside++
 		return nil
 	}
-	t := &ticket{let: make(chan struct{})}
+	t := &ticket{admitted: make(chan struct{})}
 	g.queue = append(g.queue, t)
 	return t
 }
 
 // leave takes what enter returned.
-func (g *gate) leave(t *ticket) {
+func (g *writeGate) leave(t *ticket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if t == nil || t.inside {
@@ -53,7 +53,7 @@ func (g *gate) leave(t *ticket) {
 }
 
 // hold lets nobody in until release. The channel is closed when nobody is inside.
-func (g *gate) hold() <-chan struct{} {
+func (g *writeGate) hold() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	empty := make(chan struct{})
@@ -62,14 +62,14 @@ func (g *gate) hold() <-chan struct{} {
 	return empty
 }
 
-func (g *gate) release() {
+func (g *writeGate) release() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.held, g.empty = false, nil
 	g.serveLocked()
 }
 
-func (g *gate) serveLocked() {
+func (g *writeGate) serveLocked() {
 	if g.empty != nil && g.inside == 0 {
 		close(g.empty)
 		g.empty = nil
@@ -77,7 +77,7 @@ func (g *gate) serveLocked() {
 	if !g.held && len(g.queue) > 0 && !g.queue[0].inside {
 		g.queue[0].inside = true
 		g.inside++
-		close(g.queue[0].let)
+		close(g.queue[0].admitted)
 	}
 	g.busy.Store(g.held || len(g.queue) > 0)
 }

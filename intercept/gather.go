@@ -26,18 +26,18 @@ func (o *outbox) take(ctx context.Context) (*Epoch, error) {
 // describe makes e, which is pinned, durable and lists what it wrote. before is the epoch that it follows, if that is not committed.
 func (o *outbox) describe(e, before *Epoch) (*Epoch, error) {
 	if err := o.log.Sync(e.end); err != nil {
-		o.giveBack(e)
+		o.returnEpoch(e)
 		return nil, deviceError(err)
 	}
 	e.taken = o.now()
 	if err := o.firstSyncs.choosePieces(e, before); err != nil {
-		o.giveBack(e)
+		o.returnEpoch(e)
 		return nil, err
 	}
 	for i := range e.after.volumes {
 		v, err := o.epochVolume(e, &e.after.volumes[i])
 		if err != nil {
-			o.giveBack(e)
+			o.returnEpoch(e)
 			return nil, err
 		}
 		e.vols = append(e.vols, v)
@@ -140,7 +140,7 @@ func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
 		return nil, err
 	}
 	if e.layer != nil {
-		e.layer.handed.Store(true)
+		e.layer.handedOut.Store(true)
 	}
 	e.old, e.new = o.content.pinLocked(committed, e.before), o.content.pinLocked(e.end, e.after)
 	return e, nil
@@ -157,7 +157,7 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 	}
 	pc := e.pieces[info.Number]
 	if pc != nil {
-		v.Old.(*view).hidden, v.New.(*view).hidden = pc.before, pc.next
+		v.Old.(*view).unsent, v.New.(*view).unsent = pc.before, pc.next
 	}
 	written := new(extent.Sealed)
 	if e.layer != nil {
@@ -167,7 +167,7 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 		}
 	}
 	if o.bases.get(info.Number) != nil && e.first <= ident.Seq(o.ledger.baseEnd.Load()) {
-		passed, err := o.passed(e, info)
+		passed, err := o.destagedChanges(e, info)
 		if err != nil {
 			return v, fmt.Errorf("volume %q: %w", info.Name, err)
 		}
@@ -188,8 +188,8 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 	return v, nil
 }
 
-// passed returns, as entries without a record, what the epoch may have changed of a volume where the base has gone on.
-func (o *outbox) passed(e *Epoch, info *checkpoint.Volume) (*extent.Sealed, error) {
+// destagedChanges returns, as entries without a record, what the epoch may have changed of a volume where the base has gone on.
+func (o *outbox) destagedChanges(e *Epoch, info *checkpoint.Volume) (*extent.Sealed, error) {
 	var list extent.Blocks
 	err := o.shadows.dirty(o.bases.get(info.Number), target.Range{Len: info.Size}, e.first-1, e.end, func(block int64) {
 		off := block * leaf.BlockSize

@@ -16,26 +16,26 @@ type Group struct {
 	opt Options
 	id  ident.GroupID
 
-	folder      *folder
-	log         *wal.Log
-	ledger      *ledger
-	stacks      *stacks
-	merger      *merger
-	bases       *bases
-	shadows     *shadows
-	content     *content
-	firstSyncs  *firstSyncs
-	sealer      *sealer
-	catalog     *catalog
-	commitWaits *commitWaits
-	outbox      *outbox
-	destager    *destager
-	throttle    *throttle
-	arrivals    *arrivals
-	brake       *brake
-	activity    *activity
-	disk        *fair.User
-	meter       *meter
+	dir                 *groupDir
+	log                 *wal.Log
+	ledger              *ledger
+	stacks              *stacks
+	merger              *merger
+	bases               *bases
+	shadows             *shadows
+	content             *contentReader
+	firstSyncs          *firstSyncs
+	sealer              *sealer
+	catalog             *catalog
+	commitWaits         *commitWaits
+	outbox              *outbox
+	destager            *destager
+	replicationThrottle *replicationThrottle
+	arrivals            *arrivals
+	destageThrottle     *destageThrottle
+	activity            *activity
+	disk                *fair.User
+	meter               *rateMeter
 
 	recordMax int64 // bytes; of a write that is one record
 	batchMax  int64 // bytes; of a batch in the log
@@ -74,7 +74,7 @@ func (g *Group) Close() error {
 	g.workers.Wait()
 	err := g.log.Close()
 	g.closeFiles()
-	g.folder.unlock()
+	g.dir.unlock()
 	return err
 }
 

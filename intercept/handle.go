@@ -17,9 +17,9 @@ var (
 // Handle is a volume as hosts have it: the same device in whichever group the volume is. While the volume moves, all writes to it must
 // come through its Handle, which notes where they go and holds them at the end.
 type Handle struct {
-	volume  atomic.Pointer[Volume]   // changes only while nobody is inside the gate
-	moving  atomic.Pointer[uncopied] // nil: no move is under way
-	gate    gate
+	volume  atomic.Pointer[Volume]      // changes only while nobody is inside the gate
+	moving  atomic.Pointer[dirtyBlocks] // nil: no move is under way
+	gate    writeGate
 	intakes target.Intakes
 }
 
@@ -182,7 +182,7 @@ func (t *handleTurn) admit() error {
 		return nil
 	}
 	if t.ticket != nil {
-		<-t.ticket.let
+		<-t.ticket.admitted
 		if t.hungUp != nil && t.hungUp() {
 			return deviceError(wal.ErrHungUp)
 		}

@@ -55,11 +55,11 @@ func (b *base) dataFrom(off, end int64) (int64, error) {
 }
 
 // dataFrom is that of b's volume as st, which the caller has pinned, shows it; at as for readThrough.
-func (c *content) dataFrom(st *stack, b *base, off, end int64, at *past) (int64, error) {
+func (c *contentReader) dataFrom(st *stack, b *base, off, end int64, at *pastPoint) (int64, error) {
 	return c.dataBelow(st.layers, b, off, end, at)
 }
 
-func (c *content) dataBelow(layers []*layer, b *base, off, end int64, at *past) (int64, error) {
+func (c *contentReader) dataBelow(layers []*layer, b *base, off, end int64, at *pastPoint) (int64, error) {
 	if len(layers) == 0 {
 		return c.shadows.dataFrom(b, off, end, at)
 	}
@@ -89,7 +89,7 @@ func (c *content) dataBelow(layers []*layer, b *base, off, end int64, at *past) 
 
 // dataFrom is dataFrom of the base as it was at the point at, if that is not nil. The base is asked first: a block that is
 // in no shadow then was not overwritten when it was looked at.
-func (sh *shadows) dataFrom(b *base, off, end int64, at *past) (int64, error) {
+func (sh *shadows) dataFrom(b *base, off, end int64, at *pastPoint) (int64, error) {
 	first, err := b.dataFrom(off, end)
 	if err != nil || at == nil {
 		return first, err
@@ -99,7 +99,7 @@ func (sh *shadows) dataFrom(b *base, off, end int64, at *past) (int64, error) {
 		if s.end < at.end || info == nil || first == off {
 			continue
 		}
-		f, err := s.file(sh.folder, info, false)
+		f, err := s.file(sh.dir, info, false)
 		if err != nil {
 			return off, err
 		}
@@ -123,10 +123,10 @@ func (v *view) DataFrom(off, end int64) int64 {
 	stop := min(end, v.size)
 	for off < stop && !v.pin.released {
 		to, next := stop, stop
-		if from, until, ok := v.hidden.Next(off, stop); ok {
+		if from, until, ok := v.unsent.Next(off, stop); ok {
 			to, next = from, until
 		}
-		data, err := v.pin.content.dataFrom(v.pin.stack, v.base, off, to, &v.pin.past)
+		data, err := v.pin.content.dataFrom(v.pin.stack, v.base, off, to, &v.pin.pastPoint)
 		if err != nil {
 			return off
 		}

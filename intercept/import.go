@@ -20,11 +20,11 @@ const (
 // Import is content that is brought in to become a volume: a file in the group's folder that no host sees. A crash leaves
 // nothing of it, for the file is removed when the group is next opened. WriteAt may be called from several goroutines.
 type Import struct {
-	folder *folder
-	file   vfs.File
-	name   string
-	size   int64
-	taken  bool // it is the base of a volume
+	dir   *groupDir
+	file  vfs.File
+	name  string
+	size  int64
+	taken bool // it is the base of a volume
 }
 
 // NewImport makes an import of size bytes, all zero. The caller gives it to CreateVolume, and ends it with Close in any case.
@@ -32,12 +32,12 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 	if size <= 0 {
 		return nil, fmt.Errorf("import of %d bytes: %w", size, ErrArgument)
 	}
-	name := filepath.Join(g.folder.path, importPrefix+ident.NewUUID().String()+rawSuffix)
-	f, err := g.folder.fs.Create(name)
+	name := filepath.Join(g.dir.path, importPrefix+ident.NewUUID().String()+rawSuffix)
+	f, err := g.dir.fs.Create(name)
 	if err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
-	i := &Import{folder: g.folder, file: f, name: name, size: size}
+	i := &Import{dir: g.dir, file: f, name: name, size: size}
 	if err := f.Truncate(size); err != nil {
 		_ = i.Close()
 		return nil, fmt.Errorf("import: %w", err)
@@ -47,7 +47,7 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 
 // Room returns target.ErrNoSpace unless n more bytes fit beside what hosts need of the same file system.
 func (i *Import) Room(n int64) error {
-	if free, short := i.folder.lacks(n + importSpare); short {
+	if free, short := i.dir.lacksSpace(n + importSpare); short {
 		return fmt.Errorf("%w: %d bytes of an import and %d to spare are wanted, %d are free", target.ErrNoSpace, n, int64(importSpare), free)
 	}
 	return nil
@@ -99,7 +99,7 @@ func (i *Import) Close() error {
 		return nil
 	}
 	i.file.Close()
-	if err := i.folder.fs.Remove(i.name); err != nil {
+	if err := i.dir.fs.Remove(i.name); err != nil {
 		return fmt.Errorf("import: %w", err)
 	}
 	return nil
@@ -118,18 +118,18 @@ func (c *catalog) takeImport(info *checkpoint.Volume, i *Import) (*base, error) 
 	if err != nil {
 		return nil, err
 	}
-	raw, leaves := baseNames(c.folder.path, info.ID)
-	if err := c.folder.fs.Rename(i.name, raw); err != nil {
+	raw, leaves := baseNames(c.dir.path, info.ID)
+	if err := c.dir.fs.Rename(i.name, raw); err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
 	i.taken = true
 	b := &base{number: info.Number, id: info.ID, file: i.file}
-	if b, err = b.addLeaves(c.folder.fs, c.folder.path, raw, leaves, false, nil); err != nil {
+	if b, err = b.addLeaves(c.dir.fs, c.dir.path, raw, leaves, false, nil); err != nil {
 		return nil, fmt.Errorf("base: %w", err)
 	}
 	if err := c.firstSyncs.add(b, m); err != nil {
 		b.close()
-		b.remove(c.folder.fs, c.folder.path)
+		b.remove(c.dir.fs, c.dir.path)
 		return nil, err
 	}
 	return b, nil

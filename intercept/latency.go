@@ -78,8 +78,8 @@ func (l *Latency) minus(was *Latency) Latency {
 	return d
 }
 
-// stopwatch counts how long the operations of one kind took. Counting takes two additions and no lock.
-type stopwatch struct {
+// latencyHistogram counts how long the operations of one kind took. Counting takes two additions and no lock.
+type latencyHistogram struct {
 	buckets [LatencyBuckets]atomic.Uint64
 	sum     atomic.Int64 // nanoseconds
 }
@@ -90,7 +90,7 @@ var clockZero = time.Now()
 func clock() time.Duration { return time.Since(clockZero) }
 
 // add counts n operations, each begun at a reading of clock and ended now.
-func (s *stopwatch) add(began time.Duration, n int) {
+func (s *latencyHistogram) add(began time.Duration, n int) {
 	if n == 0 {
 		return
 	}
@@ -105,7 +105,7 @@ func latencyBucket(took time.Duration) int {
 }
 
 // load may see an operation in one of both figures only.
-func (s *stopwatch) load() (l Latency) {
+func (s *latencyHistogram) load() (l Latency) {
 	for i := range l.Buckets {
 		l.Buckets[i] = s.buckets[i].Load()
 	}
@@ -115,10 +115,10 @@ func (s *stopwatch) load() (l Latency) {
 
 // latency measures the operations of a volume. was and at belong to the sampler.
 type latency struct {
-	watches [NumOperations]stopwatch
-	was     [NumOperations]Latency // at the end of the last interval
-	at      time.Time              // of that end
-	last    atomic.Pointer[[NumOperations]Latency]
+	histograms [NumOperations]latencyHistogram
+	was        [NumOperations]Latency // at the end of the last interval
+	at         time.Time              // of that end
+	last       atomic.Pointer[[NumOperations]Latency]
 }
 
 // sample ends an interval if it is time.
@@ -133,7 +133,7 @@ func (l *latency) sample(now time.Time) {
 	}
 	var grown [NumOperations]Latency
 	for op := range grown {
-		is := l.watches[op].load()
+		is := l.histograms[op].load()
 		grown[op] = is.minus(&l.was[op])
 		l.was[op] = is
 	}
@@ -147,5 +147,5 @@ func (v *Volume) Latency(op Operation) (all, last Latency) {
 	if p := v.latency.last.Load(); p != nil {
 		last = p[op]
 	}
-	return v.latency.watches[op].load(), last
+	return v.latency.histograms[op].load(), last
 }

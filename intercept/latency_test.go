@@ -116,7 +116,7 @@ func TestLatencyInterval(t *testing.T) {
 		if got := at(s.at); got != s.want {
 			t.Errorf("step %d, at %v: %d operations of late, want %d", i, s.at, got, s.want)
 		}
-		v.latency.watches[OpWrite].add(clock(), s.add)
+		v.latency.histograms[OpWrite].add(clock(), s.add)
 	}
 	if all, _ := v.Latency(OpWrite); all.Ops() != 7 {
 		t.Errorf("%d operations, want 7", all.Ops())
@@ -125,7 +125,7 @@ func TestLatencyInterval(t *testing.T) {
 
 // Measuring allocates nothing.
 func TestLatencyAllocates(t *testing.T) {
-	var s stopwatch
+	var s latencyHistogram
 	if n := testing.AllocsPerRun(100, func() { s.add(clock(), 3) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
@@ -133,7 +133,7 @@ func TestLatencyAllocates(t *testing.T) {
 
 // BenchmarkLatency is what measuring costs one operation: two readings of the clock and two additions.
 func BenchmarkLatency(b *testing.B) {
-	var s stopwatch
+	var s latencyHistogram
 	b.ReportAllocs()
 	for b.Loop() {
 		s.add(clock(), 1)

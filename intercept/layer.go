@@ -30,11 +30,11 @@ type layer struct {
 	oldest   time.Time // when the first epoch that was merged into this one was sealed
 	began    time.Time // when its first write came; of an open layer only if that was before the start
 
-	large    int64       // bytes of it that came in large writes; set before complete
-	merged   bool        // of several; set before others see it
-	complete atomic.Bool // every write is in, and the maps are sealed
-	handed   atomic.Bool // Next has given it away
-	busy     bool        // the destager is at it; guarded by Group.stacks
+	large     int64       // bytes of it that came in large writes; set before complete
+	merged    bool        // of several; set before others see it
+	complete  atomic.Bool // every write is in, and the maps are sealed
+	handedOut atomic.Bool // Next has given it away
+	busy      bool        // the destager is at it; guarded by Group.stacks
 }
 
 // layerVolume is what a layer wrote to one volume. One of active and sealed is set.

@@ -53,17 +53,17 @@ func (m *merger) cheapestPair() []*layer {
 // mayJoin reports whether no commit needs the state between two neighbours. An epoch is handed out, then sent, then committed, and
 // those overlap: asked in the same order, one of them is seen whenever it goes on.
 func (m *merger) mayJoin(a, b *layer) bool {
-	handed := a.handed.Load() || b.handed.Load()
+	handed := a.handedOut.Load() || b.handedOut.Load()
 	sent, committed := m.ledger.ends()
 	return b.end <= committed || a.end > committed && !handed && sent == 0
 }
 
 // mergeable reports whether l may be merged with a neighbour; called with the stacks locked.
-func (l *layer) mergeable() bool { return l.complete.Load() && !l.busy && !l.handed.Load() }
+func (l *layer) mergeable() bool { return l.complete.Load() && !l.busy && !l.handedOut.Load() }
 
-// squeeze merges the oldest layers, as far as nobody needs the state between them. On a full disk the oldest one can not go to the
+// mergeOldest merges the oldest layers, as far as nobody needs the state between them. On a full disk the oldest one can not go to the
 // base, and what hosts discard stands in later ones: merged with those it may need no room any more.
-func (m *merger) squeeze() {
+func (m *merger) mergeOldest() {
 	m.Lock()
 	defer m.Unlock()
 	for pair := m.oldestPair(); pair != nil; pair = m.oldestPair() {

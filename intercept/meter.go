@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// meter measures how fast hosts write and how fast that is committed.
-type meter struct {
+// rateMeter measures how fast hosts write and how fast that is committed.
+type rateMeter struct {
 	sync.Mutex
-	wrote     uint64 // bytes at the last sample
-	at        time.Time
-	quiet     int       // samples in a row without a write
-	dirtying  float64   // bytes per second, of late
-	committed time.Time // when the last epoch was
-	draining  float64   // bytes per second, of the last epochs; 0: none was committed yet
+	wrote      uint64 // bytes at the last sample
+	at         time.Time
+	quiet      int       // samples in a row without a write
+	writeRate  float64   // bytes per second, of late
+	committed  time.Time // when the last epoch was
+	commitRate float64   // bytes per second, of the last epochs; 0: none was committed yet
 }
 
 const (
@@ -31,7 +31,7 @@ func blend(old, fresh float64) float64 {
 }
 
 // sample notes that hosts had written bytes in all.
-func (m *meter) sample(wrote uint64, now time.Time) {
+func (m *rateMeter) sample(wrote uint64, now time.Time) {
 	m.Lock()
 	defer m.Unlock()
 	took := now.Sub(m.at).Seconds()
@@ -40,21 +40,21 @@ func (m *meter) sample(wrote uint64, now time.Time) {
 		if m.quiet++; rate > 0 {
 			m.quiet = 0
 		}
-		if m.dirtying = blend(m.dirtying, rate); m.dirtying < 1 || m.quiet >= meterQuiet {
-			m.dirtying = 0
+		if m.writeRate = blend(m.writeRate, rate); m.writeRate < 1 || m.quiet >= meterQuiet {
+			m.writeRate = 0
 		}
 	}
 	m.wrote, m.at = wrote, now
 }
 
-func (m *meter) resume(now time.Time) {
+func (m *rateMeter) resume(now time.Time) {
 	m.Lock()
 	defer m.Unlock()
 	m.at = now
 }
 
 // commit notes that an epoch, which was taken at a moment and holds bytes of hosts, is committed.
-func (m *meter) commit(bytes int64, taken, now time.Time) {
+func (m *rateMeter) commit(bytes int64, taken, now time.Time) {
 	m.Lock()
 	defer m.Unlock()
 	if m.committed.After(taken) {
@@ -62,14 +62,14 @@ func (m *meter) commit(bytes int64, taken, now time.Time) {
 	}
 	m.committed = now
 	if took := now.Sub(taken).Seconds(); took > 0 && bytes > 0 {
-		m.draining = blend(m.draining, float64(bytes)/took)
+		m.commitRate = blend(m.commitRate, float64(bytes)/took)
 	}
 }
 
-func (m *meter) rates() (dirtying, draining float64) {
+func (m *rateMeter) rates() (dirtying, draining float64) {
 	m.Lock()
 	defer m.Unlock()
-	return m.dirtying, m.draining
+	return m.writeRate, m.commitRate
 }
 
 // sampleMeter notes what hosts have written up to now, and how long they waited. The sealer alone calls it; when it has just

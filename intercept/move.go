@@ -33,14 +33,14 @@ type Moved struct {
 
 // move is one run of MoveTo.
 type move struct {
-	opt    MoveOptions
-	id     string
-	from   *Volume
-	to     *Group
-	entry  checkpoint.Volume // of the copy
-	copier *copier
-	held   time.Duration
-	doubt  bool // a log that has failed may say that the volume has left
+	opt     MoveOptions
+	id      string
+	from    *Volume
+	to      *Group
+	entry   checkpoint.Volume // of the copy
+	copier  *copier
+	held    time.Duration
+	inDoubt bool // a log that has failed may say that the volume has left
 }
 
 // MoveTo makes v a volume of another group, with its ID and its Handle, through which hosts go on meanwhile. Both groups' epochs must be
@@ -58,17 +58,17 @@ func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (Moved,
 		return Moved{}, err
 	}
 	err = m.run(ctx)
-	if err != nil && !m.doubt && to.Err() == nil {
+	if err != nil && !m.inDoubt && to.Err() == nil {
 		err = errors.Join(err, to.catalog.hidden(m.entry).Drop())
 	}
 	return Moved{Copied: m.copier.copied, Held: m.held}, err
 }
 
 // beginMove has the writes of v noted, and keeps its size and its existence from changing.
-func (c *catalog) beginMove(v *Volume, to *Group) (*uncopied, error) {
+func (c *catalog) beginMove(v *Volume, to *Group) (*dirtyBlocks, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
-	if err := errors.Join(v.checkWrite(0, 0), v.staying()); err != nil {
+	if err := errors.Join(v.checkWrite(0, 0), v.checkNotMoving()); err != nil {
 		return nil, err
 	}
 	if _, partial := v.FirstSync(); partial {
@@ -77,13 +77,13 @@ func (c *catalog) beginMove(v *Volume, to *Group) (*uncopied, error) {
 	if slices.ContainsFunc(to.stacks.table.Load().volumes, func(o checkpoint.Volume) bool { return o.ID == v.id }) {
 		return nil, fmt.Errorf("volume %q in the group that it is to move to: %w", v.name, ErrExists)
 	}
-	todo := &uncopied{size: v.Size()}
+	todo := &dirtyBlocks{size: v.Size()}
 	v.handle.moving.Store(todo)
 	return todo, nil
 }
 
-// staying refuses a volume that moves.
-func (v *Volume) staying() error {
+// checkNotMoving refuses a volume that moves.
+func (v *Volume) checkNotMoving() error {
 	if v.handle.moving.Load() != nil {
 		return fmt.Errorf("volume %q moves to another group: %w", v.name, ErrBusy)
 	}
@@ -97,13 +97,13 @@ func (m *move) prepare(ctx context.Context) error {
 	if len(spec.Name) > checkpoint.NameBytesMax {
 		return fmt.Errorf("the name of volume %q is too long for a move: %w", v.name, ErrArgument)
 	}
-	if err := m.copier.survey(ctx); err != nil {
+	if err := m.copier.markAllocated(ctx); err != nil {
 		return err
 	}
-	if err := m.awaitForgotten(ctx); err != nil {
+	if err := m.awaitOldCopyRemoved(ctx); err != nil {
 		return err
 	}
-	if err := roomForCopy(m.to, m.copier.todo.bytes()); err != nil {
+	if err := checkSpaceForCopy(m.to, m.copier.todo.bytes()); err != nil {
 		return err
 	}
 	to, err := m.to.catalog.make(spec)
@@ -114,9 +114,9 @@ func (m *move) prepare(ctx context.Context) error {
 	return nil
 }
 
-// awaitForgotten returns when nothing of an earlier stay of the volume is left in the group: files are named by its ID, and the provider builds
+// awaitOldCopyRemoved returns when nothing of an earlier stay of the volume is left in the group: files are named by its ID, and the provider builds
 // on what the point before has under it. A restored group does not know what that point has, so one is committed in any case.
-func (m *move) awaitForgotten(ctx context.Context) error {
+func (m *move) awaitOldCopyRemoved(ctx context.Context) error {
 	again := backoff.Policy{First: time.Millisecond, Max: time.Second}
 	for pause := again.First; ; pause = again.Next(pause) {
 		if err := m.to.sealer.sealEmpty(ctx); err != nil {
@@ -180,7 +180,7 @@ func (m *move) run(ctx context.Context) error {
 		}
 	}
 	for {
-		if done, err := m.tryToEnd(ctx); done || err != nil {
+		if done, err := m.tryFinish(ctx); done || err != nil {
 			return err
 		}
 		m.opt.Report(c.copied, c.todo.bytes())
@@ -188,9 +188,9 @@ func (m *move) run(ctx context.Context) error {
 	}
 }
 
-// tryToEnd holds the volume's writes, and ends the move if the rest is copied in time. A timer ends the hold, since the copy may get stuck at
+// tryFinish holds the volume's writes, and ends the move if the rest is copied in time. A timer ends the hold, since the copy may get stuck at
 // the other group's log.
-func (m *move) tryToEnd(ctx context.Context) (done bool, err error) {
+func (m *move) tryFinish(ctx context.Context) (done bool, err error) {
 	defer lockCatalogs(m.from.group, m.to)()
 	gate, began := &m.from.handle.gate, time.Now()
 	empty, released := gate.hold(), make(chan struct{})
@@ -214,7 +214,7 @@ func (m *move) tryToEnd(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return true, m.pass()
+	return true, m.switchGroups()
 }
 
 // lockCatalogs keeps the tables of two groups as they are. Moves in opposite directions lock in the same order.
@@ -232,8 +232,8 @@ func lockCatalogs(a, b *Group) (unlock func()) {
 
 func byID(a, b *Group) int { return slices.Compare(a.id.UUID[:], b.id.UUID[:]) }
 
-// pass hides the volume in its group and shows the copy, which is equal, in the other. Each step is durable before the next.
-func (m *move) pass() error {
+// switchGroups hides the volume in its group and shows the copy, which is equal, in the other. Each step is durable before the next.
+func (m *move) switchGroups() error {
 	v, from := m.from, m.from.group
 	if _, err := m.to.Volume(v.name); err == nil {
 		return fmt.Errorf("volume %q: %w", v.name, ErrExists)
@@ -241,7 +241,7 @@ func (m *move) pass() error {
 	if err := errors.Join(from.Err(), m.to.Err(), m.to.log.Sync(m.to.log.Watermark())); err != nil {
 		return deviceError(err)
 	}
-	defer func() { m.doubt = from.Err() != nil }()
+	defer func() { m.inDoubt = from.Err() != nil }()
 	left, arrived := *from.stacks.table.Load().find(v.number), m.entry
 	if err := from.catalog.rename(&left, hiddenName(leftPrefix, m.id, v.name)); err != nil {
 		return err

@@ -25,7 +25,7 @@ func Create(dir string, opt Options) (*Group, error) {
 	if err := opt.FS.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("group folder: %w", err)
 	}
-	f, err := lockFolder(dir, opt)
+	f, err := lockGroupDir(dir, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -38,20 +38,20 @@ func Create(dir string, opt Options) (*Group, error) {
 }
 
 // newGroup returns a group with the parts that need no log.
-func newGroup(f *folder, opt Options) *Group {
-	return &Group{opt: opt, folder: f, stacks: newStacks(), bases: newBases(), meter: new(meter), activity: newActivity(),
+func newGroup(f *groupDir, opt Options) *Group {
+	return &Group{opt: opt, dir: f, stacks: newStacks(), bases: newBases(), meter: new(rateMeter), activity: newActivity(),
 		disk: opt.Pool.disk.Join(), done: make(chan struct{})}
 }
 
 // create fills an empty folder. What a creation left that a crash ended is removed first; it had no volumes yet, so where there
 // are some the checkpoint was lost, and their content and the log are all that is left of them.
 func (g *Group) create() error {
-	f := g.folder
-	names, err := f.unfounded()
+	f := g.dir
+	names, err := f.listIfNotGroup()
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(names, ownName.MatchString); i >= 0 {
+	if i := slices.IndexFunc(names, volumeFilePattern.MatchString); i >= 0 {
 		return &DamageError{Path: filepath.Join(f.path, checkpoint.FileName), Err: fmt.Errorf("%w, and %s is there", fs.ErrNotExist, names[i])}
 	}
 	if err := f.remove(names, isSegment); err != nil {
@@ -79,7 +79,7 @@ func (g *Group) create() error {
 // group does not open. ErrNotGroup, ErrInUse.
 func Open(dir string, opt Options) (*Group, error) {
 	opt = opt.withDefaults()
-	f, err := lockFolder(dir, opt)
+	f, err := lockGroupDir(dir, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -92,9 +92,9 @@ func Open(dir string, opt Options) (*Group, error) {
 }
 
 func (g *Group) open() error {
-	f := g.folder
+	f := g.dir
 	written := onClock(logWritten(f.fs, f.path), g.opt.Now())
-	if err := durable.Reread(f.fs, f.path, inPlace.MatchString); err != nil {
+	if err := durable.Reread(f.fs, f.path, inPlaceFilePattern.MatchString); err != nil {
 		return err
 	}
 	store, state, err := checkpoint.Open(f.fs, f.path)
@@ -120,7 +120,7 @@ func (g *Group) open() error {
 	}
 	g.opt.Logger.Info("write log read", "group", g.id, "records", found.Records, "bytes", found.Bytes,
 		"dropped", found.Dropped, "took", time.Since(began))
-	r.date(g.arrivals, state.Committed.End, written)
+	r.restoreWriteTimes(g.arrivals, state.Committed.End, written)
 	g.begin(r)
 	return nil
 }
@@ -128,7 +128,7 @@ func (g *Group) open() error {
 // resume opens the files of the volumes, finishes what the last process was writing to them, and makes the cuts durable.
 func (g *Group) resume(r *replay, cuts []wal.Cut) (err error) {
 	for number, id := range r.bases {
-		b, err := openBase(g.folder.fs, g.folder.path, number, id)
+		b, err := openBase(g.dir.fs, g.dir.path, number, id)
 		if err != nil {
 			return err
 		}
@@ -168,23 +168,23 @@ func (g *Group) begin(r *replay) {
 
 // removeOrphans removes the files of volumes and shadows that are in no table: left by what a crash cut off.
 func (g *Group) removeOrphans() error {
-	names, err := g.folder.fs.List(g.folder.path)
+	names, err := g.dir.fs.List(g.dir.path)
 	if err != nil {
 		return fmt.Errorf("base: %w", err)
 	}
 	keep := make(map[string]bool)
 	for _, b := range g.bases.all() {
-		raw, leaves := baseNames(g.folder.path, b.id)
-		keep[raw], keep[leaves], keep[deviceName(g.folder.path, b.id)] = true, true, true
+		raw, leaves := baseNames(g.dir.path, b.id)
+		keep[raw], keep[leaves], keep[deviceName(g.dir.path, b.id)] = true, true, true
 	}
 	g.firstSyncs.files(keep)
 	for _, s := range *g.shadows.chain.Load() {
 		for i := range s.table.volumes {
-			raw, leaves := shadowNames(g.folder.path, s.id, s.table.volumes[i].ID)
+			raw, leaves := shadowNames(g.dir.path, s.id, s.table.volumes[i].ID)
 			keep[raw], keep[leaves] = true, true
 		}
 	}
-	return g.folder.remove(names, func(name string) bool {
-		return ownName.MatchString(name) && !keep[filepath.Join(g.folder.path, name)]
+	return g.dir.remove(names, func(name string) bool {
+		return volumeFilePattern.MatchString(name) && !keep[filepath.Join(g.dir.path, name)]
 	})
 }

@@ -84,7 +84,7 @@ func (o Options) withDefaults() Options {
 		o.EpochBytes = defaultEpochBytes
 	}
 	if o.LeaveBytes == 0 {
-		o.LeaveBytes = leaveBytes
+		o.LeaveBytes = defaultLeaveBytes
 	}
 	if o.SpaceWait == 0 {
 		o.SpaceWait = defaultSpaceWait

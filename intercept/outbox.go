@@ -30,11 +30,11 @@ type outbox struct {
 	merger      *merger
 	bases       *bases
 	shadows     *shadows
-	content     *content
+	content     *contentReader
 	firstSyncs  *firstSyncs
 	sealer      *sealer
 	commitWaits *commitWaits
-	meter       *meter
+	meter       *rateMeter
 	logger      *slog.Logger
 	now         func() time.Time
 	done        <-chan struct{}
@@ -129,7 +129,7 @@ func (o *outbox) committed(e *Epoch, p ident.Point, states map[ident.VolumeID]le
 	o.handed.Lock()
 	o.handed.epoch = nil
 	o.handed.Unlock()
-	o.commitWaits.keepsUp(e.SealedAt())
+	o.commitWaits.noteCommit(e.SealedAt())
 	return nil
 }
 
@@ -152,9 +152,9 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 
 // Return gives e, which was not sent or is known not to be committed, back to the queue, where it may be merged with
 // what follows. It releases e. Returning an epoch that is not handed out only releases it.
-func (g *Group) Return(e *Epoch) { g.outbox.giveBack(e) }
+func (g *Group) Return(e *Epoch) { g.outbox.returnEpoch(e) }
 
-func (o *outbox) giveBack(e *Epoch) {
+func (o *outbox) returnEpoch(e *Epoch) {
 	if o.checkHanded(e) == nil && o.ledger.read().Sent != nil && o.log.Err() == nil {
 		_ = o.ledger.update(func(s *checkpoint.State) { s.Sent = nil }) // a failure latches the group
 	}
@@ -168,7 +168,7 @@ func (g *Group) Leave(e *Epoch) { g.outbox.leave(e) }
 func (o *outbox) leave(e *Epoch) {
 	e.Release()
 	if e.layer != nil {
-		e.layer.handed.Store(false)
+		e.layer.handedOut.Store(false)
 	}
 	if o.checkHanded(e) != nil {
 		return

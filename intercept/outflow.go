@@ -6,18 +6,18 @@ import (
 )
 
 const (
-	runBytesLeast = 16 << 10  // what a disk could have written in the time that it takes to go elsewhere
-	unsyncedMost  = 128 << 20 // bytes while nobody flushes: what the first flush may find, and the brake not know of
+	runBytesMin      = 16 << 10  // what a disk could have written in the time that it takes to go elsewhere
+	unsyncedBytesMax = 128 << 20 // bytes while nobody flushes: what the first flush may find, and the brake not know of
 
 	// What a trickle gives the disk at a time. More makes flushes wait longer; less brings them nothing.
-	trickleBytes = 2 * runBytesLeast
+	trickleBytes = 2 * runBytesMin
 	trickleSteps = 2 // whose leaves share a page of the table, or have one each
 )
 
-// outflow decides how much of what the baseWriter has written to the files at hand goes to the disk at once, since a host's flush waits for
+// writebackPacer decides how much of what the baseWriter has written to the files at hand goes to the disk at once, since a host's flush waits for
 // all of that. While nobody flushes it is much, else a stride, and only a trickle if destaging has time to spare. Leaves count too: on a large
 // volume each scattered block has its own page of them.
-type outflow struct {
+type writebackPacer struct {
 	log  *wal.Log
 	disk *fair.User
 
@@ -28,14 +28,14 @@ type outflow struct {
 }
 
 // begin makes ready for a layer.
-func (o *outflow) begin() { o.trickles, o.bytes, o.steps = false, 0, 0 }
+func (o *writebackPacer) begin() { o.trickles, o.bytes, o.steps = false, 0, 0 }
 
 // beginStep takes note of whether destaging has time to spare.
-func (o *outflow) beginStep(leisure bool) { o.trickles = leisure && o.disk.Flushing() }
+func (o *writebackPacer) beginStep(leisure bool) { o.trickles = leisure && o.disk.Flushing() }
 
 // wrote follows a run of n bytes that was written to b.
-func (o *outflow) wrote(b *base, n int) error {
-	if o.bytes += max(int64(n), runBytesLeast); !o.trickles || o.bytes < trickleBytes {
+func (o *writebackPacer) wrote(b *base, n int) error {
+	if o.bytes += max(int64(n), runBytesMin); !o.trickles || o.bytes < trickleBytes {
 		return nil
 	}
 	o.bytes = 0
@@ -43,7 +43,7 @@ func (o *outflow) wrote(b *base, n int) error {
 }
 
 // stored follows the leaves of a step.
-func (o *outflow) stored(b *base) error {
+func (o *writebackPacer) stored(b *base) error {
 	if o.steps++; !o.trickles || o.steps < trickleSteps {
 		return nil
 	}
@@ -51,13 +51,13 @@ func (o *outflow) stored(b *base) error {
 	return latchSync(o.log, b.writebackLeaves())
 }
 
-// piled reports whether it is time to sync.
-func (o *outflow) piled() bool {
-	return o.bytes >= unsyncedMost || o.bytes >= o.stride.Bytes() && o.disk.Flushing()
+// syncDue reports whether it is time to sync.
+func (o *writebackPacer) syncDue() bool {
+	return o.bytes >= unsyncedBytesMax || o.bytes >= o.stride.Bytes() && o.disk.Flushing()
 }
 
 // sync makes the content of b durable, and gives the disk its leaves.
-func (o *outflow) sync(b *base) error {
+func (o *writebackPacer) sync(b *base) error {
 	err := o.disk.Sync(o.bytes, &o.stride, func() error {
 		if err := b.sync(); err != nil {
 			return err

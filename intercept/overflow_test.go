@@ -57,16 +57,16 @@ func TestOverflowConverges(t *testing.T) {
 func TestThrottle(t *testing.T) {
 	g, _ := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
-	if g.Throttle() || g.throttle.allowed() != 0 {
+	if g.Throttle() || g.replicationThrottle.allowed() != 0 {
 		t.Fatal("hosts are slowed down from the start")
 	}
 	at := time.Now()
 	g.meter.commit(10<<20, at, at.Add(time.Second))
-	if g.throttle.allowed() != 0 {
+	if g.replicationThrottle.allowed() != 0 {
 		t.Error("slowed down while the group is not behind")
 	}
 	g.Hurry(true)
-	if got, want := g.throttle.allowed(), 0.25*(10<<20); got < want-1 || got > want+1 {
+	if got, want := g.replicationThrottle.allowed(), 0.25*(10<<20); got < want-1 || got > want+1 {
 		t.Errorf("slowed down to %v in a hurry, want %v", got, want)
 	}
 	g.Hurry(false)
@@ -74,7 +74,7 @@ func TestThrottle(t *testing.T) {
 		mustWrite(t, v, 0, fill(1, 6000))
 	}
 	seal(t, g, "")
-	if got, want := g.throttle.allowed(), 0.8*(10<<20); got < want-1 || got > want+1 {
+	if got, want := g.replicationThrottle.allowed(), 0.8*(10<<20); got < want-1 || got > want+1 {
 		t.Errorf("slowed down to %v, want %v", got, want)
 	}
 	g.meter.commit(1, at.Add(time.Second), at.Add(1000*time.Second))
@@ -82,7 +82,7 @@ func TestThrottle(t *testing.T) {
 		g.meter.commit(1, at, at.Add(1000*time.Second))
 		g.meter.committed = at
 	}
-	if got := g.throttle.allowed(); got < throttleRateMin {
+	if got := g.replicationThrottle.allowed(); got < throttleRateMin {
 		t.Errorf("slowed down to %v", got)
 	}
 	g.SetThrottle(true)
@@ -94,7 +94,7 @@ func TestThrottle(t *testing.T) {
 
 // Waits add up to the rate, and a pause earns nothing.
 func TestThrottleTake(t *testing.T) {
-	var th throttle
+	var th replicationThrottle
 	wait := func(n int64, rate float64, now time.Time) time.Duration {
 		d, _ := th.take(n, rate, now)
 		return d
@@ -117,7 +117,7 @@ func TestThrottleTake(t *testing.T) {
 
 // The rate of writing follows what was written; that of commits counts the time between them.
 func TestMeter(t *testing.T) {
-	var m meter
+	var m rateMeter
 	at := time.Now()
 	for i := range 50 {
 		m.sample(uint64(i)*3<<20, at.Add(time.Duration(i)*time.Second))

@@ -14,35 +14,35 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	opt, logger := g.opt, g.opt.Logger.With("group", g.id)
 
 	g.ledger = newLedger(g.log, store, state)
-	g.arrivals = newArrivals(opt.FS, g.folder.path, logger)
+	g.arrivals = newArrivals(opt.FS, g.dir.path, logger)
 	g.merger = &merger{bulkBytes: bulkBytesDefault(), ledger: g.ledger, stacks: g.stacks}
-	g.shadows = newShadows(g.folder, g.ledger, g.stacks, state.Shadows)
-	g.content = &content{log: g.log, stacks: g.stacks, shadows: g.shadows}
-	g.firstSyncs = &firstSyncs{folder: g.folder, log: g.log, bases: g.bases, logger: logger,
+	g.shadows = newShadows(g.dir, g.ledger, g.stacks, state.Shadows)
+	g.content = &contentReader{log: g.log, stacks: g.stacks, shadows: g.shadows}
+	g.firstSyncs = &firstSyncs{dir: g.dir, log: g.log, bases: g.bases, logger: logger,
 		pieceMin: opt.pieceMin, pieceMax: opt.pieceMax, learned: g.learnLayout}
 	g.sealer = &sealer{log: g.log, stacks: g.stacks, merger: g.merger, logger: logger, now: opt.Now,
 		interval: opt.EpochInterval, activity: g.activity, sampleMeter: g.sampleMeter, kick: make(chan struct{}, 1), done: g.done}
-	g.catalog = &catalog{folder: g.folder, log: g.log, stacks: g.stacks, bases: g.bases, firstSyncs: g.firstSyncs,
-		sealer: g.sealer, patience: opt.SpaceWait, newVolume: g.newVolume}
+	g.catalog = &catalog{dir: g.dir, log: g.log, stacks: g.stacks, bases: g.bases, firstSyncs: g.firstSyncs,
+		sealer: g.sealer, imageWait: opt.SpaceWait, newVolume: g.newVolume}
 	g.commitWaits = &commitWaits{log: g.log, ledger: g.ledger, stacks: g.stacks, sealer: g.sealer, logger: logger,
 		now: opt.Now, onDegraded: opt.OnDegraded}
 	g.outbox = &outbox{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
 		content: g.content, firstSyncs: g.firstSyncs, sealer: g.sealer, commitWaits: g.commitWaits, meter: g.meter,
 		logger: logger, now: opt.Now, done: g.done}
-	g.throttle = &throttle{log: g.log, ledger: g.ledger, meter: g.meter, done: g.done}
-	g.brake = &brake{used: g.log.Used}
+	g.replicationThrottle = &replicationThrottle{log: g.log, ledger: g.ledger, meter: g.meter, done: g.done}
+	g.destageThrottle = &destageThrottle{used: g.log.Used}
 	g.destager = &destager{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
-		catalog: g.catalog, arrivals: g.arrivals, brake: g.brake,
+		catalog: g.catalog, arrivals: g.arrivals, throttle: g.destageThrottle,
 		logger: logger, recordCost: opt.Pool.recordCost, retry: opt.retry, foreground: opt.foreground, done: g.done}
-	g.destager.writer = &baseWriter{folder: g.folder, log: g.log, bases: g.bases, shadows: g.shadows, content: g.content,
-		disk: g.disk, logger: logger, breathe: g.destager.breathe, leisure: g.destager.leisure,
-		redoFiles: redoFiles{folder: g.folder}, outflow: outflow{log: g.log, disk: g.disk}}
+	g.destager.writer = &baseWriter{dir: g.dir, log: g.log, bases: g.bases, shadows: g.shadows, content: g.content,
+		disk: g.disk, logger: logger, progress: g.destager.progress, hasSlack: g.destager.hasSlack,
+		redoFiles: redoFiles{dir: g.dir}, pacer: writebackPacer{log: g.log, disk: g.disk}}
 }
 
 // logOptions are those of the group's log, which tells the parts what happens to it.
 func (g *Group) logOptions(s *checkpoint.State) wal.Options {
-	o := g.opt.forLog(g.folder.path, s, g.disk)
-	o.OnFull, o.OnFail = func() { g.sealer.pressure() }, g.stacks.notify
+	o := g.opt.forLog(g.dir.path, s, g.disk)
+	o.OnFull, o.OnFail = func() { g.sealer.onLogFull() }, g.stacks.notify
 	o.OnFirst, o.OnSqueeze = g.activity.note, g.stacks.notify
 	o.BeforeShrink = func() error { return g.ledger.update(func(*checkpoint.State) {}) } // then both slots have the same start
 	return o

@@ -8,21 +8,21 @@ import (
 )
 
 const (
-	passingLeast    = 32 << 20  // bytes of large writes in a layer
-	passingRunLeast = 256 << 10 // bytes, and between two blocks that are tried
+	evictLayerBytesMin = 32 << 20  // bytes of large writes in a layer
+	evictRunBytesMin   = 256 << 10 // bytes, and between two blocks that are tried
 )
 
-// passing is incompressible content that a burst of large writes has put where a base had nothing. It leaves the page cache once it is on the
+// cacheEvictor is incompressible content that a burst of large writes has put where a base had nothing. It leaves the page cache once it is on the
 // disk: new pages cost several times the processor time of used ones. What is overwritten stays, since it may be overwritten again and is compared
 // then. So does what compresses: packaging copies from it, and would wait for a disk that is busy writing. It belongs to the baseWriter.
-type passing struct {
+type cacheEvictor struct {
 	on   bool           // for the layer at hand
 	runs []target.Range // joined, since Linux keeps a large page that a range has only a part of
 }
 
 // note takes whole blocks that are about to be written to b.
-func (p *passing) note(b *base, content []byte, off int64) {
-	if !p.on || len(content) < passingRunLeast || compresses(content) {
+func (p *cacheEvictor) note(b *base, content []byte, off int64) {
+	if !p.on || len(content) < evictRunBytesMin || compresses(content) {
 		return
 	}
 	end := off + int64(len(content))
@@ -37,7 +37,7 @@ func (p *passing) note(b *base, content []byte, off int64) {
 }
 
 func compresses(blocks []byte) bool {
-	for at := 0; at < len(blocks); at += passingRunLeast {
+	for at := 0; at < len(blocks); at += evictRunBytesMin {
 		if s2.EstimateBlockSize(blocks[at:at+leaf.BlockSize]) >= 0 {
 			return true
 		}
@@ -46,7 +46,7 @@ func compresses(blocks []byte) bool {
 }
 
 // drop is for when b, of which all runs are, has been synced.
-func (p *passing) drop(b *base) {
+func (p *cacheEvictor) drop(b *base) {
 	for _, r := range p.runs {
 		b.file.Drop(r.Off, r.Len)
 	}

@@ -50,7 +50,7 @@ func cacheUseGroup(t *testing.T) (*Group, *Volume, *cacheUse) {
 	t.Helper()
 	use := new(cacheUse)
 	g, _ := create(t, Options{FS: use, LogBudget: 512 * mib, EpochBytes: 128 * mib, foreground: true})
-	return g, mustCreateVolume(t, g, "v", 3*passingLeast), use
+	return g, mustCreateVolume(t, g, "v", 3*evictLayerBytesMin), use
 }
 
 // A burst that fills a volume with incompressible content leaves the page cache. One that overwrites or compresses stays, and so do a few large
@@ -58,16 +58,16 @@ func cacheUseGroup(t *testing.T) (*Group, *Volume, *cacheUse) {
 func TestFillPassesThroughTheCache(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
-	random := randomPage(passingLeast + 1)
+	random := randomPage(evictLayerBytesMin + 1)
 	for _, c := range []struct {
 		what         string
 		content      []byte
 		off, dropped int64
 	}{
-		{"filling", random[1:], 0, passingLeast},
-		{"overwriting", random[:passingLeast], 0, 0},
-		{"what compresses", fill(1, passingLeast), passingLeast, 0},
-		{"a few large writes", random[:4*mib], 2 * passingLeast, 0},
+		{"filling", random[1:], 0, evictLayerBytesMin},
+		{"overwriting", random[:evictLayerBytesMin], 0, 0},
+		{"what compresses", fill(1, evictLayerBytesMin), evictLayerBytesMin, 0},
+		{"a few large writes", random[:4*mib], 2 * evictLayerBytesMin, 0},
 	} {
 		mustWrite(t, v, c.off, c.content)
 		end := seal(t, g, "")
@@ -101,12 +101,12 @@ func TestOverflowedFillReadsNoOldContent(t *testing.T) {
 // A fill that overflows the log stays cached: it is still to be packaged, from the base.
 func TestOverflowedFillStaysCached(t *testing.T) {
 	use := new(cacheUse)
-	g, _ := create(t, Options{FS: use, LogBudget: 4 * passingLeast, EpochBytes: 128 * mib, foreground: true})
+	g, _ := create(t, Options{FS: use, LogBudget: 4 * evictLayerBytesMin, EpochBytes: 128 * mib, foreground: true})
 	defer closeGroup(t, g)
-	const size = 8 * passingLeast
-	v, content := mustCreateVolume(t, g, "v", size), randomPage(passingLeast)
+	const size = 8 * evictLayerBytesMin
+	v, content := mustCreateVolume(t, g, "v", size), randomPage(evictLayerBytesMin)
 	var first ident.Seq
-	for off := int64(0); off < size; off += passingLeast {
+	for off := int64(0); off < size; off += evictLayerBytesMin {
 		mustWrite(t, v, off, content)
 		first = cmp.Or(first, seal(t, g, ""))
 	}

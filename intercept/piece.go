@@ -22,13 +22,13 @@ func (s *firstSyncs) choosePieces(e, before *Epoch) error {
 		if f == nil {
 			continue
 		}
-		hidden := f.hidden
+		hidden := f.unsent
 		if before != nil && before.pieces[info.Number] != nil {
 			if hidden = before.pieces[info.Number].next; hidden.Bytes() == 0 {
 				continue
 			}
 		}
-		c := &chooser{learned: s.learned, base: s.bases.get(info.Number), next: hidden.Clone(), left: left}
+		c := &pieceChooser{learned: s.learned, base: s.bases.get(info.Number), next: hidden.Clone(), left: left}
 		if err := c.choose(f, e, info); err != nil {
 			return fmt.Errorf("volume %q: %w", info.Name, err)
 		}
@@ -41,8 +41,8 @@ func (s *firstSyncs) choosePieces(e, before *Epoch) error {
 	return nil
 }
 
-// chooser picks a piece of one volume.
-type chooser struct {
+// pieceChooser picks a piece of one volume.
+type pieceChooser struct {
 	learned func(volume string, layout *classify.Map)
 	base    *base
 	next    *todo.Map
@@ -52,7 +52,7 @@ type chooser struct {
 	buf     []byte
 }
 
-func (c *chooser) choose(f *firstSync, e *Epoch, info *checkpoint.Volume) error {
+func (c *pieceChooser) choose(f *firstSync, e *Epoch, info *checkpoint.Volume) error {
 	if f.layout == nil {
 		m, err := classify.ReadMap(&view{pin: e.new, base: c.base, size: info.Size}, info.Size)
 		if err != nil {
@@ -81,7 +81,7 @@ func (c *chooser) choose(f *firstSync, e *Epoch, info *checkpoint.Volume) error 
 const layoutHeadBytes = 1 << 20
 
 // within takes what is to do of [off, end), as long as there is budget. Units are taken whole.
-func (c *chooser) within(off, end int64) error {
+func (c *pieceChooser) within(off, end int64) error {
 	unit := c.next.Unit()
 	for c.left > 0 {
 		from, _, ok := c.next.Next(off, end)
@@ -89,7 +89,7 @@ func (c *chooser) within(off, end int64) error {
 			return nil
 		}
 		from = from / unit * unit
-		n, err := c.learn(from, unit)
+		n, err := c.hashUnit(from, unit)
 		if err != nil {
 			return err
 		}
@@ -102,19 +102,19 @@ func (c *chooser) within(off, end int64) error {
 	return nil
 }
 
-// learn notes the leaves of a unit's blocks that are not known yet, and returns how many bytes it has.
-func (c *chooser) learn(off, unit int64) (int64, error) {
+// hashUnit notes the leaves of a unit's blocks that are not known yet, and returns how many bytes it has.
+func (c *pieceChooser) hashUnit(off, unit int64) (int64, error) {
 	_, end, _ := c.next.Next(off, off+unit)
 	first, count := off/leaf.BlockSize, alignUp(end-off)/leaf.BlockSize
 	if c.buf == nil {
 		c.buf = make([]byte, unit)
 	}
-	return end - off, c.base.learn(c.buf[:count*leaf.BlockSize], first)
+	return end - off, c.base.storeMissingLeaves(c.buf[:count*leaf.BlockSize], first)
 }
 
-// learn reads the blocks that p has room for, the first of which is number first, and stores the leaves of those that
+// storeMissingLeaves reads the blocks that p has room for, the first of which is number first, and stores the leaves of those that
 // have none.
-func (b *base) learn(p []byte, first int64) error {
+func (b *base) storeMissingLeaves(p []byte, first int64) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	if err := b.readBlocks(p, first*leaf.BlockSize); err != nil {

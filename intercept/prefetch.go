@@ -50,7 +50,7 @@ func (p *prefetcher) read(off int64, n int, began time.Duration) {
 }
 
 // prefetch announces what read will need for [off, end) through layers, which the caller has pinned.
-func (c *content) prefetch(layers []*layer, b *base, off, end int64, at *past) {
+func (c *contentReader) prefetch(layers []*layer, b *base, off, end int64, at *pastPoint) {
 	if off >= end {
 		return
 	}
@@ -70,7 +70,7 @@ func (c *content) prefetch(layers []*layer, b *base, off, end int64, at *past) {
 	c.prefetch(below, b, off, end, at)
 }
 
-func (c *content) prefetchEntry(e extent.Entry) {
+func (c *contentReader) prefetchEntry(e extent.Entry) {
 	if !e.Zero() {
 		c.log.PrefetchPayload(int64(e.Len), e.Pos, int64(e.Payload), int64(e.Delta))
 	}
@@ -89,10 +89,10 @@ func (b *base) prefetchLeaves(off, end int64) {
 }
 
 // prefetch announces what the shadows of a point may have of a volume. An error comes again when that is read.
-func (sh *shadows) prefetch(number uint32, off, end int64, at *past) {
+func (sh *shadows) prefetch(number uint32, off, end int64, at *pastPoint) {
 	for _, s := range *sh.chain.Load() {
 		if info := s.table.find(number); s.end >= at.end && info != nil {
-			if b, _ := s.file(sh.folder, info, false); b != nil {
+			if b, _ := s.file(sh.dir, info, false); b != nil {
 				b.prefetch(off, end)
 			}
 		}
@@ -105,7 +105,7 @@ func (v *view) prefetching(written *extent.Sealed, extents []Extent) {
 		i := sort.Search(len(extents), func(i int) bool { return extents[i].Off+extents[i].Len > off })
 		for ; i < len(extents) && extents[i].Off < end; i++ {
 			x := extents[i]
-			v.pin.content.prefetch(v.pin.stack.layers, v.base, max(x.Off, off), min(x.Off+x.Len, end, v.size), &v.pin.past)
+			v.pin.content.prefetch(v.pin.stack.layers, v.base, max(x.Off, off), min(x.Off+x.Len, end, v.size), &v.pin.pastPoint)
 		}
 	})
 }

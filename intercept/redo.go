@@ -16,18 +16,18 @@ import (
 // part of the new content. The file also says which epochs were destaged as one: blocks that only all of them together
 // overwrite wholly may hold anything until that is done again.
 
-// half is what of a volume is being written. The parts that an epoch overwrites are read from the log, so that only the
+// partialBlocks is what of a volume is being written. The parts that an epoch overwrites are read from the log, so that only the
 // rest of such a block must check.
-type half struct {
-	content *content
+type partialBlocks struct {
+	content *contentReader
 	number  uint32
 	layer   *layer
 	blocks  []redoBlock // in order
 }
 
-// holds reports whether data, the content of a block whose leaf is not e's, is one that is being written, of which all
+// verifies reports whether data, the content of a block whose leaf is not e's, is one that is being written, of which all
 // that is kept is right. h may be nil.
-func (h *half) holds(block int64, data []byte, e leaf.Entry) bool {
+func (h *partialBlocks) verifies(block int64, data []byte, e leaf.Entry) bool {
 	if h == nil || e.Bad() {
 		return false
 	}
@@ -45,16 +45,16 @@ func (h *half) holds(block int64, data []byte, e leaf.Entry) bool {
 	return leaf.Of(p) == h.blocks[i].leaf
 }
 
-// intend finds the blocks that l overwrites in part and makes what they are going to be durable.
-func (d *baseWriter) intend(l *layer) error {
-	d.redo, d.halves, d.intending = redo{end: l.end}, nil, true
-	defer func() { d.intending = false }()
+// prepareRedo finds the blocks that l overwrites in part and makes what they are going to be durable.
+func (d *baseWriter) prepareRedo(l *layer) error {
+	d.redo, d.partials, d.preparingRedo = redo{end: l.end}, nil, true
+	defer func() { d.preparingRedo = false }()
 	for i := range l.after.volumes {
 		info := &l.after.volumes[i]
 		b, sealed := d.bases.get(info.Number), l.sealed(info.Number)
 		from := len(d.redo.blocks)
 		var err error
-		partly(sealed, info.Size, func(block int64) bool {
+		forEachPartialBlock(sealed, info.Size, func(block int64) bool {
 			off := block * leaf.BlockSize
 			p := d.buf[:leaf.BlockSize]
 			entries := sealed.Append(nil, off, min(off+leaf.BlockSize, info.Size))
@@ -72,21 +72,21 @@ func (d *baseWriter) intend(l *layer) error {
 			return fmt.Errorf("volume %q: %w", info.Name, err)
 		}
 		if n := len(d.redo.blocks); n > from {
-			d.halves = append(d.halves, &half{content: d.content, number: info.Number, layer: l, blocks: d.redo.blocks[from:n:n]})
+			d.partials = append(d.partials, &partialBlocks{content: d.content, number: info.Number, layer: l, blocks: d.redo.blocks[from:n:n]})
 		}
 	}
 	if len(d.redo.blocks) == 0 && !l.merged {
 		return nil
 	}
-	for _, h := range d.halves {
-		d.bases.get(h.number).setHalf(h)
+	for _, h := range d.partials {
+		d.bases.get(h.number).setPartial(h)
 	}
 	return latchSync(d.log, d.redoFiles.store(&d.redo))
 }
 
-// partly calls fn for each block below size of which m holds a part but not all, in order, until fn returns false. A short last block is
+// forEachPartialBlock calls fn for each block below size of which m holds a part but not all, in order, until fn returns false. A short last block is
 // always among them: the volume may grow, and after a crash the epoch be destaged as one with that.
-func partly(m *extent.Sealed, size int64, fn func(block int64) bool) {
+func forEachPartialBlock(m *extent.Sealed, size int64, fn func(block int64) bool) {
 	last, covered := int64(-1), int64(0) // of block last
 	flush := func() bool { return last < 0 || covered >= leaf.BlockSize || fn(last) }
 	for e := range m.All() {
@@ -116,11 +116,11 @@ func partly(m *extent.Sealed, size int64, fn func(block int64) bool) {
 	flush()
 }
 
-// setHalf says what is being written; nil: nothing.
-func (b *base) setHalf(h *half) {
+// setPartial says what is being written; nil: nothing.
+func (b *base) setPartial(h *partialBlocks) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
-	b.half = h
+	b.partial = h
 }
 
 // of returns those of layers that r is about; none: they reached the checkpoint.
@@ -206,19 +206,19 @@ func (b *base) redoWrite(p []byte, off int64) error {
 	return b.sync()
 }
 
-// finishTry finishes the blocks that an earlier try to write l may have left half written.
-func (d *baseWriter) finishTry(l *layer) error {
+// finishAttempt finishes the blocks that an earlier try to write l may have left half written.
+func (d *baseWriter) finishAttempt(l *layer) error {
 	if d.redo.end != l.end {
 		return nil
 	}
 	return latchSync(d.log, d.finishRedo(&d.redo, []*layer{l}))
 }
 
-// whole tells readers that no block is half written any more.
-func (d *baseWriter) whole() {
-	for _, h := range d.halves {
+// clearPartial tells readers that no block is half written any more.
+func (d *baseWriter) clearPartial() {
+	for _, h := range d.partials {
 		if b := d.bases.get(h.number); b != nil {
-			b.setHalf(nil)
+			b.setPartial(nil)
 		}
 	}
 }

@@ -214,7 +214,7 @@ func TestPartly(t *testing.T) {
 			}
 		}
 		var got, want []int64
-		partly(a.Seal(), size, func(block int64) bool { got = append(got, block); return true })
+		forEachPartialBlock(a.Seal(), size, func(block int64) bool { got = append(got, block); return true })
 		for b := range int64(blocks) {
 			n := 0
 			for _, h := range have[b*leaf.BlockSize : min(size, (b+1)*leaf.BlockSize)] {

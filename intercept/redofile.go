@@ -91,9 +91,9 @@ func decodeRedo(b []byte) (*redo, error) {
 
 // redoFiles are the two files that take turns, so that what was true before survives a crash while one is written.
 type redoFiles struct {
-	folder *folder
-	files  [2]vfs.File // nil: not made yet
-	last   int         // the one that was written last
+	dir   *groupDir
+	files [2]vfs.File // nil: not made yet
+	last  int         // the one that was written last
 }
 
 func (s *redoFiles) close() {
@@ -114,9 +114,9 @@ func (s *redoFiles) store(r *redo) error {
 	f := s.files[slot]
 	if f == nil {
 		var err error
-		if f, err = s.folder.fs.Create(redoPath(s.folder.path, slot)); err == nil {
+		if f, err = s.dir.fs.Create(redoPath(s.dir.path, slot)); err == nil {
 			s.files[slot] = f
-			err = s.folder.fs.SyncDir(s.folder.path)
+			err = s.dir.fs.SyncDir(s.dir.path)
 		}
 		if err != nil {
 			return fmt.Errorf("redo file: %w", err)
@@ -136,8 +136,8 @@ func (s *redoFiles) store(r *redo) error {
 func (s *redoFiles) load() (*redo, error) {
 	var newest *redo
 	for slot := range s.files {
-		name := redoPath(s.folder.path, slot)
-		f, err := s.folder.fs.Open(name)
+		name := redoPath(s.dir.path, slot)
+		f, err := s.dir.fs.Open(name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

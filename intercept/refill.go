@@ -96,23 +96,23 @@ func (r *Restoring) Complete() error {
 	return nil
 }
 
-// leftIn returns which of the names in the folder are bases of the Origin's volumes that an earlier attempt has filled.
-func (r *Restoring) leftIn(names []string) map[string]bool {
+// findLeftovers returns which of the names in the folder are bases of the Origin's volumes that an earlier attempt has filled.
+func (r *Restoring) findLeftovers(names []string) map[string]bool {
 	left := make(map[string]bool)
 	if !r.reuse {
 		return left
 	}
 	for _, v := range r.origin.Volumes {
-		name := rawName(r.folder.path, v.ID)
-		image, err := r.folder.fs.LinkedTo(filepath.Join(r.folder.path, name))
+		name := rawName(r.dir.path, v.ID)
+		image, err := r.dir.fs.LinkedTo(filepath.Join(r.dir.path, name))
 		left[name] = err == nil && image == "" && slices.Contains(names, name)
 	}
 	return left
 }
 
-// leftBase opens the base that an earlier attempt has left, with leaves that know of nothing.
-func (r *Restoring) leftBase(number uint32, v *OriginVolume) (*base, error) {
-	fs, dir := r.folder.fs, r.folder.path
+// openLeftover opens the base that an earlier attempt has left, with leaves that know of nothing.
+func (r *Restoring) openLeftover(number uint32, v *OriginVolume) (*base, error) {
+	fs, dir := r.dir.fs, r.dir.path
 	raw, leaves := baseNames(dir, v.ID)
 	f, err := fs.Open(raw)
 	if err != nil {

@@ -184,7 +184,7 @@ func TestAimRefuses(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r.Abort()
-	if _, err := Refill(ctx, r.folder.path, testOptions(), o, nil); !errors.Is(err, context.Canceled) {
+	if _, err := Refill(ctx, r.dir.path, testOptions(), o, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled: %v", err)
 	}
 }

@@ -63,9 +63,9 @@ func (r *replay) record(rec *wal.Record) error {
 	return nil
 }
 
-// date gives the layers that were read from the log the time of their first write. Records have no time, so it is that of the
+// restoreWriteTimes gives the layers that were read from the log the time of their first write. Records have no time, so it is that of the
 // seal, or for the open layer that of the last write to the log, written; both are late by one epoch at most.
-func (r *replay) date(a *arrivals, committed ident.Seq, written time.Time) {
+func (r *replay) restoreWriteTimes(a *arrivals, committed ident.Seq, written time.Time) {
 	if err := a.load(); err != nil {
 		a.logger.Warn("the age of writes that wait is not known: the lag may be too short", "reason", err)
 	}

@@ -33,13 +33,13 @@ type OriginVolume struct {
 // Restoring is a group folder that is being filled from an Origin. Until Finish the folder is not a group: a crash
 // leaves files that the next RestoreOn in it removes, and the next Refill uses. Used by one goroutine.
 type Restoring struct {
-	folder  *folder
-	opt     Options
-	origin  Origin
-	reuse   bool                      // what an earlier attempt has left of the bases is read and used
-	left    map[string]bool           // names of the files that it has left
-	images  map[ident.VolumeID]string // that become bases as they are; nil: the bases are filled
-	volumes []restoringVolume
+	dir       *groupDir
+	opt       Options
+	origin    Origin
+	reuse     bool                      // what an earlier attempt has left of the bases is read and used
+	leftovers map[string]bool           // names of the files that it has left
+	images    map[ident.VolumeID]string // that become bases as they are; nil: the bases are filled
+	volumes   []restoringVolume
 }
 
 type restoringVolume struct {
@@ -57,7 +57,7 @@ func RestoreOn(dir string, opt Options, o Origin, images map[ident.VolumeID]stri
 		return err
 	}
 	defer r.Abort()
-	return r.found()
+	return r.createGroup()
 }
 
 func restore(dir string, opt Options, o Origin, r *Restoring) (*Restoring, error) {
@@ -68,11 +68,11 @@ func restore(dir string, opt Options, o Origin, r *Restoring) (*Restoring, error
 	if err := opt.FS.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("group folder: %w", err)
 	}
-	f, err := lockFolder(dir, opt)
+	f, err := lockGroupDir(dir, opt)
 	if err != nil {
 		return nil, err
 	}
-	r.folder, r.opt, r.origin = f, opt, o
+	r.dir, r.opt, r.origin = f, opt, o
 	if err := r.begin(); err != nil {
 		r.Abort()
 		return nil, err
@@ -82,12 +82,14 @@ func restore(dir string, opt Options, o Origin, r *Restoring) (*Restoring, error
 
 // begin empties the folder and makes the bases.
 func (r *Restoring) begin() error {
-	names, err := r.folder.unfounded()
+	names, err := r.dir.listIfNotGroup()
 	if err != nil {
 		return err
 	}
-	r.left = r.leftIn(names)
-	err = r.folder.remove(names, func(name string) bool { return (isSegment(name) || ownName.MatchString(name)) && !r.left[name] })
+	r.leftovers = r.findLeftovers(names)
+	err = r.dir.remove(names, func(name string) bool {
+		return (isSegment(name) || volumeFilePattern.MatchString(name)) && !r.leftovers[name]
+	})
 	if err != nil {
 		return err
 	}
@@ -107,22 +109,22 @@ func (r *Restoring) begin() error {
 
 // base makes the base of a volume: of zeroes, or what its image holds.
 func (r *Restoring) base(number uint32, v *OriginVolume) (*base, error) {
-	if r.left[rawName(r.folder.path, v.ID)] {
-		return r.leftBase(number, v)
+	if r.leftovers[rawName(r.dir.path, v.ID)] {
+		return r.openLeftover(number, v)
 	}
 	if r.images == nil {
-		return createBase(r.folder.fs, r.folder.path, number, v.ID, v.Size)
+		return createBase(r.dir.fs, r.dir.path, number, v.ID, v.Size)
 	}
 	path := r.images[v.ID]
 	if path == "" {
 		return nil, fmt.Errorf("%w: none was given", ErrImage)
 	}
 	info := &checkpoint.Volume{Number: number, ID: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize}
-	image, err := r.folder.claimImage(info, path)
+	image, err := r.dir.claimImage(info, path)
 	if err != nil {
 		return nil, err
 	}
-	b, err := r.folder.adopt(info, image, path)
+	b, err := r.dir.adopt(info, image, path)
 	if err != nil {
 		image.Close()
 	}
@@ -169,15 +171,15 @@ func (r *Restoring) Finish() error {
 	for i, v := range r.origin.Volumes {
 		b := r.volumes[i].base
 		if err := errors.Join(b.file.Datasync(), b.leaves.Sync()); err != nil {
-			raw, _ := baseNames(r.folder.path, v.ID)
-			return errors.Join(fmt.Errorf("volume %q: %w", v.Name, err), r.folder.fs.Remove(raw))
+			raw, _ := baseNames(r.dir.path, v.ID)
+			return errors.Join(fmt.Errorf("volume %q: %w", v.Name, err), r.dir.fs.Remove(raw))
 		}
 	}
-	return r.found()
+	return r.createGroup()
 }
 
-// found makes the log and the checkpoint, which makes the folder a group.
-func (r *Restoring) found() error {
+// createGroup makes the log and the checkpoint, which makes the folder a group.
+func (r *Restoring) createGroup() error {
 	s := checkpoint.State{
 		Group: r.origin.Point.Group, Timeline: ident.Timeline{UUID: ident.NewUUID()}, SegmentBytes: r.opt.SegmentBytes,
 		NextNumber: uint32(len(r.origin.Volumes)), Committed: r.origin.Point, States: make(map[ident.VolumeID]leaf.State),
@@ -191,28 +193,28 @@ func (r *Restoring) found() error {
 	if r.images != nil {
 		s.Committed = ident.Point{}
 	}
-	log, start, err := wal.CreateFrom(r.opt.forLog(r.folder.path, &s, r.opt.Pool.disk.Join()), r.origin.Point.End+1)
+	log, start, err := wal.CreateFrom(r.opt.forLog(r.dir.path, &s, r.opt.Pool.disk.Join()), r.origin.Point.End+1)
 	if err != nil {
 		return err
 	}
 	s.Start = start
-	store, err := checkpoint.Create(r.folder.fs, r.folder.path, &s)
+	store, err := checkpoint.Create(r.dir.fs, r.dir.path, &s)
 	if err == nil {
 		store.Close()
 	}
 	err = errors.Join(err, log.Abandon())
-	return errors.Join(err, r.folder.fs.SyncDir(filepath.Dir(r.folder.path)))
+	return errors.Join(err, r.dir.fs.SyncDir(filepath.Dir(r.dir.path)))
 }
 
 // Abort closes the files and gives the folder up as it is. After Finish it does nothing.
 func (r *Restoring) Abort() {
-	if r.folder.lock == nil {
+	if r.dir.lock == nil {
 		return
 	}
 	for _, v := range r.volumes {
 		v.base.close()
 	}
-	r.folder.unlock()
+	r.dir.unlock()
 }
 
 // GroupIn returns the ID of the group in a folder that no process has open, without opening it.

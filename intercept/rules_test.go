@@ -314,14 +314,14 @@ func TestVolumesInEpochs(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = names
-	g, err = Open(scenarioDir, scenarioOptions(g.folder.fs.(*vfstest.Mem)))
+	g, err = Open(scenarioDir, scenarioOptions(g.dir.fs.(*vfstest.Mem)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if n := len(g.bases.byNumber); n != 1 {
 		t.Fatalf("%d bases, want 1", n)
 	}
-	if names, err = g.folder.fs.List(scenarioDir); err != nil || strings.Count(strings.Join(names, " "), basePrefix) != 2 {
+	if names, err = g.dir.fs.List(scenarioDir); err != nil || strings.Count(strings.Join(names, " "), basePrefix) != 2 {
 		t.Fatalf("files %v, %v", names, err)
 	}
 	closeGroup(t, g)

@@ -42,25 +42,25 @@ const (
 	stepBlocks = destageStep / leaf.BlockSize
 )
 
-// saving is the blocks of one volume on their way into a shadow: their content is written, their entries are not.
-type saving struct {
+// shadowCopy is the blocks of one volume on their way into a shadow: their content is written, their entries are not.
+type shadowCopy struct {
 	from, to  *base
 	committed bool // the provider has the point of the shadow
 	blocks    []int64
 	leaves    []leaf.Leaf
 
-	step       int64                  // of the volume, that have and want are of; -1: none yet
-	have, want [stepBlocks]leaf.Entry // of the shadow and of the base
-	roomy      bool                   // the disk had room in this step
+	step         int64                  // of the volume, that have and want are of; -1: none yet
+	have, want   [stepBlocks]leaf.Entry // of the shadow and of the base
+	spaceChecked bool                   // the disk had room in this step
 }
 
 // saveVolume saves the blocks of one volume that l touches and s does not have.
 func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) error {
-	to, err := s.file(d.folder, info, true)
+	to, err := s.file(d.dir, info, true)
 	if err != nil {
 		return err
 	}
-	sv := &saving{from: d.bases.get(info.Number), to: to, committed: s.end <= d.shadows.ledger.committedEnd(), step: -1}
+	sv := &shadowCopy{from: d.bases.get(info.Number), to: to, committed: s.end <= d.shadows.ledger.committedEnd(), step: -1}
 	next, sealed := int64(0), l.sealed(info.Number)
 	d.ahead = newPrefetcher(sealed, func(off, end int64) {
 		for _, e := range sealed.Append(nil, off, end) {
@@ -97,13 +97,13 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 
 // saveBlocks saves n blocks of one step, as far as they are not saved yet. What is not saved was never overwritten,
 // so it must check; a damaged block is saved as one.
-func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
+func (d *baseWriter) saveBlocks(sv *shadowCopy, first, n int64) error {
 	if step := first / stepBlocks; step != sv.step {
 		if err := errors.Join(sv.to.leaves.Load(sv.have[:], step*stepBlocks), sv.from.leaves.Load(sv.want[:], step*stepBlocks)); err != nil {
 			return err
 		}
-		sv.step, sv.roomy = step, false
-		d.breathe(float64(d.done) / float64(d.work))
+		sv.step, sv.spaceChecked = step, false
+		d.progress(float64(d.done) / float64(d.work))
 	}
 	have, want := sv.have[first%stepBlocks:], sv.want[first%stepBlocks:]
 	for i := int64(0); i < n; i++ {
@@ -117,14 +117,14 @@ func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
 			}
 		}
 	}
-	if len(sv.blocks) >= saveBatch || d.outflow.piled() {
+	if len(sv.blocks) >= saveBatch || d.pacer.syncDue() {
 		return d.flushSaved(sv)
 	}
 	return nil
 }
 
 // saveRun saves the blocks from first on, none of which is saved yet, and whose leaves are want.
-func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
+func (d *baseWriter) saveRun(sv *shadowCopy, first int64, want []leaf.Entry) error {
 	p, began := d.buf[:len(want)*leaf.BlockSize], clock()
 	if err := sv.from.content(p, first*leaf.BlockSize, want, nil); unreadable(err) && sv.committed {
 		d.logger.Error("content that is about to be overwritten can not be read; the provider has it", "volume", sv.from.id, "reason", err)
@@ -141,17 +141,17 @@ func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 		if data == end {
 			return nil
 		}
-		if !sv.roomy {
-			if err := d.folder.room(); err != nil {
+		if !sv.spaceChecked {
+			if err := d.dir.checkSpace(); err != nil {
 				return err
 			}
-			sv.roomy = true
+			sv.spaceChecked = true
 		}
 		off := (first + int64(data)) * leaf.BlockSize
 		if _, err := sv.to.file.WriteAt(p[data*leaf.BlockSize:end*leaf.BlockSize], off); err != nil {
 			return fmt.Errorf("at %d: %w", off, err)
 		}
-		return d.outflow.wrote(sv.to, (end-data)*leaf.BlockSize)
+		return d.pacer.wrote(sv.to, (end-data)*leaf.BlockSize)
 	}
 	for i, w := range want {
 		l := leaf.Of(p[i*leaf.BlockSize : (i+1)*leaf.BlockSize])
@@ -170,7 +170,7 @@ func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 }
 
 // flushSaved makes the blocks durable and stores their entries. The entries must be durable before the base changes.
-func (d *baseWriter) flushSaved(sv *saving) error {
+func (d *baseWriter) flushSaved(sv *shadowCopy) error {
 	if len(sv.blocks) == 0 {
 		return nil
 	}

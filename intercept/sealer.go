@@ -122,17 +122,17 @@ func (s *sealer) logSeal(name string, now time.Time) (*layer, error) {
 	return ended, err
 }
 
-// soon asks the sealer to end the current epoch now.
-func (s *sealer) soon() {
+// requestSeal asks the sealer to end the current epoch now.
+func (s *sealer) requestSeal() {
 	select {
 	case s.kick <- struct{}{}:
 	default:
 	}
 }
 
-// pressure makes room in a log that runs full: the current epoch is sealed, and the destager looks again.
-func (s *sealer) pressure() {
-	s.soon()
+// onLogFull makes room in a log that runs full: the current epoch is sealed, and the destager looks again.
+func (s *sealer) onLogFull() {
+	s.requestSeal()
 	s.stacks.notify()
 }
 
@@ -166,7 +166,7 @@ func (s *sealer) runTimers() {
 			if idle++; s.activity.used.Swap(false) {
 				idle = 0
 			} else if !s.due() {
-				if !s.fade() {
+				if !s.sampleWhileIdle() {
 					return
 				}
 				idle = 0
@@ -181,9 +181,9 @@ func (s *sealer) runTimers() {
 	}
 }
 
-// fade takes the remaining samples of a group that is not used any more, and reports whether it is used again before the last. All
+// sampleWhileIdle takes the remaining samples of a group that is not used any more, and reports whether it is used again before the last. All
 // groups take them at one time, and end no epochs: waking the process costs more than a sample.
-func (s *sealer) fade() (used bool) {
+func (s *sealer) sampleWhileIdle() (used bool) {
 	for idle := 1; idle < idleSamples; {
 		select {
 		case <-s.done:

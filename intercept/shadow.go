@@ -42,7 +42,7 @@ func openShadow(s *checkpoint.Shadow) *shadow {
 }
 
 // file returns the files of one volume; nil when there are none and create is not asked for.
-func (s *shadow) file(dir *folder, info *checkpoint.Volume, create bool) (*base, error) {
+func (s *shadow) file(dir *groupDir, info *checkpoint.Volume, create bool) (*base, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b, looked := s.files[info.Number]
@@ -86,7 +86,7 @@ func (s *shadow) readRun(b *base, p []byte, first int64, entries []leaf.Entry) e
 }
 
 // discard removes and closes the files of a shadow that nothing needs any more.
-func (s *shadow) discard(dir *folder) {
+func (s *shadow) discard(dir *groupDir) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.table.volumes {

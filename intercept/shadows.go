@@ -14,7 +14,7 @@ import (
 // shadows is the chain of shadows, in the order of their ends. The state at a point is, for each block, what the first
 // shadow at or after the point has, else what the base has. It guards the chain, and keeps it as the ledger has it and views need it.
 type shadows struct {
-	folder *folder
+	dir    *groupDir
 	ledger *ledger
 	stacks *stacks
 
@@ -22,8 +22,8 @@ type shadows struct {
 	chain      atomic.Pointer[[]*shadow]
 }
 
-func newShadows(f *folder, lg *ledger, st *stacks, stored []checkpoint.Shadow) *shadows {
-	sh := &shadows{folder: f, ledger: lg, stacks: st}
+func newShadows(f *groupDir, lg *ledger, st *stacks, stored []checkpoint.Shadow) *shadows {
+	sh := &shadows{dir: f, ledger: lg, stacks: st}
 	var chain []*shadow
 	for i := range stored {
 		chain = append(chain, openShadow(&stored[i]))
@@ -58,7 +58,7 @@ func (sh *shadows) prune() {
 	sh.Lock()
 	defer sh.Unlock()
 	for _, s := range sh.unneeded() {
-		s.discard(sh.folder)
+		s.discard(sh.dir)
 	}
 }
 
@@ -162,7 +162,7 @@ func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, 
 		if s.end < end || info == nil {
 			continue
 		}
-		b, err := s.file(sh.folder, info, false)
+		b, err := s.file(sh.dir, info, false)
 		if err != nil {
 			return err
 		}

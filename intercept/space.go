@@ -7,14 +7,14 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// space is what of the disk's room is missing.
-type space struct {
+// spaceStatus is what of the disk's room is missing.
+type spaceStatus struct {
 	sync.Mutex
 	base error // why the last try to destage failed; nil: it did not, or not for want of room
 }
 
 // note records the outcome of a try to destage, and reports whether it is news.
-func (s *space) note(err error) (news bool) {
+func (s *spaceStatus) note(err error) (news bool) {
 	s.Lock()
 	defer s.Unlock()
 	if !vfs.IsNoSpace(err) {

@@ -25,13 +25,13 @@ type stacks struct {
 	current atomic.Pointer[stack]
 	table   atomic.Pointer[table] // the volumes of the open layer; changed under the log's lock
 	live    map[*stack]struct{}
-	views   map[*pinned]struct{}
+	views   map[*pinnedPoint]struct{}
 	saving  ident.Seq     // end of the point whose blocks the destager is saving; 0: none
 	changed chan struct{} // closed and replaced at each change of live or of a layer's end
 }
 
 func newStacks() *stacks {
-	return &stacks{live: make(map[*stack]struct{}), views: make(map[*pinned]struct{}), changed: make(chan struct{})}
+	return &stacks{live: make(map[*stack]struct{}), views: make(map[*pinnedPoint]struct{}), changed: make(chan struct{})}
 }
 
 // install makes layers the current stack.

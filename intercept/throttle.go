@@ -8,20 +8,20 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// throttle slows hosts down to what is committed, so that a group that lags catches up although they go on writing. It
+// replicationThrottle slows hosts down to what is committed, so that a group that lags catches up although they go on writing. It
 // delays the answers, never the writes: those keep the order in which they came.
-type throttle struct {
+type replicationThrottle struct {
 	log    *wal.Log
 	ledger *ledger
-	meter  *meter
+	meter  *rateMeter
 	done   <-chan struct{}
 
 	on    atomic.Bool
 	hurry atomic.Bool // whatever waits is wanted at the provider soon
 
-	mu     sync.Mutex
-	all    schedule
-	lifted chan struct{} // made when one waits; closed when hosts are not slowed down any more
+	mu          sync.Mutex
+	all         schedule
+	switchedOff chan struct{} // made when one waits; closed when hosts are not slowed down any more
 }
 
 const (
@@ -37,18 +37,18 @@ const (
 // SetThrottle says whether hosts are slowed down while the group lags (off at first): to 0.8 of the rate at which
 // what they write was committed of late, at least 1 MiB/s. Lagging means that epochs overflow or that half of the log is
 // used. While nothing was ever committed nobody is slowed down. No answer waits longer than 10 s, however many wait.
-func (g *Group) SetThrottle(on bool) { g.throttle.set(&g.throttle.on, on) }
+func (g *Group) SetThrottle(on bool) { g.replicationThrottle.set(&g.replicationThrottle.on, on) }
 
 // Throttle returns whether SetThrottle is on.
-func (g *Group) Throttle() bool { return g.throttle.on.Load() }
+func (g *Group) Throttle() bool { return g.replicationThrottle.on.Load() }
 
 // Hurry says whether hosts are slowed down to a quarter of the rate at which what they write was committed of late, at least 1 MiB/s,
 // however little the group lags: for one who waits until next to nothing is left to be committed. It is off at first and does not
 // outlive the process.
-func (g *Group) Hurry(on bool) { g.throttle.set(&g.throttle.hurry, on) }
+func (g *Group) Hurry(on bool) { g.replicationThrottle.set(&g.replicationThrottle.hurry, on) }
 
 // set switches one of the reasons. Without any, whoever waits is let go.
-func (t *throttle) set(reason *atomic.Bool, on bool) {
+func (t *replicationThrottle) set(reason *atomic.Bool, on bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	reason.Store(on)
@@ -56,14 +56,14 @@ func (t *throttle) set(reason *atomic.Bool, on bool) {
 		return
 	}
 	t.all = schedule{}
-	if t.lifted != nil {
-		close(t.lifted)
-		t.lifted = nil
+	if t.switchedOff != nil {
+		close(t.switchedOff)
+		t.switchedOff = nil
 	}
 }
 
-// slow waits until a host that has written n bytes may be answered.
-func (t *throttle) slow(n int64) {
+// delay waits until a host that has written n bytes may be answered.
+func (t *replicationThrottle) delay(n int64) {
 	if !t.on.Load() && !t.hurry.Load() {
 		return
 	}
@@ -85,7 +85,7 @@ func (t *throttle) slow(n int64) {
 }
 
 // allowed is the rate to which hosts are slowed down, in bytes per second; 0: they are not.
-func (t *throttle) allowed() float64 {
+func (t *replicationThrottle) allowed() float64 {
 	used, budget := t.log.Used()
 	_, draining := t.meter.rates()
 	switch {
@@ -101,11 +101,11 @@ func (t *throttle) allowed() float64 {
 
 // take reserves n bytes at rate and returns how long to wait for them, at most throttleWaitMax, and what is closed when
 // nobody has to wait any more.
-func (t *throttle) take(n int64, rate float64, now time.Time) (time.Duration, <-chan struct{}) {
+func (t *replicationThrottle) take(n int64, rate float64, now time.Time) (time.Duration, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.lifted == nil {
-		t.lifted = make(chan struct{})
+	if t.switchedOff == nil {
+		t.switchedOff = make(chan struct{})
 	}
-	return t.all.take(n, rate, now, throttleWaitMax), t.lifted
+	return t.all.take(n, rate, now, throttleWaitMax), t.switchedOff
 }

@@ -11,9 +11,9 @@ import (
 // turn is a volume for a frontend that stores several requests which came together. The volume's reading calls are its own.
 type turn struct {
 	*Volume
-	queued wal.Turn
-	last   ident.Seq // of what was written
-	owed   int64     // bytes written that the throttle does not know of
+	queued      wal.Turn
+	last        ident.Seq // of what was written
+	unthrottled int64     // bytes written that the throttle does not know of
 
 	began      time.Duration // the oldest write that is not awaited, by clock
 	plain, fua int           // writes that are not awaited
@@ -41,15 +41,15 @@ func (p *turn) Await(fua bool) error {
 	if p.last == 0 {
 		return nil
 	}
-	owed := p.owed
-	p.owed = 0
-	if err := p.answerable(p.last, owed, fua, p.queued.HungUp); err != nil {
+	owed := p.unthrottled
+	p.unthrottled = 0
+	if err := p.awaitAck(p.last, owed, fua, p.queued.HungUp); err != nil {
 		return err
 	}
 	if fua {
 		p.plain, p.fua = p.plain+p.fua, 0
 	}
-	p.latency.watches[OpWrite].add(p.began, p.plain)
+	p.latency.histograms[OpWrite].add(p.began, p.plain)
 	p.plain = 0
 	return nil
 }

@@ -32,7 +32,7 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	st := g.stacks.pin() // before the ledger is read: what is not in it any more is in the point
 	defer g.stacks.unpin(st)
 	committed := g.Ledger().Committed
-	m, err := v.passedBy(committed.End, target.Range{Off: off, Len: n})
+	m, err := v.destagedSince(committed.End, target.Range{Off: off, Len: n})
 	if err != nil {
 		return nil, committed, err
 	}
@@ -57,9 +57,9 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 
 var unknownTag = uint8(classify.MakeTag(classify.LargeData, classify.Unknown, false))
 
-// passedBy returns the blocks that the base has newer than a committed point, where the log ran full or replication was
+// destagedSince returns the blocks that the base has newer than a committed point, where the log ran full or replication was
 // off.
-func (v *Volume) passedBy(committed ident.Seq, within target.Range) (*extent.Active, error) {
+func (v *Volume) destagedSince(committed ident.Seq, within target.Range) (*extent.Active, error) {
 	m, g := extent.NewActive(), v.group
 	end := ident.Seq(g.ledger.baseEnd.Load())
 	info := g.stacks.table.Load().find(v.number)

@@ -9,9 +9,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// uncopied is the blocks in which a volume that moves may differ from its copy. Writers add a block after they wrote it, the move takes it out
+// dirtyBlocks is the blocks in which a volume that moves may differ from its copy. Writers add a block after they wrote it, the move takes it out
 // before it reads it: so none is missed. Safe for concurrent use.
-type uncopied struct {
+type dirtyBlocks struct {
 	size int64 // of the volume
 
 	mu     sync.Mutex
@@ -19,7 +19,7 @@ type uncopied struct {
 }
 
 // add ignores a range that the volume has refused.
-func (u *uncopied) add(off, n int64) {
+func (u *dirtyBlocks) add(off, n int64) {
 	if n == 0 || target.CheckRange(off, n, u.size) != nil {
 		return
 	}
@@ -29,20 +29,20 @@ func (u *uncopied) add(off, n int64) {
 }
 
 // remove takes out a range of whole blocks.
-func (u *uncopied) remove(off, n int64) {
+func (u *dirtyBlocks) remove(off, n int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.blocks.RemoveRange(uint64(off/leaf.BlockSize), uint64(alignUp(off+n)/leaf.BlockSize))
 }
 
-func (u *uncopied) bytes() int64 {
+func (u *dirtyBlocks) bytes() int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return int64(u.blocks.GetCardinality()) * leaf.BlockSize
 }
 
 // take takes out the first blocks from off on, at most limit bytes of them.
-func (u *uncopied) take(off, limit int64) (list []target.Range) {
+func (u *dirtyBlocks) take(off, limit int64) (list []target.Range) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	first := uint64(alignUp(off) / leaf.BlockSize)

@@ -16,11 +16,11 @@ type View interface {
 
 // view is a View through a pinned stack.
 type view struct {
-	pin  *pinned
+	pin  *pinnedPoint
 	base *base
 	size int64 // bytes; 0: the volume did not exist
 
-	hidden *todo.Map // reads as zeroes: the provider does not have it at this point; nil: nothing
+	unsent *todo.Map // reads as zeroes: the provider does not have it at this point; nil: nothing
 	ahead  *prefetcher
 }
 
@@ -39,10 +39,10 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	var err error
 	read := func(to int64) {
 		if at < to && err == nil {
-			err = v.pin.content.read(v.pin.stack, v.base, p[at-off:to-off], at, &v.pin.past)
+			err = v.pin.content.read(v.pin.stack, v.base, p[at-off:to-off], at, &v.pin.pastPoint)
 		}
 	}
-	v.hidden.Within(off, off+n, func(from, to int64) bool {
+	v.unsent.Within(off, off+n, func(from, to int64) bool {
 		read(from)
 		clear(p[from-off : to-off])
 		at = to
@@ -53,11 +53,11 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	return err
 }
 
-// pinned is a point that views share: the layers up to there over the base as it is, or was, there. Reads after release
+// pinnedPoint is a point that views share: the layers up to there over the base as it is, or was, there. Reads after release
 // fail.
-type pinned struct {
-	past
-	content *content
+type pinnedPoint struct {
+	pastPoint
+	content *contentReader
 	table   *table // volumes that exist there
 
 	mu       sync.RWMutex
@@ -66,21 +66,21 @@ type pinned struct {
 }
 
 // pinLocked pins the point that ends at end, with the layers that the base does not have. Called with the stacks locked.
-func (c *content) pinLocked(end ident.Seq, t *table) *pinned {
+func (c *contentReader) pinLocked(end ident.Seq, t *table) *pinnedPoint {
 	var layers []*layer
 	for _, l := range c.stacks.current.Load().layers {
 		if l.end != 0 && l.end <= end {
 			layers = append(layers, l)
 		}
 	}
-	p := &pinned{past: past{shadows: c.shadows, end: end}, content: c, table: t, stack: c.stacks.newLocked(layers)}
+	p := &pinnedPoint{pastPoint: pastPoint{shadows: c.shadows, end: end}, content: c, table: t, stack: c.stacks.newLocked(layers)}
 	p.stack.view = true
 	c.stacks.views[p] = struct{}{}
 	return p
 }
 
 // release gives the point up; it waits for reads that are under way.
-func (p *pinned) release() {
+func (p *pinnedPoint) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.released {
@@ -94,7 +94,7 @@ func (p *pinned) release() {
 }
 
 // rebase makes p do without its oldest layer, l, which the base has now, so that the log's segments can be used again.
-func (p *pinned) rebase(l *layer) {
+func (p *pinnedPoint) rebase(l *layer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.released || len(p.stack.layers) == 0 || p.stack.layers[0] != l {

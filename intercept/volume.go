@@ -20,21 +20,21 @@ var (
 
 // Volume is one volume of a group. It is a target.Device; every mutating call goes to the group's log.
 type Volume struct {
-	group     *Group
-	number    uint32
-	id        ident.VolumeID
-	name      string
-	blockSize int
-	size      atomic.Int64
-	base      *base
-	tagger    *classify.Tagger
-	handle    *Handle
-	writers   sync.Pool
-	braked    schedule // guarded by the brake
-	stats     stats
-	latency   latency
-	gone      atomic.Bool // deleted
-	cached    atomic.Bool // plain writes are answered before they are on stable storage
+	group            *Group
+	number           uint32
+	id               ident.VolumeID
+	name             string
+	blockSize        int
+	size             atomic.Int64
+	base             *base
+	tagger           *classify.Tagger
+	handle           *Handle
+	writers          sync.Pool
+	throttleSchedule schedule // guarded by the brake
+	stats            stats
+	latency          latency
+	gone             atomic.Bool // deleted
+	cached           atomic.Bool // plain writes are answered before they are on stable storage
 }
 
 // ID names the volume for its whole life.
@@ -81,7 +81,7 @@ func (v *Volume) ReadAt(p []byte, off int64) error {
 	}
 	v.group.activity.note()
 	v.stats.read(int64(len(p)))
-	v.latency.watches[OpRead].add(began, 1)
+	v.latency.histograms[OpRead].add(began, 1)
 	return nil
 }
 
@@ -160,7 +160,7 @@ func (v *Volume) flush(hungUp func() bool) error {
 	if err := v.group.durable(v.group.log.Watermark(), hungUp); err != nil {
 		return deviceError(err)
 	}
-	v.latency.watches[OpFlush].add(began, 1)
+	v.latency.histograms[OpFlush].add(began, 1)
 	return nil
 }
 

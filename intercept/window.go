@@ -65,7 +65,7 @@ func (d *baseWriter) window(b *base, w window, size int64) error {
 	if err := b.leaves.StoreEach(d.blocks, d.leaves); err != nil {
 		return err
 	}
-	return d.outflow.stored(b)
+	return d.pacer.stored(b)
 }
 
 func alignUp(n int64) int64 { return (n + leaf.BlockSize - 1) / leaf.BlockSize * leaf.BlockSize }
@@ -85,7 +85,7 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 		}
 		d.blocks, d.leaves = append(d.blocks, block), append(d.leaves, l)
 	}
-	d.passing.note(b, p, off)
+	d.evictor.note(b, p, off)
 	p = p[:min(int64(len(p)), size-off)]
 	var err error
 	if zero {
@@ -96,7 +96,7 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	if err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
 	}
-	return d.outflow.wrote(b, len(p))
+	return d.pacer.wrote(b, len(p))
 }
 
 // fill composes the new content of whole blocks: what entries say over what the base has. What lies beyond the volume's size is zeroes and
@@ -114,7 +114,7 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 		if at < gap { // blocks that are not wholly covered; no two entries are in the way of reading them first
 			from := max(next, at/leaf.BlockSize*leaf.BlockSize)
 			next = alignUp(gap)
-			if err := d.keep(b, p[from-off:next-off], from); err != nil {
+			if err := d.readExisting(b, p[from-off:next-off], from); err != nil {
 				return err
 			}
 		}
@@ -132,8 +132,8 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 	return nil
 }
 
-// keep fills p with whole blocks of the base from off on, and notes in bad those that are damaged.
-func (d *baseWriter) keep(b *base, p []byte, off int64) error {
+// readExisting fills p with whole blocks of the base from off on, and notes in bad those that are damaged.
+func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
 	for ; len(p) > 0; p, off = p[leaf.BlockSize:], off+leaf.BlockSize {
 		block, data := off/leaf.BlockSize, p[:leaf.BlockSize]
 		var entry [1]leaf.Entry
@@ -146,7 +146,7 @@ func (d *baseWriter) keep(b *base, p []byte, off int64) error {
 			continue
 		case damage == nil:
 			damage = errLeaf
-		case unreadable(damage) && d.givesUp(b, block):
+		case unreadable(damage) && d.treatAsDamaged(b, block):
 			clear(data)
 		default:
 			return fmt.Errorf("base at %d: %w", off, damage)

@@ -80,7 +80,7 @@ func (w *writer) write(v *Volume, ops []target.WriteOp) {
 		return
 	}
 	plain, fua := succeeded(ops)
-	v.latency.watches[OpWrite].add(began, plain+fua)
+	v.latency.histograms[OpWrite].add(began, plain+fua)
 }
 
 // succeeded counts the ops without an error.
@@ -156,7 +156,7 @@ func (w *writer) log(v *Volume) error {
 	}
 	g.activity.note()
 	if most := g.log.Limit() / 4; b.Since.Bytes >= min(g.opt.EpochBytes, most) || b.Since.Records*g.opt.Pool.recordCost >= most {
-		g.sealer.soon()
+		g.sealer.requestSeal()
 	}
 	if cerr := g.log.Complete(b); err == nil {
 		err = cerr
@@ -171,10 +171,10 @@ func (w *writer) await(v *Volume) error {
 		return nil
 	}
 	if w.turn != nil {
-		w.turn.last, w.turn.owed = w.last, w.turn.owed+w.logged
+		w.turn.last, w.turn.unthrottled = w.last, w.turn.unthrottled+w.logged
 		return nil
 	}
-	return v.answerable(w.last, w.logged, w.fua, nil)
+	return v.awaitAck(w.last, w.logged, w.fua, nil)
 }
 
 // insert makes readers of l find the records of one volume.
