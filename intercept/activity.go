@@ -2,13 +2,15 @@ package intercept
 
 import "sync/atomic"
 
-// activity lets the sealer's timers stop while nobody uses the group. Noting a use costs one load.
+// activity records whether the group is in use, so that the sealer can stop its timers while it is idle. Recording a use
+// normally costs one atomic load.
 type activity struct {
-	used atomic.Bool   // since the sealer last looked
-	wake chan struct{} // signalled when that becomes true
+	used atomic.Bool   // set if the group was used since the sealer last checked
+	wake chan struct{} // signalled when used becomes true
 }
 
-// idleSamples is after how many samples of the meter without a use the timers stop: by then rates and latencies of late are zero.
+// idleSamples is the number of idle samples after which the timers stop. By then the recent rates and latencies have decayed to
+// zero.
 const idleSamples = int(2*latencyEvery/meterEvery) + 3
 
 func newActivity() *activity { return &activity{wake: make(chan struct{}, 1)} }

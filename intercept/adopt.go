@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// makeBase makes the files of a new volume: all zero, what was imported, or the image to adopt, whose size info gets if it
-// has none. Durable on return.
+// makeBase durably creates the base of a new volume: an empty file, an import or an adopted image. If info has no size, it gets
+// the size of the import or image.
 func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, error) {
 	path := spec.Adopt
 	if spec.Import != nil {
@@ -46,7 +46,7 @@ func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, er
 	return b, nil
 }
 
-// claimImage opens an image that nobody else uses and checks that it can be a volume.
+// claimImage opens an image exclusively and checks that it can be used as a volume.
 func (dir *groupDir) claimImage(info *checkpoint.Volume, path string) (vfs.File, error) {
 	if rel, err := filepath.Rel(dir.path, path); err == nil && !strings.HasPrefix(rel, "..") {
 		return nil, fmt.Errorf("%w: %s lies in the folder of the group", ErrImage, path)
@@ -67,7 +67,7 @@ func (dir *groupDir) claimImage(info *checkpoint.Volume, path string) (vfs.File,
 	return f, nil
 }
 
-// checkImage refuses what is not the plain content of a disk, and sizes that do not fit.
+// checkImage rejects an image that is not a raw disk or has an unsuitable size, and sets info.Size.
 func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 	size, err := f.Size()
 	if err != nil {
@@ -93,8 +93,8 @@ func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 	return nil
 }
 
-// adopt makes the image the base of a volume: the group's folder gets a name for it and a leaf table that knows nothing
-// yet. The image is closed if that fails.
+// adopt makes the image the base of a volume. It creates a link to the image and a leaf table with no known entries in the
+// group's directory. On failure it closes the image.
 func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string) (*base, error) {
 	raw, leaves := baseNames(dir.path, info.ID)
 	b := &base{number: info.Number, id: info.ID, file: image, path: path}
@@ -104,13 +104,13 @@ func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string)
 	}
 	b, err = b.addLeaves(dir.fs, dir.path, raw, leaves, false, err)
 	if err != nil {
-		_ = dir.fs.Remove(deviceName(dir.path, info.ID)) // what stays is removed when the group is next opened
+		_ = dir.fs.Remove(deviceName(dir.path, info.ID)) // leftover files are removed when the group is next opened
 		return nil, fmt.Errorf("base: %w", err)
 	}
 	return b, nil
 }
 
-// firstTodo is what of an image the provider must get: all but holes.
+// firstTodo returns the map of the ranges that the first sync must send, which is the whole image except its holes.
 func firstTodo(image vfs.File, info *checkpoint.Volume) (*todo.Map, error) {
 	m := todo.New(info.Size)
 	for at := int64(0); at < info.Size; {
@@ -127,7 +127,7 @@ func firstTodo(image vfs.File, info *checkpoint.Volume) (*todo.Map, error) {
 	return m, nil
 }
 
-// nextData returns the first run of f from at on that is no hole; at size there is none.
+// nextData returns the first allocated range of f at or after the offset at. If there is none, both results are size.
 func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 	data, err = f.NextData(at)
 	if errors.Is(err, io.EOF) || err == nil && data >= size {
@@ -139,7 +139,7 @@ func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 	return data, min(hole, size), err
 }
 
-// awaitImage seals and returns when the base has everything.
+// awaitImage seals the current epoch and waits until it has been destaged, so that the adopted image holds every write.
 func (c *catalog) awaitImage(b *base) error {
 	ctx, cancel := context.WithTimeout(context.Background(), c.imageWait)
 	defer cancel()

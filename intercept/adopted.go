@@ -8,11 +8,11 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// deviceSuffix is of the name under which a group remembers which block device a volume has adopted: a link whose target
-// is the device's identity.
+// deviceSuffix ends the name of the link that records which block device a volume has adopted. The link's target is the
+// device's identity.
 const deviceSuffix = ".device"
 
-// byPath begins the names that stay with a location where a device is plugged in.
+// byPath is the prefix of the device names that udev keeps stable across reboots.
 const byPath = "/dev/disk/by-"
 
 func deviceName(dir string, id ident.VolumeID) string {
@@ -20,8 +20,9 @@ func deviceName(dir string, id ident.VolumeID) string {
 	return strings.TrimSuffix(raw, rawSuffix) + deviceSuffix
 }
 
-// rememberDevice notes the identity of the device at path, if it is one, under name: names such as /dev/sdb move from one
-// disk to another when a machine starts. It becomes durable with the next sync of the folder.
+// rememberDevice stores the identity of the block device at path in the link name, because a name such as /dev/sdb can refer to
+// another disk after a reboot. It does nothing for a regular file. The link becomes durable with the next sync of the
+// directory.
 func rememberDevice(fs vfs.FS, path, name string) error {
 	id, device, err := fs.Identity(path)
 	switch {
@@ -35,7 +36,7 @@ func rememberDevice(fs vfs.FS, path, name string) error {
 	return fs.Link(id, name)
 }
 
-// sameDevice refuses a device that is not the one remembered under name.
+// sameDevice returns an error if the device at path is not the one that rememberDevice recorded.
 func sameDevice(fs vfs.FS, path, name string) error {
 	want, err := fs.LinkedTo(name)
 	if err != nil || want == "" {

@@ -5,10 +5,12 @@ import (
 	"fmt"
 )
 
-// Ahead returns the epoch after e, which is handed out, so that it can be packaged while e travels: its old views show the end of e. It is
-// not handed out itself. Once e is committed, Promote does that; otherwise it has to go back, by Return, before e does.
+// Ahead returns the epoch that follows e, so that it can be packaged while e is being sent. e must be the epoch that is handed
+// out. The Old views of the result show the state at the end of e. The result does not count as handed out until Promote is
+// called, after e is committed. If e is not committed, the result must be passed to Return before e is.
 //
-// It does not wait: nil when nothing is sealed, and while the log overflows, where each epoch on its way may need a shadow.
+// Ahead does not wait. It returns nil if nothing is sealed, and while the log overflows, because each epoch in flight could
+// then need its own shadow.
 func (g *Group) Ahead(ctx context.Context, e *Epoch) (*Epoch, error) { return g.outbox.ahead(ctx, e) }
 
 func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
@@ -19,7 +21,7 @@ func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
 		return nil, nil
 	}
 	next := o.gatherAfter(e)
-	if next == nil && e.firstSyncContinues() { // there is something to send though no host writes
+	if next == nil && e.firstSyncContinues() { // the first sync has data to send even if no host writes
 		if err := o.sealer.sealEmpty(ctx); err != nil {
 			return nil, err
 		}
@@ -31,7 +33,7 @@ func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
 	return o.describe(next, e)
 }
 
-// gatherAfter is gather for what follows e, all of which is in the log.
+// gatherAfter is like gather for the epoch that follows e. That epoch is entirely in the log.
 func (o *outbox) gatherAfter(e *Epoch) *Epoch {
 	o.merger.Lock()
 	defer o.merger.Unlock()
@@ -54,7 +56,7 @@ func (o *outbox) gatherAfter(e *Epoch) *Epoch {
 	}
 }
 
-// firstSyncContinues reports whether a first sync goes on after e.
+// firstSyncContinues reports whether a first sync still has data to send after e.
 func (e *Epoch) firstSyncContinues() bool {
 	for _, p := range e.pieces {
 		if p.next.Bytes() > 0 {
@@ -64,7 +66,8 @@ func (e *Epoch) firstSyncContinues() bool {
 	return false
 }
 
-// Promote hands out an epoch of Ahead, as Next would. ErrArgument unless the one before it is the last that was committed.
+// Promote hands out an epoch that Ahead returned, as Next would. It returns ErrArgument unless the epoch directly follows the
+// last commit.
 func (g *Group) Promote(e *Epoch) error { return g.outbox.promote(e) }
 
 func (o *outbox) promote(e *Epoch) error {

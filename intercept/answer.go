@@ -8,31 +8,31 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// A host can not know that the gateway's machine has lost its memory: it takes what was answered for written, and its next
-// flush finds nothing to make durable and succeeds. So a write is on stable storage before it is answered, unless somebody
-// has chosen speed for a volume.
+// A host cannot detect that the gateway has lost its page cache. It treats every acknowledged write as stored, and its next
+// flush succeeds because there is nothing left to sync. Writes are therefore made durable before they are acknowledged, unless
+// the user has enabled cached writes for the volume.
 
-// Cached reports whether plain writes to the volume are answered before they are on stable storage.
+// Cached reports whether writes without FUA are acknowledged before they are on stable storage.
 func (v *Volume) Cached() bool { return v.cached.Load() }
 
-// SetCached chooses between speed and safety of plain writes. With on, one is answered when the log's page cache has it: it
-// survives the death of the process, and power loss only once a later Flush has returned. Without, as at first, all that was
-// answered is on stable storage, also what was answered before this call. The choice is not kept over a restart: see
-// Options.Cached.
+// SetCached turns cached writes on or off; they are off by default. When they are on, a write without FUA is acknowledged as
+// soon as it is in the log's page cache. It then survives a crash of the process, but survives a power loss only after a later
+// Flush has returned. When they are off, every acknowledged write is on stable storage, including those acknowledged before
+// this call. The setting is not persistent; see Options.Cached.
 func (v *Volume) SetCached(on bool) error {
 	v.cached.Store(on)
 	if on {
 		return nil
 	}
-	// Who saw the old value has completed its write before, so that the watermark covers it.
+	// A writer that saw the old value had already completed its write, so the watermark covers it.
 	if err := v.group.log.Sync(v.group.log.Watermark()); err != nil {
 		return fmt.Errorf("volume %q: %w", v.name, deviceError(err))
 	}
 	return nil
 }
 
-// awaitAck returns when n bytes of writes that end at seq may be answered: they are as durable as promised, and the host is welcome
-// to write more. hungUp may be nil.
+// awaitAck blocks until n bytes of writes that end at seq may be acknowledged: they are as durable as promised, and all
+// throttling delays have passed. hungUp may be nil.
 func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) (err error) {
 	g, large := v.group, n >= largeWriteBytes
 	switch {
@@ -58,13 +58,13 @@ func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) 
 	}
 	time.Sleep(wait)
 	g.replicationThrottle.delay(n)
-	return v.check(0, 0) // deleted meanwhile: its image may have been given back without these writes
+	return v.check(0, 0) // if the volume was deleted meanwhile, its image may have been released without these writes
 }
 
-// largeWriteBytes is from where on writes that came together take part in the pauses that their group owes its neighbours.
+// largeWriteBytes is the size from which a batch of writes is subject to the pauses that share the disk fairly between groups.
 const largeWriteBytes = 64 << 10
 
-// durable returns when all up to seq is on stable storage, and committed where the mode demands that.
+// durable waits until all records up to seq are on stable storage and, in sync mode, committed.
 func (g *Group) durable(seq ident.Seq, hungUp func() bool) error {
 	g.disk.Flushes()
 	if err := g.log.Sync(seq); err != nil {

@@ -21,20 +21,21 @@ const (
 	arrivalsBytesMax = 64 << 10
 )
 
-// arrival is when the write with a sequence came.
+// arrival is the time at which the write with a given sequence number arrived.
 type arrival struct {
 	Seq ident.Seq `json:"seq"`
 	At  time.Time `json:"at"`
 }
 
-// arrivals keeps when writes came that are not committed, where the log can not tell: they were destaged, or not sealed when
-// the process ended. One is kept for each position at which an epoch can begin. Only the lag rests on them, so a group works without
-// its file. One goroutine at a time adds; anybody reads.
+// arrivals stores the arrival times of uncommitted writes that cannot be recovered from the log, because the writes were
+// destaged or were not sealed when the process ended. It keeps one entry for each position at which an epoch can begin. The
+// times are used only to compute the lag, so a group works without the file. Only one goroutine may add at a time; reads may be
+// concurrent.
 type arrivals struct {
 	fs     vfs.FS
 	name   string
 	logger *slog.Logger
-	list   atomic.Pointer[[]arrival] // by sequence
+	list   atomic.Pointer[[]arrival] // sorted by sequence number
 }
 
 func newArrivals(fsys vfs.FS, dir string, logger *slog.Logger) *arrivals {
@@ -45,7 +46,8 @@ func newArrivals(fsys vfs.FS, dir string, logger *slog.Logger) *arrivals {
 
 func bySeq(a arrival, seq ident.Seq) int { return cmp.Compare(a.Seq, seq) }
 
-// upTo returns the last arrival that is not after seq: the write seq came then or later. Zero: there is none.
+// upTo returns the last entry at or before seq, or the zero value if there is none. The write seq arrived no earlier than that
+// entry.
 func (a *arrivals) upTo(seq ident.Seq) arrival {
 	list := *a.list.Load()
 	if i, _ := slices.BinarySearchFunc(list, seq+1, bySeq); i > 0 {
@@ -54,8 +56,8 @@ func (a *arrivals) upTo(seq ident.Seq) arrival {
 	return arrival{}
 }
 
-// add notes an arrival, and forgets those that the commit up to committed has made needless. After an error it is known until the
-// process ends.
+// add records an arrival and drops the entries that are not needed after the commit that ends at committed. If the file cannot
+// be written, the entry is still kept in memory.
 func (a *arrivals) add(x arrival, committed ident.Seq) error {
 	needed := a.upTo(committed + 1).Seq
 	list := slices.DeleteFunc(slices.Clone(*a.list.Load()), func(o arrival) bool { return o.Seq < needed || o.Seq == x.Seq })
@@ -76,7 +78,7 @@ func (a *arrivals) add(x arrival, committed ident.Seq) error {
 	return f.Close()
 }
 
-// note keeps when the write seq came.
+// note records the arrival time of the write seq, and logs a failure.
 func (a *arrivals) note(committed, seq ident.Seq, at time.Time) {
 	if err := a.add(arrival{seq, at}, committed); err != nil {
 		a.logger.Warn("the age of writes that wait is not saved: after a restart the lag may be wrong", "reason", err)
@@ -109,11 +111,11 @@ func (a *arrivals) load() error {
 	return nil
 }
 
-// logWritten is when the log in dir was last written to; now, where the file system does not tell.
+// logWritten returns the time of the last write to the log in dir, or the current time if the file system does not report it.
 func logWritten(fsys vfs.FS, dir string) time.Time {
 	var last time.Time
 	if dated, ok := fsys.(vfs.Dated); ok {
-		names, _ := fsys.List(dir) // reading the log tells of a folder that can not be listed
+		names, _ := fsys.List(dir) // log recovery reports a directory that cannot be listed
 		for _, name := range names {
 			if filepath.Ext(name) != ".seg" {
 				continue
@@ -126,7 +128,7 @@ func logWritten(fsys vfs.FS, dir string) time.Time {
 	return cmp.Or(last, time.Now())
 }
 
-// onClock turns a time of the machine's clock into one of the clock that shows now. Zero stays zero.
+// onClock converts t from the system clock to the clock whose current reading is now. The zero time stays zero.
 func onClock(t, now time.Time) time.Time {
 	if t.IsZero() {
 		return t

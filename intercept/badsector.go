@@ -10,14 +10,15 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// A disk answers the read of a bad sector with EIO, and so does a file system whose own checksum fails. To readers that is damage like any
-// other. But a disk that is away for a moment answers the same, so destaging gives a block up only where nothing can be lost by that (saveRun),
-// or where the disk is known to be there (givesUp). Otherwise it tries again.
+// Reading a bad sector fails with EIO, as does reading a block whose file system checksum is wrong. Readers treat that like any
+// other damage. However, a disk that is briefly offline also returns EIO. Destaging therefore marks an unreadable block as
+// damaged only if no data can be lost that way (saveRun) or if the disk is known to be online (treatAsDamaged). Otherwise it
+// retries.
 
-// unreadable reports whether err may be that of a bad sector.
+// unreadable reports whether err may be caused by a bad sector.
 func unreadable(err error) bool { return errors.Is(err, syscall.EIO) }
 
-// readError is the error of a read of n bytes at off of a volume from one of its files, which what names.
+// readError wraps the error from reading n bytes at offset off of a volume. what names the file that was read.
 func readError(err error, what string, off int64, n int) error {
 	if unreadable(err) {
 		return &target.MediumError{Off: off, Len: int64(n), Err: fmt.Errorf("%s: %w", what, err)}
@@ -25,8 +26,9 @@ func readError(err error, what string, off int64, n int) error {
 	return fmt.Errorf("%s at %d: %w", what, off, err)
 }
 
-// treatAsDamaged reports whether a block that is partly overwritten, and can not be read, counts as damaged. It is read twice, for the redo file and
-// for the base, and must fail both times: between them the group's disk has made that file durable. Of an adopted image that proves nothing.
+// treatAsDamaged reports whether a partly overwritten block that cannot be read counts as damaged. The block is read twice,
+// once for the redo file and once for the base, and both reads must fail. The redo file is synced between them, which shows
+// that the group's disk is online. That proves nothing for an adopted image, which may be on another disk.
 func (d *baseWriter) treatAsDamaged(b *base, block int64) bool {
 	return b.path == "" && (d.preparingRedo || slices.Contains(d.redo.blocks, redoBlock{number: b.number, block: block, leaf: leaf.Bad}))
 }

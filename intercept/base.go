@@ -14,31 +14,31 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// base is what a volume holds below the log: a sparse raw file and the leaves of its blocks. The destager is its only
-// writer. Reads may run beside it; they see either content of what is being written, and the caller covers that with
-// the layer that is being destaged.
+// base holds the destaged content of a volume: a sparse raw file and a table of the leaves (hashes) of its blocks. Only the
+// destager writes content to it. A concurrent read may see the old or the new content of a block that is being written. The
+// caller must overlay the layer that is being destaged, which hides the difference.
 type base struct {
 	number uint32
 	id     ident.VolumeID
 	file   vfs.File
 	leaves *leaf.Table
 	leafF  vfs.File
-	path   string // of the image that was adopted; "": the file is the group's own
+	path   string // path of the adopted image; empty if the file belongs to the group
 
-	size atomic.Int64 // of the volume, bytes; 0: not known, as for a shadow or a volume that is deleted
+	size atomic.Int64 // volume size in bytes; 0 if unknown, as for a shadow or a deleted volume
 
 	fileSyncs, leafSyncs syncLatch
 
-	// writing is locked while blocks and their leaves change together. Who finds that the two differ looks again with it.
+	// writing is held while blocks and their leaves are updated. A reader that finds a mismatch retries with it held.
 	writing sync.Mutex
-	partial *partialBlocks // guarded by writing; nil: every block has its leaf
+	partial *partialBlocks // guarded by writing; nil if every block matches its leaf
 }
 
 const (
 	basePrefix = "base-"
 	rawSuffix  = ".raw"
 	leafSuffix = ".leaf"
-	newSuffix  = ".new" // of a file that is being made
+	newSuffix  = ".new" // marks a file that is still being created
 )
 
 func baseNames(dir string, id ident.VolumeID) (raw, leaves string) {
@@ -46,7 +46,7 @@ func baseNames(dir string, id ident.VolumeID) (raw, leaves string) {
 	return stem + rawSuffix, stem + leafSuffix
 }
 
-// createBase makes the files of a new volume, all zero. Durable on return, names included.
+// createBase creates the files of a new, zero-filled volume. The files and their directory entries are durable on return.
 func createBase(fs vfs.FS, dir string, number uint32, id ident.VolumeID, size int64) (*base, error) {
 	raw, leaves := baseNames(dir, id)
 	b, err := createFiles(fs, dir, raw, leaves, number, id, size, true)
@@ -56,7 +56,7 @@ func createBase(fs vfs.FS, dir string, number uint32, id ident.VolumeID, size in
 	return b, nil
 }
 
-// createFiles makes a sparse file of size bytes and its leaf table; zeroKnown as for leaf.CreateTable.
+// createFiles creates a sparse file of size bytes and its leaf table. See leaf.CreateTable for zeroKnown.
 func createFiles(fs vfs.FS, dir, raw, leaves string, number uint32, id ident.VolumeID, size int64, zeroKnown bool) (*base, error) {
 	f, err := fs.Create(raw)
 	if err != nil {
@@ -69,14 +69,14 @@ func createFiles(fs vfs.FS, dir, raw, leaves string, number uint32, id ident.Vol
 	return b.addLeaves(fs, dir, raw, leaves, zeroKnown, err)
 }
 
-// addLeaves makes the leaf table of b, whose file, named raw, is there unless err says otherwise; without success nothing
-// is left.
+// addLeaves creates the leaf table of b. err is the result of creating the data file, whose path is raw. If that failed, or
+// addLeaves fails, both files are removed.
 func (b *base) addLeaves(fs vfs.FS, dir, raw, leaves string, zeroKnown bool, err error) (*base, error) {
 	if err == nil {
 		err = fs.SyncDir(dir)
 	}
 	if err == nil {
-		// A leaf table under its name is complete, and so is the file beside it.
+		// The table gets its final name only when it and the data file are complete.
 		b.leafF, err = durable.Put(fs, leaves, leaves+newSuffix, func(f vfs.File) (err error) {
 			b.leaves, err = leaf.CreateTable(f, zeroKnown)
 			return err
@@ -84,7 +84,7 @@ func (b *base) addLeaves(fs vfs.FS, dir, raw, leaves string, zeroKnown bool, err
 	}
 	if err != nil {
 		b.close()
-		_, _ = fs.Remove(raw), fs.Remove(leaves) // what stays is removed when the group is next opened
+		_, _ = fs.Remove(raw), fs.Remove(leaves) // leftover files are removed when the group is next opened
 		return nil, err
 	}
 	return b, nil
@@ -132,7 +132,7 @@ func openFiles(fs vfs.FS, raw, leaves string, number uint32, id ident.VolumeID) 
 	return b, nil
 }
 
-// grow makes the file at least size bytes long, durably. A *syncError is about all that was written to it.
+// grow durably extends the file to at least size bytes. A *syncError puts all earlier writes to the file in doubt.
 func (b *base) grow(size int64) error {
 	have, err := b.file.Size()
 	if err == nil && have < size {
@@ -149,7 +149,7 @@ func (b *base) grow(size int64) error {
 	return nil
 }
 
-// blank makes [off, end) of an image read as zeroes, durably: where it was made longer it may hold anything.
+// blank durably zeroes [off, end) of an adopted image, because the space that was added to an image may hold arbitrary data.
 func (b *base) blank(off, end int64) error {
 	if b.path == "" || off == end {
 		return nil
@@ -160,11 +160,11 @@ func (b *base) blank(off, end int64) error {
 	return b.sync()
 }
 
-// sync makes what was written to the file durable, syncLeaves what was stored in the leaf table. An error is a *syncError.
+// sync makes the data file durable, and syncLeaves the leaf table. Both fail with a *syncError.
 func (b *base) sync() error       { return b.fileSyncs.do("base", b.file.Datasync) }
 func (b *base) syncLeaves() error { return b.leafSyncs.do("leaf table", b.leaves.Sync) }
 
-// writeback and writebackLeaves give the same to the disk, as vfs.Writeback does. An error is a *syncError.
+// writeback and writebackLeaves call vfs.Writeback on the data file and the leaf table. Both fail with a *syncError.
 func (b *base) writeback() error {
 	return b.fileSyncs.do("base", func() error { return vfs.Writeback(b.file) })
 }
@@ -173,8 +173,8 @@ func (b *base) writebackLeaves() error {
 	return b.leafSyncs.do("leaf table", func() error { return vfs.Writeback(b.leafF) })
 }
 
-// syncLatch are the syncs of one file that several goroutines write to. After one that failed all fail: it may have lost what
-// others had written, and the next sync of the file would not tell them.
+// syncLatch serializes the syncs of a file that several goroutines write to. Once a sync has failed, all later ones fail too:
+// the failure may have lost another goroutine's data, and the kernel would not report it a second time.
 type syncLatch struct {
 	sync.Mutex
 	failed error
@@ -201,7 +201,7 @@ func (b *base) close() {
 	}
 }
 
-// remove removes the files. What can not be removed is removed when the group is next opened.
+// remove deletes the files. Any that cannot be deleted are removed when the group is next opened.
 func (b *base) remove(fs vfs.FS, dir string) {
 	raw, leaves := baseNames(dir, b.id)
 	_ = fs.Remove(raw)
@@ -209,12 +209,13 @@ func (b *base) remove(fs vfs.FS, dir string) {
 	_ = fs.Remove(deviceName(dir, b.id))
 }
 
-// syncError is a failed sync: what the file holds is not known any more.
+// syncError is a failed sync, after which the content of the file is unknown.
 type syncError struct{ err error }
 
 func (e *syncError) Error() string { return e.err.Error() }
 
-// latchSync returns err; a failed sync latches the log: it is not known what the file holds then.
+// latchSync returns err. If err is a failed sync, it also fails the log permanently, because the content of the file is then
+// unknown.
 func latchSync(log *wal.Log, err error) error {
 	if errors.As(err, new(*syncError)) {
 		log.Fail(err)

@@ -14,10 +14,10 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// errLeaf: a block of the base is not what was last written there.
+// errLeaf means that a block of the base differs from the data that was last written to it.
 var errLeaf = errors.New("content does not match its leaf")
 
-// baseScratch is what one read of the base needs beside the caller's slice.
+// baseScratch holds the reusable buffers for one read of the base.
 type baseScratch struct {
 	edge    []byte
 	entries []leaf.Entry
@@ -25,23 +25,24 @@ type baseScratch struct {
 
 var basePool = sync.Pool{New: func() any { return new(baseScratch) }}
 
-// baseReadMax bounds what one call reads, and so the scratch that it keeps.
+// baseReadMax limits the size of a single read, and with it the size of the scratch buffers.
 const baseReadMax = 1 << 20
 
-// pastPoint is a point at which the base is read, though it may have gone on since.
+// pastPoint selects an earlier point at which to read the base. Blocks that were destaged since then come from shadows.
 type pastPoint struct {
 	shadows *shadows
 	end     ident.Seq
-	hole    atomic.Pointer[hole] // that was found last
+	hole    atomic.Pointer[hole] // the most recently found hole
 }
 
-// hole is where the file of a base had nothing.
+// hole is an unallocated range in the file of a base.
 type hole struct {
 	of       *base
 	off, end int64
 }
 
-// read tells which of n blocks have changed since the point, and replaces them in data unless that is nil. kept is nil without a point or a shadow.
+// read reports which of n blocks have changed since the point and, if data is not nil, replaces them in data with their old
+// content. kept is nil if at is nil or there are no shadows.
 func (at *pastPoint) read(data []byte, volume uint32, first int64, n int) (kept []bool, err error) {
 	if at == nil || len(*at.shadows.chain.Load()) == 0 {
 		return nil, nil
@@ -50,13 +51,13 @@ func (at *pastPoint) read(data []byte, volume uint32, first int64, n int) (kept 
 	return kept, at.shadows.read(data, volume, first, at.end, kept)
 }
 
-// read fills p with the content at off and checks it. What the file does not have reads as zeroes. With at, blocks that
-// changed since that point are taken from its shadows.
+// read fills p with the content at off and verifies it against the leaves. Ranges beyond the end of the file read as zeroes. If
+// at is not nil, blocks that have changed since that point are read from its shadows.
 func (b *base) read(p []byte, off int64, at *pastPoint) error {
 	for len(p) > 0 {
 		n := int(min(int64(len(p)), baseReadMax-off%baseReadMax))
 		err := b.readSome(p[:n], off, at, nil)
-		if errors.Is(err, errLeaf) { // or it was being written
+		if errors.Is(err, errLeaf) { // the block may have been in the middle of an update
 			b.writing.Lock()
 			err = b.readSome(p[:n], off, at, b.partial)
 			b.writing.Unlock()
@@ -69,8 +70,8 @@ func (b *base) read(p []byte, off int64, at *pastPoint) error {
 	return nil
 }
 
-// readSome is read of a range within baseReadMax. With h, blocks that were half written when that failed are accepted if
-// what is kept of them checks.
+// readSome reads a range of at most baseReadMax bytes. If h is not nil, a block that a failed destage left partly written is
+// accepted, provided that the bytes which the layer does not overwrite are intact.
 func (b *base) readSome(p []byte, off int64, at *pastPoint, h *partialBlocks) error {
 	sc := basePool.Get().(*baseScratch)
 	defer basePool.Put(sc)
@@ -91,13 +92,13 @@ func (b *base) readSome(p []byte, off int64, at *pastPoint, h *partialBlocks) er
 	return nil
 }
 
-// readWhole is readSome of whole blocks from number first on, with room for their entries.
+// readWhole reads whole blocks, starting at block number first. entries receives their leaf table entries.
 func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *pastPoint, h *partialBlocks) error {
-	shadowed := func(into []byte) bool { // an error comes again below
+	shadowed := func(into []byte) bool { // an error is reported by the second read below
 		kept, err := at.read(into, b.number, first, len(entries))
 		return err == nil && kept != nil && !slices.Contains(kept, false)
 	}
-	if len(data) >= holeMin && shadowed(nil) && shadowed(data) { // a long run has often gone to a shadow as a whole
+	if len(data) >= holeMin && shadowed(nil) && shadowed(data) { // a long run is often entirely in a shadow
 		return nil
 	}
 	if err := b.leaves.Load(entries, first); err != nil {
@@ -106,7 +107,7 @@ func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *pas
 	if err := b.content(data, first*leaf.BlockSize, entries, at); err != nil {
 		return err
 	}
-	// Shadows are read after the base: a block that is not in one then was not overwritten when it was read.
+	// Read the shadows after the base. A block that is in no shadow now had not been overwritten when it was read.
 	kept, err := at.read(data, b.number, first, len(entries))
 	if err != nil {
 		return err
@@ -114,7 +115,8 @@ func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *pas
 	return b.check(data, entries, first, kept, h)
 }
 
-// check compares whole blocks, the first of which is number first, with what the leaf table has, except those in skip.
+// check verifies whole blocks, starting at block number first, against their entries. It ignores the blocks that are set in
+// skip.
 func (b *base) check(data []byte, entries []leaf.Entry, first int64, skip []bool, h *partialBlocks) error {
 	for i := range entries {
 		block := data[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
@@ -127,12 +129,12 @@ func (b *base) check(data []byte, entries []leaf.Entry, first int64, skip []bool
 	return nil
 }
 
-// holeMin is how many bytes of zeroes are looked for as a hole before they are read: a volume that is filled for the first time is
-// holes, and pages of zeroes in the cache would cost more than all else that is done with them.
+// holeMin is the smallest run of zeroes for which a read first checks for a hole. A volume that is being filled for the first
+// time consists of holes, and caching their zero pages would cost more than all other work on them.
 const holeMin = 64 << 10
 
-// content fills p, whole blocks, with what the file has at off; expected is what their leaves say. Only where that is zeroes alone the
-// file is asked for a hole: the question waits for whoever writes to the file, and a host's read should not.
+// content reads whole blocks from the file at off; expected holds their leaves. It checks for a hole only if all the leaves are
+// zero, because that check waits for writers to the file, and a host's read should not.
 func (b *base) content(p []byte, off int64, expected []leaf.Entry, at *pastPoint) error {
 	if len(p) >= holeMin && !slices.ContainsFunc(expected, mayHoldData) && b.inHole(off, off+int64(len(p)), at) {
 		clear(p)
@@ -144,8 +146,8 @@ func (b *base) content(p []byte, off int64, expected []leaf.Entry, at *pastPoint
 	return nil
 }
 
-// inHole reports whether the file has nothing in [off, end), of which the leaves say the same. One answer serves all reads of the point at,
-// if there is one: what has been written since has other leaves.
+// inHole reports whether [off, end), whose leaves are all zero, is a hole in the file. If at is not nil, the hole is cached for
+// all reads of that point. This is safe because a block that is written later gets a different leaf.
 func (b *base) inHole(off, end int64, at *pastPoint) bool {
 	if at != nil {
 		if h := at.hole.Load(); h != nil && h.of == b && h.off <= off && end <= h.end {
@@ -170,9 +172,10 @@ func mayHoldData(e leaf.Entry) bool {
 	return !known || l != 0
 }
 
-// readBlocks fills p, whole blocks, from the file, with zeroes beyond the volume's end: an image that was made longer has anything there.
+// readBlocks reads whole blocks from the file and zeroes the bytes beyond the volume's end, where an extended image may hold
+// arbitrary data.
 func (b *base) readBlocks(p []byte, off int64) error {
-	size := b.size.Load() // before the read, as that room is blanked before the size is raised
+	size := b.size.Load() // load before reading: Resize zeroes the new range before it raises the size
 	err := readFull(b.file, p, off)
 	if size > 0 && size < off+int64(len(p)) {
 		clear(p[max(size-off, 0):])

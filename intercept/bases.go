@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// bases is the open bases of all volumes that a layer, a shadow or a view may need, deleted ones too. It calls no other part.
+// bases holds the open base of every volume that a layer, shadow or view may need, including deleted volumes. It calls no other
+// component.
 type bases struct {
 	mu       sync.RWMutex
 	byNumber map[uint32]*base
@@ -14,7 +15,7 @@ type bases struct {
 
 func newBases() *bases { return &bases{byNumber: make(map[uint32]*base)} }
 
-// get returns nil for a volume that is forgotten.
+// get returns the base of a volume, or nil if it has been removed.
 func (bs *bases) get(number uint32) *base {
 	bs.mu.RLock()
 	defer bs.mu.RUnlock()

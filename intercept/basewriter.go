@@ -14,8 +14,9 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// baseWriter writes layers to the bases: first what shadows need of the old content (saving.go), then the redo file (redo.go), then
-// step by step the new content (window.go). The destager owns it and is its only caller.
+// baseWriter writes a layer to the bases in three phases. It copies the old content that is still needed to a shadow
+// (shadowcopy.go), writes the redo file (redo.go), and then writes the new content in steps of destageStep bytes. Only the
+// destager uses it.
 type baseWriter struct {
 	dir      *groupDir
 	log      *wal.Log
@@ -24,32 +25,33 @@ type baseWriter struct {
 	content  *contentReader
 	logger   *slog.Logger
 	disk     *fair.User
-	progress func(done float64) // between steps, with the fraction of the layer that is done
-	hasSlack func() bool        // destaging has time to spare
+	progress func(done float64) // called between steps with the completed fraction of the layer
+	hasSlack func() bool        // reports whether destaging has time to spare
 
 	redoFiles     redoFiles
-	redo          redo // what the layer that is being destaged makes of blocks that it overwrites in part
+	redo          redo // new leaves of the blocks that the current layer overwrites in part
 	partials      []*partialBlocks
-	preparingRedo bool // redo is being made
+	preparingRedo bool // prepareRedo is running
 
-	work, done   int64 // bytes that the layer has to be saved and written for; those that it was
+	work, done   int64 // total and completed bytes to save and write for the layer
 	pacer        writebackPacer
 	evictor      cacheEvictor
-	ahead        *prefetcher // for the volume at hand
+	ahead        *prefetcher // for the current volume
 	*stepScratch             // nil between layers
 }
 
-// stepScratch is what one step needs.
+// stepScratch holds the reusable buffers for one step.
 type stepScratch struct {
 	buf    [destageStep]byte
-	blocks []int64     // that were written
-	leaves []leaf.Leaf // of those
+	blocks []int64     // numbers of the blocks written
+	leaves []leaf.Leaf // their leaves
 	bad    []int64     // damaged blocks of the run being composed
 }
 
 var stepPool = sync.Pool{New: func() any { return new(stepScratch) }}
 
-// begin makes ready for l, with or without saving the old content first; end follows. awaited: l will be packaged from the base.
+// begin prepares to write l and must be followed by end. saves is true if old content is copied to a shadow first. awaited is
+// true if replication will later read l's data from the base.
 func (d *baseWriter) begin(l *layer, saves, awaited bool) {
 	d.stepScratch, d.work, d.done = stepPool.Get().(*stepScratch), 1, 0
 	d.pacer.begin()
@@ -69,7 +71,7 @@ func (d *baseWriter) end() {
 	d.stepScratch = nil
 }
 
-// workOf is what e counts as for the progress of a layer, in bytes.
+// workOf returns the number of bytes that e contributes to the progress of a layer.
 func workOf(e extent.Entry) int64 {
 	if e.Zero() {
 		return leaf.BlockSize
@@ -77,7 +79,7 @@ func workOf(e extent.Entry) int64 {
 	return int64(e.Len)
 }
 
-// sync makes the file at hand durable, and then leaves the disk to the neighbours whom that has kept waiting.
+// sync makes b durable and then pauses, to give the disk to the other groups that the sync has delayed.
 func (d *baseWriter) sync(b *base) error {
 	err := d.pacer.sync(b)
 	if err == nil {
@@ -87,7 +89,7 @@ func (d *baseWriter) sync(b *base) error {
 	return err
 }
 
-// write takes l to the bases; durable on return.
+// write durably writes l to the bases.
 func (d *baseWriter) write(l *layer) error {
 	if err := d.finishAttempt(l); err != nil {
 		return err
@@ -103,7 +105,7 @@ func (d *baseWriter) write(l *layer) error {
 	return nil
 }
 
-// volume destages what l wrote to one volume; durable on return.
+// volume durably writes l's changes to one volume.
 func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	b := d.bases.get(info.Number)
 	sealed := l.sealed(info.Number)
@@ -153,8 +155,8 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	return latchSync(d.log, b.syncLeaves())
 }
 
-// ensureSpace fails when there is no room for what m, which is being destaged, writes to b. On a full disk it first gives back what m discards,
-// wherever in the volume that lies: that may be all that makes room.
+// ensureSpace returns an error if the disk has no free space for writing m to b. If the disk is full, it first applies the
+// discards of m throughout the volume, because they may be the only way to free space.
 func (d *baseWriter) ensureSpace(b *base, m *extent.Sealed, size int64) error {
 	err := d.dir.checkSpace()
 	if err == nil {

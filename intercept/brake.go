@@ -7,41 +7,42 @@ import (
 )
 
 const (
-	destageThrottleMargin     = 8                      // part of the log that is still free when hosts write as fast as it is destaged
-	destageThrottleMinDivisor = 16                     // part of the rate of destaging that hosts keep, however full the log is
-	destageThrottleMaxFactor  = 1.5                    // times that rate, when a large layer has just made room: a rush would be paid for by a crawl
-	destageRateWindow         = 3 * time.Second        // of earlier destaging that counts for its rate
-	destageDelayMin           = 2 * time.Millisecond   // shorter waits add up: a timer would make them longer
-	destageDelayMax           = 400 * time.Millisecond // of one answer
+	destageThrottleMargin     = 8                      // 1/8 of the log stays free when hosts write as fast as it is destaged
+	destageThrottleMinDivisor = 16                     // hosts keep 1/16 of the destage rate, however full the log is
+	destageThrottleMaxFactor  = 1.5                    // limits the burst after a large layer is freed, which would force a crawl later
+	destageRateWindow         = 3 * time.Second        // period over which the destage rate is measured
+	destageDelayMin           = 2 * time.Millisecond   // shorter delays are accumulated, because a timer would overshoot them
+	destageDelayMax           = 400 * time.Millisecond // longest delay of one acknowledgement
 )
 
-// destageThrottle keeps hosts from running into a full log, where all would stand until a whole layer has gone to the base. While a log that
-// is more than half full is destaged, answers are delayed so that its room lasts until then. That follows the disk, never the link.
-// The destager tells it how far it is; it calls no other part.
+// destageThrottle keeps hosts from filling the log, which would stall them all until a whole layer is destaged. While the log
+// is more than half full and a layer is being destaged, it delays acknowledgements so that the free space lasts until the layer
+// is done. The rate depends on the local disk, never on the replication link. The destager reports its progress to the
+// throttle, which calls no other component.
 type destageThrottle struct {
-	used func() (used, limit int64) // of the log
+	used func() (used, limit int64) // returns the usage of the log
 	on   atomic.Bool                // a layer is being destaged
 
 	mu          sync.Mutex
 	began       time.Time
-	bytes, done float64 // of log: that the layer takes, and by the share of its work that is done
-	pastBytes   float64 // destaged before, in pastTime
+	bytes, done float64 // log bytes of the layer, and the share of them that is destaged
+	pastBytes   float64 // bytes that earlier layers destaged during pastTime
 	pastTime    time.Duration
 	all         schedule
-	delayed     time.Time // when an answer last was
+	delayed     time.Time // when an acknowledgement was last delayed
 }
 
-// schedule spaces answers out: it is when the next one is due.
+// schedule spaces out acknowledgements. It holds the time at which the next one is due.
 type schedule struct{ next time.Time }
 
-// take returns how long the answer to n bytes waits at a rate in bytes a second, at most most. A pause earns nothing.
+// take returns the delay, capped at most, for acknowledging n bytes at rate bytes per second. Idle time earns no credit.
 func (s *schedule) take(n int64, rate float64, now time.Time, most time.Duration) time.Duration {
 	wait := min(max(s.next.Sub(now), 0), most)
 	s.next = now.Add(wait + time.Duration(float64(n)/rate*float64(time.Second)))
 	return wait
 }
 
-// begin notes that a layer of n bytes of log is destaged from now on.
+// begin records that destaging starts for a layer that takes n bytes of the log.
 func (b *destageThrottle) begin(n int64, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -49,14 +50,14 @@ func (b *destageThrottle) begin(n int64, now time.Time) {
 	b.on.Store(true)
 }
 
-// advance notes which share of it is done.
+// advance records the fraction of the layer that is done.
 func (b *destageThrottle) advance(share float64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.done = b.bytes * min(share, 1)
 }
 
-// excludePause notes that destaging has stood still by its own choice, which says nothing of what the disk can do.
+// excludePause leaves a voluntary pause out of the measured rate, because it says nothing about the speed of the disk.
 func (b *destageThrottle) excludePause(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -73,8 +74,8 @@ func (b *destageThrottle) end(now time.Time) {
 	}
 }
 
-// wait returns how long the answer to n bytes waits. own is the schedule of its volume, one of so many: a volume that writes less than
-// its part of the rate does not wait for the others.
+// wait returns the delay for acknowledging n bytes. own is the schedule of the volume, and volumes is the number of volumes in
+// the group. A volume that writes less than its share of the rate is not delayed because of the others.
 func (b *destageThrottle) wait(n int64, own *schedule, volumes int, now time.Time) time.Duration {
 	used, limit := b.used()
 	if used < limit/4 || used < limit/2 && !b.delayedRecently(now) {
@@ -96,7 +97,7 @@ func (b *destageThrottle) wait(n int64, own *schedule, volumes int, now time.Tim
 	return wait
 }
 
-// delayedRecently reports whether hosts have of late wanted to write faster than they may.
+// delayedRecently reports whether an acknowledgement was delayed during the last second.
 func (b *destageThrottle) delayedRecently(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -7,18 +7,19 @@ import (
 	"github.com/weirstor/weir/intercept/extent"
 )
 
-// Merging epochs that wait saves what is written again. Large writes seldom are, and as one epoch a burst of them would reach the provider's
-// store and the standby disks only after its last byte. So what the path has tagged as LargeData travels in epochs of a bounded size: the
-// provider takes one in while the next is packaged.
+// Merging queued epochs avoids sending data that has been overwritten. Large writes are seldom overwritten, however, and a
+// burst of them in a single epoch would reach the provider's store and the standby disks only after its last byte. Writes
+// tagged as LargeData are therefore sent in epochs of bounded size, so that the provider ingests one epoch while the next is
+// packaged.
 const (
-	bulkPerCore = 48 << 20 // bytes of an epoch: enough pieces that few workers wait for the last one
-	bulkLayers  = 32       // that are kept apart at most: every read looks through all of them
-	bulkStale   = 8        // an epoch of which one part in so many is written again is merged all the same
+	bulkPerCore = 48 << 20 // epoch bytes per core: enough pieces that few workers wait for the last one
+	bulkLayers  = 32       // most layers to keep unmerged, because every read searches all of them
+	bulkStale   = 8        // an epoch is merged anyway if 1/8 of it has been overwritten
 )
 
 func bulkBytesDefault() int64 { return bulkPerCore * int64(min(max(runtime.NumCPU(), 2), 16)) }
 
-// largeBytes is how much of m came in large writes.
+// largeBytes returns the number of bytes of m that came from large writes.
 func largeBytes(m *extent.Sealed) (n int64) {
 	for e := range m.All() {
 		if isLarge(e) {
@@ -32,7 +33,7 @@ func isLarge(e extent.Entry) bool {
 	return !e.Zero() && classify.Tag(e.Tag).Class() == classify.LargeData
 }
 
-// bulkOf returns the first layers of run that have enough large data for an epoch, or all of run.
+// bulkOf returns the shortest prefix of run that has enough large data for an epoch of its own, or all of run.
 func (m *merger) bulkOf(run []*layer) []*layer {
 	var large int64
 	for i, l := range run {
@@ -51,7 +52,7 @@ func (m *merger) bulkOf(run []*layer) []*layer {
 	return run
 }
 
-// overwrittenBy is how many bytes later layers have written over the large data of l. All are complete.
+// overwrittenBy returns the number of bytes of l's large data that later layers have overwritten. All layers must be complete.
 func (l *layer) overwrittenBy(later []*layer) (n int64) {
 	var over []extent.Entry
 	for number := range uint32(len(*l.volumes.Load())) {

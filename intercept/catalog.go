@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// catalog is the volumes of a group: it makes, grows and deletes them, each by a record in the log, and guards their list.
+// catalog creates, grows and deletes the volumes of a group, and guards their list. Each change is a record in the log.
 type catalog struct {
 	dir        *groupDir
 	log        *wal.Log
@@ -22,16 +22,16 @@ type catalog struct {
 	bases      *bases
 	firstSyncs *firstSyncs
 	sealer     *sealer
-	imageWait  time.Duration // with an image that has to get all its writes
+	imageWait  time.Duration // how long to wait for an adopted image to receive all its writes
 	newVolume  func(*checkpoint.Volume, *base) *Volume
 
-	changing sync.Mutex // one change of the volume table at a time
+	changing sync.Mutex // serializes changes to the volume table
 
 	mu   sync.RWMutex
 	list []*Volume
 }
 
-// Volume returns the volume with that name; ErrNotFound.
+// Volume returns the volume with the given name, or ErrNotFound.
 func (g *Group) Volume(name string) (*Volume, error) { return g.catalog.find(name) }
 
 func (c *catalog) find(name string) (*Volume, error) {
@@ -57,12 +57,12 @@ func (c *catalog) all() []*Volume {
 // VolumeSpec describes a new volume.
 type VolumeSpec struct {
 	Name      string  // 1 to 255 bytes, unique in the group
-	Size      int64   // bytes, above 0, a multiple of BlockSize; 0 with Adopt: that of the image
-	BlockSize int     // 512 or 4096; 0: 4096
-	Adopt     string  // absolute path of a raw image or a block device that becomes the base; "": a new file of zeroes
-	Import    *Import // content that becomes the base, of this group; then Size may be 0 and Adopt is ""
+	Size      int64   // in bytes, a positive multiple of BlockSize; with Adopt, 0 means the size of the image
+	BlockSize int     // 512 or 4096; 0 means 4096
+	Adopt     string  // absolute path of a raw image or block device to use as the base; empty for a new file
+	Import    *Import // an import of this group to use as the base; Size may then be 0 and Adopt must be empty
 
-	ID ident.VolumeID // from ident.NewVolumeID, and never used before; zero: one is made
+	ID ident.VolumeID // an unused ID from ident.NewVolumeID; if zero, one is generated
 }
 
 func (s *VolumeSpec) check() error {
@@ -85,8 +85,9 @@ func (s *VolumeSpec) check() error {
 	return nil
 }
 
-// CreateVolume makes a volume of zeroes, or one of the content of an existing image; durable on return. ErrExists when
-// the name is taken, ErrArgument; ErrImage when the image can not be a volume, ErrInUse when somebody else has it open.
+// CreateVolume durably creates a volume that is either empty or backed by an existing image. It returns ErrExists if the name
+// is taken, ErrArgument for an invalid spec, ErrImage if the image is unsuitable, and ErrInUse if another process has the image
+// open.
 func (g *Group) CreateVolume(spec VolumeSpec) (*Volume, error) { return g.catalog.create(spec) }
 
 func (c *catalog) create(spec VolumeSpec) (*Volume, error) {
@@ -96,7 +97,7 @@ func (c *catalog) create(spec VolumeSpec) (*Volume, error) {
 	return c.make(spec)
 }
 
-// make takes hidden names too.
+// make is like create, but does not validate spec and so accepts the names of hidden copies.
 func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
@@ -124,7 +125,7 @@ func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	return c.add(&info), nil
 }
 
-// add lists a volume whose base is open, unless it is hidden.
+// add creates the Volume for a base that is open, and lists it unless it is hidden.
 func (c *catalog) add(info *checkpoint.Volume) *Volume {
 	v := c.newVolume(info, c.bases.get(info.Number))
 	if move, _ := splitName(info.Name); move == "" {
@@ -146,19 +147,19 @@ func (c *catalog) unlist(v *Volume) {
 	c.list = slices.DeleteFunc(c.list, func(o *Volume) bool { return o == v })
 }
 
-// removeBase removes and closes the files of a volume that nothing needs any more.
+// removeBase deletes and closes the files of a volume that is no longer needed.
 func (c *catalog) removeBase(b *base) {
 	b.remove(c.dir.fs, c.dir.path)
 	if b.path != "" {
-		b.close() // an image is free for others once the volume is gone
+		b.close() // close synchronously, so that the image is free for others once the volume is gone
 	} else {
 		c.dir.free(b)
 	}
 	c.firstSyncs.forget(b)
-	c.bases.drop(b) // last: from here on a volume that moves back makes files of the same names
+	c.bases.drop(b) // must be last: after it, a volume that moves back creates files with the same names
 }
 
-// change logs a change of the volume table, durably.
+// change durably logs a change to the volume table.
 func (c *catalog) change(tc tableChange) error {
 	b := &wal.Batch{Records: []wal.Record{tc.record()}, Control: true}
 	b.OnReserve = func(*wal.Batch) any {
@@ -175,9 +176,10 @@ func (c *catalog) change(tc tableChange) error {
 	return nil
 }
 
-// DeleteVolume removes a volume and, once nothing needs it any more, its content; durable on return. Calls on the
-// Volume fail from then on. ErrNotFound. An image that was adopted stays, with all that was written to the volume; while
-// that can not be moved to it within Options.SpaceWait, because it is not committed yet, the volume stays too: ErrBusy.
+// DeleteVolume durably deletes a volume, or returns ErrNotFound. Later calls on the Volume fail, and its content is removed
+// once nothing needs it. An adopted image is kept, and first receives everything that was written to the volume. If those
+// writes cannot be destaged within Options.SpaceWait because they are not committed yet, DeleteVolume returns ErrBusy and keeps
+// the volume.
 func (g *Group) DeleteVolume(name string) error { return g.catalog.delete(name) }
 
 func (c *catalog) delete(name string) error {
@@ -199,15 +201,15 @@ func (c *catalog) delete(name string) error {
 		}
 	}
 	if err := c.change(tableChange{op: tableDelete, volume: *info}); err != nil {
-		v.gone.Store(c.log.Err() != nil) // it is still there when the change did not reach the log
+		v.gone.Store(c.log.Err() != nil) // the volume still exists if the change did not reach the log
 		return fmt.Errorf("volume %q: %w", name, err)
 	}
 	c.unlist(v)
 	return nil
 }
 
-// Resize grows the volume to size bytes, a multiple of its block size; what is added reads as zeroes. Durable on
-// return. ErrArgument when size is below the present one.
+// Resize durably grows the volume to size bytes, which must be a multiple of its block size. The added range reads as zeroes.
+// It returns ErrArgument if size is less than the current size.
 func (v *Volume) Resize(size int64) error { return v.group.catalog.resize(v, size) }
 
 func (c *catalog) resize(v *Volume, size int64) error {

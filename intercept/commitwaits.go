@@ -12,24 +12,24 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// SyncMode says when a Flush, or a write with FUA, returns (guarantee G3). Without On it returns when the log is on
-// stable storage here. With On it returns only when a committed point holds what it covers too.
+// SyncMode determines when a Flush or a write with FUA returns (guarantee G3). If On is false, it returns once the local log is
+// on stable storage. If On is true, it also waits until the data is in a committed point.
 type SyncMode struct {
 	On bool
 
-	// DegradeAfter is how long the longest wait for a commit may take before the group goes on without waiting, until
-	// commits keep up again. 0: it waits as long as it takes.
+	// DegradeAfter is the longest time to wait for a commit. After that the group stops waiting until commits keep up again. Zero
+	// means no limit.
 	DegradeAfter time.Duration
 }
 
-// SyncStatus is the mode of a group and how it is doing.
+// SyncStatus is the sync mode of a group and its current state.
 type SyncStatus struct {
 	SyncMode
-	Degraded bool // commits do not keep up: nothing waits for them at present
-	Waiting  int  // calls that wait for a commit now
+	Degraded bool // commits are too slow, so calls do not wait for them at present
+	Waiting  int  // number of calls that are waiting for a commit
 }
 
-// commitWaits keeps flushes waiting for their commit. It guards the group's SyncMode: off, on, or on and degraded.
+// commitWaits makes flushes wait for their commit in sync mode. It guards the group's SyncStatus.
 type commitWaits struct {
 	log        *wal.Log
 	ledger     *ledger
@@ -44,7 +44,7 @@ type commitWaits struct {
 	released bool
 }
 
-// SetSync changes the mode, for calls that wait already too. It is not kept over a restart.
+// SetSync changes the sync mode, also for calls that are already waiting. The setting is not persistent.
 func (g *Group) SetSync(m SyncMode) { g.commitWaits.set(m) }
 
 func (w *commitWaits) set(m SyncMode) {
@@ -54,7 +54,7 @@ func (w *commitWaits) set(m SyncMode) {
 	w.stacks.notify()
 }
 
-// SyncStatus returns the mode and how it is doing.
+// SyncStatus returns the sync mode and its current state.
 func (g *Group) SyncStatus() SyncStatus { return g.commitWaits.status() }
 
 func (w *commitWaits) status() SyncStatus {
@@ -63,8 +63,8 @@ func (w *commitWaits) status() SyncStatus {
 	return w.SyncStatus
 }
 
-// ReleaseSync makes all calls that wait for a commit fail, now and from here on, so that the frontends can be closed while
-// the provider is out of reach.
+// ReleaseSync fails all current and future calls that wait for a commit, so that the frontends can be closed while the provider
+// is unreachable.
 func (g *Group) ReleaseSync() { g.commitWaits.release() }
 
 func (w *commitWaits) release() {
@@ -74,16 +74,16 @@ func (w *commitWaits) release() {
 	w.stacks.notify()
 }
 
-// await returns when a committed point holds everything up to seq, as far as the mode demands it. What is up to
-// seq must be on stable storage here. It fails once hungUp, if not nil, says that the host is gone: that would keep its volume from
-// other hosts for as long as the provider is away.
+// await waits until all records up to seq are committed, if the mode requires that. The records must already be durable
+// locally. If hungUp is not nil, await fails once it reports that the host has disconnected. Otherwise the waiting call would
+// lock other hosts out of the volume for as long as the provider is unreachable.
 func (w *commitWaits) await(seq ident.Seq, hungUp func() bool) error {
 	if ok, _, err := w.decide(seq, 0); ok || err != nil {
 		return err
 	}
 	w.addWaiting(1)
 	defer w.addWaiting(-1)
-	w.sealer.requestSeal() // after the reservation of seq: what is sealed holds it
+	w.sealer.requestSeal() // seq is already reserved, so the sealed epoch includes it
 	began := time.Now()
 	for {
 		changed := w.stacks.next()
@@ -103,7 +103,7 @@ func (w *commitWaits) await(seq ident.Seq, hungUp func() bool) error {
 
 const hungUpEvery = 250 * time.Millisecond
 
-// waitChange waits for a change, or for left when that is above 0.
+// waitChange waits until changed is closed or, if left is positive, until that time has passed.
 func waitChange(changed <-chan struct{}, left time.Duration) {
 	var late <-chan time.Time
 	if left > 0 {
@@ -117,8 +117,8 @@ func waitChange(changed <-chan struct{}, left time.Duration) {
 	}
 }
 
-// decide decides whether a call that covers seq and has waited for some time may return. left is after which time to
-// look again although nothing has changed; 0: never.
+// decide reports whether a call that covers seq may return after it has waited for the given time. If not, left is the time
+// after which to check again even if nothing changes, or 0 for no timeout.
 func (w *commitWaits) decide(seq ident.Seq, waited time.Duration) (ok bool, left time.Duration, err error) {
 	w.Lock()
 	m, released := w.SyncStatus, w.released
@@ -145,7 +145,7 @@ func (w *commitWaits) addWaiting(n int) {
 	w.Waiting += n
 }
 
-// degrade changes whether calls wait for commits, and tells of it once.
+// degrade enters or leaves the degraded state, and reports each transition once.
 func (w *commitWaits) degrade(on bool, why string) {
 	w.Lock()
 	changed := w.On && w.Degraded != on
@@ -163,7 +163,7 @@ func (w *commitWaits) degrade(on bool, why string) {
 	w.stacks.notify()
 }
 
-// noteCommit ends a degradation when an epoch was committed in less time than a flush may wait.
+// noteCommit ends the degraded state if the epoch was committed within DegradeAfter of being sealed.
 func (w *commitWaits) noteCommit(sealed time.Time) {
 	st := w.status()
 	if took := w.now().Sub(sealed); st.Degraded && took < st.DegradeAfter {

@@ -9,15 +9,15 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// contentReader reads volumes: through the layers of a stack from the log, the rest from the base, or from shadows where the base has gone
-// on. It changes nothing.
+// contentReader reads the content of volumes. Ranges that a layer of the stack covers come from the log. The rest comes from
+// the base, or from a shadow if the base has advanced past the requested point. It modifies nothing.
 type contentReader struct {
 	log     *wal.Log
 	stacks  *stacks
 	shadows *shadows
 }
 
-// readScratch is the scratch of one read.
+// readScratch holds the reusable buffers for one read.
 type readScratch struct {
 	todo, next []target.Range
 	entries    []extent.Entry
@@ -25,8 +25,8 @@ type readScratch struct {
 
 var readerPool = sync.Pool{New: func() any { return new(readScratch) }}
 
-// read fills p with the content of b's volume at off as st, which the caller has pinned, shows it.
-// With at, the base is read as it was at that point.
+// read fills p with the content at off of b's volume, as seen through st. The caller must have pinned st. If at is not nil, the
+// base is read as it was at that point.
 func (c *contentReader) read(st *stack, b *base, p []byte, off int64, at *pastPoint) error {
 	r := readerPool.Get().(*readScratch)
 	defer readerPool.Put(r)
@@ -48,7 +48,7 @@ func (c *contentReader) read(st *stack, b *base, p []byte, off int64, at *pastPo
 	return nil
 }
 
-// readLayer fills what m holds of r.todo and leaves the rest there.
+// readLayer reads the parts of r.todo that m covers, and leaves the other parts in r.todo.
 func (c *contentReader) readLayer(r *readScratch, m extent.Map, p []byte, off int64) error {
 	r.next = r.next[:0]
 	for _, s := range r.todo {

@@ -12,11 +12,12 @@ import (
 
 const (
 	copyStepBytes  = 2 << 20
-	copyEpochBytes = 16 << 20 // two of them at most wait for their commit, ahead of what the group's own hosts write
-	copyScanBytes  = 1 << 30  // of one question for extents
+	copyEpochBytes = 16 << 20 // at most two such epochs are queued ahead of the writes of the group's own hosts
+	copyScanBytes  = 1 << 30  // range covered by one call of Extents
 )
 
-// copier makes the hidden copy of a volume equal to it, by writes to the log of the copy's group. One goroutine uses it.
+// copier copies a moving volume to its hidden copy by writing to the log of the destination group. It is not safe for
+// concurrent use.
 type copier struct {
 	from, to *Volume
 	todo     *dirtyBlocks
@@ -24,7 +25,7 @@ type copier struct {
 	copied   int64 // bytes
 }
 
-// markAllocated notes all that is not zero.
+// markAllocated marks every range of the source that holds data as needing to be copied.
 func (c *copier) markAllocated(ctx context.Context) error {
 	size := c.from.Size()
 	for off := c.from.DataFrom(0, size); off < size && ctx.Err() == nil; {
@@ -43,7 +44,7 @@ func (c *copier) markAllocated(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// checkSpaceForCopy refuses n more bytes that would take the room of hosts' writes.
+// checkSpaceForCopy returns an error if copying n more bytes would use the disk space that is reserved for hosts' writes.
 func checkSpaceForCopy(g *Group, n int64) error {
 	spare := importSpare + g.opt.LeaveBytes
 	if free, short := g.dir.lacksSpace(n + spare); short {
@@ -52,7 +53,8 @@ func checkSpaceForCopy(g *Group, n int64) error {
 	return nil
 }
 
-// round goes once through the volume. If paced, it is no faster than commits, and all of it is committed on return.
+// round makes one pass over the volume. If paced is true, it copies no faster than the destination commits, and everything is
+// committed on return.
 func (c *copier) round(ctx context.Context, paced bool, report func(copied, left int64)) error {
 	g := c.to.group
 	var sealed ident.Seq
@@ -62,7 +64,7 @@ func (c *copier) round(ctx context.Context, paced bool, report func(copied, left
 		if err == nil {
 			off, err = c.step(off)
 		}
-		if err == nil { // so that no flush of a neighbour finds a pile
+		if err == nil { // sync now, so that another volume's flush does not wait for a backlog
 			err = g.log.Sync(g.log.Watermark())
 		}
 		if err == nil && paced && c.copied >= next {
@@ -94,7 +96,7 @@ func (c *copier) copyRest(stop <-chan struct{}) (err error) {
 	return err
 }
 
-// step copies some of what is to do from off on, and returns how far it came.
+// step copies some of the dirty blocks at or after off, and returns the offset that it reached.
 func (c *copier) step(off int64) (end int64, err error) {
 	ranges := c.todo.take(off, copyStepBytes)
 	if len(ranges) == 0 {
@@ -111,7 +113,7 @@ func (c *copier) step(off int64) (end int64, err error) {
 		}
 		used, end = used+r.Len, r.Off+r.Len
 	}
-	turn := c.to.Turn(nil) // nobody is answered, so nothing is awaited
+	turn := c.to.Turn(nil) // no host waits for these writes, so Await is not called
 	turn.WriteBatch(ops)
 	turn.Leave()
 	for i := range ops {
@@ -126,14 +128,15 @@ func (c *copier) step(off int64) (end int64, err error) {
 	return end, nil
 }
 
-// skipHole copies the hole at off with one record, and returns its end: a host discards terabytes faster than they are read.
+// skipHole copies the hole at off as a single record and returns its end. This is needed because a host can discard terabytes
+// faster than they can be read.
 func (c *copier) skipHole(off int64) (end int64, err error) {
 	n, err := c.holeAt(off, min(copyScanBytes, c.todo.size-off))
 	if n == 0 {
 		return off, err
 	}
 	c.todo.remove(off, n)
-	still, err := c.holeAt(off, n) // only a look after the blocks were taken out counts
+	still, err := c.holeAt(off, n) // only a check made after the blocks were removed from todo is reliable
 	if err != nil {
 		return 0, err
 	}
@@ -143,7 +146,7 @@ func (c *copier) skipHole(off int64) (end int64, err error) {
 	return off + still, turn.Trim(off, still, false)
 }
 
-// holeAt returns how many of n bytes at off are whole blocks of a hole that begins there.
+// holeAt returns the length of the hole that starts at off, limited to n bytes and rounded down to whole blocks.
 func (c *copier) holeAt(off, n int64) (int64, error) {
 	list, err := c.from.Extents(off, n)
 	if len(list) == 0 || list[0].Kind == target.Data {

@@ -4,24 +4,25 @@ import (
 	"time"
 )
 
-// When destaging yields to the frontends. Content that waits in the log is as safe as in the base, while moving it costs the
-// frontends memory bandwidth, page cache and the disk: so it waits for a pause, as long as the log has room.
+// These constants control when destaging yields to the frontends. Data is as safe in the log as in the base, while destaging
+// competes with the frontends for memory bandwidth, page cache and the disk. As long as the log has free space, destaging
+// therefore waits until the hosts are quiet.
 const (
 	paceTick   = 20 * time.Millisecond
-	paceBusy   = 40 << 20 // bytes a second from which on the frontends are busy
-	paceLayers = 8        // layers that wait at most: every read looks through all of them
+	paceBusy   = 40 << 20 // write rate, in bytes per second, above which the frontends count as busy
+	paceLayers = 8        // most layers that may wait, because every read searches all of them
 
-	slackTimeMax = 2 * time.Second // for one layer: whoever waits for an image or a move waits for that
+	slackTimeMax = 2 * time.Second // per layer; bounds the delay for callers that wait for an image or a move
 )
 
-// hostLoad knows how busy the frontends are. It is used by the destager alone.
+// hostLoad tracks how busy the frontends are. Only the destager uses it.
 type hostLoad struct {
-	at   time.Time // of the last look
+	at   time.Time // time of the last sample
 	tail int64     // bytes that were logged by then
 	busy bool
 }
 
-// sample takes note of how far the log has grown by now, and reports whether the frontends are busy.
+// sample records the number of bytes logged so far, and reports whether the frontends are busy.
 func (p *hostLoad) sample(tail int64, now time.Time) bool {
 	passed := now.Sub(p.at)
 	if passed < paceTick {
@@ -33,8 +34,8 @@ func (p *hostLoad) sample(tail int64, now time.Time) bool {
 	return p.busy
 }
 
-// shouldYield reports whether destaging shall leave the frontends alone at present. It ends by itself: either they become quiet, or
-// what they write fills half of the log.
+// shouldYield reports whether destaging should pause in favour of the frontends. The pause always ends: either the hosts become
+// quiet, or their writes fill half of the log.
 func (d *destager) shouldYield() bool {
 	if d.log.Err() != nil {
 		return false
@@ -47,7 +48,8 @@ func (d *destager) shouldYield() bool {
 
 func (d *destager) busy() bool { return !d.foreground && d.pace.sample(d.log.Logged(), time.Now()) }
 
-// hasSlack reports whether the layer at hand may take its time: the log has much room, and the next layer is not due yet.
+// hasSlack reports whether the current layer may be destaged slowly, because the log is mostly free and the next layer is not
+// due yet.
 func (d *destager) hasSlack() bool {
 	next := d.stacks.current.Load().layers[1]
 	due := next.complete.Load() && (next.end <= d.ledger.committedEnd() || !d.ledger.replicating.Load())
@@ -55,7 +57,7 @@ func (d *destager) hasSlack() bool {
 	return !due && used < budget/4 && time.Since(d.began) < slackTimeMax && !d.closing()
 }
 
-// progress notes which fraction of a layer is done, and waits while destaging shall yield.
+// progress records the completed fraction of the layer, and blocks while destaging should yield.
 func (d *destager) progress(share float64) {
 	d.throttle.advance(share)
 	for d.shouldYield() {

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// destager decides when the oldest layer goes to the base, has its writer take it there, and frees the log that it took. It is one
-// goroutine, whose own its state is, but for space.
+// destager decides when to move the oldest layer to the base, has the baseWriter write it, and frees its part of the log. It
+// runs in one goroutine, which owns all its state except space.
 type destager struct {
 	log        *wal.Log
 	ledger     *ledger
@@ -25,21 +25,21 @@ type destager struct {
 	throttle   *destageThrottle
 	writer     *baseWriter
 	logger     *slog.Logger
-	recordCost int64 // as in Pool
+	recordCost int64 // see Pool.recordCost
 	retry      time.Duration
 	foreground bool
 	done       <-chan struct{}
 
 	overflowing bool
-	began       time.Time // with the layer at hand
+	began       time.Time // when destaging of the current layer began
 	pace        hostLoad
 	space       spaceStatus
 }
 
 const (
 	destageStep      = 1 << 20 // bytes of a volume that one step covers
-	destageWriteback = 8       // steps after which write-back of what they wrote is begun
-	shadowsReserved  = 3       // shadows that named points leave for the last commit and the epoch being sent
+	destageWriteback = 8       // number of steps after which writeback is started
+	shadowsReserved  = 3       // shadows that named points must leave free for the last commit and the epoch in flight
 )
 
 // run moves committed layers to the base, the oldest first.
@@ -68,7 +68,7 @@ func (d *destager) run() {
 	}
 }
 
-// pause waits; false when the group is closed meanwhile.
+// pause sleeps for the given time. It returns false if the group is closed meanwhile.
 func (d *destager) pause(wait time.Duration) bool {
 	t := time.NewTimer(wait)
 	defer t.Stop()
@@ -80,9 +80,9 @@ func (d *destager) pause(wait time.Duration) bool {
 	}
 }
 
-// await waits for the oldest layer to be complete, and committed unless the log overflows, and for every reader
-// of an older state to be gone. kept is the point before it whose state must stay readable beside it, 0 if there is
-// none. nil: the group is closed or has failed.
+// await waits until the oldest layer can be destaged: it is complete, it is committed or the log overflows, and no reader of an
+// older state remains. kept is the end of an earlier point that must stay readable, or 0 if there is none. l is nil if the
+// group is closed or has failed.
 func (d *destager) await() (l *layer, kept ident.Seq) {
 	for {
 		changed := d.stacks.next()
@@ -93,7 +93,7 @@ func (d *destager) await() (l *layer, kept ident.Seq) {
 		} else {
 			l, kept = d.destageable(overflow)
 		}
-		if d.log.Err() != nil || d.closing() { // what waits is as safe in the log
+		if d.log.Err() != nil || d.closing() { // the remaining layers are safe in the log
 			return nil, 0
 		}
 		if l != nil {
@@ -119,7 +119,7 @@ func (d *destager) closing() bool {
 	}
 }
 
-// destageable returns the oldest layer if it may be destaged now, and takes it out of the reach of merging.
+// destageable returns the oldest layer if it may be destaged now, and marks it busy so that it is not merged.
 func (d *destager) destageable(overflow bool) (l *layer, kept ident.Seq) {
 	d.stacks.Lock()
 	defer d.stacks.Unlock()
@@ -147,8 +147,9 @@ func (d *destager) recycle() {
 	d.log.Free(floor, seq)
 }
 
-// destage moves l, the oldest layer, to the base: what it changes of the point kept is saved; content and leaves
-// durable, then the checkpoint, then the layer is dropped. It may be repeated after a failure or a crash at any step.
+// destage moves l, the oldest layer, to the base. It first saves the blocks of the point kept that l overwrites. It then makes
+// the content and leaves durable, updates the checkpoint, and drops the layer. It can be repeated after a failure or crash at
+// any step.
 func (d *destager) destage(l *layer, kept ident.Seq) error {
 	d.began = time.Now()
 	d.throttle.begin(d.logBytes(l), d.began)
@@ -181,10 +182,11 @@ func (d *destager) destage(l *layer, kept ident.Seq) error {
 	return nil
 }
 
-// abandon gives up l, which found no room, so that it can be merged. What it wrote to the base so far stays covered by the log.
+// abandon stops destaging l after the disk ran full, so that l can be merged with later layers. The log still covers the ranges
+// that were already written to the base.
 func (d *destager) abandon(l *layer) {
 	if d.writer.finishAttempt(l) != nil {
-		return // it is tried again as it is
+		return // l is retried unmerged
 	}
 	d.writer.clearPartial()
 	d.stacks.Lock()
@@ -193,8 +195,8 @@ func (d *destager) abandon(l *layer) {
 	d.merger.mergeOldest()
 }
 
-// moveStart records that the base has l; durable on return. A named point that no commit names yet gets a shadow with
-// it, so that it can still be one.
+// moveStart durably records in the checkpoint that the base includes l. If l ends at a named point that is not committed yet,
+// the same update creates a shadow, so that the point can still be committed.
 func (d *destager) moveStart(l *layer) error {
 	change := func(s *checkpoint.State) {
 		s.Start.Pos, s.Start.Seq = l.endPos, l.end+1
@@ -213,7 +215,8 @@ func (d *destager) moveStart(l *layer) error {
 		change)
 }
 
-// removeDeleted removes the files of volumes that are not in t, the table at the base, and are older than it.
+// removeDeleted removes the files of deleted volumes: those that were created before t, the volume table of the base, and are
+// no longer in it.
 func (d *destager) removeDeleted(t *table) {
 	for _, b := range d.bases.all() {
 		if b.number < t.next && t.find(b.number) == nil && !d.shadows.keptVolume(b.number) {
@@ -222,24 +225,24 @@ func (d *destager) removeDeleted(t *table) {
 	}
 }
 
-// overflowAt and overflowTo say, in quarters of the log's budget, when epochs that are not committed are destaged, and
-// until when; while hosts go on flooding it, until one quarter.
+// Overflow starts when the log uses overflowAt quarters of its budget and ends at overflowTo quarters. While hosts are still
+// being throttled, it continues down to one quarter.
 const (
 	overflowAt = 3
 	overflowTo = 2
 )
 
-// overflow reports whether epochs are destaged that are not committed.
+// overflow reports whether epochs must be destaged before they are committed.
 func (d *destager) overflow() bool {
 	if !d.ledger.replicating.Load() {
 		return true
 	}
 	used, budget := d.log.Used()
 	on := used >= budget/4*overflowAt || d.overflowing && (used > budget/4*overflowTo || used > budget/4 && d.throttle.delayedRecently(time.Now()))
-	if full, reason := d.log.Full(); !full.IsZero() && reason == nil { // the budget is with neighbours, or in the ends of segments
+	if full, reason := d.log.Full(); !full.IsZero() && reason == nil { // other groups hold the budget, or it is lost in the unused ends of segments
 		on = true
 	}
-	// The room of a layer comes back all at once, so what is left has to last until then.
+	// A layer's log space is freed only when the whole layer is done, so the free space must last until then.
 	if l := d.stacks.current.Load().layers[0]; d.busy() && l.complete.Load() && used+d.logBytes(l) > budget {
 		on = true
 	}
@@ -251,7 +254,7 @@ func (d *destager) overflow() bool {
 	return on
 }
 
-// logBytes is how much of the log a complete layer takes.
+// logBytes returns the amount of log space that a complete layer uses.
 func (d *destager) logBytes(l *layer) int64 {
 	return max(d.log.Between(l.start, l.endPos), int64(l.end-l.first+1)*d.recordCost)
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// dirty calls fn, in no order and maybe twice, for every block within a range of b's volume that may differ between the points that end
-// at from and to, as far as the base has gone on from the first.
+// dirty calls fn for every block in a range of b's volume that destaging may have changed between the points that end at from
+// and to. The order is unspecified, and a block may be reported twice.
 //
-// Of the blocks that the volume had at from, these are the ones in the shadows between the two points. The others were added since, as
-// zeroes, and a shadow from before that does not note them. They differ if they hold data at to: that is still in the base, or was
-// saved in a shadow at or after to.
+// Of the blocks that existed at from, the changed ones are in the shadows between the two points. Blocks that were added by a
+// later resize started as zeroes, and older shadows do not track them. Such a block has changed if it holds data at to. That
+// data is either still in the base or in a shadow at or after to.
 func (sh *shadows) dirty(b *base, within target.Range, from, to ident.Seq, fn func(block int64)) error {
 	first, end := within.Off/leaf.BlockSize, alignUp(within.End())/leaf.BlockSize
 	added := first
@@ -28,7 +28,7 @@ func (sh *shadows) dirty(b *base, within target.Range, from, to ident.Seq, fn fu
 			return true
 		})
 	}
-	// The base is asked first, and the chain loaded after it: what the destager discards meanwhile is in a shadow by then.
+	// Scan the base before loading the chain, so that a block which the destager discards meanwhile is found in a shadow.
 	if err := scan(b, added, written); err != nil {
 		return err
 	}

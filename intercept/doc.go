@@ -1,56 +1,65 @@
-// Package intercept is the write path: volumes whose every write goes to a local write log, in one order for all volumes
-// of a group, before it is acknowledged; and what is needed to read them, to hand sealed intervals of the log to
-// replication, and to move them to the base below it.
+// Package intercept implements the gateway's write path. Every write to a volume is appended to a local write log before it is
+// acknowledged. The volumes of a group share one log, so their writes have a single order. The package also reads volumes,
+// hands sealed intervals of the log to replication, and destages them, which means moving their data from the log to each
+// volume's base file.
 //
-// # Vocabulary
+// # Terms
 //
-//	Group     volumes that share one write log, hence one order of writes; a folder on disk
-//	Volume    one block device; a target.Device
-//	Handle    a volume as hosts have it, also when Volume.MoveTo takes it to another group
-//	layer     what one interval of the log wrote, as maps from ranges to log records
-//	stack     the layers above the base at one moment, immutable; a reader pins one
-//	base      the file that holds a volume's destaged content, with its leaf table
-//	epoch     a sealed interval, handed out by Next; made of one layer
-//	view      a volume's content at one log position: a stack up to there over the base
+//	Group     volumes that share one write log; stored in one directory
+//	Volume    one block device; implements target.Device
+//	Handle    the device that hosts use; stays valid when Volume.MoveTo moves the volume
+//	base      the file that holds a volume's destaged content, and its leaf table
+//	leaf      the hash of one block
+//	layer     an index of one interval of the log, which maps volume ranges to log records
+//	stack     an immutable list of the layers above the base; a reader pins one
+//	epoch     a sealed interval of the log, which Group.Next hands to replication
+//	commit    the provider's confirmation that it has stored an epoch
+//	view      the content of a volume at one log position
+//	overflow  destaging epochs before they are committed, because the log is nearly full
+//	shadow    old blocks that are kept so that a point stays readable during overflow
 //
-// # A write
+// # The path of a write
 //
-// The range is checked and the write tagged; then the log fixes the order (wal.Log.Reserve), the payload is copied to
-// the log's page cache (Write), readers find it (the active layer), and when every earlier record is written too it is
-// complete (Complete). Volume.answerable then waits for an fdatasync of the log, which serves all who wait, and for brake and throttle.
-// On a volume with cached writes (Volume.SetCached) flushes and writes with FUA wait for that sync, others only while much is not synced.
+// The volume checks the range and tags the write with its class. wal.Log.Reserve assigns its place in the order, and Write
+// copies the payload to the log's page cache. The write is then inserted into the active layer, where readers find it. Complete
+// returns once all earlier records are written too. Finally, Volume.awaitAck waits for an fdatasync of the log, which all
+// waiting writers share, and applies the two throttles.
 //
-// # The parts of a group
+// If the volume has cached writes (Volume.SetCached), only flushes and writes with FUA always wait for the sync. Other writes
+// wait only when much unsynced data has accumulated.
 //
-// A Group owns these. Each guards its own state and calls only parts above it; parts.go says which.
+// # Components of a group
 //
-//	folder       the files' names, the lock against other processes, room on the disk
-//	wal.Log      the order of writes, and their stable storage
-//	ledger       the checkpoint: where the log begins, what is committed
-//	stacks       the layers, and who has pinned them
-//	merger       makes one layer of several
-//	bases        the open bases
-//	shadows      old content of points that the base has passed
-//	content      reads through all of those
-//	firstSyncs   what the provider lacks of adopted and imported volumes
-//	sealer       ends epochs; a goroutine
-//	catalog      makes, grows and deletes volumes
-//	commitWaits  mode sync
-//	outbox       hands epochs to replication, and takes their outcome
-//	throttle     delays answers to the rate of commits, if asked to
-//	brake        delays answers to the rate of destaging, before the log is full
-//	destager     moves layers to the base by its baseWriter, and frees the log; a goroutine
+// A Group owns the following components. Each guards its own state and calls only components that are listed before it.
+// Group.assemble connects them.
 //
-// The order of locks: catalog, sealer, merger or shadows, ledger, the log's own, stacks. The groups of a gateway know nothing of each
-// other; what they share is a Pool.
+//	groupDir             file names, the lock against other processes, free disk space
+//	wal.Log              orders writes and stores them durably
+//	ledger               the checkpoint: where the log starts and which point is committed
+//	stacks               the layers and the readers that have pinned them
+//	merger               merges adjacent layers
+//	bases                the open base files
+//	shadows              the chain of shadows
+//	contentReader        reads through layers, shadows and bases
+//	firstSyncs           tracks the parts of adopted and imported volumes that are not sent yet
+//	sealer               ends epochs; runs a goroutine
+//	catalog              creates, grows and deletes volumes
+//	commitWaits          makes flushes wait for commits in sync mode
+//	outbox               hands epochs to replication and records the outcome
+//	replicationThrottle  slows hosts to the commit rate, if enabled
+//	destageThrottle      slows hosts to the destage rate before the log is full
+//	destager             writes layers to the bases and frees the log; runs a goroutine
 //
-// # Layout of a group's folder
+// Locks are taken in this order: catalog, sealer, merger or shadows, ledger, the log's own locks, stacks. The groups of a
+// gateway are independent of each other and share only a Pool.
 //
-//	LOCK               one process at a time
-//	checkpoint         two slots, see package checkpoint
-//	log-NNNNNN.seg     segments of the write log, see package wal
-//	base-ID.raw        content of a volume below the log; sparse
-//	base-ID.leaf       its leaf table, see package leaf
+// # Files in a group's directory
 //
-// docs/format-write-log.md lists the files that are there only at times.
+//	LOCK            keeps other processes out
+//	checkpoint      two slots; see package checkpoint
+//	log-NNNNNN.seg  segments of the write log; see package wal
+//	base-ID.raw     destaged content of a volume, a sparse file
+//	base-ID.leaf    its leaf table; see package leaf
+//
+// docs/format-write-log.md also lists the files that exist only temporarily.
 package intercept

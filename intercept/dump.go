@@ -14,9 +14,9 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// Dump prints for people what path holds: a segment of a write log, a checkpoint, a leaf table (of a base or a shadow), a
-// map of a first sync, a redo file, or the folder of a group, all of whose files it prints. It only reads, and may run
-// beside the process that has the group open.
+// Dump prints path in human-readable form. path may be a log segment, a checkpoint, the leaf table of a base or shadow, a
+// first-sync map or a redo file. If it is a group's directory, Dump prints all such files in it. Dump only reads, so it may run
+// while another process has the group open.
 func Dump(w io.Writer, path string) error {
 	st, err := os.Stat(path)
 	if err != nil {
@@ -71,7 +71,7 @@ func dumpRedo(w io.Writer, b []byte) error {
 	return nil
 }
 
-// dumpPatterns are the names of the files of a group that have a format, in the order in which they are printed.
+// dumpPatterns matches the files of a group that Dump can decode, in the order in which they are printed.
 var dumpPatterns = []string{checkpoint.FileName, "log-*.seg", redoName + "-*", todoPrefix + "*" + todoSuffix, "*" + leafSuffix}
 
 func dumpGroupDir(w io.Writer, dir string) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// readOnlyTable is the file of a leaf table that is only looked at.
+// readOnlyTable is a leaf.TableFile that rejects writes.
 type readOnlyTable struct{ *os.File }
 
 var _ leaf.TableFile = readOnlyTable{}
@@ -26,13 +26,13 @@ func (f readOnlyTable) NextData(off int64) (int64, error) {
 	switch {
 	case errors.Is(err, unix.ENXIO):
 		return 0, io.EOF
-	case errors.Is(err, unix.EINVAL): // the file system does not know
+	case errors.Is(err, unix.EINVAL): // the file system does not support SEEK_DATA
 		return off, nil
 	}
 	return at, err
 }
 
-// dumpLeaves prints the leaf table at path, which may be much longer than what it holds.
+// dumpLeaves prints the leaf table at path. The file is sparse and may be too large to read into memory.
 func dumpLeaves(w io.Writer, path string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -6,10 +6,10 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// extentsBaseMax bounds how much of the base that is no hole one call of Extents looks at; what lies beyond is called data.
+// extentsBaseMax limits how much allocated data of the base one call of Extents examines. The remainder is reported as data.
 const extentsBaseMax = 4 << 30
 
-// extentList collects extents in address order, joining what has the same kind.
+// extentList collects extents in address order and joins adjacent ones of the same kind.
 type extentList struct{ list []target.Extent }
 
 func (l *extentList) add(off, n int64, kind target.ExtentKind) {
@@ -37,15 +37,15 @@ func (v *Volume) Extents(off, n int64) ([]target.Extent, error) {
 	return w.out.list, nil
 }
 
-// extentWalk is one call of Extents.
+// extentWalk is the state of one call of Extents.
 type extentWalk struct {
 	volume *Volume
 	stack  *stack
 	out    extentList
-	looked int64 // bytes of the base
+	looked int64 // bytes of the base examined so far
 }
 
-// layer describes [off, end) as layer i and those below it have it.
+// layer adds the extents of [off, end) as seen through layer i and the layers below it.
 func (w *extentWalk) layer(i int, off, end int64) error {
 	if i < 0 {
 		return w.base(off, end)
@@ -74,7 +74,7 @@ func (w *extentWalk) layer(i int, off, end int64) error {
 	return nil
 }
 
-// base describes [off, end) of the base.
+// base adds the extents of [off, end) in the base.
 func (w *extentWalk) base(off, end int64) error {
 	var entries [512]leaf.Entry
 	for off < end {

@@ -23,8 +23,9 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// firstSyncs is the volumes of which the provider does not have everything yet. Each epoch takes a piece of what is missing
-// along; what no epoch took reads as zeroes in its views, on both sides. It guards the maps of what is missing, and their files.
+// firstSyncs tracks the volumes whose initial content has not been sent to the provider in full. Each epoch carries a piece of
+// the unsent content. Ranges that no epoch has carried yet read as zeroes, both in the epoch's views and at the provider.
+// firstSyncs guards the maps of unsent ranges and their files.
 type firstSyncs struct {
 	dir                *groupDir
 	log                *wal.Log
@@ -35,31 +36,31 @@ type firstSyncs struct {
 
 	sync.Mutex
 	volumes map[uint32]*firstSync
-	budget  int64 // bytes of the next piece
+	budget  int64 // size of the next piece in bytes
 }
 
-// firstSync is one of them.
+// firstSync is the state of the first sync of one volume.
 //
-// Invariant: hidden is, of stored, the map at the highest end that is not above the last committed point.
+// Invariant: unsent is the map in stored with the highest end that is not after the last committed point.
 type firstSync struct {
 	number uint32
 	id     ident.VolumeID
 	unsent *todo.Map               // at the last committed point
-	stored map[ident.Seq]*todo.Map // durable, by the end of their point
-	layout *classify.Map           // where metadata lies; nil: not looked yet
-	rate   float64                 // bytes per second that the provider got of late; 0: not measured yet
+	stored map[ident.Seq]*todo.Map // durable maps, by the end of their point
+	layout *classify.Map           // location of file system metadata; nil until it is read
+	rate   float64                 // recent send rate in bytes per second; 0 until it is measured
 }
 
-// piece is what one epoch takes along of one volume.
+// piece is the part of one volume's initial content that one epoch carries.
 type piece struct {
 	sync   *firstSync
-	before *todo.Map      // what is missing at the beginning of the epoch
-	next   *todo.Map      // at the end of the epoch
-	ranges *extent.Sealed // what is taken
+	before *todo.Map      // unsent ranges at the start of the epoch
+	next   *todo.Map      // unsent ranges at the end of the epoch
+	ranges *extent.Sealed // ranges that the epoch carries
 	bytes  int64
 }
 
-// How large a piece is: what goes over in pieceTime, as far as that was measured.
+// A piece is sized to be sent in pieceTime at the measured rate, within these limits.
 const (
 	pieceBytesMin = 32 << 20
 	pieceBytesMax = 1 << 30
@@ -75,7 +76,7 @@ func todoName(dir string, id ident.VolumeID, end ident.Seq) string {
 	return filepath.Join(dir, fmt.Sprintf("%s%s-%d%s", todoPrefix, id, end, todoSuffix))
 }
 
-// any reports whether something is missing anywhere.
+// any reports whether any first sync is in progress.
 func (s *firstSyncs) any() bool {
 	s.Lock()
 	defer s.Unlock()
@@ -95,7 +96,7 @@ func (s *firstSyncs) putLocked(f *firstSync) {
 	s.volumes[f.number] = f
 }
 
-// files sets the names of the maps in keep.
+// files adds the paths of the map files to keep.
 func (s *firstSyncs) files(keep map[string]bool) {
 	s.Lock()
 	defer s.Unlock()
@@ -106,7 +107,7 @@ func (s *firstSyncs) files(keep map[string]bool) {
 	}
 }
 
-// add begins to send what m says of a volume that is about to be made; durable on return.
+// add durably starts the first sync of a volume that is about to be created. m holds the ranges to send.
 func (s *firstSyncs) add(b *base, m *todo.Map) error {
 	if err := s.storeTodo(b.id, 0, m); err != nil {
 		return err
@@ -117,7 +118,7 @@ func (s *firstSyncs) add(b *base, m *todo.Map) error {
 	return nil
 }
 
-// storeTodo writes a map; durable on return.
+// storeTodo durably writes a map of unsent ranges.
 func (s *firstSyncs) storeTodo(id ident.VolumeID, end ident.Seq, m *todo.Map) error {
 	name := todoName(s.dir.path, id, end)
 	f, err := durable.Put(s.dir.fs, name, name+newSuffix, func(f vfs.File) error {
@@ -130,7 +131,7 @@ func (s *firstSyncs) storeTodo(id ident.VolumeID, end ident.Seq, m *todo.Map) er
 	return f.Close()
 }
 
-// load reads the maps of the volumes that are there.
+// load reads the stored maps of all existing volumes.
 func (s *firstSyncs) load(committed ident.Seq) error {
 	names, err := s.dir.fs.List(s.dir.path)
 	if err != nil {
@@ -183,11 +184,11 @@ func (s *firstSyncs) loadTodo(name string, end ident.Seq) (*todo.Map, error) {
 	return m, nil
 }
 
-// storePieces makes durable what is missing once e is committed, and what was learned of the pieces.
+// storePieces makes durable the maps that apply once e is committed, and the leaves that were computed for e's pieces.
 func (s *firstSyncs) storePieces(e *Epoch) error {
 	for number, p := range e.pieces {
 		if err := s.bases.get(number).syncLeaves(); err != nil {
-			return latchSync(s.log, err) // the destager's entries may be among those that are lost
+			return latchSync(s.log, err) // the failed sync may also have lost the destager's entries
 		}
 		if err := s.storeTodo(p.sync.id, e.end, p.next); err != nil {
 			return err
@@ -199,8 +200,7 @@ func (s *firstSyncs) storePieces(e *Epoch) error {
 	return nil
 }
 
-// advance goes on to the maps of the point that ends at end, which is committed. After an error a map stays that is
-// not needed any more.
+// advance switches to the maps of the committed point that ends at end. An error means only that an obsolete map file remains.
 func (s *firstSyncs) advance(end ident.Seq) (failed error) {
 	s.Lock()
 	defer s.Unlock()
@@ -220,22 +220,22 @@ func (s *firstSyncs) advance(end ident.Seq) (failed error) {
 		}
 		err = errors.Join(err, s.dropTodo(f, ends[last+1:]))
 		delete(s.volumes, number)
-		// An older map that stays, or comes back after a power loss, would hide again what the provider has: the newest goes
-		// when the others are gone for good.
+		// An older map that remains, or reappears after a power loss, would hide data that the provider already has. The newest map is
+		// therefore removed only after the removal of the others is durable.
 		if err == nil {
 			err = s.dir.fs.SyncDir(s.dir.path)
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("map of what is to do: %w", err))
 		} else {
-			_ = s.dropTodo(f, ends[last:last+1]) // what stays hides nothing, and is removed when the group is next opened
+			_ = s.dropTodo(f, ends[last:last+1]) // if it remains, it hides nothing and is removed when the group is next opened
 			s.logger.Info("the provider has all of the volume", "volume", f.id)
 		}
 	}
 	return failed
 }
 
-// dropTodo removes the maps at ends. One that can not be removed stays known, for the next try.
+// dropTodo removes the maps at ends. A map that cannot be removed stays in f.stored for the next attempt.
 func (s *firstSyncs) dropTodo(f *firstSync, ends []ident.Seq) (failed error) {
 	for _, end := range ends {
 		if err := s.dir.fs.Remove(todoName(s.dir.path, f.id, end)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -247,7 +247,7 @@ func (s *firstSyncs) dropTodo(f *firstSync, ends []ident.Seq) (failed error) {
 	return failed
 }
 
-// forget drops what was to do of a volume that is gone.
+// forget drops the first sync of a deleted volume.
 func (s *firstSyncs) forget(b *base) {
 	s.Lock()
 	defer s.Unlock()
@@ -261,7 +261,7 @@ func (s *firstSyncs) forget(b *base) {
 	}
 }
 
-// measure notes how long a committed epoch and its pieces took.
+// measure updates the send rates and the next piece size from the time that e took to commit.
 func (s *firstSyncs) measure(e *Epoch) {
 	s.Lock()
 	defer s.Unlock()
@@ -283,15 +283,15 @@ func (s *firstSyncs) measure(e *Epoch) {
 	s.budget = int64(float64(total) / took * pieceTime.Seconds())
 }
 
-// FirstSync is how far the first sending of a volume's content is.
+// FirstSync is the progress of sending a volume's initial content to the provider.
 type FirstSync struct {
-	Total int64   // bytes of content when it began
-	Left  int64   // of them
-	Rate  float64 // bytes per second of late; 0: nothing was measured yet
+	Total int64   // bytes to send when the first sync began
+	Left  int64   // bytes still to send
+	Rate  float64 // recent rate in bytes per second; 0 until it is measured
 }
 
-// FirstSync returns how far the provider is with the content that the volume was made with; false when it has all of
-// it. Safe for concurrent use.
+// FirstSync returns the progress of the volume's first sync, or false if the provider has all of its initial content. It is
+// safe for concurrent use.
 func (v *Volume) FirstSync() (FirstSync, bool) {
 	s := v.group.firstSyncs
 	s.Lock()

@@ -17,17 +17,17 @@ import (
 
 const lockName = "LOCK"
 
-// groupDir is where a group's files lie, locked against other processes. It calls no other part.
+// groupDir is the directory that holds a group's files, locked against other processes. It calls no other component.
 type groupDir struct {
 	fs           vfs.FS
 	path         string
-	reserveBytes int64     // bytes of the disk that volumes leave free
-	lock         io.Closer // nil: given up
+	reserveBytes int64     // disk space that volumes must leave free
+	lock         io.Closer // nil after unlock
 
-	freeing sync.RWMutex // read-locked for each file without a name that is being closed
+	freeing sync.RWMutex // read-locked once for each unlinked file that is being closed
 }
 
-// lockGroupDir takes the folder dir; nothing is read yet.
+// lockGroupDir locks the directory dir without reading it.
 func lockGroupDir(dir string, opt Options) (*groupDir, error) {
 	lock, err := opt.FS.Lock(filepath.Join(dir, lockName))
 	switch {
@@ -47,7 +47,7 @@ func (dir *groupDir) unlock() {
 	dir.lock = nil
 }
 
-// listIfNotGroup returns the names in a folder that is to become a group; ErrExists if it is one.
+// listIfNotGroup lists a directory that is about to become a group. It returns ErrExists if the directory already holds one.
 func (dir *groupDir) listIfNotGroup() ([]string, error) {
 	names, err := dir.fs.List(dir.path)
 	if err != nil {
@@ -59,7 +59,7 @@ func (dir *groupDir) listIfNotGroup() ([]string, error) {
 	return names, nil
 }
 
-// remove removes those of names that are doomed.
+// remove deletes the files in names for which doomed returns true.
 func (dir *groupDir) remove(names []string, doomed func(name string) bool) error {
 	for _, name := range names {
 		if !doomed(name) {
@@ -72,8 +72,9 @@ func (dir *groupDir) remove(names []string, doomed func(name string) bool) error
 	return nil
 }
 
-// free closes the files of b, whose names are removed, and does not wait for that. A file system gives the space back at the last close,
-// which takes seconds for a file of many extents: the destager would leave hosts with a full log meanwhile, and nothing would be sent.
+// free closes the unlinked files of b in the background. The file system frees their space at the last close, which takes
+// seconds for a file with many extents. If the destager waited for that, hosts would stall on a full log and nothing would be
+// replicated.
 func (dir *groupDir) free(b *base) {
 	dir.freeing.RLock()
 	go func() {
@@ -82,7 +83,7 @@ func (dir *groupDir) free(b *base) {
 	}()
 }
 
-// awaitFreed returns when the disk has the space of all that free was given.
+// awaitFreed waits until all files that were passed to free are closed.
 func (dir *groupDir) awaitFreed() {
 	dir.freeing.Lock()
 	defer dir.freeing.Unlock()
@@ -93,11 +94,12 @@ func isSegment(name string) bool {
 	return ok
 }
 
-// defaultLeaveBytes is what volumes leave free on the disk of the group's folder unless Options say more: for the log, the checkpoint and what
-// else lives there and could not go on, or start, without room.
+// defaultLeaveBytes is the default of Options.LeaveBytes. It reserves disk space for the log, the checkpoint and other files
+// without which the gateway cannot run or start.
 const defaultLeaveBytes = 16 << 20
 
-// lacksSpace reports whether the disk has less than n bytes free, and how many, once it has got back what is being freed.
+// lacksSpace returns the free disk space and whether it is less than n bytes. Before it reports a shortage, it waits for files
+// that are being freed.
 func (dir *groupDir) lacksSpace(n int64) (free int64, short bool) {
 	free, ok := dir.fs.Free(dir.path)
 	if ok && free < n {
@@ -107,7 +109,7 @@ func (dir *groupDir) lacksSpace(n int64) (free int64, short bool) {
 	return free, ok && free < n
 }
 
-// checkSpace fails when the volumes of the group have to leave the rest of the disk alone.
+// checkSpace returns an ENOSPC error if the free disk space is below the reserve.
 func (dir *groupDir) checkSpace() error {
 	free, short := dir.lacksSpace(dir.reserveBytes)
 	if !short {
@@ -116,11 +118,12 @@ func (dir *groupDir) checkSpace() error {
 	return fmt.Errorf("base: %w: %d bytes are free in %s, and volumes leave %d", syscall.ENOSPC, free, dir.path, dir.reserveBytes)
 }
 
-// volumeFilePattern are the names of files that the group makes for volumes.
+// volumeFilePattern matches the names of the files that the group creates for volumes.
 var volumeFilePattern = regexp.MustCompile(`^((base|import|shadow-[0-9]+)-` + uuidPattern + `\.(raw|leaf|leaf\.new|device)|todo-` + uuidPattern + `-[0-9]+\.map(\.new)?)$`)
 
 const uuidPattern = `[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`
 
-// inPlaceFilePattern are the names of files that the group writes in place, and a start reads anew. The bases of volumes are not among them:
-// what they have since the checkpoint comes from the log, which writes it again, and the pages that hosts read stay in memory.
+// inPlaceFilePattern matches the files that the group overwrites in place, which Open must reread from the disk. The data files
+// of the bases are excluded: their changes since the checkpoint are written again from the log, and the pages that hosts read
+// should stay cached.
 var inPlaceFilePattern = regexp.MustCompile(`^(` + checkpoint.FileName + `|log-[0-9]+\.seg|` + redoName + `-[01]|base-.*\.leaf|shadow-.*\.(raw|leaf))$`)

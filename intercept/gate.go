@@ -6,25 +6,27 @@ import (
 	"sync/atomic"
 )
 
-// writeGate holds the writes of one volume before they have chosen a log. Those that waited go through one at a time, in the order in which they
-// came, and nobody passes them (G12). The zero gate is open. It calls nothing.
+// writeGate can block the writes to one volume before they have chosen a log. Blocked writers are then admitted one at a time
+// in arrival order, and no later writer overtakes them (guarantee G12). The zero value is an open gate. It calls no other
+// component.
 type writeGate struct {
-	busy atomic.Bool // held, or there is a queue
+	busy atomic.Bool // the gate is held or has a queue
 
 	mu     sync.Mutex
 	held   bool
-	inside int           // writers that were let in and have not left
-	empty  chan struct{} // to be closed when nobody is inside; nil: nobody asks
-	queue  []*ticket     // the first one may be inside
+	inside int           // number of admitted writers that have not left
+	empty  chan struct{} // closed when inside reaches 0; nil if nobody waits for that
+	queue  []*ticket     // the first ticket may already be admitted
 }
 
-// ticket is a writer in the queue of a gate.
+// ticket represents a writer in the queue of a writeGate.
 type ticket struct {
-	admitted chan struct{} // closed when it is inside
+	admitted chan struct{} // closed when the writer is admitted
 	inside   bool
 }
 
-// enter never waits. With nil the caller is inside; otherwise once the ticket says so. It leaves in any case.
+// enter admits the caller and returns nil, or queues it and returns a ticket to wait on. It never blocks. In both cases the
+// caller must call leave.
 func (g *writeGate) enter() *ticket {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -37,7 +39,7 @@ func (g *writeGate) enter() *ticket {
 	return t
 }
 
-// leave takes what enter returned.
+// leave ends a write. t is the result of enter.
 func (g *writeGate) leave(t *ticket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -52,7 +54,7 @@ func (g *writeGate) leave(t *ticket) {
 	}
 }
 
-// hold lets nobody in until release. The channel is closed when nobody is inside.
+// hold blocks new writers until release is called. The returned channel is closed when all admitted writers have left.
 func (g *writeGate) hold() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()

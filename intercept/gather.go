@@ -23,7 +23,8 @@ func (o *outbox) take(ctx context.Context) (*Epoch, error) {
 	return o.describe(e, nil)
 }
 
-// describe makes e, which is pinned, durable and lists what it wrote. before is the epoch that it follows, if that is not committed.
+// describe makes the pinned epoch e durable and lists its changes. before is the preceding epoch if that is not committed yet,
+// and otherwise nil.
 func (o *outbox) describe(e, before *Epoch) (*Epoch, error) {
 	if err := o.log.Sync(e.end); err != nil {
 		o.returnEpoch(e)
@@ -45,7 +46,7 @@ func (o *outbox) describe(e, before *Epoch) (*Epoch, error) {
 	return e, nil
 }
 
-// await waits for something sealed that is not committed, and pins it.
+// await waits for a sealed, uncommitted epoch and pins it.
 func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 	for {
 		if err := o.log.Err(); err != nil {
@@ -55,7 +56,7 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 		if e != nil || err != nil {
 			return e, err
 		}
-		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) { // there is something to send though no host writes
+		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) { // the first sync has data to send even if no host writes
 			if err := o.sealer.sealEmpty(ctx); err != nil {
 				return nil, err
 			}
@@ -71,8 +72,8 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 	}
 }
 
-// gather makes an epoch of what is sealed and not committed, up to the first named point. nil: there is nothing until
-// changed is closed.
+// gather builds an epoch from the sealed, uncommitted layers, up to the first named point. If it returns no epoch, the caller
+// should retry after changed is closed.
 func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 	o.merger.Lock()
 	defer o.merger.Unlock()
@@ -90,11 +91,12 @@ func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 			return e, changed, err
 		}
 		o.stacks.Unlock()
-		o.stacks.replace(run, mergeLayers(run)) // when the destager was faster there are fewer the next time
+		o.stacks.replace(run, mergeLayers(run)) // if the destager took a layer first, the next iteration sees fewer
 	}
 }
 
-// bulkEnd is where the epoch after a position ends although more is sealed; 0: it takes all. Called with the merger locked.
+// bulkEnd returns the position at which the epoch that follows after must end to limit its large data, or 0 if it can include
+// all sealed layers. The merger must be locked.
 func (o *outbox) bulkEnd(after ident.Seq) ident.Seq {
 	o.stacks.Lock()
 	run := o.stacks.runLocked(after)
@@ -105,7 +107,7 @@ func (o *outbox) bulkEnd(after ident.Seq) ident.Seq {
 	return 0
 }
 
-// upTo returns run up to the layer with that end; all of it if there is none.
+// upTo returns the prefix of run through the layer that ends at end, or all of run if there is no such layer.
 func upTo(run []*layer, end ident.Seq) []*layer {
 	if i := slices.IndexFunc(run, func(l *layer) bool { return l.end == end }); i >= 0 {
 		return run[:i+1]
@@ -113,14 +115,15 @@ func upTo(run []*layer, end ident.Seq) []*layer {
 	return run
 }
 
-// epochLocked pins the epoch that begins after the last commit: up to a point that the base has passed, or to the end of
-// run, or, when the log overflowed, to where the base is. nil: there is none.
+// epochLocked pins the epoch that starts after the last commit, or returns nil if there is none. The epoch ends at the first of
+// these that exists: a point that a shadow preserves, the end of the first layer of run, or, after an overflow, the position of
+// the base.
 func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
 	committed := o.ledger.committedEnd()
 	bottom := o.stacks.current.Load().layers[0]
 	e := &Epoch{shadows: o.shadows, first: committed + 1}
 	switch s := o.shadows.keptPointLocked(); {
-	case s != nil && s.name == "": // when it was sealed is not known any more
+	case s != nil && s.name == "": // the time of the seal is no longer known
 		e.end, e.sealedAt, e.after = s.end, o.now(), s.table
 	case s != nil:
 		e.end, e.name, e.sealedAt, e.after = s.end, s.name, s.sealedAt, s.table
@@ -188,7 +191,8 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 	return v, nil
 }
 
-// destagedChanges returns, as entries without a record, what the epoch may have changed of a volume where the base has gone on.
+// destagedChanges returns the blocks of a volume that e may have changed and that are already destaged. The entries refer to no
+// log record.
 func (o *outbox) destagedChanges(e *Epoch, info *checkpoint.Volume) (*extent.Sealed, error) {
 	var list extent.Blocks
 	err := o.shadows.dirty(o.bases.get(info.Number), target.Range{Len: info.Size}, e.first-1, e.end, func(block int64) {

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Group is an open group. It owns the parts that the package comment lists and has no state beside them. All methods are safe for
-// concurrent use; none may be called after Close.
+// Group is an open group of volumes. All its state is in the components that the package comment lists. Its methods are safe
+// for concurrent use, and none may be called after Close.
 type Group struct {
 	opt Options
 	id  ident.GroupID
@@ -37,37 +37,37 @@ type Group struct {
 	disk                *fair.User
 	meter               *rateMeter
 
-	recordMax int64 // bytes; of a write that is one record
-	batchMax  int64 // bytes; of a batch in the log
+	recordMax int64 // largest write that is logged as one record, in bytes
+	batchMax  int64 // largest batch in the log, in bytes
 
 	done    chan struct{}
 	workers sync.WaitGroup
 }
 
-// ID names the group for its whole life.
+// ID returns the group's permanent identifier.
 func (g *Group) ID() ident.GroupID { return g.id }
 
-// Err returns the latched failure, nil while the group works. After a failed write or sync of the log nothing is
-// acknowledged any more; the group must be closed and opened again.
+// Err returns the error that has failed the group, or nil. After a failed write or sync of the log, the group acknowledges no
+// more writes and must be closed and reopened.
 func (g *Group) Err() error { return g.log.Err() }
 
-// Fence makes every later write, and every one that is not acknowledged yet, fail with target.ErrFenced and err.
-// Reading goes on.
+// Fence makes all unacknowledged and future writes fail with an error that wraps target.ErrFenced and err. Reads continue to
+// work.
 func (g *Group) Fence(err error) { g.log.Fail(fmt.Errorf("%w: %w", target.ErrFenced, err)) }
 
-// SetReplication says whether sealed epochs wait for a commit (the default) or are destaged as they are. What was
-// destaged without a commit can not be replicated as an epoch later.
+// SetReplication sets whether sealed epochs wait for a commit before they are destaged, which is the default. Data that was
+// destaged without a commit cannot later be replicated as the original epoch.
 func (g *Group) SetReplication(on bool) {
 	g.ledger.replicating.Store(on)
 	g.stacks.notify()
 }
 
-// Flush makes every write to any volume that was acknowledged before the call durable, in mode sync at the provider too.
+// Flush makes all previously acknowledged writes to the group's volumes durable. In sync mode it also waits for their commit.
 func (g *Group) Flush() error { return g.durable(g.log.Watermark(), nil) }
 
-// Close seals nothing and waits for nothing to be sent: it makes what was acknowledged durable, joins the group's
-// goroutines and closes its files. Every epoch must have been released and no other call may be under way. It returns
-// the latched failure, if there was one.
+// Close makes acknowledged writes durable, stops the group's goroutines and closes its files. It does not seal the current
+// epoch or wait for replication. All epochs must have been released, and no other call may be in progress. If the group has
+// failed, Close returns that error.
 func (g *Group) Close() error {
 	close(g.done)
 	g.stacks.notify()
@@ -78,15 +78,14 @@ func (g *Group) Close() error {
 	return err
 }
 
-// Hold makes writes to all volumes of the group wait, without an error, until Release or Fence. Every write that was or
-// will be acknowledged without waiting is in the epoch that the next Seal ends. Reading and flushing go on. A hold does
-// not outlive the process.
+// Hold blocks writes to all volumes of the group until Release or Fence is called. Every write that is not blocked is included
+// in the epoch that the next Seal ends. Reads and flushes continue. A hold does not survive a restart.
 func (g *Group) Hold() { g.log.Hold() }
 
-// Release ends a hold: the writes that wait go on.
+// Release ends a hold and lets the blocked writes continue.
 func (g *Group) Release() { g.log.Release() }
 
-// closeFiles closes the files of all parts but the log.
+// closeFiles closes the files of all components except the log.
 func (g *Group) closeFiles() {
 	g.bases.close()
 	for _, s := range *g.shadows.chain.Load() {

@@ -14,11 +14,11 @@ var (
 	_ target.Queuer      = (*Handle)(nil)
 )
 
-// Handle is a volume as hosts have it: the same device in whichever group the volume is. While the volume moves, all writes to it must
-// come through its Handle, which notes where they go and holds them at the end.
+// Handle is the device through which hosts access a volume. It stays the same when the volume moves to another group. During a
+// move all writes must use the Handle, which tracks the blocks that they change and briefly blocks them at the end.
 type Handle struct {
-	volume  atomic.Pointer[Volume]      // changes only while nobody is inside the gate
-	moving  atomic.Pointer[dirtyBlocks] // nil: no move is under way
+	volume  atomic.Pointer[Volume]      // changes only while no writer is inside the gate
+	moving  atomic.Pointer[dirtyBlocks] // nil unless a move is in progress
 	gate    writeGate
 	intakes target.Intakes
 }
@@ -44,7 +44,7 @@ func (h *Handle) Waiting() bool { return h.gate.busy.Load() || h.Volume().Waitin
 // Intakes implements target.Queuer.
 func (h *Handle) Intakes() *target.Intakes { return &h.intakes }
 
-// follow makes a call that is not held, and makes it again if the volume has left its group meanwhile.
+// follow runs a call that bypasses the gate, and repeats it if the volume moved to another group meanwhile.
 func (h *Handle) follow(call func(*Volume) error) error {
 	for {
 		v := h.Volume()
@@ -71,8 +71,8 @@ func (h *Handle) Extents(off, n int64) (list []target.Extent, err error) {
 // Flush implements target.Device.
 func (h *Handle) Flush() error { return h.follow((*Volume).Flush) }
 
-// wrote is called after a write, also one that failed, and before its writer leaves the gate. A move that begins later finds the write
-// in the volume.
+// wrote marks a range as dirty for the move in progress. It must be called after every write, even a failed one, and before the
+// writer leaves the gate. A move that starts later finds the write in the volume.
 func (h *Handle) wrote(off, n int64) {
 	if u := h.moving.Load(); u != nil {
 		u.add(off, n)
@@ -85,8 +85,9 @@ func (h *Handle) wroteAll(ops []target.WriteOp) {
 	}
 }
 
-// enter begins a write without a turn. With nil the caller is inside the gate, and writes to the volume. During a move it gets a turn to
-// write to and to finish, so that it waits for stable storage outside.
+// enter starts a write for a caller that has no turn. If it returns nil, the caller is inside the gate and writes directly to
+// the volume. During a move it returns a turn, which the caller writes to and then finishes, so that the wait for stable
+// storage happens outside the gate.
 func (h *Handle) enter() *handleTurn {
 	t := h.gate.enter()
 	if t == nil && h.moving.Load() == nil {
@@ -95,7 +96,7 @@ func (h *Handle) enter() *handleTurn {
 	return &handleTurn{Handle: h, taken: true, ticket: t}
 }
 
-// write makes one call that writes to [off, off+n).
+// write runs call, which writes to [off, off+n).
 func (h *Handle) write(off, n int64, fua bool, call func(target.Device) error) error {
 	if t := h.enter(); t != nil {
 		return t.finish(call(t), fua)
@@ -138,16 +139,16 @@ func (h *Handle) WriteBatch(ops []target.WriteOp) {
 	}
 }
 
-// handleTurn is a turn at the gate, and after that one in the log of the volume's present group.
+// handleTurn is a target.Turn that queues first at the gate and then in the log of the volume's current group.
 type handleTurn struct {
 	*Handle
 	hungUp func() bool
 
-	taken  bool    // it has entered the gate
-	ticket *ticket // as that returned
-	joined bool    // inner is taken
+	taken  bool    // gate.enter has been called
+	ticket *ticket // the result of gate.enter
+	joined bool    // inner.Take has been called
 
-	at    *Volume // whose turn inner is
+	at    *Volume // the volume that inner belongs to
 	inner target.Turn
 }
 
@@ -164,7 +165,7 @@ func (t *handleTurn) Take() {
 	}
 }
 
-// join takes the turn in the log, from inside the gate.
+// join takes the turn in the log. The caller must be inside the gate.
 func (t *handleTurn) join() {
 	if v := t.Volume(); v != t.at {
 		t.at, t.inner = v, v.Turn(t.hungUp)
@@ -173,7 +174,7 @@ func (t *handleTurn) join() {
 	t.joined = true
 }
 
-// admit returns when inner may be written to.
+// admit waits until inner may be written to.
 func (t *handleTurn) admit() error {
 	if !t.taken {
 		t.Take()
@@ -202,7 +203,7 @@ func (t *handleTurn) Leave() {
 	t.taken, t.ticket, t.joined = false, nil, false
 }
 
-// Await implements target.Turn. What went to a group that the volume has left since is on stable storage in the new one.
+// Await implements target.Turn. If the volume has moved since the writes, they are already durable in the new group.
 func (t *handleTurn) Await(fua bool) error {
 	if t.inner == nil {
 		return nil

@@ -10,15 +10,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// While a volume moves, two volume tables have its ID, and hosts see one entry at most. The other is hidden by its name, which says the stage
-// and the move: docs/format-write-log.md, 5.5.
+// While a volume moves, the volume tables of both groups contain its ID, but hosts see at most one of the entries. The other
+// has a hidden name, which encodes the stage and the ID of the move. See docs/format-write-log.md, section 5.5.
 
-// leftPrefix begins the name of what a volume leaves in its former group.
+// leftPrefix starts the name of the copy that a moved volume leaves in its former group.
 const leftPrefix = "left/"
 
 func hiddenName(prefix, move, name string) string { return prefix + move + "/" + name }
 
-// splitName returns the move, "" for an entry that is not hidden, and the volume's own name.
+// splitName splits a stored name into the ID of the move and the volume's own name. The ID is empty if the entry is not hidden.
 func splitName(stored string) (move, name string) {
 	if parts := strings.SplitN(stored, "/", 3); len(parts) == 3 {
 		return parts[1], parts[2]
@@ -26,7 +26,8 @@ func splitName(stored string) (move, name string) {
 	return "", stored
 }
 
-// nameInPoints is what commits call an entry. What was left is a whole volume there, as it was when it left.
+// nameInPoints returns the name under which an entry is committed. A copy that a move left behind appears as an ordinary
+// volume, with the content that it had at the move.
 func nameInPoints(stored string) string {
 	if ident.Arriving(stored) {
 		return stored
@@ -35,11 +36,11 @@ func nameInPoints(stored string) string {
 	return name
 }
 
-// Hidden is a copy of a volume that moves into a group, or has left it.
+// Hidden is the copy of a volume that is moving into a group or has moved out of it.
 type Hidden struct {
 	ID   ident.VolumeID
-	Name string // of the volume
-	Left bool   // the content with which the volume left; otherwise it is being filled
+	Name string // the volume's own name
+	Left bool   // true for the copy left behind, false for the copy that is being filled
 
 	catalog *catalog
 	move    string
@@ -61,7 +62,7 @@ func (c *catalog) hidden(entry checkpoint.Volume) Hidden {
 	return Hidden{ID: entry.ID, Name: name, Left: !ident.Arriving(entry.Name), catalog: c, move: move, entry: entry}
 }
 
-// stillLocked refuses a copy that was dropped or shown since it was listed.
+// stillLocked returns ErrNotFound if the copy was dropped or shown after it was listed.
 func (h Hidden) stillLocked() error {
 	if now := h.catalog.stacks.table.Load().find(h.entry.Number); now == nil || now.Name != h.entry.Name {
 		return fmt.Errorf("copy of volume %q: %w", h.Name, ErrNotFound)
@@ -69,8 +70,8 @@ func (h Hidden) stillLocked() error {
 	return nil
 }
 
-// Drop deletes the copy as DeleteVolume does a volume. One that was left keeps the volume in its group's points: drop it when the new group has
-// committed the volume.
+// Drop deletes the copy in the same way as DeleteVolume. A copy that was left behind keeps the volume in its former group's
+// recovery points, so drop it only after the new group has committed the volume.
 func (h Hidden) Drop() error {
 	c := h.catalog
 	c.changing.Lock()
@@ -86,7 +87,7 @@ func (h Hidden) Drop() error {
 	return c.change(tableChange{op: tableDelete, volume: h.entry})
 }
 
-// Show makes the copy a volume of its group; durable on return. No other group may have the volume.
+// Show durably turns the copy into a visible volume of its group. No other group may have the volume.
 func (h Hidden) Show() error {
 	c := h.catalog
 	c.changing.Lock()
@@ -104,15 +105,16 @@ func (h Hidden) Show() error {
 	return nil
 }
 
-// rename gives entry another name, here and in the table.
+// rename changes the name in entry and in the volume table.
 func (c *catalog) rename(entry *checkpoint.Volume, name string) error {
 	entry.Name = name
 	return c.change(tableChange{op: tableRename, volume: *entry})
 }
 
-// RecoverMoves decides the moves that a crash has cut off among groups that were just opened: a volume that had left arrives, all others
-// stay where they were, and are returned. That loses nothing even if a group is missing, since no host has written to a hidden copy. What
-// was left stays, for Drop.
+// RecoverMoves resolves the moves that a crash interrupted, among groups that were just opened. If a volume had already left
+// its source group, the move is completed. Every other move is rolled back, and its volume's name is returned. No data is lost
+// even if a group is missing, because hosts never write to a hidden copy. Copies that were left behind remain until Drop is
+// called.
 func RecoverMoves(groups []*Group) (stayed []string, err error) {
 	var all []Hidden
 	for _, g := range groups {

@@ -8,16 +8,17 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// A volume is mostly nothing, so who walks over one asks where there may be something. What is a hole in every layer and in the base is
-// one step, whatever its length. Where the answer is not known it is "data": who reads there finds out.
+// Volumes are mostly empty, so code that scans one first asks where there may be data. A range that is a hole in every layer
+// and in the base is skipped in one step, whatever its length. A range whose state is unknown is reported as data, and the
+// caller finds out by reading it.
 
-// notZero accepts entries of blocks that are not known to be zero.
+// notZero reports whether the block is not known to be zero.
 func notZero(e leaf.Entry) bool { return !e.Known || !e.Matches(0) }
 
-// written accepts entries that say that there is something.
+// written reports whether the entry is set and describes a block that is not zero.
 func written(e leaf.Entry) bool { return e.Set() && !e.Matches(0) }
 
-// dataFrom returns the first offset of [off, end) from which on the base may hold anything but zeroes; end if there is none.
+// dataFrom returns the first offset in [off, end) at which the base may hold nonzero data, or end if there is none.
 func (b *base) dataFrom(off, end int64) (int64, error) {
 	last := alignUp(end) / leaf.BlockSize
 	for off < end {
@@ -33,8 +34,8 @@ func (b *base) dataFrom(off, end int64) (int64, error) {
 		if err := b.leaves.Load(e[:], block); err != nil || e[0].Known {
 			return off, err
 		}
-		// Nothing is known of the block, as of an image that was adopted. A hole of the file is zeroes, unless a leaf says that
-		// something is missing there.
+		// The block has no leaf, as is usual in an adopted image. A hole in the file counts as zeroes, unless a leaf shows that there
+		// should be data.
 		data, err := b.file.NextData(off)
 		if errors.Is(err, io.EOF) {
 			data, err = end, nil
@@ -54,7 +55,7 @@ func (b *base) dataFrom(off, end int64) (int64, error) {
 	return end, nil
 }
 
-// dataFrom is that of b's volume as st, which the caller has pinned, shows it; at as for readThrough.
+// dataFrom is like base.dataFrom for the volume as seen through st, which the caller must have pinned. See read for at.
 func (c *contentReader) dataFrom(st *stack, b *base, off, end int64, at *pastPoint) (int64, error) {
 	return c.dataBelow(st.layers, b, off, end, at)
 }
@@ -87,8 +88,8 @@ func (c *contentReader) dataBelow(layers []*layer, b *base, off, end int64, at *
 	return end, nil
 }
 
-// dataFrom is dataFrom of the base as it was at the point at, if that is not nil. The base is asked first: a block that is
-// in no shadow then was not overwritten when it was looked at.
+// dataFrom is like base.dataFrom for the base as it was at the point at, if that is not nil. It checks the base first: a block
+// that is in no shadow afterwards had not been overwritten when it was checked.
 func (sh *shadows) dataFrom(b *base, off, end int64, at *pastPoint) (int64, error) {
 	first, err := b.dataFrom(off, end)
 	if err != nil || at == nil {
@@ -115,8 +116,8 @@ func (sh *shadows) dataFrom(b *base, off, end int64, at *pastPoint) (int64, erro
 	return first, nil
 }
 
-// DataFrom returns the first offset of [off, end) from which on there may be anything but zeroes; end if there is none. What is a hole
-// costs nothing for its length.
+// DataFrom returns the first offset in [off, end) at which the view may hold nonzero data, or end if there is none. The cost of
+// skipping a hole does not depend on its length.
 func (v *view) DataFrom(off, end int64) int64 {
 	v.pin.mu.RLock()
 	defer v.pin.mu.RUnlock()
@@ -141,7 +142,7 @@ func (v *view) DataFrom(off, end int64) int64 {
 	return end
 }
 
-// DataFrom returns the first offset of [off, end) from which on the volume may hold anything but zeroes now; end if there is none.
+// DataFrom returns the first offset in [off, end) at which the volume may currently hold nonzero data, or end if there is none.
 func (v *Volume) DataFrom(off, end int64) int64 {
 	st := v.group.stacks.pin()
 	defer v.group.stacks.unpin(st)
@@ -156,7 +157,7 @@ func (v *Volume) DataFrom(off, end int64) int64 {
 	return end
 }
 
-// DataFrom returns the first offset of [off, end) from which on volume i may hold anything but zeroes so far; end if there is none.
+// DataFrom returns the first offset in [off, end) at which volume i may hold nonzero data so far, or end if there is none.
 func (r *Restoring) DataFrom(i int, off, end int64) int64 {
 	data, err := r.volumes[i].base.dataFrom(off, end)
 	if err != nil {

@@ -13,21 +13,22 @@ import (
 const (
 	importPrefix = "import-"
 
-	// importSpare is what an import leaves free of the file system that it shares with the log of hosts' writes, bytes.
+	// importSpare is the number of bytes that an import leaves free on the file system, which it shares with the write log.
 	importSpare = 256 << 20
 )
 
-// Import is content that is brought in to become a volume: a file in the group's folder that no host sees. A crash leaves
-// nothing of it, for the file is removed when the group is next opened. WriteAt may be called from several goroutines.
+// Import is a temporary file in the group's directory that is filled with content and then becomes a volume. Hosts cannot see
+// it. After a crash, it is removed when the group is next opened. WriteAt is safe for concurrent use.
 type Import struct {
 	dir   *groupDir
 	file  vfs.File
 	name  string
 	size  int64
-	taken bool // it is the base of a volume
+	taken bool // the file has become the base of a volume
 }
 
-// NewImport makes an import of size bytes, all zero. The caller gives it to CreateVolume, and ends it with Close in any case.
+// NewImport creates a zero-filled import of size bytes. The caller fills it and passes it to CreateVolume, and must always call
+// Close.
 func (g *Group) NewImport(size int64) (*Import, error) {
 	if size <= 0 {
 		return nil, fmt.Errorf("import of %d bytes: %w", size, ErrArgument)
@@ -45,7 +46,7 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 	return i, nil
 }
 
-// Room returns target.ErrNoSpace unless n more bytes fit beside what hosts need of the same file system.
+// Room returns target.ErrNoSpace if n more bytes would use the disk space that is reserved for hosts' writes.
 func (i *Import) Room(n int64) error {
 	if free, short := i.dir.lacksSpace(n + importSpare); short {
 		return fmt.Errorf("%w: %d bytes of an import and %d to spare are wanted, %d are free", target.ErrNoSpace, n, int64(importSpare), free)
@@ -53,7 +54,7 @@ func (i *Import) Room(n int64) error {
 	return nil
 }
 
-// WriteAt stores p at off, which lies inside the import. Not durable: CreateVolume is.
+// WriteAt writes p at off, which must be inside the import. The data becomes durable with Sync or CreateVolume.
 func (i *Import) WriteAt(p []byte, off int64) error {
 	if off < 0 || off > i.size-int64(len(p)) {
 		return fmt.Errorf("import of %d bytes: [%d, %d): %w", i.size, off, off+int64(len(p)), ErrArgument)
@@ -65,7 +66,7 @@ func (i *Import) WriteAt(p []byte, off int64) error {
 	return nil
 }
 
-// Size is in bytes.
+// Size returns the size in bytes.
 func (i *Import) Size() int64 { return i.size }
 
 // ReadAt fills p from off on, with zeroes beyond the end.
@@ -76,7 +77,7 @@ func (i *Import) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// Discard makes a hole of r, which lies inside the import. Not durable: CreateVolume is.
+// Discard punches a hole at r, which must be inside the import. The change becomes durable with Sync or CreateVolume.
 func (i *Import) Discard(r target.Range) error {
 	if err := i.file.Punch(r.Off, r.Len); err != nil {
 		return fmt.Errorf("import: %w", err)
@@ -84,7 +85,7 @@ func (i *Import) Discard(r target.Range) error {
 	return nil
 }
 
-// Sync makes what was written durable and gives its pages back.
+// Sync makes the written data durable and drops it from the page cache.
 func (i *Import) Sync() error {
 	if err := i.file.Datasync(); err != nil {
 		return fmt.Errorf("import: %w", err)
@@ -105,7 +106,7 @@ func (i *Import) Close() error {
 	return nil
 }
 
-// takeImport makes the import the base of a volume, whose size gets it. Durable on return.
+// takeImport durably turns the import into the base of a volume, and sets info.Size.
 func (c *catalog) takeImport(info *checkpoint.Volume, i *Import) (*base, error) {
 	if i.size%int64(info.BlockSize) != 0 || info.Size != 0 && info.Size != i.size {
 		return nil, fmt.Errorf("import of %d bytes for a volume of %d with blocks of %d: %w", i.size, info.Size, info.BlockSize, ErrArgument)

@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// LatencyBuckets is how many buckets a Latency has: bucket i holds what took less than LatencyBound(i), the last one
-	// everything that took longer.
+	// LatencyBuckets is the number of buckets in a Latency. Bucket i counts the operations that took less than LatencyBound(i) and
+	// fit no earlier bucket. The last bucket counts all slower ones.
 	LatencyBuckets = 23
 
-	latencyShift = 12               // the first bound is 2^12 ns, about 4 µs, each further one twice that, up to 8.6 s
-	latencyEvery = 10 * time.Second // of an interval of which Volume.Latency tells
+	latencyShift = 12               // the first bound is 2^12 ns, about 4 µs; the bounds double up to 8.6 s
+	latencyEvery = 10 * time.Second // length of the interval that Volume.Latency reports
 )
 
-// LatencyBound is below what the operations of bucket i stayed; 0 <= i < LatencyBuckets-1.
+// LatencyBound returns the exclusive upper bound of bucket i, for 0 <= i < LatencyBuckets-1.
 func LatencyBound(i int) time.Duration { return 1 << (latencyShift + i) }
 
 // Operation is a kind of request whose latency is measured.
@@ -33,8 +33,8 @@ var operationNames = [NumOperations]string{"read", "write", "flush"}
 
 func (o Operation) String() string { return operationNames[o] }
 
-// Latency is how long operations took, from when a frontend handed one to the volume until it was answered there. An
-// operation of a batch takes as long as the batch.
+// Latency is a histogram of operation times, measured from the frontend's call to the volume until the volume acknowledges it.
+// Each operation in a batch counts with the time of the whole batch.
 type Latency struct {
 	Buckets [LatencyBuckets]uint64 // number of operations
 	Sum     time.Duration
@@ -48,8 +48,8 @@ func (l *Latency) Ops() (n uint64) {
 	return n
 }
 
-// Quantile estimates below which duration the fraction q of the operations stayed, 0 < q <= 1: in the bucket where it falls
-// they count as evenly spread. Without operations it is 0; beyond the last bound it is that bound.
+// Quantile estimates the q-quantile, for 0 < q <= 1, assuming that operations are spread evenly within a bucket. It returns 0
+// if there are no operations, and never more than the last bound.
 func (l *Latency) Quantile(q float64) time.Duration {
 	rank, below := q*float64(l.Ops()), 0.0
 	for i, c := range l.Buckets {
@@ -69,7 +69,7 @@ func (l *Latency) Quantile(q float64) time.Duration {
 	return 0
 }
 
-// minus is what was added since an earlier moment.
+// minus returns the difference between l and an earlier reading.
 func (l *Latency) minus(was *Latency) Latency {
 	d := Latency{Sum: l.Sum - was.Sum}
 	for i := range d.Buckets {
@@ -78,18 +78,18 @@ func (l *Latency) minus(was *Latency) Latency {
 	return d
 }
 
-// latencyHistogram counts how long the operations of one kind took. Counting takes two additions and no lock.
+// latencyHistogram records the durations of one kind of operation. Recording takes two atomic additions and no lock.
 type latencyHistogram struct {
 	buckets [LatencyBuckets]atomic.Uint64
 	sum     atomic.Int64 // nanoseconds
 }
 
-// clockZero is what readings of the clock count from: a difference to it is one reading of the monotonic clock alone.
+// clockZero is the origin of clock. Measuring the time since it reads only the monotonic clock.
 var clockZero = time.Now()
 
 func clock() time.Duration { return time.Since(clockZero) }
 
-// add counts n operations, each begun at a reading of clock and ended now.
+// add records n operations that started at the clock reading began and have just ended.
 func (s *latencyHistogram) add(began time.Duration, n int) {
 	if n == 0 {
 		return
@@ -104,7 +104,7 @@ func latencyBucket(took time.Duration) int {
 	return min(bits.Len64(uint64(took)>>latencyShift), LatencyBuckets-1)
 }
 
-// load may see an operation in one of both figures only.
+// load returns the current counts. A concurrent operation may appear in only one of Buckets and Sum.
 func (s *latencyHistogram) load() (l Latency) {
 	for i := range l.Buckets {
 		l.Buckets[i] = s.buckets[i].Load()
@@ -113,15 +113,15 @@ func (s *latencyHistogram) load() (l Latency) {
 	return l
 }
 
-// latency measures the operations of a volume. was and at belong to the sampler.
+// latency measures the operations of a volume. Only the sampling goroutine uses was and at.
 type latency struct {
 	histograms [NumOperations]latencyHistogram
-	was        [NumOperations]Latency // at the end of the last interval
-	at         time.Time              // of that end
+	was        [NumOperations]Latency // totals at the end of the last interval
+	at         time.Time              // when the last interval ended
 	last       atomic.Pointer[[NumOperations]Latency]
 }
 
-// sample ends an interval if it is time.
+// sample ends the current interval if latencyEvery has passed.
 func (l *latency) sample(now time.Time) {
 	took := now.Sub(l.at)
 	if l.at.IsZero() {
@@ -141,8 +141,8 @@ func (l *latency) sample(now time.Time) {
 	l.last.Store(&grown)
 }
 
-// Latency returns how long the operations of a kind took: all since the group was opened, and those of the last full
-// interval of ten seconds. Safe for concurrent use.
+// Latency returns the histograms for one kind of operation: since the group was opened, and for the last full ten-second
+// interval. It is safe for concurrent use.
 func (v *Volume) Latency(op Operation) (all, last Latency) {
 	if p := v.latency.last.Load(); p != nil {
 		last = p[op]

@@ -11,33 +11,33 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// layer is what one interval of the log wrote. While it is the newest it takes inserts; sealing ends the interval, and
-// when the last write of it is complete its maps become sorted arrays.
+// layer indexes the writes in one interval of the log. The newest layer accepts inserts. Sealing ends the interval, and once
+// its last write is complete, the layer's maps are converted to sorted arrays.
 type layer struct {
-	first  ident.Seq // of the interval
-	start  wal.Pos   // no record of the interval lies before
+	first  ident.Seq // first sequence number of the interval
+	start  wal.Pos   // no record of the interval is before this position
 	before *table    // the volume table at its beginning
 
-	mu      sync.Mutex // guards growing volumes
+	mu      sync.Mutex // serializes additions to volumes
 	volumes atomic.Pointer[[]*layerVolume]
 
-	// The end of the interval, set under the log's lock and Group.stacks; end is 0 before.
+	// The following fields are set when the layer is sealed, under the log's lock and the stacks lock. Until then end is 0.
 	end      ident.Seq
 	endPos   wal.Pos
 	after    *table // the volume table at its end
-	name     string // of the point; "" unnamed
+	name     string // name of the point; empty if it has none
 	sealedAt time.Time
 	oldest   time.Time // when the first epoch that was merged into this one was sealed
-	began    time.Time // when its first write came; of an open layer only if that was before the start
+	began    time.Time // arrival of the first write; set in an open layer only if that was before the restart
 
-	large     int64       // bytes of it that came in large writes; set before complete
-	merged    bool        // of several; set before others see it
-	complete  atomic.Bool // every write is in, and the maps are sealed
-	handedOut atomic.Bool // Next has given it away
-	busy      bool        // the destager is at it; guarded by Group.stacks
+	large     int64       // bytes from large writes; set before complete
+	merged    bool        // made from several layers; set before the layer is published
+	complete  atomic.Bool // all writes are inserted and the maps are sealed
+	handedOut atomic.Bool // the layer belongs to an epoch that is being replicated
+	busy      bool        // being destaged; guarded by the stacks lock
 }
 
-// layerVolume is what a layer wrote to one volume. One of active and sealed is set.
+// layerVolume holds a layer's writes to one volume. Either active or sealed is set.
 type layerVolume struct {
 	active    atomic.Pointer[extent.Active]
 	sealed    atomic.Pointer[extent.Sealed]
@@ -50,7 +50,7 @@ func newLayer(first ident.Seq, start wal.Pos, before *table) *layer {
 	return l
 }
 
-// volume returns what the layer wrote to a volume; nil if nothing.
+// volume returns the layer's writes to a volume, or nil if there are none.
 func (l *layer) volume(number uint32) *layerVolume {
 	list := *l.volumes.Load()
 	if int(number) >= len(list) {
@@ -59,7 +59,7 @@ func (l *layer) volume(number uint32) *layerVolume {
 	return list[number]
 }
 
-// writable returns where inserts for a volume go.
+// writable is like volume, but creates the entry if it is missing.
 func (l *layer) writable(number uint32) *layerVolume {
 	if v := l.volume(number); v != nil {
 		return v
@@ -89,7 +89,7 @@ func (v *layerVolume) get() extent.Map {
 	return v.sealed.Load()
 }
 
-// finish turns the maps of a layer into sorted arrays. Every write of the interval is in.
+// finish converts the layer's maps to sorted arrays. All writes of the interval must have been inserted.
 func (l *layer) finish() {
 	for _, v := range *l.volumes.Load() {
 		if v != nil {
@@ -101,7 +101,7 @@ func (l *layer) finish() {
 	l.complete.Store(true)
 }
 
-// sealed returns the sorted array of a volume in a complete layer; an empty one if it wrote nothing.
+// sealed returns the sorted map of a volume in a complete layer. It is empty if the layer did not write to the volume.
 func (l *layer) sealed(number uint32) *extent.Sealed {
 	if v := l.volume(number); v != nil {
 		return v.sealed.Load()
@@ -109,7 +109,7 @@ func (l *layer) sealed(number uint32) *extent.Sealed {
 	return new(extent.Sealed)
 }
 
-// mergeLayers returns one layer for complete layers that follow each other, the oldest first.
+// mergeLayers merges consecutive complete layers, given oldest first, into one.
 func mergeLayers(run []*layer) *layer {
 	if len(run) == 1 {
 		return run[0]

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// ledger is what the checkpoint has: where the log begins, what is committed, the shadows. It guards that state and its file, and
-// calls only the log, which a failed write latches.
+// ledger guards the checkpoint and its file. The checkpoint records where the log starts, which point is committed, and which
+// shadows exist. The ledger calls only the log, which it fails if the checkpoint cannot be written.
 type ledger struct {
 	log *wal.Log
 
@@ -20,8 +20,8 @@ type ledger struct {
 	store *checkpoint.Store
 	state checkpoint.State
 
-	// Read without the lock, which a write keeps until it is durable.
-	baseEnd     atomic.Uint64 // last sequence that the base has
+	// These fields are read without the lock, because an update holds it until the checkpoint is durable.
+	baseEnd     atomic.Uint64 // last sequence number that has been destaged
 	sentEnd     atomic.Uint64 // end of the interval whose commit may have been sent; 0: none
 	committed   atomic.Uint64 // end of the last committed epoch; stacks.notify follows each change
 	replicating atomic.Bool   // sealed epochs wait for a commit; not durable
@@ -34,14 +34,14 @@ func newLedger(log *wal.Log, store *checkpoint.Store, state checkpoint.State) *l
 	return lg
 }
 
-// Ledger is what the group knows of its commits.
+// Ledger is the group's record of its commits.
 type Ledger struct {
-	Committed ident.Point                   // the newest; zero: none yet
-	States    map[ident.VolumeID]leaf.State // of the volumes at Committed
-	Sent      *ident.Point                  // its commit may have been sent, the outcome is not known
+	Committed ident.Point                   // the newest commit; zero if there is none
+	States    map[ident.VolumeID]leaf.State // state hashes of the volumes at Committed
+	Sent      *ident.Point                  // a commit that may have been sent and whose outcome is unknown
 }
 
-// Ledger returns what is durable of the group's commits. The caller owns it.
+// Ledger returns a copy of the group's durable record of its commits.
 func (g *Group) Ledger() Ledger { return g.ledger.read() }
 
 func (lg *ledger) read() Ledger {
@@ -56,17 +56,17 @@ func (lg *ledger) read() Ledger {
 	return l
 }
 
-// committedEnd is the end of the last committed epoch. Who waits for it to change takes stacks.changed first.
+// committedEnd returns the end of the last committed epoch. To wait for a change, get stacks.changed before calling it.
 func (lg *ledger) committedEnd() ident.Seq { return ident.Seq(lg.committed.Load()) }
 
-// ends returns the ends of the interval that may have been sent, 0 if there is none, and of the last committed one. A point that
-// passes from the first to the second meanwhile is one of them.
+// ends returns the end of the interval that may have been sent (0 if there is none) and the end of the last commit. A point
+// that is committed during the call appears in at least one of the results.
 func (lg *ledger) ends() (sent, committed ident.Seq) {
 	sent = ident.Seq(lg.sentEnd.Load())
 	return sent, lg.committedEnd()
 }
 
-// update changes the durable state by fn and makes it durable. A failure latches the group.
+// update applies fn to the state and writes the checkpoint durably. An error fails the group.
 func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	lg.Lock()
 	defer lg.Unlock()
@@ -88,16 +88,16 @@ func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	return nil
 }
 
-// Timeline names the group's present history.
+// Timeline returns the identifier of the group's current timeline.
 func (g *Group) Timeline() ident.Timeline {
 	g.ledger.Lock()
 	defer g.ledger.Unlock()
 	return g.ledger.state.Timeline
 }
 
-// NewTimeline begins a new history of the group: what is committed from here on does not continue the points that were
-// committed before. An interval whose commit may have been sent is taken back: on the old timeline it does not count
-// any more. Durable on return. No epoch may be handed out.
+// NewTimeline durably starts a new timeline, so that later commits do not continue the earlier points. It clears any interval
+// that is marked as sent, because its outcome on the old timeline no longer matters. It must not be called while an epoch is
+// handed out.
 func (g *Group) NewTimeline() (ident.Timeline, error) {
 	t := ident.Timeline{UUID: ident.NewUUID()}
 	return t, g.ledger.update(func(s *checkpoint.State) { s.Timeline, s.Sent = t, nil })

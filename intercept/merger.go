@@ -2,20 +2,20 @@ package intercept
 
 import "sync"
 
-// merger makes one layer of several that follow each other. Its lock lets one merge run at a time, the outbox's too.
+// merger merges consecutive layers. Its lock serializes all merges, including those of the outbox.
 type merger struct {
 	sync.Mutex
 	ledger *ledger
 	stacks *stacks
 
-	bulkBytes int64 // of large writes that are an epoch of their own
+	bulkBytes int64 // amount of large writes that forms an epoch of its own
 }
 
-// waitingMax is how many layers wait for a commit at most, unless named points or bulk (bulk.go) stand between them: every read looks
-// through all of them.
+// waitingMax is the most layers that wait for a commit, unless named points or large writes (see bulkPerCore) keep them apart.
+// The limit exists because every read searches all layers.
 const waitingMax = 3
 
-// compact merges layers that wait, those first that cost least.
+// compact merges waiting layers, cheapest pair first.
 func (m *merger) compact() {
 	m.Lock()
 	defer m.Unlock()
@@ -24,7 +24,7 @@ func (m *merger) compact() {
 	}
 }
 
-// cheapestPair returns the two neighbours to merge next; nil when few enough layers wait.
+// cheapestPair returns the two adjacent layers to merge next, or nil if no merge is needed or allowed.
 func (m *merger) cheapestPair() []*layer {
 	m.stacks.Lock()
 	defer m.stacks.Unlock()
@@ -50,8 +50,9 @@ func (m *merger) cheapestPair() []*layer {
 	return []*layer{layers[best-1], layers[best]}
 }
 
-// mayJoin reports whether no commit needs the state between two neighbours. An epoch is handed out, then sent, then committed, and
-// those overlap: asked in the same order, one of them is seen whenever it goes on.
+// mayJoin reports whether no commit needs the state between two adjacent layers. An epoch is handed out, then sent, then
+// committed, and these states overlap. Checking them in that order sees at least one of them, even if the epoch advances
+// concurrently.
 func (m *merger) mayJoin(a, b *layer) bool {
 	handed := a.handedOut.Load() || b.handedOut.Load()
 	sent, committed := m.ledger.ends()
@@ -61,8 +62,9 @@ func (m *merger) mayJoin(a, b *layer) bool {
 // mergeable reports whether l may be merged with a neighbour; called with the stacks locked.
 func (l *layer) mergeable() bool { return l.complete.Load() && !l.busy && !l.handedOut.Load() }
 
-// mergeOldest merges the oldest layers, as far as nobody needs the state between them. On a full disk the oldest one can not go to the
-// base, and what hosts discard stands in later ones: merged with those it may need no room any more.
+// mergeOldest merges the oldest layers for as long as nothing needs the state between them. On a full disk the oldest layer
+// cannot be destaged, while the discards that would free space are in later layers. The merged layer may need no additional
+// space.
 func (m *merger) mergeOldest() {
 	m.Lock()
 	defer m.Unlock()
@@ -71,7 +73,7 @@ func (m *merger) mergeOldest() {
 	}
 }
 
-// oldestPair returns the two oldest layers if they may be one; nil if not.
+// oldestPair returns the two oldest layers if they may be merged, and otherwise nil.
 func (m *merger) oldestPair() []*layer {
 	m.stacks.Lock()
 	defer m.stacks.Unlock()

@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// rateMeter measures how fast hosts write and how fast that is committed.
+// rateMeter measures the rate at which hosts write and the rate at which their writes are committed.
 type rateMeter struct {
 	sync.Mutex
 	wrote      uint64 // bytes at the last sample
 	at         time.Time
-	quiet      int       // samples in a row without a write
-	writeRate  float64   // bytes per second, of late
-	committed  time.Time // when the last epoch was
-	commitRate float64   // bytes per second, of the last epochs; 0: none was committed yet
+	quiet      int       // consecutive samples without a write
+	writeRate  float64   // recent average in bytes per second
+	committed  time.Time // time of the last commit
+	commitRate float64   // recent average in bytes per second; 0 before the first commit
 }
 
 const (
 	meterEvery = time.Second
 	meterFresh = 0.3 // weight of the newest value
-	meterQuiet = 6   // samples without a write that end a burst: more than a journal waits between commits
+	meterQuiet = 6   // idle samples that end a burst; longer than a file system journal's commit interval
 )
 
-// blend is the moving average of rates; the first is taken as it is.
+// blend updates a moving average. The first value is used unchanged.
 func blend(old, fresh float64) float64 {
 	if old == 0 {
 		return fresh
@@ -30,7 +30,7 @@ func blend(old, fresh float64) float64 {
 	return (1-meterFresh)*old + meterFresh*fresh
 }
 
-// sample notes that hosts had written bytes in all.
+// sample records the total number of bytes that hosts have written so far.
 func (m *rateMeter) sample(wrote uint64, now time.Time) {
 	m.Lock()
 	defer m.Unlock()
@@ -53,7 +53,7 @@ func (m *rateMeter) resume(now time.Time) {
 	m.at = now
 }
 
-// commit notes that an epoch, which was taken at a moment and holds bytes of hosts, is committed.
+// commit records the commit of an epoch that was handed out at taken and holds the given number of host bytes.
 func (m *rateMeter) commit(bytes int64, taken, now time.Time) {
 	m.Lock()
 	defer m.Unlock()
@@ -72,8 +72,8 @@ func (m *rateMeter) rates() (dirtying, draining float64) {
 	return m.writeRate, m.commitRate
 }
 
-// sampleMeter notes what hosts have written up to now, and how long they waited. The sealer alone calls it; when it has just
-// woken, the time in which the group was idle is left out.
+// sampleMeter samples the write rate and the latencies. Only the sealer calls it. woken is true after an idle period, which is
+// then left out of the measurement.
 func (g *Group) sampleMeter(woken bool) {
 	var wrote uint64
 	now := g.opt.Now()

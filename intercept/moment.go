@@ -11,9 +11,10 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// SealTogether ends the current epochs of groups at one moment, as named points with the same time: if a write is in one of them, so is each
-// write to any of the groups that was acknowledged before it was made. It returns their ends, which are durable, and the longest that writes
-// were held. After an error the ends that are not 0 are still of one moment. Errors as of Seal.
+// SealTogether seals the current epochs of several groups at the same instant, as named points with the same time. The points
+// are consistent across the groups: if one includes a write, then every write to any of the groups that was acknowledged before
+// that write was issued is included too. It returns the ends of the points, which are durable, and the longest time for which
+// writes were blocked. After an error, the nonzero ends are still consistent. The errors are those of Seal.
 func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Duration, err error) {
 	ends = make([]ident.Seq, len(groups))
 	ordered := slices.Compact(slices.SortedFunc(slices.Values(groups), byID))
@@ -27,7 +28,8 @@ func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Dur
 	for _, g := range groups {
 		g.log.Pause()
 	}
-	// This is the moment. Each group goes on after its own seal, so that one with a full log keeps no other waiting.
+	// All logs are paused now, which fixes the instant. Each group resumes after its own seal, so that a group with a full log does
+	// not delay the others.
 	errs, waits := make([]error, len(groups)), make([]time.Duration, len(groups))
 	var sealing sync.WaitGroup
 	for i, g := range groups {
@@ -46,7 +48,7 @@ func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Dur
 	return ends, slices.Max(waits), errors.Join(errs...)
 }
 
-// lockSealers locks the sealers of all groups, or of none if one of them can make no named point.
+// lockSealers locks the sealers of all groups. If one of them cannot create a named point, it leaves none locked.
 func lockSealers(groups []*Group, name string) error {
 	for i, g := range groups {
 		g.sealer.Lock()

@@ -14,39 +14,42 @@ import (
 )
 
 const (
-	moveRestBytes = 1 << 20                // so little is copied while writes are held
-	moveHoldMax   = 250 * time.Millisecond // of one hold, but for the two records that end the last one
+	moveRestBytes = 1 << 20                // remainder that is small enough to copy while writes are blocked
+	moveHoldMax   = 250 * time.Millisecond // longest hold, not counting the two log records that complete the move
 	movePause     = 50 * time.Millisecond  // between two holds
 )
 
-// MoveOptions are what MoveTo needs of who keeps the groups.
+// MoveOptions holds the lock and the callback that MoveTo needs from the owner of the groups.
 type MoveOptions struct {
-	Lists  sync.Locker              // locked while the volume passes from one group's list to the other's
-	Report func(copied, left int64) // bytes; never called while writes are held
+	Lists  sync.Locker              // held while the volume passes from one group's list to the other's
+	Report func(copied, left int64) // reports progress in bytes; never called while writes are blocked
 }
 
-// Moved is what a move took.
+// Moved holds the statistics of a move.
 type Moved struct {
 	Copied int64         // bytes
-	Held   time.Duration // the longest that writes waited
+	Held   time.Duration // longest time for which writes were blocked
 }
 
-// move is one run of MoveTo.
+// move is the state of one call of MoveTo.
 type move struct {
 	opt     MoveOptions
 	id      string
 	from    *Volume
 	to      *Group
-	entry   checkpoint.Volume // of the copy
+	entry   checkpoint.Volume // table entry of the copy
 	copier  *copier
 	held    time.Duration
-	inDoubt bool // a log that has failed may say that the volume has left
+	inDoubt bool // the source log has failed and may record that the volume has left
 }
 
-// MoveTo makes v a volume of another group, with its ID and its Handle, through which hosts go on meanwhile. Both groups' epochs must be
-// committed by somebody. Its content is written to a hidden copy there, as fast as that group commits; its writes are held for the rest.
-// When MoveTo returns nil the move is durable, calls on v fail, and its last content is a Hidden of its former group. After an error it is
-// where it was, unless a log has failed: then RecoverMoves decides. ErrBusy, ErrExists, ErrArgument, target.ErrNoSpace.
+// MoveTo moves v to another group while hosts continue to use it. The volume keeps its ID and its Handle. Both groups must be
+// replicating, because the move waits for their commits. The content is written to a hidden copy in the destination as fast as
+// that group commits, and writes are blocked only while the last part is copied.
+//
+// On success the move is durable, calls on v fail, and v's last content remains in the former group as a Hidden. After an error
+// the volume stays where it was, unless a log has failed; in that case RecoverMoves decides. Errors include ErrBusy, ErrExists,
+// ErrArgument and target.ErrNoSpace.
 func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (Moved, error) {
 	todo, err := v.group.catalog.beginMove(v, to)
 	if err != nil {
@@ -64,7 +67,7 @@ func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (Moved,
 	return Moved{Copied: m.copier.copied, Held: m.held}, err
 }
 
-// beginMove has the writes of v noted, and keeps its size and its existence from changing.
+// beginMove starts tracking the writes to v, and prevents v from being resized or deleted.
 func (c *catalog) beginMove(v *Volume, to *Group) (*dirtyBlocks, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
@@ -82,7 +85,7 @@ func (c *catalog) beginMove(v *Volume, to *Group) (*dirtyBlocks, error) {
 	return todo, nil
 }
 
-// checkNotMoving refuses a volume that moves.
+// checkNotMoving returns ErrBusy if the volume is being moved.
 func (v *Volume) checkNotMoving() error {
 	if v.handle.moving.Load() != nil {
 		return fmt.Errorf("volume %q moves to another group: %w", v.name, ErrBusy)
@@ -90,7 +93,7 @@ func (v *Volume) checkNotMoving() error {
 	return nil
 }
 
-// prepare makes the hidden copy, of zeroes.
+// prepare creates the empty hidden copy.
 func (m *move) prepare(ctx context.Context) error {
 	v := m.from
 	spec := VolumeSpec{ID: v.id, Name: hiddenName(ident.ArrivingPrefix, m.id, v.name), Size: v.Size(), BlockSize: v.blockSize}
@@ -114,8 +117,9 @@ func (m *move) prepare(ctx context.Context) error {
 	return nil
 }
 
-// awaitOldCopyRemoved returns when nothing of an earlier stay of the volume is left in the group: files are named by its ID, and the provider builds
-// on what the point before has under it. A restored group does not know what that point has, so one is committed in any case.
+// awaitOldCopyRemoved waits until the destination holds nothing from an earlier time when the volume was in that group. Files
+// are named by the volume's ID, and the provider builds on the content that the previous point has under that ID. A restored
+// group does not know the content of its previous point, so at least one point is always committed.
 func (m *move) awaitOldCopyRemoved(ctx context.Context) error {
 	again := backoff.Policy{First: time.Millisecond, Max: time.Second}
 	for pause := again.First; ; pause = again.Next(pause) {
@@ -134,7 +138,7 @@ func (m *move) awaitOldCopyRemoved(ctx context.Context) error {
 	}
 }
 
-// Commit seals, and returns when all that was acknowledged before the call is committed.
+// Commit seals the current epoch and waits until all previously acknowledged writes are committed.
 func (g *Group) Commit(ctx context.Context) error {
 	end, err := g.Seal(ctx, "")
 	if err != nil {
@@ -144,7 +148,7 @@ func (g *Group) Commit(ctx context.Context) error {
 }
 
 func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
-	failed := time.NewTicker(time.Second) // a log that fails wakes nobody here
+	failed := time.NewTicker(time.Second) // a log failure does not wake this loop, so poll for it
 	defer failed.Stop()
 	for {
 		changed := g.stacks.next()
@@ -163,8 +167,8 @@ func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
 	}
 }
 
-// run copies in rounds while that leaves less each time: first at the pace of commits, then, for a host that is faster than the link, at that
-// of the disk. A host that is faster still is slowed down by the holds.
+// run copies in rounds for as long as each round shrinks the remainder. It first copies at the commit rate and then, for a host
+// that writes faster than the link, at the speed of the disk. A host that is faster still is slowed down by repeated holds.
 func (m *move) run(ctx context.Context) error {
 	c := m.copier
 	for _, paced := range []bool{true, false} {
@@ -188,8 +192,8 @@ func (m *move) run(ctx context.Context) error {
 	}
 }
 
-// tryFinish holds the volume's writes, and ends the move if the rest is copied in time. A timer ends the hold, since the copy may get stuck at
-// the other group's log.
+// tryFinish blocks the volume's writes and completes the move if the remainder is copied in time. A timer ends the hold,
+// because the copy may stall on the destination's log.
 func (m *move) tryFinish(ctx context.Context) (done bool, err error) {
 	defer lockCatalogs(m.from.group, m.to)()
 	gate, began := &m.from.handle.gate, time.Now()
@@ -217,7 +221,8 @@ func (m *move) tryFinish(ctx context.Context) (done bool, err error) {
 	return true, m.switchGroups()
 }
 
-// lockCatalogs keeps the tables of two groups as they are. Moves in opposite directions lock in the same order.
+// lockCatalogs locks the volume tables of two groups. It uses a fixed order, so that moves in opposite directions cannot
+// deadlock.
 func lockCatalogs(a, b *Group) (unlock func()) {
 	if byID(a, b) > 0 {
 		a, b = b, a
@@ -232,7 +237,8 @@ func lockCatalogs(a, b *Group) (unlock func()) {
 
 func byID(a, b *Group) int { return slices.Compare(a.id.UUID[:], b.id.UUID[:]) }
 
-// switchGroups hides the volume in its group and shows the copy, which is equal, in the other. Each step is durable before the next.
+// switchGroups hides the volume in the source group and makes its identical copy visible in the destination. Each step is
+// durable before the next begins.
 func (m *move) switchGroups() error {
 	v, from := m.from, m.from.group
 	if _, err := m.to.Volume(v.name); err == nil {
@@ -249,15 +255,15 @@ func (m *move) switchGroups() error {
 	err := m.to.catalog.rename(&arrived, v.name)
 	if err != nil && m.to.Err() == nil { // it did not reach the log
 		if back := from.catalog.rename(&left, v.name); back != nil {
-			from.log.Fail(back) // what hosts wrote from here on would not move with it
+			from.log.Fail(back) // later writes by hosts would otherwise be missing from the moved volume
 		}
 		return err
 	}
-	m.relist(&arrived) // also into a log that has failed: the next start finds it there
+	m.relist(&arrived) // even if the log has failed, because the next start finds the volume there
 	return err
 }
 
-// relist gives the volume's handle to its entry in the new group.
+// relist points the volume's handle at its entry in the new group.
 func (m *move) relist(entry *checkpoint.Volume) {
 	m.opt.Lists.Lock()
 	defer m.opt.Lists.Unlock()

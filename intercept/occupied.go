@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Occupied is a volume for who compares what is stored of it. Its Extents call data what the file of the base has anything in, also where
-// the leaf table says zeroes: that is what a stray write has to be found by.
+// Occupied wraps a volume for callers that verify its stored content. Its Extents method reports every allocated range of the
+// base file as data, even where the leaf table says zeroes, so that stray writes are found.
 type Occupied struct{ *Volume }
 
 // Extents describes [off, off+n).

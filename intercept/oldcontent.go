@@ -8,15 +8,15 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// OldContent reads what the folder of a group still holds of its volumes. Nothing is known of it: who uses a block of it
-// compares its leaf first. Safe for concurrent use until Close.
+// OldContent reads the volume data that remains in a group's directory. The data is unverified, so the caller must check each
+// block's leaf before using it. It is safe for concurrent use until Close.
 type OldContent struct{ files map[ident.VolumeID]vfs.File }
 
-// OpenOldContent opens the bases in dir as far as they can be opened; the group there must not be open. A folder that is not
-// there holds nothing.
+// OpenOldContent opens the bases in dir and skips any that cannot be opened. The group must not be open. A missing directory is
+// treated as empty.
 func OpenOldContent(fs vfs.FS, dir string) *OldContent {
 	o := &OldContent{files: make(map[ident.VolumeID]vfs.File)}
-	names, _ := fs.List(dir) // without a folder there is nothing to reuse
+	names, _ := fs.List(dir) // without a directory there is nothing to reuse
 	for _, name := range names {
 		stem, isBase := strings.CutPrefix(name, basePrefix)
 		text, isRaw := strings.CutSuffix(stem, rawSuffix)
@@ -31,7 +31,7 @@ func OpenOldContent(fs vfs.FS, dir string) *OldContent {
 	return o
 }
 
-// ReadAt fills p from byte off of a volume; false when that can not be read.
+// ReadAt fills p from offset off of a volume, and reports whether it succeeded.
 func (o *OldContent) ReadAt(v ident.VolumeID, p []byte, off int64) bool {
 	f := o.files[v]
 	if f == nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// Create makes a new group without volumes in dir, which is made if it does not exist; durable on return. ErrExists
-// when dir holds a group, ErrInUse when another process has it open.
+// Create durably creates an empty group in dir, and creates dir if necessary. It returns ErrExists if dir holds a group, and
+// ErrInUse if another process has it open.
 func Create(dir string, opt Options) (*Group, error) {
 	opt = opt.withDefaults()
 	if opt.SegmentBytes < 16*wal.PageBytes || opt.SegmentBytes%wal.PageBytes != 0 {
@@ -37,14 +37,15 @@ func Create(dir string, opt Options) (*Group, error) {
 	return g, nil
 }
 
-// newGroup returns a group with the parts that need no log.
+// newGroup returns a group with only the components that do not need the log.
 func newGroup(f *groupDir, opt Options) *Group {
 	return &Group{opt: opt, dir: f, stacks: newStacks(), bases: newBases(), meter: new(rateMeter), activity: newActivity(),
 		disk: opt.Pool.disk.Join(), done: make(chan struct{})}
 }
 
-// create fills an empty folder. What a creation left that a crash ended is removed first; it had no volumes yet, so where there
-// are some the checkpoint was lost, and their content and the log are all that is left of them.
+// create initializes the directory. It first removes the log segments of an earlier Create that crashed. Such an attempt had no
+// volumes, so if volume files exist, the checkpoint of a real group was lost. Those files and the log are then the only copy of
+// the data, and create fails without touching them.
 func (g *Group) create() error {
 	f := g.dir
 	names, err := f.listIfNotGroup()
@@ -74,9 +75,9 @@ func (g *Group) create() error {
 	return nil
 }
 
-// Open opens the group in dir: it reads the log that the base does not have yet, and goes on in a new segment. What a
-// power loss may have left behind the last complete record is cut off; damage before it is a *DamageError and the
-// group does not open. ErrNotGroup, ErrInUse.
+// Open opens the group in dir. It replays the part of the log that is not destaged and continues in a new segment. Data that a
+// power loss left after the last complete record is discarded. Damage before that point makes Open fail with a *DamageError.
+// Other errors include ErrNotGroup and ErrInUse.
 func Open(dir string, opt Options) (*Group, error) {
 	opt = opt.withDefaults()
 	f, err := lockGroupDir(dir, opt)
@@ -125,7 +126,8 @@ func (g *Group) open() error {
 	return nil
 }
 
-// resume opens the files of the volumes, finishes what the last process was writing to them, and makes the cuts durable.
+// resume opens the volumes' files, finishes the block writes that the previous process left incomplete, and durably records
+// where the log was cut.
 func (g *Group) resume(r *replay, cuts []wal.Cut) (err error) {
 	for number, id := range r.bases {
 		b, err := openBase(g.dir.fs, g.dir.path, number, id)
@@ -166,7 +168,7 @@ func (g *Group) begin(r *replay) {
 	g.workers.Go(g.destager.run)
 }
 
-// removeOrphans removes the files of volumes and shadows that are in no table: left by what a crash cut off.
+// removeOrphans removes the files of volumes and shadows that are in no table. A crash can leave such files behind.
 func (g *Group) removeOrphans() error {
 	names, err := g.dir.fs.List(g.dir.path)
 	if err != nil {

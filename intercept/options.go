@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Errors of the package. Those that a Device returns are the sentinels of package target.
+// Errors of this package. The methods of target.Device return the errors of package target instead.
 var (
 	ErrExists   = errkind.Conflict.Errorf("exists already")
 	ErrNotFound = errkind.NotFound.Errorf("does not exist")
@@ -25,38 +25,39 @@ var (
 	ErrImage    = errkind.Invalid.Errorf("image can not be adopted")
 )
 
-// DamageError names damage in what had been made durable; Open returns it and the group does not open.
+// DamageError describes damage to data that had been made durable. Open fails with it.
 type DamageError = wal.DamageError
 
-// Options say how a group works. The zero Options are good ones, without a sealing interval.
+// Options configures a group. The zero value is usable, but does not seal epochs by time.
 type Options struct {
-	Pool   *Pool // what the group shares with others; nil: it has one of its own, of LogBudget
-	Weight int   // in the pool; 0: 1
+	Pool   *Pool // resources shared with other groups; nil: a private pool of LogBudget bytes
+	Weight int   // the group's weight in the pool; 0: 1
 
 	LogBudget     int64         // bytes that the log may take on disk; 0: all of the pool's
-	SegmentBytes  int64         // most bytes of a log segment, fixed when the group is created; 0: 32 MiB, less if the budget is small
-	EpochInterval time.Duration // an epoch that holds anything is sealed after this time; 0: only by size and on request
+	SegmentBytes  int64         // maximum segment size, fixed when the group is created; 0: 32 MiB, less if the budget is small
+	EpochInterval time.Duration // a non-empty epoch is sealed after this time; 0: only by size and on request
 	EpochBytes    int64         // an epoch is sealed when it takes this much of the log; 0: 64 MiB, at most a quarter of what the log may use
-	LeaveBytes    int64         // of the disk, that volumes and a growing log leave free; 0: 16 MiB
-	SpaceWait     time.Duration // how long a write waits for room in the log before target.ErrNoSpace; 0: 20 s
+	LeaveBytes    int64         // disk space that volumes and a growing log leave free; 0: 16 MiB
+	SpaceWait     time.Duration // how long a write waits for log space before it fails with target.ErrNoSpace; 0: 20 s
 	Logger        *slog.Logger  // nil: nothing is logged
-	FS            vfs.FS        // nil: that of the operating system
+	FS            vfs.FS        // nil: the operating system's file system
 
-	// OnDegraded, when set, is told when mode sync stops waiting for commits, and when it waits again; with nothing locked.
+	// OnDegraded, if set, is called when sync mode stops waiting for commits and when it resumes. No locks are held during the
+	// call.
 	OnDegraded func(degraded bool, why string)
 
-	// Cached says of a volume that is opened or made whether its plain writes are answered before they are on stable
-	// storage, as Volume.SetCached has it; nil: of none.
+	// Cached returns the initial Volume.SetCached setting of a volume that is opened or created. If it is nil, no volume has cached
+	// writes.
 	Cached func(ident.VolumeID) bool
 
 	Now func() time.Time
 
-	retry      time.Duration // between tries after a failure that may pass; 0: 1 s
+	retry      time.Duration // delay between retries after a transient failure; 0: 1 s
 	foreground bool          // the destager does not yield to hosts
-	shortBytes int64         // length of the files of a quiet log; 0: 2 MiB, at most a segment
-	idle       time.Duration // after which a quiet log gives its room back; 0: 30 s
-	pieceMin   int64         // bytes of a first sync that an epoch takes along at least; 0: 32 MiB
-	pieceMax   int64         // and at most; 0: 1 GiB
+	shortBytes int64         // segment size of a lightly used log; 0: 2 MiB, at most SegmentBytes
+	idle       time.Duration // idle time after which the log releases its disk space; 0: 30 s
+	pieceMin   int64         // minimum bytes of a first sync per epoch; 0: 32 MiB
+	pieceMax   int64         // maximum bytes of a first sync per epoch; 0: 1 GiB
 }
 
 const (
@@ -68,7 +69,7 @@ const (
 	defaultIdle         = 30 * time.Second
 )
 
-// withDefaults fills in what is not set.
+// withDefaults returns o with defaults in its unset fields.
 func (o Options) withDefaults() Options {
 	if o.Pool == nil {
 		o.Pool = NewPool(PoolOptions{LogBudget: o.LogBudget})
@@ -110,7 +111,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// forLog are the options of the log in dir, whose checkpoint is s.
+// forLog returns the options for the log in dir, whose checkpoint is s.
 func (o Options) forLog(dir string, s *checkpoint.State, disk *fair.User) wal.Options {
 	return wal.Options{
 		FS: o.FS, Dir: dir, Group: s.Group,

@@ -16,13 +16,12 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// outbox hands sealed epochs to replication and takes their outcome. An epoch goes
+// outbox hands sealed epochs to replication and records the outcome. An epoch passes through these states:
 //
 //	sealed ─Next→ handed out ─MarkSent→ sent ─Committed→ committed
 //
-// and back to sealed by Return. Ahead and Promote (ahead.go) are Next in two steps.
-// After Leave or a restart it stays sent until ResolveSent. The outbox guards which epoch is out;
-// what is durable of that is the ledger's.
+// Return takes it back to sealed. Ahead and Promote perform Next in two steps. After Leave or a restart, a sent epoch stays
+// sent until ResolveSent. The outbox tracks which epoch is handed out, and the ledger holds the durable state.
 type outbox struct {
 	log         *wal.Log
 	ledger      *ledger
@@ -42,16 +41,17 @@ type outbox struct {
 	handed struct {
 		sync.Mutex
 		epoch  *Epoch // handed out by Next; nil: none
-		taking bool   // a Next is at work
+		taking bool   // a call of Next is in progress
 	}
 }
 
-// Next blocks until an epoch is sealed that is not committed, and returns the oldest; further ones that wait behind it
-// are merged into it, but never across a named point, nor beyond enough large writes (bulk.go).
-// Its end is on stable storage. One epoch is out at a time: until
-// Committed or Return, Next fails with errkind.Conflict. errkind.Unavailable while Ledger().Sent waits for ResolveSent;
-// otherwise the error of ctx or of the group. Of what was destaged before it was committed, because the log ran full or
-// replication was off, whole blocks are named, with a tag that says nothing.
+// Next blocks until there is a sealed, uncommitted epoch and returns the oldest one. Epochs that are queued behind it are
+// merged into it, but never across a named point or beyond a limit on large writes. The epoch is on stable storage. Data that
+// was destaged before its commit, because the log ran full or replication was off, is reported as whole blocks with a generic
+// tag.
+//
+// Only one epoch is handed out at a time: until Committed or Return is called, Next fails with errkind.Conflict. It fails with
+// errkind.Unavailable while Ledger().Sent awaits ResolveSent. Any other error comes from ctx or from the group.
 func (g *Group) Next(ctx context.Context) (*Epoch, error) { return g.outbox.next(ctx) }
 
 func (o *outbox) next(ctx context.Context) (*Epoch, error) {
@@ -65,7 +65,7 @@ func (o *outbox) next(ctx context.Context) (*Epoch, error) {
 	return e, err
 }
 
-// beginTaking makes the caller the only one who takes an epoch.
+// beginTaking reserves the exclusive right to take the next epoch.
 func (o *outbox) beginTaking() error {
 	ledger := o.ledger.read()
 	o.handed.Lock()
@@ -80,9 +80,9 @@ func (o *outbox) beginTaking() error {
 	return nil
 }
 
-// MarkSent records that the commit of e as p is about to be sent; durable on return. From here on the interval is
-// frozen: it stays as it is, across restarts, until Committed, Return or ResolveSent. It may be called again with
-// another p while the commit before is known not to have happened.
+// MarkSent durably records that the commit of e as the point p is about to be sent. The interval is then frozen, even across
+// restarts, until Committed, Return or ResolveSent is called. MarkSent may be called again with another p if the previous
+// commit is known not to have happened.
 func (g *Group) MarkSent(e *Epoch, p ident.Point) error { return g.outbox.markSent(e, p) }
 
 func (o *outbox) markSent(e *Epoch, p ident.Point) error {
@@ -98,7 +98,7 @@ func (o *outbox) markSent(e *Epoch, p ident.Point) error {
 	return o.ledger.update(func(s *checkpoint.State) { s.Sent = &checkpoint.Sent{First: e.First(), Point: p} })
 }
 
-// checkHanded reports whether e is the epoch that Next handed out.
+// checkHanded returns an error unless e is the epoch that is handed out.
 func (o *outbox) checkHanded(e *Epoch) error {
 	o.handed.Lock()
 	defer o.handed.Unlock()
@@ -108,8 +108,8 @@ func (o *outbox) checkHanded(e *Epoch) error {
 	return nil
 }
 
-// Committed records that e is committed as p, with the state hashes of the volumes there; durable on return. The epoch
-// is destaged once it is released. Another epoch may be taken.
+// Committed durably records that e is committed as the point p, with the given state hashes of the volumes. The next epoch may
+// then be taken. e is destaged after it is released.
 func (g *Group) Committed(e *Epoch, p ident.Point, states map[ident.VolumeID]leaf.State) error {
 	return g.outbox.committed(e, p, states)
 }
@@ -150,19 +150,19 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 	return nil
 }
 
-// Return gives e, which was not sent or is known not to be committed, back to the queue, where it may be merged with
-// what follows. It releases e. Returning an epoch that is not handed out only releases it.
+// Return releases e and puts it back in the queue, where it may be merged with later epochs. e must be unsent or known not to
+// be committed. If e is not handed out, Return only releases it.
 func (g *Group) Return(e *Epoch) { g.outbox.returnEpoch(e) }
 
 func (o *outbox) returnEpoch(e *Epoch) {
 	if o.checkHanded(e) == nil && o.ledger.read().Sent != nil && o.log.Err() == nil {
-		_ = o.ledger.update(func(s *checkpoint.State) { s.Sent = nil }) // a failure latches the group
+		_ = o.ledger.update(func(s *checkpoint.State) { s.Sent = nil }) // an error fails the group
 	}
 	o.leave(e)
 }
 
-// Leave gives up e like Return, and leaves open whether it is committed: the interval stays frozen until ResolveSent, by this
-// process or the next.
+// Leave is like Return for an epoch whose commit may or may not have happened. The interval stays frozen until this process or
+// a later one calls ResolveSent.
 func (g *Group) Leave(e *Epoch) { g.outbox.leave(e) }
 
 func (o *outbox) leave(e *Epoch) {
@@ -179,8 +179,8 @@ func (o *outbox) leave(e *Epoch) {
 	o.stacks.notify()
 }
 
-// ResolveSent decides what a restart left open: whether Ledger().Sent is committed, and then with which state hashes.
-// Durable on return. ErrArgument when nothing is open.
+// ResolveSent durably records whether Ledger().Sent was committed and, if so, with which state hashes. It returns ErrArgument
+// if no commit is in doubt.
 func (g *Group) ResolveSent(committed bool, states map[ident.VolumeID]leaf.State) error {
 	return g.outbox.resolveSent(committed, states)
 }

@@ -6,34 +6,36 @@ import (
 )
 
 const (
-	runBytesMin      = 16 << 10  // what a disk could have written in the time that it takes to go elsewhere
-	unsyncedBytesMax = 128 << 20 // bytes while nobody flushes: what the first flush may find, and the brake not know of
+	runBytesMin      = 16 << 10  // bytes that a disk could write in the time of one seek
+	unsyncedBytesMax = 128 << 20 // limit while no host flushes; bounds the first flush and the backlog unknown to the throttle
 
-	// What a trickle gives the disk at a time. More makes flushes wait longer; less brings them nothing.
+	// trickleBytes is the amount that is submitted at a time when trickling. More would delay flushes, and less would not speed
+	// them up.
 	trickleBytes = 2 * runBytesMin
-	trickleSteps = 2 // whose leaves share a page of the table, or have one each
+	trickleSteps = 2 // steps per writeback of leaves; their leaves take one or two pages of the table
 )
 
-// writebackPacer decides how much of what the baseWriter has written to the files at hand goes to the disk at once, since a host's flush waits for
-// all of that. While nobody flushes it is much, else a stride, and only a trickle if destaging has time to spare. Leaves count too: on a large
-// volume each scattered block has its own page of them.
+// writebackPacer limits how much of the baseWriter's dirty data is submitted to the disk at once, because a host's flush has to
+// wait for all of it. While no host flushes, the limit is large. Otherwise it is one fair.Stride, or only a trickle if
+// destaging has time to spare. Leaves count too, because on a large volume each scattered block dirties its own page of the
+// leaf table.
 type writebackPacer struct {
 	log  *wal.Log
 	disk *fair.User
 
 	stride   fair.Stride
-	trickles bool  // in the step at hand
-	bytes    int64 // that the disk was not given yet, a short run counting as runBytesLeast
-	steps    int   // whose leaves it was not given yet
+	trickles bool  // the current step is trickled
+	bytes    int64 // bytes not submitted yet; a short run counts as runBytesMin
+	steps    int   // steps whose leaves are not submitted yet
 }
 
-// begin makes ready for a layer.
+// begin resets the pacer for a new layer.
 func (o *writebackPacer) begin() { o.trickles, o.bytes, o.steps = false, 0, 0 }
 
-// beginStep takes note of whether destaging has time to spare.
+// beginStep decides whether to trickle the next step, given whether destaging has time to spare.
 func (o *writebackPacer) beginStep(leisure bool) { o.trickles = leisure && o.disk.Flushing() }
 
-// wrote follows a run of n bytes that was written to b.
+// wrote is called after a run of n bytes was written to b.
 func (o *writebackPacer) wrote(b *base, n int) error {
 	if o.bytes += max(int64(n), runBytesMin); !o.trickles || o.bytes < trickleBytes {
 		return nil
@@ -42,7 +44,7 @@ func (o *writebackPacer) wrote(b *base, n int) error {
 	return latchSync(o.log, b.writeback())
 }
 
-// stored follows the leaves of a step.
+// stored is called after the leaves of a step were stored.
 func (o *writebackPacer) stored(b *base) error {
 	if o.steps++; !o.trickles || o.steps < trickleSteps {
 		return nil
@@ -56,7 +58,7 @@ func (o *writebackPacer) syncDue() bool {
 	return o.bytes >= unsyncedBytesMax || o.bytes >= o.stride.Bytes() && o.disk.Flushing()
 }
 
-// sync makes the content of b durable, and gives the disk its leaves.
+// sync makes the content of b durable and writes back its leaves.
 func (o *writebackPacer) sync(b *base) error {
 	err := o.disk.Sync(o.bytes, &o.stride, func() error {
 		if err := b.sync(); err != nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// assemble makes the parts of a group whose log is open, and gives each the ones that it may call: all stand before it.
+// assemble creates the components of a group whose log is open. Each receives the components that it may call, all of which are
+// created before it.
 func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	g.id = state.Group
 	g.batchMax = wal.BatchBytesMax(state.SegmentBytes) - wal.PageBytes
@@ -39,16 +40,16 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 		redoFiles: redoFiles{dir: g.dir}, pacer: writebackPacer{log: g.log, disk: g.disk}}
 }
 
-// logOptions are those of the group's log, which tells the parts what happens to it.
+// logOptions returns the options for the group's log, with the callbacks that notify the components.
 func (g *Group) logOptions(s *checkpoint.State) wal.Options {
 	o := g.opt.forLog(g.dir.path, s, g.disk)
 	o.OnFull, o.OnFail = func() { g.sealer.onLogFull() }, g.stacks.notify
 	o.OnFirst, o.OnSqueeze = g.activity.note, g.stacks.notify
-	o.BeforeShrink = func() error { return g.ledger.update(func(*checkpoint.State) {}) } // then both slots have the same start
+	o.BeforeShrink = func() error { return g.ledger.update(func(*checkpoint.State) {}) } // both checkpoint slots then have the same start
 	return o
 }
 
-// learnLayout tells the tagger of a volume where its metadata lies.
+// learnLayout passes the location of a volume's file system metadata to its tagger.
 func (g *Group) learnLayout(volume string, m *classify.Map) {
 	if v, err := g.catalog.find(volume); err == nil {
 		v.tagger.Learn(m)

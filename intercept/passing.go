@@ -8,19 +8,21 @@ import (
 )
 
 const (
-	evictLayerBytesMin = 32 << 20  // bytes of large writes in a layer
-	evictRunBytesMin   = 256 << 10 // bytes, and between two blocks that are tried
+	evictLayerBytesMin = 32 << 20  // large writes that a layer needs for eviction to apply
+	evictRunBytesMin   = 256 << 10 // shortest run to evict, and distance between the blocks sampled for compressibility
 )
 
-// cacheEvictor is incompressible content that a burst of large writes has put where a base had nothing. It leaves the page cache once it is on the
-// disk: new pages cost several times the processor time of used ones. What is overwritten stays, since it may be overwritten again and is compared
-// then. So does what compresses: packaging copies from it, and would wait for a disk that is busy writing. It belongs to the baseWriter.
+// cacheEvictor drops data from the page cache once it is on the disk, because allocating new pages costs several times the CPU
+// time of reusing them. It applies only to incompressible data that a burst of large writes has put into an empty part of a
+// base. Overwritten data stays cached, because it may be overwritten again and is then read for comparison. Compressible data
+// stays too, because packaging copies from it and would have to wait for a disk that is busy writing. Only the baseWriter uses
+// it.
 type cacheEvictor struct {
-	on   bool           // for the layer at hand
-	runs []target.Range // joined, since Linux keeps a large page that a range has only a part of
+	on   bool           // eviction applies to the current layer
+	runs []target.Range // adjacent runs are joined, because Linux keeps a large page that a range covers only in part
 }
 
-// note takes whole blocks that are about to be written to b.
+// note considers for eviction whole blocks that are about to be written to b.
 func (p *cacheEvictor) note(b *base, content []byte, off int64) {
 	if !p.on || len(content) < evictRunBytesMin || compresses(content) {
 		return
@@ -45,7 +47,7 @@ func compresses(blocks []byte) bool {
 	return false
 }
 
-// drop is for when b, of which all runs are, has been synced.
+// drop evicts the recorded runs. They must all belong to b, which must have been synced.
 func (p *cacheEvictor) drop(b *base) {
 	for _, r := range p.runs {
 		b.file.Drop(r.Off, r.Len)

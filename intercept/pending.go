@@ -5,31 +5,31 @@ import (
 	"time"
 )
 
-// Pending is what waits in the log.
+// Pending describes the writes that are not committed yet, and the state of the log.
 type Pending struct {
-	Epochs       int       // sealed, not known to be committed
-	Bytes        int64     // that hosts wrote in them
-	OldestSealed time.Time // of them; zero: none
-	OldestWrite  time.Time // when the first write came that is sealed and not committed, destaged or not; zero: none
+	Epochs       int       // sealed epochs that are not known to be committed
+	Bytes        int64     // bytes that hosts wrote in those epochs
+	OldestSealed time.Time // when the oldest of them was sealed; zero if there is none
+	OldestWrite  time.Time // arrival of the oldest sealed, uncommitted write, even if destaged; zero if there is none
 	LogUsed      int64     // bytes
-	LogBudget    int64     // bytes that it may use at present, beside the other groups of its pool
+	LogBudget    int64     // bytes that the log may use at present, given the other groups in its pool
 	EpochsSealed uint64    // since the group was opened
-	Overflow     bool      // epochs were destaged before they were committed; what they changed waits too
-	ActiveBytes  int64     // of log that the unsealed epoch takes
-	OldestActive time.Time // when the first write of the unsealed epoch came; zero: it holds nothing
-	Dirtying     float64   // bytes per second that hosts write, of late
-	Draining     float64   // bytes per second of that which were committed, of late; 0: nothing yet
-	NoSpace      string    // what there is no room for on the disk; "": there is
-	FullSince    time.Time // since when writes wait for room in the log; zero: they do not
+	Overflow     bool      // uncommitted epochs were destaged; their changes are pending too
+	ActiveBytes  int64     // log bytes of the unsealed epoch
+	OldestActive time.Time // arrival of the first write of the unsealed epoch; zero if it is empty
+	Dirtying     float64   // recent write rate of hosts, in bytes per second
+	Draining     float64   // recent commit rate in host bytes per second; 0 before the first commit
+	NoSpace      string    // the error caused by a full disk; empty if there is free space
+	FullSince    time.Time // when writes began to wait for log space; zero if they are not waiting
 }
 
-// Oldest is when the oldest write that is not committed came. For a write from before the start it may be late by one
-// epoch. Zero: all is committed.
+// Oldest returns the arrival time of the oldest uncommitted write, or zero if everything is committed. For a write from before
+// the last restart, the time may be up to one epoch too late.
 func (p *Pending) Oldest() time.Time {
 	return cmp.Or(p.OldestWrite, p.OldestSealed, p.OldestActive)
 }
 
-// Pending returns what waits in the log.
+// Pending returns the current replication backlog and the state of the log.
 func (g *Group) Pending() Pending {
 	p := Pending{EpochsSealed: g.sealer.count.Load()}
 	p.LogUsed, p.LogBudget = g.log.Used()

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/todo"
 )
 
-// choosePieces decides what e takes along of volumes that the provider does not have in full: metadata of their file
-// systems first, then the rest by address. It goes on from before, if that is not nil.
+// choosePieces selects the first-sync data that e carries: file system metadata first, then the rest in address order. If
+// before is not nil, the selection continues after that epoch's pieces.
 func (s *firstSyncs) choosePieces(e, before *Epoch) error {
 	s.Lock()
 	left := min(max(s.budget, s.pieceMin), s.pieceMax)
@@ -41,14 +41,14 @@ func (s *firstSyncs) choosePieces(e, before *Epoch) error {
 	return nil
 }
 
-// pieceChooser picks a piece of one volume.
+// pieceChooser selects the piece of one volume.
 type pieceChooser struct {
 	learned func(volume string, layout *classify.Map)
 	base    *base
 	next    *todo.Map
 	list    extent.Blocks
 	taken   int64 // bytes
-	left    int64 // that may be taken
+	left    int64 // remaining budget in bytes
 	buf     []byte
 }
 
@@ -77,10 +77,10 @@ func (c *pieceChooser) choose(f *firstSync, e *Epoch, info *checkpoint.Volume) e
 	return c.within(0, info.Size)
 }
 
-// layoutHeadBytes is the start of a volume, which says what is on it.
+// layoutHeadBytes is the size of the start of a volume, which describes its layout and is sent first.
 const layoutHeadBytes = 1 << 20
 
-// within takes what is to do of [off, end), as long as there is budget. Units are taken whole.
+// within selects the unsent units in [off, end) until the budget is used up. It never splits a unit.
 func (c *pieceChooser) within(off, end int64) error {
 	unit := c.next.Unit()
 	for c.left > 0 {
@@ -102,7 +102,7 @@ func (c *pieceChooser) within(off, end int64) error {
 	return nil
 }
 
-// hashUnit notes the leaves of a unit's blocks that are not known yet, and returns how many bytes it has.
+// hashUnit stores the missing leaves of a unit's blocks and returns the unit's length in bytes.
 func (c *pieceChooser) hashUnit(off, unit int64) (int64, error) {
 	_, end, _ := c.next.Next(off, off+unit)
 	first, count := off/leaf.BlockSize, alignUp(end-off)/leaf.BlockSize
@@ -112,8 +112,7 @@ func (c *pieceChooser) hashUnit(off, unit int64) (int64, error) {
 	return end - off, c.base.storeMissingLeaves(c.buf[:count*leaf.BlockSize], first)
 }
 
-// storeMissingLeaves reads the blocks that p has room for, the first of which is number first, and stores the leaves of those that
-// have none.
+// storeMissingLeaves reads blocks into p, starting at block number first, and stores the leaves that are not known yet.
 func (b *base) storeMissingLeaves(p []byte, first int64) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
@@ -124,7 +123,7 @@ func (b *base) storeMissingLeaves(p []byte, first int64) error {
 	if err := b.leaves.Load(entries, first); err != nil {
 		return err
 	}
-	var run []leaf.Leaf // of blocks that follow each other, the last of which is the one before i
+	var run []leaf.Leaf // leaves of the consecutive blocks that end before i
 	for i := 0; i <= len(entries); i++ {
 		if i < len(entries) && !entries[i].Known {
 			run = append(run, leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize]))
@@ -141,7 +140,7 @@ func (b *base) storeMissingLeaves(p []byte, first int64) error {
 	return nil
 }
 
-// visible returns what of list is not hidden.
+// visible returns the parts of list that are outside hidden.
 func visible(list []Extent, hidden *todo.Map) []Extent {
 	if hidden.Bytes() == 0 {
 		return list

@@ -6,32 +6,32 @@ import (
 	"github.com/weirstor/weir/intercept/fair"
 )
 
-// PoolOptions say how much the groups of a gateway have together.
+// PoolOptions sets the resources that the groups of a gateway share.
 type PoolOptions struct {
-	LogBudget   int64 // bytes of disk for their logs; 0: 4 GiB
-	MemoryBytes int64 // for the maps of what is in the logs; 0: 256 MiB
+	LogBudget   int64 // disk space for all logs; 0: 4 GiB
+	MemoryBytes int64 // memory for the indexes of the logs; 0: 256 MiB
 }
 
 const (
 	defaultLogBudget   = 4 << 30
 	defaultMemoryBytes = 256 << 20
 
-	// recordMemory is what a record in the log may take of maps, in bytes: an entry of its own and one for what it splits, each twice
-	// while layers are merged.
+	// recordMemory is the most index memory that one log record needs, in bytes: its own entry and one for an entry that it splits,
+	// both doubled while layers are merged.
 	recordMemory = 128
 )
 
-// Pool is what the groups of a gateway share: the budget of their logs, memory, and the time of the disk. Safe for concurrent use.
+// Pool holds the resources that the groups of a gateway share: log space, memory and disk time. It is safe for concurrent use.
 type Pool struct {
 	budget int64 // bytes
-	// recordCost is how many bytes of the budget a record counts as at least. So a log whose maps have used up their memory is a full
-	// log, and one rule divides both.
+	// recordCost is the minimum number of budget bytes that a record is charged. A log whose indexes have used up their memory
+	// therefore counts as full, and one mechanism shares out both disk space and memory.
 	recordCost int64
 	space      *fair.Space
 	disk       *fair.Disk
 }
 
-// NewPool returns a pool without groups; they join it by Options.Pool.
+// NewPool returns an empty pool. Groups join it through Options.Pool.
 func NewPool(opt PoolOptions) *Pool {
 	budget := cmp.Or(opt.LogBudget, defaultLogBudget)
 	records := max(1, cmp.Or(opt.MemoryBytes, defaultMemoryBytes)/recordMemory)

@@ -11,10 +11,11 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// prefetcher has the disk read ahead of those who go through the entries of a map in address order. It does nothing until one of them has
-// waited: for what is cached, announcing would cost half as much as reading. Safe for concurrent use; nil does nothing.
+// prefetcher issues readahead for callers that read the entries of a map in address order. It stays inactive until a read has
+// waited for the disk, because readahead of cached data would cost half as much as reading it. It is safe for concurrent use,
+// and a nil prefetcher does nothing.
 type prefetcher struct {
-	starts []int64       // of each batch of entries, and the end of the last
+	starts []int64       // start offset of each batch of entries, then the end of the last
 	begun  []atomic.Bool // by batch
 	fetch  func(off, end int64)
 }
@@ -35,7 +36,7 @@ func newPrefetcher(m *extent.Sealed, fetch func(off, end int64)) *prefetcher {
 	return p
 }
 
-// read notes that n bytes at off were read, which began at that reading of the clock.
+// read records a read of n bytes at off that started at the clock reading began, and starts readahead if it was slow.
 func (p *prefetcher) read(off int64, n int, began time.Duration) {
 	if p == nil || !vfs.Waited(n, clock()-began) {
 		return
@@ -49,7 +50,7 @@ func (p *prefetcher) read(off int64, n int, began time.Duration) {
 	}
 }
 
-// prefetch announces what read will need for [off, end) through layers, which the caller has pinned.
+// prefetch starts readahead for reading [off, end) through layers, which the caller must have pinned.
 func (c *contentReader) prefetch(layers []*layer, b *base, off, end int64, at *pastPoint) {
 	if off >= end {
 		return
@@ -76,7 +77,7 @@ func (c *contentReader) prefetchEntry(e extent.Entry) {
 	}
 }
 
-// prefetch announces the blocks that [off, end) touches, with their leaves.
+// prefetch starts readahead for the blocks that overlap [off, end) and for their leaves.
 func (b *base) prefetch(off, end int64) {
 	off = off / leaf.BlockSize * leaf.BlockSize
 	vfs.Prefetch(b.file, off, alignUp(end)-off)
@@ -88,7 +89,7 @@ func (b *base) prefetchLeaves(off, end int64) {
 	vfs.Prefetch(b.leafF, leaf.TableHeaderBytes+first*leaf.EntryBytes, (last-first)*leaf.EntryBytes)
 }
 
-// prefetch announces what the shadows of a point may have of a volume. An error comes again when that is read.
+// prefetch starts readahead in the shadows of a point. It ignores errors, which the actual read reports.
 func (sh *shadows) prefetch(number uint32, off, end int64, at *pastPoint) {
 	for _, s := range *sh.chain.Load() {
 		if info := s.table.find(number); s.end >= at.end && info != nil {
@@ -99,7 +100,7 @@ func (sh *shadows) prefetch(number uint32, off, end int64, at *pastPoint) {
 	}
 }
 
-// prefetching makes v read ahead along the extents of an epoch, which were made of written.
+// prefetching enables readahead in v along the extents of an epoch. written is the map from which they were built.
 func (v *view) prefetching(written *extent.Sealed, extents []Extent) {
 	v.ahead = newPrefetcher(written, func(off, end int64) {
 		i := sort.Search(len(extents), func(i int) bool { return extents[i].Off+extents[i].Len > off })

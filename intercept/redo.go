@@ -9,15 +9,17 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// A block that an epoch overwrites in part keeps bytes of the base. While it is being written its leaf says nothing: a
-// crash may leave the old content, the new, or sectors of both. So before an epoch's first write to the base, the leaves
-// that such blocks are going to have are made durable in the file redo. After a crash a block must have the old leaf, or
-// the new one once the epoch's records are applied to it again; anything else is damage, which would otherwise become
-// part of the new content. The file also says which epochs were destaged as one: blocks that only all of them together
-// overwrite wholly may hold anything until that is done again.
+// A block that an epoch overwrites only in part keeps some bytes of the base. While the block is being written, its leaf cannot
+// verify it: a crash may leave the old content, the new content, or sectors of both. Before the epoch's first write to the
+// base, the future leaves of such blocks are therefore made durable in a redo file. After a crash, a block must either match
+// its old leaf, or match the new one once the epoch's records are applied again. Anything else is damage, which would otherwise
+// become part of the new content.
+//
+// The redo file also records which epochs were destaged together. A block that only their combination overwrites completely may
+// hold anything until they are destaged together again.
 
-// partialBlocks is what of a volume is being written. The parts that an epoch overwrites are read from the log, so that only the
-// rest of such a block must check.
+// partialBlocks lists the partly overwritten blocks of one volume while a layer is being destaged. The overwritten bytes are
+// read from the log, so only the rest of each block needs to be intact.
 type partialBlocks struct {
 	content *contentReader
 	number  uint32
@@ -25,8 +27,8 @@ type partialBlocks struct {
 	blocks  []redoBlock // in order
 }
 
-// verifies reports whether data, the content of a block whose leaf is not e's, is one that is being written, of which all
-// that is kept is right. h may be nil.
+// verifies reports whether a block that does not match e is in h and matches its future leaf once the layer's writes are
+// applied to data. h may be nil.
 func (h *partialBlocks) verifies(block int64, data []byte, e leaf.Entry) bool {
 	if h == nil || e.Bad() {
 		return false
@@ -45,7 +47,7 @@ func (h *partialBlocks) verifies(block int64, data []byte, e leaf.Entry) bool {
 	return leaf.Of(p) == h.blocks[i].leaf
 }
 
-// prepareRedo finds the blocks that l overwrites in part and makes what they are going to be durable.
+// prepareRedo finds the blocks that l overwrites in part and durably stores their future leaves.
 func (d *baseWriter) prepareRedo(l *layer) error {
 	d.redo, d.partials, d.preparingRedo = redo{end: l.end}, nil, true
 	defer func() { d.preparingRedo = false }()
@@ -84,10 +86,11 @@ func (d *baseWriter) prepareRedo(l *layer) error {
 	return latchSync(d.log, d.redoFiles.store(&d.redo))
 }
 
-// forEachPartialBlock calls fn for each block below size of which m holds a part but not all, in order, until fn returns false. A short last block is
-// always among them: the volume may grow, and after a crash the epoch be destaged as one with that.
+// forEachPartialBlock calls fn, in order, for each block below size that m covers only in part, until fn returns false. A short
+// last block always counts as partial, because the volume may grow, and after a crash the epoch may be destaged together with
+// that resize.
 func forEachPartialBlock(m *extent.Sealed, size int64, fn func(block int64) bool) {
-	last, covered := int64(-1), int64(0) // of block last
+	last, covered := int64(-1), int64(0) // covered counts the bytes of block last
 	flush := func() bool { return last < 0 || covered >= leaf.BlockSize || fn(last) }
 	for e := range m.All() {
 		for at, end := e.Off, min(e.End(), size); at < end; {
@@ -116,14 +119,14 @@ func forEachPartialBlock(m *extent.Sealed, size int64, fn func(block int64) bool
 	flush()
 }
 
-// setPartial says what is being written; nil: nothing.
+// setPartial tells readers which blocks may be partly written. nil means none.
 func (b *base) setPartial(h *partialBlocks) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	b.partial = h
 }
 
-// of returns those of layers that r is about; none: they reached the checkpoint.
+// of returns the layers that r applies to. The result is empty if the checkpoint already includes them.
 func (r *redo) of(layers []*layer) []*layer {
 	n := 0
 	for n < len(layers) && layers[n].end != 0 && layers[n].end <= r.end {
@@ -132,8 +135,8 @@ func (r *redo) of(layers []*layer) []*layer {
 	return layers[:n]
 }
 
-// finishRedo brings every block of r that is neither old nor new to what it was to become, by the records of layers up
-// to r.end, and marks those as damaged that do not get there. Durable on return.
+// finishRedo repairs each block of r that does not match its stored leaf, by reapplying the records of the layers up to r.end.
+// A block that then does not match its future leaf is marked as damaged. The result is durable on return.
 func (d *baseWriter) finishRedo(r *redo, layers []*layer) error {
 	run := r.of(layers)
 	changed := make(map[uint32]bool)
@@ -161,14 +164,14 @@ func (d *baseWriter) finishRedo(r *redo, layers []*layer) error {
 	return nil
 }
 
-// finishBlock finishes one block, and reports whether it had to.
+// finishBlock repairs one block and reports whether that was necessary.
 func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, error) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	off := x.block * leaf.BlockSize
 	p := make([]byte, leaf.BlockSize)
 	if err := b.readBlocks(p, off); unreadable(err) && x.leaf == leaf.Bad {
-		return false, nil // it was before the try; the next one deals with it
+		return false, nil // it was already unreadable; the next destage attempt handles it
 	} else if err != nil {
 		return false, fmt.Errorf("base at %d: %w", off, err)
 	}
@@ -198,7 +201,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	return true, b.leaves.Store([]leaf.Leaf{after}, x.block)
 }
 
-// redoWrite writes the head of a block, up to the last byte that is new; durable on return.
+// redoWrite durably writes the start of a block, up to its last new byte.
 func (b *base) redoWrite(p []byte, off int64) error {
 	if _, err := b.file.WriteAt(p, off); err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
@@ -206,7 +209,7 @@ func (b *base) redoWrite(p []byte, off int64) error {
 	return b.sync()
 }
 
-// finishAttempt finishes the blocks that an earlier try to write l may have left half written.
+// finishAttempt repairs the blocks that an earlier attempt to write l may have left partly written.
 func (d *baseWriter) finishAttempt(l *layer) error {
 	if d.redo.end != l.end {
 		return nil
@@ -214,7 +217,7 @@ func (d *baseWriter) finishAttempt(l *layer) error {
 	return latchSync(d.log, d.finishRedo(&d.redo, []*layer{l}))
 }
 
-// clearPartial tells readers that no block is half written any more.
+// clearPartial tells readers that no block is partly written any more.
 func (d *baseWriter) clearPartial() {
 	for _, h := range d.partials {
 		if b := d.bases.get(h.number); b != nil {
@@ -223,8 +226,8 @@ func (d *baseWriter) clearPartial() {
 	}
 }
 
-// resume finishes the blocks that the last process may have been writing, and returns the layers with those merged that it
-// destaged as one.
+// resume repairs the blocks that the previous process may have been writing. It returns layers, in which those that the process
+// was destaging together are merged.
 func (d *baseWriter) resume(layers []*layer) ([]*layer, error) {
 	r, err := d.redoFiles.load()
 	if r == nil || err != nil {

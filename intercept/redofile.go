@@ -14,17 +14,17 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// redo is what is going to become of the blocks that are overwritten in part.
+// redo holds the future leaves of the blocks that a layer overwrites in part.
 type redo struct {
-	end    ident.Seq // of the layer
+	end    ident.Seq // end of the layer
 	blocks []redoBlock
 }
 
-// redoBlock is one of them.
+// redoBlock is the future leaf of one block.
 type redoBlock struct {
-	number uint32 // of the volume
+	number uint32 // volume number
 	block  int64
-	leaf   leaf.Leaf // leaf.Bad: it was damaged before
+	leaf   leaf.Leaf // leaf.Bad if the block was already damaged
 }
 
 // Layout of the file: a header, then one entry for each block, little-endian.
@@ -41,7 +41,7 @@ const (
 	offRedoCount   = 24
 )
 
-// errRedo: the file is not whole. It is written before the base is, so nothing has to be done again.
+// errRedo means that a redo file is incomplete. The file is written before the base, so there is nothing to redo.
 var errRedo = errors.New("not a whole redo file")
 
 func (r *redo) encode() []byte {
@@ -64,7 +64,7 @@ func redoCRC(b []byte) uint32 {
 	return crc32c.SumBlanked(b, offRedoCRC)
 }
 
-// decodeRedo reads what encode wrote; bytes after it are left from longer ones.
+// decodeRedo parses the output of encode. It ignores trailing bytes, which remain from longer earlier content.
 func decodeRedo(b []byte) (*redo, error) {
 	le := binary.LittleEndian
 	if len(b) < redoHeaderBytes || string(b[:len(redoMagic)]) != redoMagic {
@@ -89,11 +89,11 @@ func decodeRedo(b []byte) (*redo, error) {
 	return r, nil
 }
 
-// redoFiles are the two files that take turns, so that what was true before survives a crash while one is written.
+// redoFiles writes two files alternately, so that the previous content survives a crash during a write.
 type redoFiles struct {
 	dir   *groupDir
-	files [2]vfs.File // nil: not made yet
-	last  int         // the one that was written last
+	files [2]vfs.File // nil until the file is created
+	last  int         // index of the most recently written file
 }
 
 func (s *redoFiles) close() {
@@ -132,7 +132,7 @@ func (s *redoFiles) store(r *redo) error {
 	return nil
 }
 
-// load returns what the last process was about; nil if nothing is left of that.
+// load returns the newest complete redo record, or nil if there is none.
 func (s *redoFiles) load() (*redo, error) {
 	var newest *redo
 	for slot := range s.files {

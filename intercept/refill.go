@@ -12,16 +12,15 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// refillBytes is how much of what was left is read at a time.
+// refillBytes is the size of each read of leftover content.
 const refillBytes = 1 << 20
 
-// Refill starts to fill dir, which is created if necessary, with the state at o. It returns ErrExists if dir holds a group,
-// and ErrInUse if another process has it open.
+// Refill starts to fill dir, which is created if necessary, with the state at o. It returns ErrExists if dir holds a group, and
+// ErrInUse if another process has it open.
 //
-// The volumes start with the content that an earlier attempt left in dir, and otherwise with zeroes. All of that content
-// is read, so that Leaves tells what is there and not what the attempt believed; report is told of the bytes that were
-// looked at, of all volumes together, and may be nil. A file that stands for an image is not used, since the image is
-// somebody's.
+// The volumes start with the content that an earlier attempt left in dir, and otherwise with zeroes. That content is read in
+// full, so that Leaves reflects the actual data and not the earlier attempt's records. report, which may be nil, receives the
+// progress in bytes over all volumes. A link to an adopted image is not reused, because the image belongs to the user.
 func Refill(ctx context.Context, dir string, opt Options, o Origin, report func(done, total int64)) (*Restoring, error) {
 	r, err := restore(dir, opt, o, &Restoring{reuse: true})
 	if err != nil {
@@ -46,8 +45,8 @@ func Refill(ctx context.Context, dir string, opt Options, o Origin, report func(
 	return r, nil
 }
 
-// Aim makes o what is to be filled in. ErrArgument when it has other volumes, or of other sizes: Refill goes on with what is
-// there.
+// Aim changes the point to restore to o. It returns ErrArgument if o has different volumes or sizes. In that case, call Refill
+// again, which reuses the existing content.
 func (r *Restoring) Aim(o Origin) error {
 	if o.Point.IsZero() || o.Point.Group != r.origin.Point.Group {
 		return fmt.Errorf("point %s: %w", o.Point, ErrArgument)
@@ -63,7 +62,7 @@ func (r *Restoring) Aim(o Origin) error {
 	return nil
 }
 
-// Leaves returns what count blocks of a volume hold, from block first on.
+// Leaves returns the leaves of count blocks of a volume, starting at block first.
 func (r *Restoring) Leaves(volume int, first int64, count int) ([]leaf.Leaf, error) {
 	b := r.volumes[volume].base
 	entries, out := make([]leaf.Entry, count), make([]leaf.Leaf, count)
@@ -86,7 +85,7 @@ func (r *Restoring) Leaves(volume int, first int64, count int) ([]leaf.Leaf, err
 	return out, nil
 }
 
-// Complete reports the first volume that does not have the state hash of the Origin; nil: all have it.
+// Complete returns an error for the first volume whose state hash differs from the Origin's, or nil if all match.
 func (r *Restoring) Complete() error {
 	for i, v := range r.origin.Volumes {
 		if got := r.volumes[i].state; got != v.State {
@@ -96,7 +95,7 @@ func (r *Restoring) Complete() error {
 	return nil
 }
 
-// findLeftovers returns which of the names in the folder are bases of the Origin's volumes that an earlier attempt has filled.
+// findLeftovers returns the set of names that are base files of the Origin's volumes from an earlier attempt.
 func (r *Restoring) findLeftovers(names []string) map[string]bool {
 	left := make(map[string]bool)
 	if !r.reuse {
@@ -110,7 +109,7 @@ func (r *Restoring) findLeftovers(names []string) map[string]bool {
 	return left
 }
 
-// openLeftover opens the base that an earlier attempt has left, with leaves that know of nothing.
+// openLeftover opens a base from an earlier attempt and gives it a new, empty leaf table.
 func (r *Restoring) openLeftover(number uint32, v *OriginVolume) (*base, error) {
 	fs, dir := r.dir.fs, r.dir.path
 	raw, leaves := baseNames(dir, v.ID)
@@ -125,7 +124,7 @@ func (r *Restoring) openLeftover(number uint32, v *OriginVolume) (*base, error) 
 	return b, nil
 }
 
-// reread stores the leaves of what the base has; looked is told how far it is.
+// reread computes and stores the leaves of the base's existing content. It reports its progress to looked.
 func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) error {
 	buf := make([]byte, refillBytes)
 	for off := int64(0); off < v.size; {
@@ -158,7 +157,7 @@ func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) err
 	return nil
 }
 
-// leavesOf are the leaves of the blocks of p; the last may be short.
+// leavesOf returns the leaves of the blocks in p. The last block may be short.
 func leavesOf(p []byte) []leaf.Leaf {
 	out := make([]leaf.Leaf, 0, (len(p)+leaf.BlockSize-1)/leaf.BlockSize)
 	for ; len(p) > 0; p = p[min(leaf.BlockSize, len(p)):] {

@@ -15,8 +15,8 @@ import (
 type replay struct {
 	table  *table // after the last record
 	layers []*layer
-	since  wal.Usage                 // of the last layer
-	bases  map[uint32]ident.VolumeID // of every volume that is in some table
+	since  wal.Usage                 // log usage of the last layer
+	bases  map[uint32]ident.VolumeID // IDs of all volumes that appear in any table
 }
 
 // newReplay begins with the state of the checkpoint.
@@ -36,7 +36,7 @@ func newReplay(s *checkpoint.State) *replay {
 
 func (r *replay) top() *layer { return r.layers[len(r.layers)-1] }
 
-// record takes one record of the log.
+// record applies one log record.
 func (r *replay) record(rec *wal.Record) error {
 	l := r.top()
 	r.since.Records++
@@ -63,8 +63,9 @@ func (r *replay) record(rec *wal.Record) error {
 	return nil
 }
 
-// restoreWriteTimes gives the layers that were read from the log the time of their first write. Records have no time, so it is that of the
-// seal, or for the open layer that of the last write to the log, written; both are late by one epoch at most.
+// restoreWriteTimes estimates when the first write of each replayed layer arrived. Records carry no time. Unless arrivals has
+// an entry, a sealed layer uses the time of its seal, and the open layer uses written, the time of the last write to the log.
+// Both are at most one epoch too late.
 func (r *replay) restoreWriteTimes(a *arrivals, committed ident.Seq, written time.Time) {
 	if err := a.load(); err != nil {
 		a.logger.Warn("the age of writes that wait is not known: the lag may be too short", "reason", err)
@@ -80,6 +81,6 @@ func (r *replay) restoreWriteTimes(a *arrivals, committed ident.Seq, written tim
 		}
 	}
 	if next, bottom := committed+1, r.layers[0]; bottom.first > next && a.upTo(next).At.IsZero() {
-		a.note(committed, next, cmp.Or(bottom.began, written)) // the best that is known without the file
+		a.note(committed, next, cmp.Or(bottom.began, written)) // the best estimate without the arrivals file
 	}
 }

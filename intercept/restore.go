@@ -12,10 +12,10 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// ErrRestored says that what a group was filled with is not the state at its Origin.
+// ErrRestored means that the restored content does not match the state hash of its Origin.
 var ErrRestored = errors.New("content does not have the state hash of its point")
 
-// Origin is the committed point that a group is filled from.
+// Origin is the committed point from which a group is restored.
 type Origin struct {
 	Point   ident.Point
 	Volumes []OriginVolume // at Point, in the order of their creation
@@ -30,15 +30,15 @@ type OriginVolume struct {
 	State     leaf.State
 }
 
-// Restoring is a group folder that is being filled from an Origin. Until Finish the folder is not a group: a crash
-// leaves files that the next RestoreOn in it removes, and the next Refill uses. Used by one goroutine.
+// Restoring is a group directory that is being filled from an Origin. It does not become a group until Finish. After a crash,
+// RestoreOn removes its files and Refill reuses them. It is not safe for concurrent use.
 type Restoring struct {
 	dir       *groupDir
 	opt       Options
 	origin    Origin
-	reuse     bool                      // what an earlier attempt has left of the bases is read and used
-	leftovers map[string]bool           // names of the files that it has left
-	images    map[ident.VolumeID]string // that become bases as they are; nil: the bases are filled
+	reuse     bool                      // reuse the bases from an earlier attempt
+	leftovers map[string]bool           // names of the files from that attempt
+	images    map[ident.VolumeID]string // images to adopt unchanged; nil if the bases are filled
 	volumes   []restoringVolume
 }
 
@@ -48,9 +48,9 @@ type restoringVolume struct {
 	state leaf.State
 }
 
-// RestoreOn makes dir a group whose volumes are those of o, with the images at the paths given as their content, whatever
-// that is; durable on return. The group goes on after o's point and knows no commit: its first one has to say how the
-// content differs from o. ErrImage and ErrInUse as for volumes that adopt an image.
+// RestoreOn durably creates a group in dir with the volumes of o. Each volume adopts its entry in images, whatever that image
+// contains. The group continues after o's point but has no commit, so its first commit must describe how the content differs
+// from o. It returns ErrImage and ErrInUse as CreateVolume does.
 func RestoreOn(dir string, opt Options, o Origin, images map[ident.VolumeID]string) error {
 	r, err := restore(dir, opt, o, &Restoring{images: images})
 	if err != nil {
@@ -80,7 +80,7 @@ func restore(dir string, opt Options, o Origin, r *Restoring) (*Restoring, error
 	return r, nil
 }
 
-// begin empties the folder and makes the bases.
+// begin removes the files that cannot be reused and creates the bases.
 func (r *Restoring) begin() error {
 	names, err := r.dir.listIfNotGroup()
 	if err != nil {
@@ -107,7 +107,7 @@ func (r *Restoring) begin() error {
 	return nil
 }
 
-// base makes the base of a volume: of zeroes, or what its image holds.
+// base returns the base of a volume: a leftover file, a new empty file or an adopted image.
 func (r *Restoring) base(number uint32, v *OriginVolume) (*base, error) {
 	if r.leftovers[rawName(r.dir.path, v.ID)] {
 		return r.openLeftover(number, v)
@@ -131,8 +131,9 @@ func (r *Restoring) base(number uint32, v *OriginVolume) (*base, error) {
 	return b, err
 }
 
-// WriteAt fills a range of the volume that is number volume of the Origin; off is a multiple of leaf.BlockSize and p
-// ends at another or at the end of the volume. What is never filled is zeroes, and of what is filled twice the later counts.
+// WriteAt writes p to the volume with the given index in the Origin. off must be a multiple of leaf.BlockSize, and p must end
+// on a block boundary or at the end of the volume. Ranges that are never written are zero. If a range is written twice, the
+// later write wins.
 func (r *Restoring) WriteAt(volume int, p []byte, off int64) error {
 	v := &r.volumes[volume]
 	if off < 0 || off%leaf.BlockSize != 0 || off+int64(len(p)) > v.size || len(p)%leaf.BlockSize != 0 && off+int64(len(p)) != v.size {
@@ -160,9 +161,9 @@ func (r *Restoring) WriteAt(volume int, p []byte, off int64) error {
 	return nil
 }
 
-// Finish checks that every volume has the state hash of the Origin, makes all of it durable, and makes the folder a
-// group on a new timeline that continues from the Origin's point; Open opens it. On an error the folder is no group. A base
-// that can not be synced is removed: what a failed sync has not written looks written to the next one.
+// Finish verifies every volume against the Origin's state hash and makes the content durable. It then turns the directory into
+// a group, on a new timeline that continues from the Origin's point. Use Open to open it. After an error the directory is not a
+// group. A base that fails to sync is removed, because the next sync would report success for the data that was lost.
 func (r *Restoring) Finish() error {
 	defer r.Abort()
 	if err := r.Complete(); err != nil {
@@ -178,7 +179,7 @@ func (r *Restoring) Finish() error {
 	return r.createGroup()
 }
 
-// createGroup makes the log and the checkpoint, which makes the folder a group.
+// createGroup creates the log and the checkpoint, which turns the directory into a group.
 func (r *Restoring) createGroup() error {
 	s := checkpoint.State{
 		Group: r.origin.Point.Group, Timeline: ident.Timeline{UUID: ident.NewUUID()}, SegmentBytes: r.opt.SegmentBytes,
@@ -206,7 +207,7 @@ func (r *Restoring) createGroup() error {
 	return errors.Join(err, r.dir.fs.SyncDir(filepath.Dir(r.dir.path)))
 }
 
-// Abort closes the files and gives the folder up as it is. After Finish it does nothing.
+// Abort closes the files and unlocks the directory without removing anything. After Finish it does nothing.
 func (r *Restoring) Abort() {
 	if r.dir.lock == nil {
 		return
@@ -217,7 +218,7 @@ func (r *Restoring) Abort() {
 	r.dir.unlock()
 }
 
-// GroupIn returns the ID of the group in a folder that no process has open, without opening it.
+// GroupIn returns the ID of the group in dir without opening the group. No process may have it open.
 func GroupIn(dir string) (ident.GroupID, error) {
 	store, state, err := checkpoint.Open(vfs.OS{}, dir)
 	if err != nil {

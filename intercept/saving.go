@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// save makes what l changes survive for the points that need it, before l goes to the base. Durable on return.
+// save durably copies the blocks that l will overwrite to a shadow, so that the point that ends at kept stays readable. It does
+// nothing if kept is 0.
 func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 	if kept == 0 {
 		return nil
@@ -38,23 +39,24 @@ func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 }
 
 const (
-	saveBatch  = 8192 // blocks that are saved between syncs at most
+	saveBatch  = 8192 // most blocks to save between two syncs
 	stepBlocks = destageStep / leaf.BlockSize
 )
 
-// shadowCopy is the blocks of one volume on their way into a shadow: their content is written, their entries are not.
+// shadowCopy is the state of copying one volume's blocks to a shadow. The listed blocks have been written, but their leaves are
+// not stored yet.
 type shadowCopy struct {
 	from, to  *base
 	committed bool // the provider has the point of the shadow
 	blocks    []int64
 	leaves    []leaf.Leaf
 
-	step         int64                  // of the volume, that have and want are of; -1: none yet
-	have, want   [stepBlocks]leaf.Entry // of the shadow and of the base
-	spaceChecked bool                   // the disk had room in this step
+	step         int64                  // the step that have and want describe; -1 before the first
+	have, want   [stepBlocks]leaf.Entry // leaf entries of the shadow and of the base
+	spaceChecked bool                   // free space has been checked in this step
 }
 
-// saveVolume saves the blocks of one volume that l touches and s does not have.
+// saveVolume copies the blocks of one volume that l touches and that are not in s yet.
 func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) error {
 	to, err := s.file(d.dir, info, true)
 	if err != nil {
@@ -72,7 +74,7 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 		d.done += workOf(e)
 		end := alignUp(min(e.End(), info.Size)) / leaf.BlockSize
 		for next = max(next, e.Off/leaf.BlockSize); next < end; {
-			if e.Zero() { // what is zero already does not change
+			if e.Zero() { // zeroing does not change blocks that are already zero
 				data, err := sv.from.dataFrom(next*leaf.BlockSize, end*leaf.BlockSize)
 				if err != nil {
 					return err
@@ -92,11 +94,11 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 	if err := d.flushSaved(sv); err != nil {
 		return err
 	}
-	return to.syncLeaves() // also of entries that a process which died has stored
+	return to.syncLeaves() // also covers entries that a crashed process stored
 }
 
-// saveBlocks saves n blocks of one step, as far as they are not saved yet. What is not saved was never overwritten,
-// so it must check; a damaged block is saved as one.
+// saveBlocks copies those of n blocks in one step that are not in the shadow yet. Such a block has never been overwritten, so
+// it must match its leaf. If it does not, it is saved as damaged.
 func (d *baseWriter) saveBlocks(sv *shadowCopy, first, n int64) error {
 	if step := first / stepBlocks; step != sv.step {
 		if err := errors.Join(sv.to.leaves.Load(sv.have[:], step*stepBlocks), sv.from.leaves.Load(sv.want[:], step*stepBlocks)); err != nil {
@@ -123,7 +125,7 @@ func (d *baseWriter) saveBlocks(sv *shadowCopy, first, n int64) error {
 	return nil
 }
 
-// saveRun saves the blocks from first on, none of which is saved yet, and whose leaves are want.
+// saveRun copies a run of unsaved blocks that starts at block first. want holds their leaves.
 func (d *baseWriter) saveRun(sv *shadowCopy, first int64, want []leaf.Entry) error {
 	p, began := d.buf[:len(want)*leaf.BlockSize], clock()
 	if err := sv.from.content(p, first*leaf.BlockSize, want, nil); unreadable(err) && sv.committed {
@@ -136,7 +138,7 @@ func (d *baseWriter) saveRun(sv *shadowCopy, first int64, want []leaf.Entry) err
 		return err
 	}
 	d.ahead.read(first*leaf.BlockSize, len(p), began)
-	data := 0 // first block of those before i that hold data and are not written yet
+	data := 0 // start of the run of nonzero blocks that is not written yet
 	write := func(end int) error {
 		if data == end {
 			return nil
@@ -158,7 +160,7 @@ func (d *baseWriter) saveRun(sv *shadowCopy, first int64, want []leaf.Entry) err
 		if !w.Matches(l) {
 			l = leaf.Bad
 		}
-		if l == 0 { // as the file of a shadow is where nothing was written
+		if l == 0 { // the shadow's file is sparse, so zeroes need not be written
 			if err := write(i); err != nil {
 				return err
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// sealer ends epochs: by time and size in a goroutine of its own, and for whoever asks. Its lock lets one seal run at a time.
+// sealer ends epochs on request, and by time and size in its own goroutine. Its lock serializes seals.
 type sealer struct {
 	log         *wal.Log
 	stacks      *stacks
@@ -27,18 +27,18 @@ type sealer struct {
 	kick        chan struct{}
 	done        <-chan struct{}
 
-	span  atomic.Pointer[Span] // nil: there never was one
+	span  atomic.Pointer[Span] // nil if no span was ever set
 	count atomic.Uint64        // epochs since the group was opened
 
 	sync.Mutex
-	batch wal.Batch // of the seal under way
-	end   ident.Seq // of the newest sealed epoch
+	batch wal.Batch // the batch of the seal in progress
+	end   ident.Seq // end of the newest sealed epoch
 }
 
-// Seal ends the current epoch and returns its last sequence; every write that was acknowledged before the call is in it
-// or in an earlier one. With a name the epoch becomes a named point, even an empty one; without, an empty epoch is not
-// sealed and the end of the one before is returned. ErrArgument for a name of more than 255 bytes, ErrBusy for any name
-// while a Span is open.
+// Seal ends the current epoch and returns its last sequence number. Every write that was acknowledged before the call is in
+// that epoch or an earlier one. With a name, the epoch becomes a named point even if it is empty. Without one, an empty epoch
+// is not sealed, and the end of the previous epoch is returned. Seal returns ErrArgument for a name longer than 255 bytes, and
+// ErrBusy for any name while a Span is open.
 func (g *Group) Seal(ctx context.Context, name string) (ident.Seq, error) {
 	return g.sealer.seal(ctx, name)
 }
@@ -62,7 +62,7 @@ func (s *sealer) seal(ctx context.Context, name string) (ident.Seq, error) {
 	return s.sealLocked(name)
 }
 
-// readyLocked says why no epoch can end with that name now.
+// readyLocked returns an error if an epoch with this name cannot be sealed now.
 func (s *sealer) readyLocked(name string) error {
 	if err := s.log.Err(); err != nil {
 		return deviceError(err)
@@ -89,7 +89,7 @@ func (s *sealer) sealLocked(name string) (ident.Seq, error) {
 	return s.finishLocked(s.logSeal(name, s.now()))
 }
 
-// finishLocked takes what logSeal returned, and lets the epoch be handed out.
+// finishLocked takes the results of logSeal and makes the epoch available to the outbox.
 func (s *sealer) finishLocked(ended *layer, err error) (ident.Seq, error) {
 	if err != nil {
 		return 0, fmt.Errorf("seal: %w", deviceError(err))
@@ -130,7 +130,7 @@ func (s *sealer) requestSeal() {
 	}
 }
 
-// onLogFull makes room in a log that runs full: the current epoch is sealed, and the destager looks again.
+// onLogFull frees space in a full log by sealing the current epoch and waking the destager.
 func (s *sealer) onLogFull() {
 	s.requestSeal()
 	s.stacks.notify()
@@ -152,7 +152,7 @@ func (s *sealer) run() {
 
 // runTimers returns when the group has become idle, or is closed.
 func (s *sealer) runTimers() {
-	if !s.activity.used.Load() { // the signal is of a use that was seen
+	if !s.activity.used.Load() { // the wake-up was for a use that has been handled
 		return
 	}
 	s.sampleMeter(true)
@@ -181,8 +181,9 @@ func (s *sealer) runTimers() {
 	}
 }
 
-// sampleWhileIdle takes the remaining samples of a group that is not used any more, and reports whether it is used again before the last. All
-// groups take them at one time, and end no epochs: waking the process costs more than a sample.
+// sampleWhileIdle takes the remaining samples of a group that has become idle, and reports whether the group is used again
+// before the last one. It runs no epoch timer, and all groups sample at the same instant, because waking the process costs more
+// than a sample.
 func (s *sealer) sampleWhileIdle() (used bool) {
 	for idle := 1; idle < idleSamples; {
 		select {
@@ -202,7 +203,7 @@ func (s *sealer) sampleWhileIdle() (used bool) {
 	return false
 }
 
-// skip drops a tick that nobody has waited for.
+// skip discards a pending tick.
 func skip(tick <-chan time.Time) {
 	select {
 	case <-tick:
@@ -210,7 +211,7 @@ func skip(tick <-chan time.Time) {
 	}
 }
 
-// due reports whether the open epoch has anything that is to be sealed by time.
+// due reports whether the open epoch has writes that the epoch timer must seal.
 func (s *sealer) due() bool {
 	since, _ := s.log.Since()
 	return s.interval > 0 && since.Records > 0 && s.log.Err() == nil

@@ -15,17 +15,17 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// shadow keeps what the base had at one point, where the base has gone on since: of each block that changed, the old
-// content and its leaf. The destager is the only one that adds to it.
+// shadow preserves the state of the bases at one point after destaging has advanced past it. It holds the old content and leaf
+// of every block that has changed since. Only the destager adds to it.
 type shadow struct {
 	id       uint32
-	end      ident.Seq // of the point
+	end      ident.Seq // end of the point
 	name     string
 	sealedAt time.Time
-	table    *table // at the point
+	table    *table // the volume table at the point
 
 	mu    sync.Mutex
-	files map[uint32]*base // by volume number; nil: looked for, not there
+	files map[uint32]*base // by volume number; a nil entry means that the files are known not to exist
 }
 
 func shadowNames(dir string, shadow uint32, id ident.VolumeID) (raw, leaves string) {
@@ -35,13 +35,14 @@ func shadowNames(dir string, shadow uint32, id ident.VolumeID) (raw, leaves stri
 
 const shadowPrefix = "shadow-"
 
-// openShadow returns a shadow as the checkpoint has it.
+// openShadow returns the shadow that a checkpoint entry describes.
 func openShadow(s *checkpoint.Shadow) *shadow {
 	return &shadow{id: s.ID, end: s.End, name: s.Name, sealedAt: time.Unix(0, s.SealedAt),
 		table: &table{next: s.NextNumber, volumes: s.Volumes}, files: make(map[uint32]*base)}
 }
 
-// file returns the files of one volume; nil when there are none and create is not asked for.
+// file returns the shadow's files for one volume. If there are none, it creates them if create is true, and otherwise returns
+// nil.
 func (s *shadow) file(dir *groupDir, info *checkpoint.Volume, create bool) (*base, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,7 +68,7 @@ func (s *shadow) file(dir *groupDir, info *checkpoint.Volume, create bool) (*bas
 	return b, nil
 }
 
-// readRun fills p with blocks that b, a file of the shadow, has from number first on, and compares them with their entries.
+// readRun reads blocks from b, a file of the shadow, starting at block first, and verifies them against entries.
 func (s *shadow) readRun(b *base, p []byte, first int64, entries []leaf.Entry) error {
 	if !slices.ContainsFunc(entries, mayHoldData) { // zeroes are not written to a shadow
 		clear(p)
@@ -91,7 +92,7 @@ func (s *shadow) discard(dir *groupDir) {
 	defer s.mu.Unlock()
 	for i := range s.table.volumes {
 		raw, leaves := shadowNames(dir.path, s.id, s.table.volumes[i].ID)
-		_, _ = dir.fs.Remove(raw), dir.fs.Remove(leaves) // what stays is removed when the group is next opened
+		_, _ = dir.fs.Remove(raw), dir.fs.Remove(leaves) // leftover files are removed when the group is next opened
 	}
 	for _, b := range s.files {
 		if b != nil {

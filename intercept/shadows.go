@@ -11,14 +11,14 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// shadows is the chain of shadows, in the order of their ends. The state at a point is, for each block, what the first
-// shadow at or after the point has, else what the base has. It guards the chain, and keeps it as the ledger has it and views need it.
+// shadows guards the chain of shadows, ordered by their ends. To read a block at a point, use the first shadow at or after the
+// point that has the block, or else the base. A shadow stays in the chain while the ledger lists it or a view needs it.
 type shadows struct {
 	dir    *groupDir
 	ledger *ledger
 	stacks *stacks
 
-	sync.Mutex // guards changes, and orders them with those of the durable state
+	sync.Mutex // serializes changes to the chain with the matching checkpoint updates
 	chain      atomic.Pointer[[]*shadow]
 }
 
@@ -32,7 +32,7 @@ func newShadows(f *groupDir, lg *ledger, st *stacks, stored []checkpoint.Shadow)
 	return sh
 }
 
-// add makes a shadow for the state that the base has now, durable in the checkpoint together with change.
+// add appends a shadow for the current state of the base. It records the shadow and applies change in one checkpoint update.
 func (sh *shadows) add(s *shadow, change func(*checkpoint.State)) error {
 	sh.Lock()
 	defer sh.Unlock()
@@ -62,7 +62,7 @@ func (sh *shadows) prune() {
 	}
 }
 
-// unneeded takes out of the chain what pruneShadows removes. Called with the shadows locked.
+// unneeded removes from the chain the shadows that prune discards, and returns them. The shadows must be locked.
 func (sh *shadows) unneeded() []*shadow {
 	sh.stacks.Lock()
 	defer sh.stacks.Unlock()
@@ -83,8 +83,8 @@ func (sh *shadows) unneeded() []*shadow {
 	return chain[:keep]
 }
 
-// keptBeforeLocked returns the newest point before end whose state must stay readable; 0 is that of no writes, for
-// which nothing needs to be kept. Called with the stacks locked.
+// keptBeforeLocked returns the newest point before end that must stay readable. It returns 0, the empty state, if nothing needs
+// to be kept. The stacks must be locked.
 func (sh *shadows) keptBeforeLocked(end ident.Seq) ident.Seq {
 	var kept ident.Seq
 	consider := func(seq ident.Seq) {
@@ -104,9 +104,9 @@ func (sh *shadows) keptBeforeLocked(end ident.Seq) ident.Seq {
 	return kept
 }
 
-// keptPointLocked returns the shadow of the first point after the last commit at which an epoch has to end though the base
-// has passed it; nil if there is none. It is a named one. When there is room for one shadow more only, it is also the end of
-// an epoch that was taken and given back: each other end could need a shadow of its own.
+// keptPointLocked returns the shadow of the first uncommitted point at which an epoch must end although the base has advanced
+// past it, or nil. Normally that is a named point. If at most one more shadow fits in the checkpoint, the end of a returned
+// epoch counts too, because any other end could need a shadow of its own.
 func (sh *shadows) keptPointLocked() *shadow {
 	chain := *sh.chain.Load()
 	crowded := len(chain) >= checkpoint.ShadowsMax-1
@@ -153,8 +153,8 @@ func (sh *shadows) tableAtLocked(committed ident.Seq) (*table, error) {
 	return nil, fmt.Errorf("the state at %d, which is committed, was not kept: %w", committed, ErrNotFound)
 }
 
-// read replaces the blocks in data, the first of which is number first, that a shadow at or after end has, and
-// sets their entry in done. data may be nil.
+// read overwrites the blocks in data that a shadow at or after end holds, and marks them in done. data starts at block first
+// and may be nil.
 func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, done []bool) error {
 	entries := make([]leaf.Entry, len(done))
 	for _, s := range *sh.chain.Load() {

@@ -7,13 +7,13 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// spaceStatus is what of the disk's room is missing.
+// spaceStatus records whether destaging is blocked by a full disk.
 type spaceStatus struct {
 	sync.Mutex
-	base error // why the last try to destage failed; nil: it did not, or not for want of room
+	base error // the error of the last destage attempt if the disk was full; otherwise nil
 }
 
-// note records the outcome of a try to destage, and reports whether it is news.
+// note records the result of a destage attempt, and reports whether the disk changed between full and not full.
 func (s *spaceStatus) note(err error) (news bool) {
 	s.Lock()
 	defer s.Unlock()
@@ -25,7 +25,7 @@ func (s *spaceStatus) note(err error) (news bool) {
 	return news
 }
 
-// noSpace says what there is no room for on the disk, and since when writes wait for room in the log.
+// noSpace returns the error text if the disk is full, and the time since which writes have been waiting for log space.
 func (d *destager) noSpace() (what string, fullSince time.Time) {
 	full, reason := d.log.Full()
 	d.space.Lock()

@@ -6,23 +6,24 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Span is an interval of the log that is committed as a whole: Next hands out no epoch that ends inside it, however long it is. While
-// it is open nothing after its beginning is committed, and Seal refuses names. The zero Span is none.
+// Span is an interval of the log that is committed atomically: Next hands out no epoch that ends inside it, however long it is.
+// While a span is open, nothing after its start is committed, and Seal rejects names. The zero value means no span.
 type Span struct {
 	After ident.Seq `json:"after"` // end of the epoch before it
-	End   ident.Seq `json:"end"`   // 0: it is open
+	End   ident.Seq `json:"end"`   // 0 while the span is open
 }
 
 // Open reports whether the span has begun and has no end yet.
 func (s Span) Open() bool { return s.After != 0 && s.End == 0 }
 
-// splits reports whether an epoch with that end would commit a part of the span.
+// splits reports whether an epoch that ends at end would commit only part of the span.
 func (s Span) splits(end ident.Seq) bool { return end > s.After && (s.Open() || end < s.End) }
 
 // committedBy reports whether nothing of the span lies after end.
 func (s Span) committedBy(end ident.Seq) bool { return !s.Open() && s.End <= end }
 
-// BeginSpan seals the current epoch, durably, and opens a span after it. A group has one span: the one before must be committed.
+// BeginSpan durably seals the current epoch and opens a span after it. A group has only one span, so the previous one must be
+// committed.
 func (g *Group) BeginSpan() (Span, error) { return g.sealer.beginSpan() }
 
 func (s *sealer) beginSpan() (Span, error) {
@@ -39,8 +40,8 @@ func (s *sealer) beginSpan() (Span, error) {
 	return Span{After: after}, nil
 }
 
-// SealSpan seals the current epoch, durably, and returns the open span with that end. It stays open until SetSpan, so that the caller
-// can store it first.
+// SealSpan durably seals the current epoch and returns the open span with its End set. The group's span stays open until
+// SetSpan is called, so that the caller can persist the result first.
 func (g *Group) SealSpan(ctx context.Context) (Span, error) { return g.sealer.sealSpan(ctx) }
 
 func (s *sealer) sealSpan(ctx context.Context) (Span, error) {
@@ -54,7 +55,8 @@ func (s *sealer) sealSpan(ctx context.Context) (Span, error) {
 	return Span{After: s.currentSpan().After, End: end}, nil
 }
 
-// SetSpan replaces the group's span. It is not kept over a restart: who has begun one sets it again before the first Next.
+// SetSpan replaces the group's span. Spans are not persistent: after a restart, the owner of a span must set it again before
+// the first call of Next.
 func (g *Group) SetSpan(s Span) { g.sealer.setSpan(s) }
 
 func (s *sealer) setSpan(span Span) {

@@ -10,16 +10,16 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// stack is the layers above the base, the oldest first. Everything before the first layer is in the base; the layers
-// follow each other without a gap. It never changes; whoever reads through it holds a pin.
+// stack is an immutable list of the layers above the base, oldest first. The layers are contiguous, and everything before the
+// first one is in the base. A reader must hold a pin.
 type stack struct {
 	layers []*layer
 	pins   atomic.Int64
-	view   bool // that of a pinned point, whose end says what it needs of the base
+	view   bool // belongs to a pinnedPoint, whose end determines what it needs from the base
 }
 
-// stacks is the current stack and the ones before that are still pinned. It calls no other part. Its lock also guards the ends of
-// layers, and every part that waits for another waits for its next change.
+// stacks holds the current stack and the older ones that are still pinned. Its lock also guards the ends of layers. Components
+// that wait for each other do so through its changed channel. It calls no other component.
 type stacks struct {
 	sync.Mutex
 	current atomic.Pointer[stack]
@@ -93,18 +93,18 @@ func (s *stacks) unpin(st *stack) {
 	s.notifyLocked()
 }
 
-// top is the layer that takes inserts.
+// topLocked returns the layer that accepts inserts.
 func (s *stacks) topLocked() *layer {
 	layers := s.current.Load().layers
 	return layers[len(layers)-1]
 }
 
-// push makes l the layer that takes inserts.
+// pushLocked makes l the layer that accepts inserts.
 func (s *stacks) pushLocked(l *layer) {
 	s.installLocked(append(slices.Clone(s.current.Load().layers), l))
 }
 
-// replace puts m in the place of the layers of run; false when the destager has begun with one of them meanwhile.
+// replace substitutes m for the layers of run. It returns false if the destager has started on one of them meanwhile.
 func (s *stacks) replace(run []*layer, m *layer) bool {
 	s.Lock()
 	defer s.Unlock()
@@ -132,8 +132,8 @@ func (s *stacks) drop(l *layer) {
 	}
 }
 
-// olderThanLocked reports whether any live stack ends before seq, so that it reads the base as it was before. With
-// shadows those of views do not count.
+// olderThanLocked reports whether any live stack ends before seq and so depends on the current content of the base. If shadows
+// is true, views are ignored, because shadows preserve their content.
 func (s *stacks) olderThanLocked(seq ident.Seq, shadows bool) bool {
 	if !shadows {
 		for p := range s.views {
@@ -150,7 +150,7 @@ func (s *stacks) olderThanLocked(seq ident.Seq, shadows bool) bool {
 		if n := len(st.layers); n > 0 {
 			end = st.layers[n-1].end
 			if end == 0 {
-				continue // it still grows
+				continue // the layer is still open
 			}
 		}
 		if end < seq {
@@ -160,7 +160,7 @@ func (s *stacks) olderThanLocked(seq ident.Seq, shadows bool) bool {
 	return false
 }
 
-// saved says that the destager has saved what it was to save, or failed to.
+// saved records that the destager has finished copying to a shadow, successfully or not.
 func (s *stacks) saved() {
 	s.Lock()
 	defer s.Unlock()
@@ -178,7 +178,7 @@ func (s *stacks) oldestPosLocked() wal.Pos {
 	return oldest
 }
 
-// next returns what is closed at the next change. Who waits for something takes it before it looks.
+// next returns a channel that is closed at the next change. A waiter must get it before checking its condition.
 func (s *stacks) next() <-chan struct{} {
 	s.Lock()
 	defer s.Unlock()
@@ -205,7 +205,7 @@ func (s *stacks) runLocked(committed ident.Seq) []*layer {
 
 // after returns the layers of a stack that are not in a committed point.
 func (s *stacks) after(st *stack, committed ident.Seq) []*layer {
-	s.Lock() // a layer that takes writes is sealed under it
+	s.Lock() // the open layer is sealed under this lock
 	defer s.Unlock()
 	var list []*layer
 	for _, l := range st.layers {

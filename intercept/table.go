@@ -14,7 +14,7 @@ type table struct {
 	volumes []checkpoint.Volume
 }
 
-// The changes that a table record holds: one byte, then the volume as it is afterwards.
+// A table record holds one of these operation bytes, followed by the volume's entry after the change.
 const (
 	tableCreate byte = 1
 	tableResize byte = 2

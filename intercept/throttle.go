@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// replicationThrottle slows hosts down to what is committed, so that a group that lags catches up although they go on writing. It
-// delays the answers, never the writes: those keep the order in which they came.
+// replicationThrottle slows hosts to below the commit rate, so that a lagging group catches up while they keep writing. It
+// delays only the acknowledgements, so writes keep their arrival order.
 type replicationThrottle struct {
 	log    *wal.Log
 	ledger *ledger
@@ -17,37 +17,36 @@ type replicationThrottle struct {
 	done   <-chan struct{}
 
 	on    atomic.Bool
-	hurry atomic.Bool // whatever waits is wanted at the provider soon
+	hurry atomic.Bool // the backlog must reach the provider soon; see Group.Hurry
 
 	mu          sync.Mutex
 	all         schedule
-	switchedOff chan struct{} // made when one waits; closed when hosts are not slowed down any more
+	switchedOff chan struct{} // created by the first waiter; closed when throttling is turned off
 }
 
 const (
-	throttleFraction = 0.8     // of the rate at which epochs are committed
-	hurryFraction    = 0.25    // of it, in a hurry
-	throttleRateMin  = 1 << 20 // bytes per second; nobody is slowed down below
+	throttleFraction = 0.8     // fraction of the commit rate that hosts get
+	hurryFraction    = 0.25    // the fraction while Hurry is on
+	throttleRateMin  = 1 << 20 // hosts are never slowed below this many bytes per second
 
-	// throttleWaitMax is how long an answer waits at most: hosts take one that is not answered in 30 s for lost, and frontends
-	// that close wait for it.
+	// throttleWaitMax is the longest delay of an acknowledgement. Hosts treat a request as lost after 30 s, and a closing frontend
+	// waits for the delay.
 	throttleWaitMax = 10 * time.Second
 )
 
-// SetThrottle says whether hosts are slowed down while the group lags (off at first): to 0.8 of the rate at which
-// what they write was committed of late, at least 1 MiB/s. Lagging means that epochs overflow or that half of the log is
-// used. While nothing was ever committed nobody is slowed down. No answer waits longer than 10 s, however many wait.
+// SetThrottle sets whether hosts are slowed down while the group lags. It is off by default. Hosts are limited to 0.8 times the
+// recent commit rate, but get at least 1 MiB/s. A group lags if it overflows or half of its log is used. Hosts are not slowed
+// before the first commit, and no acknowledgement is delayed for more than 10 s, however many are waiting.
 func (g *Group) SetThrottle(on bool) { g.replicationThrottle.set(&g.replicationThrottle.on, on) }
 
 // Throttle returns whether SetThrottle is on.
 func (g *Group) Throttle() bool { return g.replicationThrottle.on.Load() }
 
-// Hurry says whether hosts are slowed down to a quarter of the rate at which what they write was committed of late, at least 1 MiB/s,
-// however little the group lags: for one who waits until next to nothing is left to be committed. It is off at first and does not
-// outlive the process.
+// Hurry sets whether hosts are limited to a quarter of the recent commit rate, but at least 1 MiB/s, however small the lag is.
+// It is for callers that wait for the backlog to drain almost completely. It is off by default and is not persistent.
 func (g *Group) Hurry(on bool) { g.replicationThrottle.set(&g.replicationThrottle.hurry, on) }
 
-// set switches one of the reasons. Without any, whoever waits is let go.
+// set sets t.on or t.hurry. If both are then off, it wakes all waiters.
 func (t *replicationThrottle) set(reason *atomic.Bool, on bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -62,7 +61,7 @@ func (t *replicationThrottle) set(reason *atomic.Bool, on bool) {
 	}
 }
 
-// delay waits until a host that has written n bytes may be answered.
+// delay waits until a write of n bytes may be acknowledged.
 func (t *replicationThrottle) delay(n int64) {
 	if !t.on.Load() && !t.hurry.Load() {
 		return
@@ -84,7 +83,7 @@ func (t *replicationThrottle) delay(n int64) {
 	}
 }
 
-// allowed is the rate to which hosts are slowed down, in bytes per second; 0: they are not.
+// allowed returns the rate limit in bytes per second, or 0 if there is no limit.
 func (t *replicationThrottle) allowed() float64 {
 	used, budget := t.log.Used()
 	_, draining := t.meter.rates()
@@ -99,8 +98,8 @@ func (t *replicationThrottle) allowed() float64 {
 	return max(draining*throttleFraction, throttleRateMin)
 }
 
-// take reserves n bytes at rate and returns how long to wait for them, at most throttleWaitMax, and what is closed when
-// nobody has to wait any more.
+// take reserves n bytes at rate. It returns the delay, which is at most throttleWaitMax, and a channel that is closed when
+// throttling is turned off.
 func (t *replicationThrottle) take(n int64, rate float64, now time.Time) (time.Duration, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

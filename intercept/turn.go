@@ -8,15 +8,16 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// turn is a volume for a frontend that stores several requests which came together. The volume's reading calls are its own.
+// turn implements target.Turn, through which a frontend submits several requests that arrived together. Reads go directly to
+// the embedded Volume.
 type turn struct {
 	*Volume
 	queued      wal.Turn
-	last        ident.Seq // of what was written
-	unthrottled int64     // bytes written that the throttle does not know of
+	last        ident.Seq // sequence number of the last write
+	unthrottled int64     // bytes that are not charged to the throttles yet
 
-	began      time.Duration // the oldest write that is not awaited, by clock
-	plain, fua int           // writes that are not awaited
+	began      time.Duration // clock reading at the start of the oldest write that is not awaited yet
+	plain, fua int           // numbers of writes that are not awaited yet
 }
 
 // Turn implements target.Queuer.
@@ -54,7 +55,7 @@ func (p *turn) Await(fua bool) error {
 	return nil
 }
 
-// stored notes what is to be awaited.
+// stored records writes that Await has yet to acknowledge.
 func (p *turn) stored(began time.Duration, ops []target.WriteOp) {
 	if p.plain+p.fua == 0 {
 		p.began = began

@@ -8,11 +8,10 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Uncommitted returns the ranges of [off, off+n), sorted and without overlap, whose content may differ from that at the
-// last committed point, with the in-path tag of the last write, and that point; every write that was acknowledged before
-// the call and is not in the point is covered. Ranges of which only the location is known, because the base has gone on
-// beyond the point, are whole blocks with the tag of LargeData. A volume of which the provider does not have everything
-// yet is reported as a whole.
+// Uncommitted returns the last committed point and the ranges of [off, off+n) that may differ from it. The ranges are sorted,
+// do not overlap, and carry the tag of their last write. They cover every uncommitted write that was acknowledged before the
+// call. Ranges that were already destaged are reported as whole blocks tagged LargeData, because only their location is known.
+// During a first sync, the whole range is reported.
 func (v *Volume) Uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	if err := v.check(off, n); err != nil {
 		return nil, ident.Point{}, err
@@ -22,14 +21,14 @@ func (v *Volume) Uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 		if v.group.Ledger().Committed == committed {
 			return list, committed, err
 		}
-		// A commit meanwhile has taken away what told of the blocks that the base had newer than the point before.
+		// A concurrent commit may have removed the shadows that listed the destaged blocks, so try again.
 	}
 }
 
-// uncommitted is one try of Uncommitted.
+// uncommitted makes one attempt for Uncommitted.
 func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	g := v.group
-	st := g.stacks.pin() // before the ledger is read: what is not in it any more is in the point
+	st := g.stacks.pin() // pin before reading the ledger, so that a committed layer is in the stack or in the point
 	defer g.stacks.unpin(st)
 	committed := g.Ledger().Committed
 	m, err := v.destagedSince(committed.End, target.Range{Off: off, Len: n})
@@ -57,8 +56,7 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 
 var unknownTag = uint8(classify.MakeTag(classify.LargeData, classify.Unknown, false))
 
-// destagedSince returns the blocks that the base has newer than a committed point, where the log ran full or replication was
-// off.
+// destagedSince returns the blocks that were destaged after a committed point, because the log ran full or replication was off.
 func (v *Volume) destagedSince(committed ident.Seq, within target.Range) (*extent.Active, error) {
 	m, g := extent.NewActive(), v.group
 	end := ident.Seq(g.ledger.baseEnd.Load())

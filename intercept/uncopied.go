@@ -9,16 +9,16 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// dirtyBlocks is the blocks in which a volume that moves may differ from its copy. Writers add a block after they wrote it, the move takes it out
-// before it reads it: so none is missed. Safe for concurrent use.
+// dirtyBlocks is the set of blocks in which a moving volume may differ from its copy. Writers add a block after writing it, and
+// the copier removes it before reading it, so no write is missed. It is safe for concurrent use.
 type dirtyBlocks struct {
-	size int64 // of the volume
+	size int64 // volume size in bytes
 
 	mu     sync.Mutex
 	blocks roaring64.Bitmap
 }
 
-// add ignores a range that the volume has refused.
+// add marks a range as dirty. It ignores a range outside the volume, because that write was rejected.
 func (u *dirtyBlocks) add(off, n int64) {
 	if n == 0 || target.CheckRange(off, n, u.size) != nil {
 		return
@@ -28,7 +28,7 @@ func (u *dirtyBlocks) add(off, n int64) {
 	u.blocks.AddRange(uint64(off/leaf.BlockSize), uint64(alignUp(off+n)/leaf.BlockSize))
 }
 
-// remove takes out a range of whole blocks.
+// remove clears a range of whole blocks.
 func (u *dirtyBlocks) remove(off, n int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -41,7 +41,7 @@ func (u *dirtyBlocks) bytes() int64 {
 	return int64(u.blocks.GetCardinality()) * leaf.BlockSize
 }
 
-// take takes out the first blocks from off on, at most limit bytes of them.
+// take removes and returns the first dirty blocks at or after off, up to limit bytes.
 func (u *dirtyBlocks) take(off, limit int64) (list []target.Range) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

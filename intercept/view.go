@@ -8,19 +8,19 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// View is the content of one volume at one log position. A read beyond the size that the volume had there yields
-// zeroes. Safe for concurrent use; valid until the epoch that it came with is released.
+// View is the content of one volume at one log position. Reads beyond the volume's size at that position return zeroes. A View
+// is safe for concurrent use and is valid until its epoch is released.
 type View interface {
 	ReadAt(p []byte, off int64) error
 }
 
-// view is a View through a pinned stack.
+// view implements View on a pinned stack.
 type view struct {
 	pin  *pinnedPoint
 	base *base
 	size int64 // bytes; 0: the volume did not exist
 
-	unsent *todo.Map // reads as zeroes: the provider does not have it at this point; nil: nothing
+	unsent *todo.Map // ranges that the provider lacks at this point, which read as zeroes; may be nil
 	ahead  *prefetcher
 }
 
@@ -53,19 +53,19 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	return err
 }
 
-// pinnedPoint is a point that views share: the layers up to there over the base as it is, or was, there. Reads after release
-// fail.
+// pinnedPoint is a point that several views share. It consists of the layers up to the point, on top of the base and its
+// shadows. Reads fail after release.
 type pinnedPoint struct {
 	pastPoint
 	content *contentReader
-	table   *table // volumes that exist there
+	table   *table // the volume table at the point
 
 	mu       sync.RWMutex
 	stack    *stack
 	released bool
 }
 
-// pinLocked pins the point that ends at end, with the layers that the base does not have. Called with the stacks locked.
+// pinLocked pins the point that ends at end, including its layers that are not destaged. The stacks must be locked.
 func (c *contentReader) pinLocked(end ident.Seq, t *table) *pinnedPoint {
 	var layers []*layer
 	for _, l := range c.stacks.current.Load().layers {
@@ -79,7 +79,7 @@ func (c *contentReader) pinLocked(end ident.Seq, t *table) *pinnedPoint {
 	return p
 }
 
-// release gives the point up; it waits for reads that are under way.
+// release waits for reads in progress and unpins the point.
 func (p *pinnedPoint) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -93,7 +93,7 @@ func (p *pinnedPoint) release() {
 	p.content.stacks.unpin(p.stack)
 }
 
-// rebase makes p do without its oldest layer, l, which the base has now, so that the log's segments can be used again.
+// rebase drops l, which has just been destaged, from p's stack, so that its log segments can be reused.
 func (p *pinnedPoint) rebase(l *layer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -30,20 +30,20 @@ type Volume struct {
 	tagger           *classify.Tagger
 	handle           *Handle
 	writers          sync.Pool
-	throttleSchedule schedule // guarded by the brake
+	throttleSchedule schedule // guarded by destageThrottle.mu
 	stats            stats
 	latency          latency
 	gone             atomic.Bool // deleted
-	cached           atomic.Bool // plain writes are answered before they are on stable storage
+	cached           atomic.Bool // writes without FUA are acknowledged before they are on stable storage
 }
 
-// ID names the volume for its whole life.
+// ID returns the volume's permanent identifier.
 func (v *Volume) ID() ident.VolumeID { return v.id }
 
-// Name is unique in the group.
+// Name returns the volume's name, which is unique in the group.
 func (v *Volume) Name() string { return v.name }
 
-// Tagger is what tags the writes of the volume in their path.
+// Tagger returns the classifier that tags the volume's writes.
 func (v *Volume) Tagger() *classify.Tagger { return v.tagger }
 
 // Size implements target.Device.
@@ -55,7 +55,7 @@ func (v *Volume) BlockSize() int { return v.blockSize }
 // ReadOnly implements target.Device.
 func (v *Volume) ReadOnly() bool { return false }
 
-// check refuses a range outside the volume, and anything after the volume was deleted.
+// check returns an error if the range is outside the volume or the volume has been deleted.
 func (v *Volume) check(off, n int64) error {
 	if v.gone.Load() {
 		return fmt.Errorf("%w: volume %q was deleted", target.ErrClosed, v.name)
@@ -73,7 +73,7 @@ func (v *Volume) checkWrite(off, n int64) error {
 	return nil
 }
 
-// ReadAt implements target.Device. What it returns has been checked; damage is a *target.MediumError.
+// ReadAt implements target.Device. The data is verified, and damage is reported as a *target.MediumError.
 func (v *Volume) ReadAt(p []byte, off int64) error {
 	began := clock()
 	if err := v.Inspect(p, off); err != nil || len(p) == 0 {
@@ -85,7 +85,7 @@ func (v *Volume) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// Inspect is ReadAt for work of Weir's own, such as comparing with the provider: it does not count among what hosts read.
+// Inspect is ReadAt for Weir's own reads, such as comparisons with the provider. They do not count in the volume's statistics.
 func (v *Volume) Inspect(p []byte, off int64) error {
 	if err := v.check(off, int64(len(p))); err != nil || len(p) == 0 {
 		return err
@@ -109,8 +109,8 @@ func (v *Volume) writeAt(at *turn, p []byte, off int64, fua bool) error {
 	return w.one[0].Err
 }
 
-// WriteBatch implements target.BatchWriter: all ops that fit are reserved together and appended with one vectored
-// write. With one op that asks for FUA the whole batch is made durable.
+// WriteBatch implements target.BatchWriter. All ops that fit are reserved together and appended with one vectored write. If any
+// op requests FUA, the whole batch is made durable.
 func (v *Volume) WriteBatch(ops []target.WriteOp) { v.writeBatch(nil, ops) }
 
 func (v *Volume) writeBatch(at *turn, ops []target.WriteOp) {
@@ -147,7 +147,7 @@ func (v *Volume) trim(at *turn, off, n int64, fua bool) error {
 	return err
 }
 
-// Flush implements target.Device: one fdatasync of the log serves all who wait.
+// Flush implements target.Device. Concurrent flushes share one fdatasync of the log.
 func (v *Volume) Flush() error { return v.flush(nil) }
 
 func (v *Volume) flush(hungUp func() bool) error {
@@ -164,7 +164,7 @@ func (v *Volume) flush(hungUp func() bool) error {
 	return nil
 }
 
-// Image is the path of the image that was adopted as the volume's base; "" when the base is the group's own.
+// Image returns the path of the adopted image, or "" if the base belongs to the group.
 func (v *Volume) Image() string { return v.base.path }
 
 func (g *Group) newVolume(info *checkpoint.Volume, b *base) *Volume {

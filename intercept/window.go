@@ -9,14 +9,14 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// window is the part of a volume that one step covers: whole blocks, and what a layer wrote in them.
+// window is the range of whole blocks that one destage step covers, with the layer's writes to them.
 type window struct {
 	off, end int64 // bytes, multiples of leaf.BlockSize
 	entries  []extent.Entry
-	zero     bool // one entry makes all of it zero; it may be longer than a step
+	zero     bool // a single entry zeroes the whole window, which may then be longer than a step
 }
 
-// windows cuts what m wrote below size into steps, in address order.
+// windows splits the entries of m below size into steps, in address order.
 func windows(m *extent.Sealed, size int64) iter.Seq[window] {
 	return func(yield func(window) bool) {
 		var scratch []extent.Entry
@@ -70,7 +70,7 @@ func (d *baseWriter) window(b *base, w window, size int64) error {
 
 func alignUp(n int64) int64 { return (n + leaf.BlockSize - 1) / leaf.BlockSize * leaf.BlockSize }
 
-// run writes the blocks [off, end), each of which entries touch, and notes their leaves.
+// run writes the blocks in [off, end), all of which entries touch, and collects their leaves.
 func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) error {
 	p := d.buf[:end-off]
 	if err := d.fill(b, p, off, size, entries); err != nil {
@@ -99,8 +99,8 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	return d.pacer.wrote(b, len(p))
 }
 
-// fill composes the new content of whole blocks: what entries say over what the base has. What lies beyond the volume's size is zeroes and
-// not kept, so a short last block that is wholly written needs nothing of the base.
+// fill builds the new content of whole blocks by applying entries on top of the base. Bytes beyond the volume's size are zero,
+// so a short last block that is fully overwritten needs nothing from the base.
 func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.Entry) error {
 	d.bad = d.bad[:0]
 	end := min(off+int64(len(p)), size)
@@ -111,7 +111,7 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 		if i < len(entries) {
 			gap = entries[i].Off
 		}
-		if at < gap { // blocks that are not wholly covered; no two entries are in the way of reading them first
+		if at < gap { // read the partly covered blocks first; the entries are applied on top below
 			from := max(next, at/leaf.BlockSize*leaf.BlockSize)
 			next = alignUp(gap)
 			if err := d.readExisting(b, p[from-off:next-off], from); err != nil {
@@ -132,7 +132,7 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 	return nil
 }
 
-// readExisting fills p with whole blocks of the base from off on, and notes in bad those that are damaged.
+// readExisting reads whole blocks of the base at off into p, and adds the damaged ones to d.bad.
 func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
 	for ; len(p) > 0; p, off = p[leaf.BlockSize:], off+leaf.BlockSize {
 		block, data := off/leaf.BlockSize, p[:leaf.BlockSize]

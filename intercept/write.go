@@ -13,23 +13,23 @@ import (
 )
 
 const (
-	// recordBytesMax is the longest write that is one record, so one step of the group's order; a longer write is
-	// several, and a crash may keep a prefix of them.
+	// recordBytesMax is the largest write that is logged atomically as one record. A longer write is split into several records,
+	// and a crash may keep only a prefix of them.
 	recordBytesMax = 4 << 20
-	batchRecords   = 256  // records of one batch at most
-	zeroRecordMin  = 4096 // bytes; an all-zero write from here on is logged without its payload
+	batchRecords   = 256  // most records in one batch
+	zeroRecordMin  = 4096 // an all-zero write of at least this many bytes is logged without its payload
 )
 
-// writer is the scratch of one call that writes.
+// writer holds the reusable state of one write call.
 type writer struct {
 	batch wal.Batch
 	one   [1]target.WriteOp
 	ops   []*target.WriteOp // the op of each record of the batch
-	bytes int64             // of the batch
-	turn  *turn             // of the frontend that calls; nil: the call has a turn of its own
-	fua   bool              // all of the call is to be on stable storage
+	bytes int64             // size of the batch
+	turn  *turn             // the calling frontend's turn; nil if the call takes its own
+	fua   bool              // the whole call must reach stable storage
 
-	last   ident.Seq // of what the call has logged
+	last   ident.Seq // last sequence number that the call has logged
 	logged int64     // bytes
 }
 
@@ -50,7 +50,7 @@ func (w *writer) reset() {
 	w.batch.Records, w.ops, w.bytes = w.batch.Records[:0], w.ops[:0], 0
 }
 
-// done gives w back, without what it refers to.
+// done clears w's references and returns it to the pool.
 func (w *writer) done(v *Volume) {
 	w.reset()
 	w.one[0] = target.WriteOp{}
@@ -59,7 +59,7 @@ func (w *writer) done(v *Volume) {
 	v.writers.Put(w)
 }
 
-// write stores ops of v as WriteBatch says.
+// write logs ops for v. See Volume.WriteBatch.
 func (w *writer) write(v *Volume, ops []target.WriteOp) {
 	began := clock()
 	for i := range ops {
@@ -127,7 +127,7 @@ func (w *writer) append(v *Volume, rec wal.Record, op *target.WriteOp, fua bool)
 	w.fua = w.fua || fua
 }
 
-// submit logs the batch and sets the error of the ops that it belongs to. While more of the call follows, it keeps its turn.
+// submit logs the batch and, on failure, sets the error of its ops. If more is true, the call keeps its turn in the log.
 func (w *writer) submit(v *Volume, more bool) {
 	if len(w.ops) == 0 {
 		return
@@ -144,7 +144,7 @@ func (w *writer) submit(v *Volume, more bool) {
 	w.reset()
 }
 
-// log takes the batch through the log: order, content, map, acknowledgement.
+// log reserves the batch's place in the log, writes it, inserts it into the active layer, and marks it complete.
 func (w *writer) log(v *Volume) error {
 	g, b := v.group, &w.batch
 	if err := g.log.Reserve(b); err != nil {
@@ -164,8 +164,7 @@ func (w *writer) log(v *Volume) error {
 	return err
 }
 
-// await waits for what the answer to the call has to wait for although all of it is in the log. A frontend that has a turn asks
-// for that itself.
+// await waits until the logged writes may be acknowledged. If the frontend has a turn, the wait is deferred to turn.Await.
 func (w *writer) await(v *Volume) error {
 	if w.last == 0 {
 		return nil
@@ -177,7 +176,7 @@ func (w *writer) await(v *Volume) error {
 	return v.awaitAck(w.last, w.logged, w.fua, nil)
 }
 
-// insert makes readers of l find the records of one volume.
+// insert adds the records of one volume to l, which makes them visible to readers.
 func insert(l *layer, number uint32, recs []wal.Record) {
 	v := l.writable(number)
 	m := v.active.Load()
@@ -209,7 +208,7 @@ func (v *Volume) zero(p *turn, off, n int64, flags wal.Flags, fua bool) error {
 	return w.await(v)
 }
 
-// deviceError turns an error of the log into one of those that a Device returns.
+// deviceError maps an error of the log to the errors that a target.Device returns.
 func deviceError(err error) error {
 	switch {
 	case errors.Is(err, wal.ErrFull):

@@ -1,3 +1,3 @@
-// Package diskimage tells by their content the files in which people keep disks: the plain bytes of a disk, images of virtual machines,
-// archives, and backups of other programs. What a file is called does not count.
+// Package diskimage detects the format of a file that holds a disk: a raw disk, a virtual machine image, an archive, or another
+// program's backup. It examines only the content and ignores the file name.
 package diskimage

@@ -8,25 +8,25 @@ import (
 	"strings"
 )
 
-// Sector is how many bytes of a file's beginning and end Of wants.
+// Sector is the number of bytes that Of needs from the start and from the end of a file.
 const Sector = 512
 
-// Kind says what can be done with a format.
+// Kind classifies formats by how they can be read.
 type Kind int
 
 // Kinds of formats.
 const (
-	Image   Kind = iota // qemu-nbd reads it
-	Archive             // it holds the disk, packed
-	Foreign             // another program has to make a disk of it
+	Image   Kind = iota // readable by qemu-nbd
+	Archive             // contains the disk in compressed or archived form
+	Foreign             // must be converted by another program
 )
 
-// Format is a way in which a disk is kept in a file.
+// Format describes a file format that holds a disk.
 type Format struct {
-	Name  string // for people
+	Name  string // human-readable name
 	Kind  Kind
-	QEMU  string // what QEMU calls an Image
-	Plain string // command that makes the plain content of a disk of it; PATH and OUT stand for files
+	QEMU  string // QEMU's name for the format, if Kind is Image
+	Plain string // command that converts the file to a raw disk; PATH and OUT stand for the file names
 }
 
 // Names of archives.
@@ -41,10 +41,10 @@ const (
 
 const convert = "qemu-img convert -O raw PATH OUT"
 
-// seSparse begins what a snapshot of ESXi holds of a disk; before version 6.5 that began with COWD.
+// seSparse is the signature of an ESXi snapshot delta. Before ESXi 6.5 the signature was COWD.
 const seSparse = "\xbe\xba\xfe\xca\x00\x00\x00\x00"
 
-// formats are told by bytes at a position; the first that fits counts. A negative offset counts from the end.
+// formats lists the signatures and their offsets. The first match wins. A negative offset counts from the end of the file.
 var formats = []struct {
 	off   int
 	magic string
@@ -71,7 +71,7 @@ var formats = []struct {
 	{0, "\xfd7zXZ\x00", Format{XZ, Archive, "", "xz -dc PATH > OUT"}},
 	{0, "\x1f\x8b\x08", Format{Gzip, Archive, "", "gzip -dc PATH > OUT"}},
 	{0, "\x28\xb5\x2f\xfd", Format{Zstd, Archive, "", "zstd -dc PATH > OUT"}},
-	{0, "\x50\x2a\x4d\x18", Format{Zstd, Archive, "", "zstd -dc PATH > OUT"}}, // pzstd begins with a frame to skip
+	{0, "\x50\x2a\x4d\x18", Format{Zstd, Archive, "", "zstd -dc PATH > OUT"}}, // pzstd starts with a skippable frame
 	{0, "BZh", Format{Bzip2, Archive, "", "bzip2 -dc PATH > OUT"}},
 	{0, "PK\x03\x04", Format{Zip, Archive, "", "unzip PATH"}},
 	{257, "ustar", Format{Tar, Archive, "", "tar -xf PATH"}},
@@ -103,10 +103,11 @@ var formats = []struct {
 	{0, "MSWIM\x00\x00\x00", Format{"a Windows image (WIM)", Foreign, "", "wimlib-imagex apply PATH 1 VOLUME"}},
 }
 
-// blockOfBzip2 stands after the level; three letters alone may begin anything.
+// blockOfBzip2 is the block signature that follows the compression level. "BZh" alone is too short to identify bzip2.
 var blockOfBzip2 = []byte("1AY&SY")
 
-// Of detects the format of a file from its first and last sectors, each padded with zeroes. It returns nil for what may be a raw disk.
+// Of detects the format of a file from its first and last sectors, each padded with zeroes. It returns nil if the file may be a
+// raw disk.
 func Of(head, tail []byte) *Format {
 	for i := range formats {
 		f := &formats[i]
@@ -126,7 +127,7 @@ func Of(head, tail []byte) *Format {
 	return byStructure(head)
 }
 
-// Command is the command that makes the plain content of a disk of the file at path, for a shell.
+// Command returns the shell command that converts the file at path to a raw disk.
 func (f *Format) Command(path string) string {
 	out := strings.TrimSuffix(path, ".img") + ".raw"
 	return strings.NewReplacer("PATH", quoted(path), "OUT", quoted(out)).Replace(f.Plain)
@@ -134,7 +135,7 @@ func (f *Format) Command(path string) string {
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@%+=-]+$`)
 
-// quoted is s as one word of a shell.
+// quoted quotes s as a single shell word.
 func quoted(s string) string {
 	if plainWord.MatchString(s) {
 		return s
@@ -142,7 +143,7 @@ func quoted(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// Names lists what people may call the formats that qemu-nbd reads, with raw: as QEMU does.
+// Names returns QEMU's names for the formats that qemu-nbd can read, including "raw".
 func Names() []string {
 	out := []string{"raw"}
 	for _, f := range formats {
@@ -153,8 +154,8 @@ func Names() []string {
 	return out
 }
 
-// Descriptor is where a VMDK has the text that names its parts, bytes. ok is false for one that is such a text. A part of a disk that is kept in
-// several files has none: 0, or nothing but zeroes there.
+// Descriptor returns the byte offset of the descriptor that is embedded in a VMDK. ok is false if the file is itself a text
+// descriptor. An extent of a multi-file disk has no descriptor: the offset is 0, or the data there is all zeroes.
 func Descriptor(head []byte) (off int64, ok bool) {
 	const sectorsMax = 1 << 50
 	if bytes.HasPrefix(head, []byte("COWD")) || bytes.HasPrefix(head, []byte(seSparse)) {

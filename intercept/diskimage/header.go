@@ -8,16 +8,17 @@ import (
 )
 
 var (
-	// ErrCheckpoint says that an image holds only what differs from another one.
+	// ErrCheckpoint means that the image is a differencing image, which holds only the changes from its parent.
 	ErrCheckpoint = errors.New("it is a checkpoint: it holds only what differs from its parent")
-	// ErrUnknown says that an image uses something of its format that is not understood.
+	// ErrUnknown means that the image uses an unsupported feature of its format.
 	ErrUnknown = errors.New("not known")
 )
 
-// What is understood of the flags that QEMU passes over. It refuses unknown features of qcow2 and QED itself.
+// These are the supported flags of the formats for which QEMU ignores unknown ones. For qcow2 and QED, QEMU rejects unknown
+// features itself.
 const (
 	vhdFeaturesKnown = 0x3     // temporary; always set
-	vmdkFlagsKnown   = 0x3ffff // readers may pass over the lower 16; compressed grains, markers
+	vmdkFlagsKnown   = 0x3ffff // the lower 16 bits, which readers may ignore; compressed grains; markers
 )
 
 // Kinds of VHD and VDI.
@@ -28,8 +29,8 @@ const (
 
 var le, be = binary.LittleEndian, binary.BigEndian
 
-// Stated returns the size in bytes that an image, of a format as QEMU calls it, states for its disk in its first or last sector; 0: it
-// states none there. ErrCheckpoint, ErrUnknown.
+// Stated returns the disk size in bytes that an image declares in its first or last sector, or 0 if it declares none there.
+// format is QEMU's name for the format. It returns ErrCheckpoint or ErrUnknown for an image that cannot be used.
 func Stated(format string, head, tail []byte) (uint64, error) {
 	switch format {
 	case "qcow", "qcow2":
@@ -48,7 +49,7 @@ func Stated(format string, head, tail []byte) (uint64, error) {
 			return le.Uint64(head[12:]) * Sector, knownFlags(le.Uint32(head[8:]), vmdkFlagsKnown)
 		}
 	case "vpc":
-		for _, f := range [][]byte{tail, tail[1:], head} { // the footer, or the copy that most begin with
+		for _, f := range [][]byte{tail, tail[1:], head} { // the footer, or its copy at the start of most files
 			if bytes.HasPrefix(f, []byte("conectix")) {
 				return be.Uint64(f[48:]), errors.Join(kindOf(be.Uint32(f[60:]), vhdFixed, vhdDynamic, vhdDifferencing),
 					knownFlags(be.Uint32(f[8:]), vhdFeaturesKnown))

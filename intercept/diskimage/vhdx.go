@@ -21,24 +21,25 @@ const (
 )
 
 const (
-	vhdxTable      = 64 << 10 // bytes of the tables of regions and of metadata, and between the headers
+	vhdxTable      = 64 << 10 // size of the region and metadata tables, and distance between the headers
 	vhdxEntriesMax = 2047
 	vhdxSizeMax    = 64 << 40
 	vhdxHasParent  = 0x2
-	vhdxFlagsKnown = 0x1 | vhdxHasParent // its blocks stay allocated
+	vhdxFlagsKnown = 0x1 | vhdxHasParent // 0x1 is LeaveBlocksAllocated
 )
 
-// VHDX is an image of Hyper-V. QEMU reads neither those with sectors of 4096 bytes, nor tells why it refuses a checkpoint.
+// VHDX is a Hyper-V disk image. It is parsed here because QEMU cannot read images with 4096-byte sectors and does not explain
+// why it rejects a checkpoint.
 type VHDX struct {
-	Size, Block int64 // bytes of the disk, and of the unit in which it is stored
-	Sector      int   // logical, bytes
+	Size, Block int64 // disk size and allocation block size, in bytes
+	Sector      int   // logical sector size in bytes
 
-	blocks *io.SectionReader // the table of blocks
+	blocks *io.SectionReader // the block allocation table
 }
 
 var errVHDX = errors.New("the VHDX is damaged or cut off")
 
-// ReadVHDX reads what a VHDX says of its disk. ErrCheckpoint, ErrUnknown.
+// ReadVHDX reads the metadata of a VHDX. It returns ErrCheckpoint, ErrUnknown or ErrLog for an image that cannot be used.
 func ReadVHDX(r io.ReaderAt) (*VHDX, error) {
 	if err := vhdxClosed(r); err != nil {
 		return nil, err
@@ -69,7 +70,8 @@ func ReadVHDX(r io.ReaderAt) (*VHDX, error) {
 	return v, nil
 }
 
-// vhdxPart reads a structure that begins with a signature and a checksum; nil if it is not whole.
+// vhdxPart reads a structure that starts with a signature and a checksum. It returns nil if the structure is truncated or
+// corrupt.
 func vhdxPart(r io.ReaderAt, off, n int64, signature string) []byte {
 	b := make([]byte, n)
 	if _, err := r.ReadAt(b, off); err != nil || string(b[:4]) != signature {
@@ -83,10 +85,10 @@ func vhdxPart(r io.ReaderAt, off, n int64, signature string) []byte {
 	return b
 }
 
-// ErrLog says that a VHDX was not closed: its log may hold what its tables lack.
+// ErrLog means that a VHDX was not closed cleanly, so its log may hold updates that are missing from its tables.
 var ErrLog = errors.New("it was not closed, and has a log to replay")
 
-// vhdxClosed looks at the newer of the two headers (section 2.2.2).
+// vhdxClosed checks in the newer of the two headers that the image was closed cleanly (section 2.2.2).
 func vhdxClosed(r io.ReaderAt) error {
 	h := vhdxPart(r, vhdxTable, 4096, "head")
 	if other := vhdxPart(r, 2*vhdxTable, 4096, "head"); h == nil || other != nil && le.Uint64(other[8:]) > le.Uint64(h[8:]) {
@@ -134,11 +136,12 @@ func (v *VHDX) metadata(region io.ReaderAt) error {
 	return unknown
 }
 
-// Offset returns where in the file the byte at off of the disk lies, and with it the rest of its block; 0: these are zeroes (section 2.5).
+// Offset maps the disk offset off to a file offset. The rest of the block follows contiguously. It returns 0 if the block reads
+// as zeroes (section 2.5).
 func (v *VHDX) Offset(off int64) (int64, error) {
-	const unmapped, present = 3, 6 // states up to the first read as zeroes
+	const unmapped, present = 3, 6 // states up to unmapped read as zeroes
 	block := off / v.Block
-	perBitmap := int64(v.Sector) << 23 / v.Block // after so many entries comes one for a bitmap of sectors
+	perBitmap := int64(v.Sector) << 23 / v.Block // a sector bitmap entry follows after this many block entries
 	var e [8]byte
 	if _, err := v.blocks.ReadAt(e[:], 8*(block+block/perBitmap)); err != nil {
 		return 0, fmt.Errorf("%w: entry of block %d: %w", errVHDX, block, err)
