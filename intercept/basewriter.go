@@ -2,6 +2,7 @@ package intercept
 
 import (
 	"fmt"
+	"iter"
 	"log/slog"
 	"slices"
 	"sync"
@@ -174,4 +175,152 @@ func (d *baseWriter) ensureSpace(b *base, m *extent.Sealed, size int64) error {
 		return nil
 	}
 	return d.dir.checkSpace()
+}
+
+// window is the range of whole blocks that one destage step covers, with the layer's writes to them.
+type window struct {
+	off, end int64 // bytes, multiples of leaf.BlockSize
+	entries  []extent.Entry
+	zero     bool // a single entry zeroes the whole window, which may then be longer than a step
+}
+
+// windows splits the entries of m below size into steps, in address order.
+func windows(m *extent.Sealed, size int64) iter.Seq[window] {
+	return func(yield func(window) bool) {
+		var scratch []extent.Entry
+		for at := int64(0); at < size; {
+			next, ok := m.Next(at)
+			if !ok || next >= size {
+				return
+			}
+			w := window{off: max(at, next/leaf.BlockSize*leaf.BlockSize)}
+			w.end = (w.off/destageStep + 1) * destageStep
+			w.entries = m.Append(scratch[:0], w.off, min(w.end, size))
+			scratch = w.entries
+			if end, ok := m.ZeroUntil(w.off); ok && end/leaf.BlockSize*leaf.BlockSize > w.end {
+				w.zero, w.end = true, end/leaf.BlockSize*leaf.BlockSize
+			}
+			if !yield(w) {
+				return
+			}
+			at = w.end
+		}
+	}
+}
+
+// window writes one step: each run of touched blocks, then the leaves of all.
+func (d *baseWriter) window(b *base, w window, size int64) error {
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	if w.zero {
+		if err := b.file.Punch(w.off, min(w.end, size)-w.off); err != nil {
+			return fmt.Errorf("base at %d: %w", w.off, err)
+		}
+		return b.leaves.StoreZero(w.off/leaf.BlockSize, (w.end-w.off)/leaf.BlockSize)
+	}
+	d.blocks, d.leaves = d.blocks[:0], d.leaves[:0]
+	for i := 0; i < len(w.entries); {
+		off, end := w.entries[i].Off/leaf.BlockSize*leaf.BlockSize, alignUp(w.entries[i].End())
+		j := i + 1
+		for ; j < len(w.entries) && w.entries[j].Off < end+leaf.BlockSize && w.entries[j].Off/leaf.BlockSize*leaf.BlockSize <= end; j++ {
+			end = alignUp(w.entries[j].End())
+		}
+		if err := d.run(b, off, end, size, w.entries[i:j]); err != nil {
+			return err
+		}
+		i = j
+	}
+	if err := b.leaves.StoreEach(d.blocks, d.leaves); err != nil {
+		return err
+	}
+	return d.pacer.stored(b)
+}
+
+func alignUp(n int64) int64 { return (n + leaf.BlockSize - 1) / leaf.BlockSize * leaf.BlockSize }
+
+// run writes the blocks in [off, end), all of which entries touch, and collects their leaves.
+func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) error {
+	p := d.buf[:end-off]
+	if err := d.fill(b, p, off, size, entries); err != nil {
+		return err
+	}
+	zero := true
+	for i := range len(p) / leaf.BlockSize {
+		block, l := off/leaf.BlockSize+int64(i), leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize])
+		zero = zero && l == 0
+		if slices.Contains(d.bad, block) {
+			l = leaf.Bad
+		}
+		d.blocks, d.leaves = append(d.blocks, block), append(d.leaves, l)
+	}
+	d.evictor.note(b, p, off)
+	p = p[:min(int64(len(p)), size-off)]
+	var err error
+	if zero {
+		err = b.file.Punch(off, int64(len(p)))
+	} else {
+		_, err = b.file.WriteAt(p, off)
+	}
+	if err != nil {
+		return fmt.Errorf("base at %d: %w", off, err)
+	}
+	return d.pacer.wrote(b, len(p))
+}
+
+// fill builds the new content of whole blocks by applying entries on top of the base. Bytes beyond the volume's size are zero,
+// so a short last block that is fully overwritten needs nothing from the base.
+func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.Entry) error {
+	d.bad = d.bad[:0]
+	end := min(off+int64(len(p)), size)
+	clear(p[end-off:])
+	at, next := off, off
+	for i := 0; i <= len(entries); i++ {
+		gap := end
+		if i < len(entries) {
+			gap = entries[i].Off
+		}
+		if at < gap { // read the partly covered blocks first; the entries are applied on top below
+			from := max(next, at/leaf.BlockSize*leaf.BlockSize)
+			next = alignUp(gap)
+			if err := d.readExisting(b, p[from-off:next-off], from); err != nil {
+				return err
+			}
+		}
+		if i < len(entries) {
+			at = entries[i].End()
+		}
+	}
+	for _, e := range entries {
+		began := clock()
+		if err := d.content.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
+			return err
+		}
+		d.ahead.read(e.Off, int(e.Len), began)
+	}
+	return nil
+}
+
+// readExisting reads whole blocks of the base at off into p, and adds the damaged ones to d.bad.
+func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
+	for ; len(p) > 0; p, off = p[leaf.BlockSize:], off+leaf.BlockSize {
+		block, data := off/leaf.BlockSize, p[:leaf.BlockSize]
+		var entry [1]leaf.Entry
+		if err := b.leaves.Load(entry[:], block); err != nil {
+			return err
+		}
+		damage := b.readBlocks(data, off)
+		switch {
+		case damage == nil && entry[0].Matches(leaf.Of(data)):
+			continue
+		case damage == nil:
+			damage = errLeaf
+		case unreadable(damage) && d.treatAsDamaged(b, block):
+			clear(data)
+		default:
+			return fmt.Errorf("base at %d: %w", off, damage)
+		}
+		d.bad = append(d.bad, block)
+		d.logger.Error("damaged block of the base is partly overwritten; it stays unreadable until all of it is", "volume", b.id, "offset", off, "reason", damage)
+	}
+	return nil
 }

@@ -1,10 +1,18 @@
 package intercept
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // Epoch is a sealed interval of the log that is being replicated to the provider. It pins the data that its views need until
@@ -87,4 +95,192 @@ func (e *Epoch) hostBytes() int64 {
 		n += e.vols[i].HostBytes
 	}
 	return n
+}
+
+// take waits for the epoch that Next returns.
+func (o *outbox) take(ctx context.Context) (*Epoch, error) {
+	e, err := o.await(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return o.describe(e, nil)
+}
+
+// describe makes the pinned epoch e durable and lists its changes. before is the preceding epoch if that is not committed yet,
+// and otherwise nil.
+func (o *outbox) describe(e, before *Epoch) (*Epoch, error) {
+	if err := o.log.Sync(e.end); err != nil {
+		o.returnEpoch(e)
+		return nil, deviceError(err)
+	}
+	e.taken = o.now()
+	if err := o.firstSyncs.choosePieces(e, before); err != nil {
+		o.returnEpoch(e)
+		return nil, err
+	}
+	for i := range e.after.volumes {
+		v, err := o.epochVolume(e, &e.after.volumes[i])
+		if err != nil {
+			o.returnEpoch(e)
+			return nil, err
+		}
+		e.vols = append(e.vols, v)
+	}
+	return e, nil
+}
+
+// await waits for a sealed, uncommitted epoch and pins it.
+func (o *outbox) await(ctx context.Context) (*Epoch, error) {
+	for {
+		if err := o.log.Err(); err != nil {
+			return nil, deviceError(err)
+		}
+		e, changed, err := o.gather()
+		if e != nil || err != nil {
+			return e, err
+		}
+		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) { // the first sync has data to send even if no host writes
+			if err := o.sealer.sealEmpty(ctx); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-o.done:
+			return nil, errors.New("group is being closed")
+		case <-changed:
+		}
+	}
+}
+
+// gather builds an epoch from the sealed, uncommitted layers, up to the first named point. If it returns no epoch, the caller
+// should retry after changed is closed.
+func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
+	o.merger.Lock()
+	defer o.merger.Unlock()
+	end := o.bulkEnd(o.ledger.committedEnd())
+	for {
+		o.stacks.Lock()
+		changed = o.stacks.changed
+		run := upTo(o.stacks.runLocked(o.ledger.committedEnd()), end)
+		if len(run) > 1 && run[0].busy {
+			run = run[:1]
+		}
+		if len(run) <= 1 || o.shadows.keptPointLocked() != nil || o.sealer.currentSpan().splits(run[len(run)-1].end) {
+			e, err = o.epochLocked(run)
+			o.stacks.Unlock()
+			return e, changed, err
+		}
+		o.stacks.Unlock()
+		o.stacks.replace(run, mergeLayers(run)) // if the destager took a layer first, the next iteration sees fewer
+	}
+}
+
+// bulkEnd returns the position at which the epoch that follows after must end to limit its large data, or 0 if it can include
+// all sealed layers. The merger must be locked.
+func (o *outbox) bulkEnd(after ident.Seq) ident.Seq {
+	o.stacks.Lock()
+	run := o.stacks.runLocked(after)
+	o.stacks.Unlock()
+	if bulk := o.merger.bulkOf(run); len(bulk) < len(run) && !o.sealer.currentSpan().splits(bulk[len(bulk)-1].end) {
+		return bulk[len(bulk)-1].end
+	}
+	return 0
+}
+
+// upTo returns the prefix of run through the layer that ends at end, or all of run if there is no such layer.
+func upTo(run []*layer, end ident.Seq) []*layer {
+	if i := slices.IndexFunc(run, func(l *layer) bool { return l.end == end }); i >= 0 {
+		return run[:i+1]
+	}
+	return run
+}
+
+// epochLocked pins the epoch that starts after the last commit, or returns nil if there is none. The epoch ends at the first of
+// these that exists: a point that a shadow preserves, the end of the first layer of run, or, after an overflow, the position of
+// the base.
+func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
+	committed := o.ledger.committedEnd()
+	bottom := o.stacks.current.Load().layers[0]
+	e := &Epoch{shadows: o.shadows, first: committed + 1}
+	switch s := o.shadows.keptPointLocked(); {
+	case s != nil && s.name == "": // the time of the seal is no longer known
+		e.end, e.sealedAt, e.after = s.end, o.now(), s.table
+	case s != nil:
+		e.end, e.name, e.sealedAt, e.after = s.end, s.name, s.sealedAt, s.table
+	case len(run) > 0:
+		e.layer = run[0]
+		e.end, e.name, e.sealedAt, e.after = e.layer.end, e.layer.name, e.layer.sealedAt, e.layer.after
+	case bottom.first-1 > committed:
+		e.end, e.sealedAt, e.after = bottom.first-1, o.now(), bottom.before
+	default:
+		return nil, nil
+	}
+	if o.sealer.currentSpan().splits(e.end) {
+		return nil, nil
+	}
+	var err error
+	if e.before, err = o.shadows.tableAtLocked(committed); err != nil {
+		return nil, err
+	}
+	if e.layer != nil {
+		e.layer.handedOut.Store(true)
+	}
+	e.old, e.new = o.content.pinLocked(committed, e.before), o.content.pinLocked(e.end, e.after)
+	return e, nil
+}
+
+func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, error) {
+	b := o.bases.get(info.Number)
+	v := EpochVolume{
+		ID: info.ID, Name: nameInPoints(info.Name), Size: info.Size, OldSize: e.before.size(info.Number), BlockSize: info.BlockSize,
+		Created: e.before.find(info.Number) == nil,
+		Partial: ident.Arriving(info.Name),
+		Old:     &view{pin: e.old, base: b, size: e.before.size(info.Number)},
+		New:     &view{pin: e.new, base: b, size: info.Size},
+	}
+	pc := e.pieces[info.Number]
+	if pc != nil {
+		v.Old.(*view).unsent, v.New.(*view).unsent = pc.before, pc.next
+	}
+	written := new(extent.Sealed)
+	if e.layer != nil {
+		written = e.layer.sealed(info.Number)
+		if w := e.layer.volume(info.Number); w != nil {
+			v.HostBytes = w.hostBytes.Load()
+		}
+	}
+	if o.bases.get(info.Number) != nil && e.first <= ident.Seq(o.ledger.baseEnd.Load()) {
+		passed, err := o.destagedChanges(e, info)
+		if err != nil {
+			return v, fmt.Errorf("volume %q: %w", info.Name, err)
+		}
+		v.HostBytes += passed.Bytes()
+		written = extent.Merge(written, passed)
+	}
+	if pc != nil {
+		written = extent.Merge(written, pc.ranges)
+	}
+	for x := range written.All() {
+		v.Extents = appendExtent(v.Extents, Extent{Off: x.Off, Len: int64(x.Len), Zero: x.Zero() && x.Pos != 0, Tag: classify.Tag(x.Tag)})
+	}
+	if pc != nil {
+		v.Extents, v.Partial = visible(v.Extents, pc.next), pc.next.Bytes() > 0
+	}
+	v.Old.(*view).prefetching(written, v.Extents)
+	v.New.(*view).prefetching(written, v.Extents)
+	return v, nil
+}
+
+// destagedChanges returns the blocks of a volume that e may have changed and that are already destaged. The entries refer to no
+// log record.
+func (o *outbox) destagedChanges(e *Epoch, info *checkpoint.Volume) (*extent.Sealed, error) {
+	var list extent.Blocks
+	err := o.shadows.dirty(o.bases.get(info.Number), target.Range{Len: info.Size}, e.first-1, e.end, func(block int64) {
+		off := block * leaf.BlockSize
+		list.Add(off, min(leaf.BlockSize, info.Size-off), unknownTag)
+	})
+	return list.Sealed(), err
 }

@@ -3,8 +3,10 @@ package intercept
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -221,4 +223,120 @@ func (s *sealer) sealOrWarn() {
 	if _, err := s.seal(context.Background(), ""); err != nil && s.log.Err() == nil {
 		s.logger.Warn("epoch not sealed; trying again", "reason", err)
 	}
+}
+
+// Span is an interval of the log that is committed atomically: Next hands out no epoch that ends inside it, however long it is.
+// While a span is open, nothing after its start is committed, and Seal rejects names. The zero value means no span.
+type Span struct {
+	After ident.Seq `json:"after"` // end of the epoch before it
+	End   ident.Seq `json:"end"`   // 0 while the span is open
+}
+
+// Open reports whether the span has begun and has no end yet.
+func (s Span) Open() bool { return s.After != 0 && s.End == 0 }
+
+// splits reports whether an epoch that ends at end would commit only part of the span.
+func (s Span) splits(end ident.Seq) bool { return end > s.After && (s.Open() || end < s.End) }
+
+// committedBy reports whether nothing of the span lies after end.
+func (s Span) committedBy(end ident.Seq) bool { return !s.Open() && s.End <= end }
+
+// BeginSpan durably seals the current epoch and opens a span after it. A group has only one span, so the previous one must be
+// committed.
+func (g *Group) BeginSpan() (Span, error) { return g.sealer.beginSpan() }
+
+func (s *sealer) beginSpan() (Span, error) {
+	s.Lock()
+	defer s.Unlock()
+	after, err := s.sealLocked("")
+	if err != nil {
+		return Span{}, err
+	}
+	if err := s.log.Sync(after); err != nil {
+		return Span{}, deviceError(err)
+	}
+	s.setSpan(Span{After: after})
+	return Span{After: after}, nil
+}
+
+// SealSpan durably seals the current epoch and returns the open span with its End set. The group's span stays open until
+// SetSpan is called, so that the caller can persist the result first.
+func (g *Group) SealSpan(ctx context.Context) (Span, error) { return g.sealer.sealSpan(ctx) }
+
+func (s *sealer) sealSpan(ctx context.Context) (Span, error) {
+	end, err := s.seal(ctx, "")
+	if err != nil {
+		return Span{}, err
+	}
+	if err := s.log.Sync(end); err != nil {
+		return Span{}, deviceError(err)
+	}
+	return Span{After: s.currentSpan().After, End: end}, nil
+}
+
+// SetSpan replaces the group's span. Spans are not persistent: after a restart, the owner of a span must set it again before
+// the first call of Next.
+func (g *Group) SetSpan(s Span) { g.sealer.setSpan(s) }
+
+func (s *sealer) setSpan(span Span) {
+	s.span.Store(&span)
+	s.stacks.notify()
+}
+
+func (s *sealer) currentSpan() Span {
+	if span := s.span.Load(); span != nil {
+		return *span
+	}
+	return Span{}
+}
+
+// SealTogether seals the current epochs of several groups at the same instant, as named points with the same time. The points
+// are consistent across the groups: if one includes a write, then every write to any of the groups that was acknowledged before
+// that write was issued is included too. It returns the ends of the points, which are durable, and the longest time for which
+// writes were blocked. After an error, the nonzero ends are still consistent. The errors are those of Seal.
+func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Duration, err error) {
+	ends = make([]ident.Seq, len(groups))
+	ordered := slices.Compact(slices.SortedFunc(slices.Values(groups), byID))
+	if name == "" || len(name) > checkpoint.NameBytesMax || len(groups) == 0 || len(ordered) < len(groups) {
+		return ends, 0, fmt.Errorf("point %q of %d groups, %d different ones: %w", name, len(groups), len(ordered), ErrArgument)
+	}
+	if err := lockSealers(ordered, name); err != nil {
+		return ends, 0, err
+	}
+	now, began := groups[0].sealer.now(), time.Now()
+	for _, g := range groups {
+		g.log.Pause()
+	}
+	// All logs are paused now, which fixes the instant. Each group resumes after its own seal, so that a group with a full log does
+	// not delay the others.
+	errs, waits := make([]error, len(groups)), make([]time.Duration, len(groups))
+	var sealing sync.WaitGroup
+	for i, g := range groups {
+		sealing.Go(func() {
+			ended, err := g.sealer.logSeal(name, now)
+			g.log.Resume()
+			waits[i] = time.Since(began)
+			ends[i], errs[i] = g.sealer.finishLocked(ended, err)
+			g.sealer.Unlock()
+			if errs[i] == nil {
+				errs[i] = g.log.Sync(ends[i])
+			}
+		})
+	}
+	sealing.Wait()
+	return ends, slices.Max(waits), errors.Join(errs...)
+}
+
+// lockSealers locks the sealers of all groups. If one of them cannot create a named point, it leaves none locked.
+func lockSealers(groups []*Group, name string) error {
+	for i, g := range groups {
+		g.sealer.Lock()
+		if err := g.sealer.readyLocked(name); err != nil {
+			for _, locked := range groups[:i+1] {
+				locked.sealer.Unlock()
+			}
+			return err
+		}
+	}
+	return nil
 }

@@ -22,7 +22,7 @@ type classUse struct {
 
 var classUses = []classUse{
 	{name: "as built"},
-	{name: "epochs of `LargeData` unbounded", file: "intercept/bulk.go", old: "return !e.Zero() &&", new: "return false &&"},
+	{name: "epochs of `LargeData` unbounded", file: "intercept/merger.go", old: "return !e.Zero() &&", new: "return false &&"},
 	{name: "`LargeData` at the effort of the rest", file: "replicate/codec/pieces.go", old: "return p.large > p.bytes/2", new: "return false"},
 	{name: "metadata not first", file: "replicate/codec/encoder.go", old: "if kind.IsMetadata() {\n\t\treturn passMeta", new: "if kind.IsMetadata() {\n\t\treturn passData"},
 	{name: "packaging begins after 14 MiB", flags: []string{"--epoch-bytes", "14MiB"}},
