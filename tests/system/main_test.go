@@ -65,9 +65,25 @@ func stopwatch(t *testing.T) func(stage string) {
 	last := time.Now()
 	return func(stage string) {
 		t.Helper()
-		t.Logf("%s: %.1f s", stage, time.Since(last).Seconds())
+		testenv.Progress(t, "%s: %.1f s", stage, time.Since(last).Seconds())
 		last = time.Now()
 	}
+}
+
+// progressLog logs each line that is written to it as progress of the test.
+type progressLog struct {
+	t      *testing.T
+	source string
+	line   string // incomplete
+}
+
+func (l *progressLog) Write(p []byte) (int, error) {
+	lines := strings.Split(l.line+string(p), "\n")
+	for _, line := range lines[:len(lines)-1] {
+		testenv.Progress(l.t, "%s: %s", l.source, strings.TrimSpace(line))
+	}
+	l.line = lines[len(lines)-1]
+	return len(p), nil
 }
 
 // newRand returns a generator for the random choices of the test.
