@@ -5,21 +5,22 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/raftstore"
 )
 
 // addressBook keeps over restarts where the nodes of the cluster answer.
 type addressBook struct {
 	*process
-	node *clusterNode
+	local *raftstore.Node // nil in role gateway
 }
 
 // providers are the addresses to begin with: the configured ones, and those that a gateway has learnt before. Nodes can have
 // moved since the configuration was written; a name in it is looked up anew at each attempt to connect.
 func (s *addressBook) providers() []string {
 	list := slices.Clone(s.cfg.Providers)
-	if s.node.raft != nil {
-		list = []string{s.node.raft.Address()}
-		if s.role == api.RoleProvider || s.node.raft.Alone() {
+	if s.local != nil {
+		list = []string{s.local.Address()}
+		if s.role == api.RoleProvider || s.local.Alone() {
 			return list
 		}
 	}

@@ -38,6 +38,11 @@ type adminPort struct {
 	run      atomic.Pointer[runfile.Announcement]
 }
 
+// newAdminPort returns a port that is closed until Start. token authorizes commands on this machine.
+func newAdminPort(p *process, token string, browsers *auth.Sessions) *adminPort {
+	return &adminPort{process: p, token: token, browsers: browsers}
+}
+
 // start opens the admin port: over TLS outside loopback. While there are no users, it makes a setup token.
 func (s *adminPort) start(backend admin.Backend) error {
 	l, err := s.adminListener()

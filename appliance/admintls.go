@@ -59,3 +59,11 @@ func (s *adminPort) watchAdminTLS(d *serverTLS) {
 		_, _ = d.current(nil) // an error has been told of
 	})
 }
+
+// fingerprint returns the SHA-256 of the port's certificate in hexadecimal, or "" without TLS.
+func (s *adminPort) fingerprint() string {
+	if s.web == nil {
+		return ""
+	}
+	return certs.Fingerprint(s.web.pem())
+}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
@@ -17,7 +16,7 @@ import (
 
 // admission lets hosts in by the access rules, at the servers of a gateway or of a cluster node.
 type admission struct {
-	event    func(level, kind, text string)
+	*process
 	clones   *clones
 	twins    twins
 	table    *access.Table
@@ -97,10 +96,11 @@ func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachmen
 }
 
 // attachISCSI is asked by the iSCSI target before a session begins.
-func (g *admission) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
+func (s *frontends) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
+	g := s.admission
 	name := a.Target.Alias
 	c := iscsiClient(a)
-	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.readOnly(name), func(error) { a.Cut() })
+	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.clones.readOnly(name), func(error) { a.Cut() })
 	var r *access.Refusal
 	if errors.As(err, &r) && r.Busy {
 		return nil, fmt.Errorf("%w: %w", iscsi.ErrBusy, g.refused("iscsi", name, c, err))
@@ -108,19 +108,10 @@ func (g *admission) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	if err != nil {
 		return nil, g.refused("iscsi", name, c, err)
 	}
-	if g.clones.hasGateway() {
+	if g.hasGateway() {
 		g.twins.look(g, p, a.Replaced)
 	}
 	return p, nil
-}
-
-// readOnly reports whether what is served under name takes no writes from anybody: a point, or a clone that is only read.
-func (g *admission) readOnly(name string) bool {
-	volume, of, isPoint := strings.Cut(name, "@")
-	if c := g.clones.set.Find(of); isPoint && c != nil && c.Device(volume) != nil {
-		return c.Spec().ReadOnly
-	}
-	return isPoint
 }
 
 // refused tells operators of a client that was refused, and gives the client its reason.

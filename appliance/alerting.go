@@ -25,7 +25,7 @@ type alerting struct {
 	*process
 	groups   *groupSet
 	overview *overview
-	twins    func(time.Time) map[string]string
+	hosts    attachedHosts
 
 	rules  []alerts.Rule
 	sender *alerts.Sender
@@ -123,10 +123,10 @@ func (a *alerting) facts(now time.Time) *alerts.Facts {
 		Mismatch: make(map[string]string), Scrambled: make(map[string]alerts.Rise)}
 	if a.hasGateway() {
 		for _, g := range a.groups.serving() {
-			f.Lag[g.name] = g.status().lag()
+			f.Lag[g.name] = g.explainLag()
 		}
 		a.sample(f)
-		f.Twins = a.twins(now)
+		f.Twins = a.hosts.twins(now)
 	}
 	if space, err := spaceOf(a.cfg.Data); err == nil {
 		f.Space[a.cfg.Data] = space

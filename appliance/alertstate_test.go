@@ -53,7 +53,7 @@ func TestMessagesOverRestart(t *testing.T) {
 		t.Errorf("told after the restart: %+v", m)
 	}
 	stop(t, s)
-	if kept, err := os.ReadFile(filepath.Join(c.Data, adminFolder, alertsFile)); err != nil || strings.Contains(string(kept), "waiting") {
+	if kept, err := os.ReadFile(filepath.Join(c.Data, adminFolder, "alerts.json")); err != nil || strings.Contains(string(kept), "waiting") {
 		t.Errorf("what was sent still waits: %s, %v", kept, err)
 	}
 }
@@ -86,7 +86,7 @@ func TestAlertsOverRestart(t *testing.T) {
 	}
 	stop(t, s)
 
-	file := filepath.Join(c.Data, adminFolder, alertsFile)
+	file := filepath.Join(c.Data, adminFolder, "alerts.json")
 	if err := os.WriteFile(file, []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestAlertsOverRestart(t *testing.T) {
 	if l := s.Alerts(); len(l.Items)+len(l.Silences) != 0 {
 		t.Errorf("of a damaged file: %+v", l)
 	}
-	if b, err := os.ReadFile(file + asideSuffix); err != nil || string(b) != "{" {
+	if b, err := os.ReadFile(file + ".damaged"); err != nil || string(b) != "{" {
 		t.Errorf("put aside: %q, %v", b, err)
 	}
 	told := false

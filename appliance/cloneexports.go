@@ -35,7 +35,7 @@ func (s *frontends) startForClones() error {
 			return err
 		}
 		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{MemoryTotal: s.memory.iscsi,
-			Logger: s.log.With("room", "iscsi"), Attach: s.admission.attachISCSI})
+			Logger: s.log.With("room", "iscsi"), Attach: s.attachISCSI})
 		s.serve("iSCSI target for clones", list, s.iscsi)
 		s.listensAt(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
 	}

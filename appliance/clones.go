@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -24,12 +25,32 @@ type clones struct {
 	cluster *cluster
 	groups  *groupSet
 	pins    *pins
-	hosts   interface {
-		attachedTo(export string) string
-		tellExposed()
+	hosts   cloneHosts
+	set     *clone.Set
+	fills   *fills
+}
+
+// cloneHosts is the view that the manager has of the frontends.
+type cloneHosts interface {
+	attachedTo(export string) string
+	tellExposed()
+}
+
+// setHosts connects the frontends, which are created after the manager because they serve its clones. Call it before Start.
+func (s *clones) setHosts(hosts cloneHosts) { s.hosts = hosts }
+
+// readOnly reports whether the export VOLUME@NAME accepts no writes from anybody: it is a point, or a read-only clone.
+func (s *clones) readOnly(export string) bool {
+	volume, of, isPoint := strings.Cut(export, "@")
+	if c := s.set.Find(of); isPoint && c != nil && c.Device(volume) != nil {
+		return c.Spec().ReadOnly
 	}
-	set   *clone.Set
-	fills *fills
+	return isPoint
+}
+
+// newClones returns a manager that has no clones until Start.
+func newClones(p *process, c *cluster, groups *groupSet, pins *pins) *clones {
+	return &clones{process: p, cluster: c, groups: groups, pins: pins, fills: newFills()}
 }
 
 // start opens the clones of this machine. They are served as soon as the frontends open; the cluster may come later.
@@ -50,8 +71,9 @@ func (s *clones) start() error {
 
 // basePoint reads a volume at a point for a clone.
 func (s *clones) basePoint(p ident.Point, v clone.Volume) clone.Base {
-	return &pointDevice{calls: s.cluster.calls, name: v.Name + " at " + p.String(), point: rpc.FromPoint(p), volume: v.ID,
-		size: v.Size, blockSize: v.BlockSize, phase: s.phase}
+	d := newPointDevice(s.cluster.calls, v.Name+" at "+p.String(), rpc.FromPoint(p), v.ID, v.Size, v.BlockSize)
+	d.watchPhase(s.phase)
+	return d
 }
 
 // cloneDevice returns the device that is served as VOLUME@NAME for a clone called name, nil if there is none.
@@ -144,7 +166,7 @@ func (s *clones) describeClone(c *clone.Clone) api.Clone {
 	for _, d := range c.Devices() {
 		v := d.Spec()
 		out.Volumes = append(out.Volumes, api.CloneVolume{Volume: v.Name, Export: d.Name(), Size: v.Size, BlockSize: v.BlockSize,
-			OwnBytes: d.OwnBytes(), Place: v.Place, Attach: s.attachOf(d.Name(), d.Spec().ID.UUID)})
+			OwnBytes: d.OwnBytes(), Place: v.Place, Attach: attachOf(s.Addresses(), d.Name(), d.Spec().ID.UUID)})
 	}
 	return out
 }

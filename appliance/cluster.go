@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/nodehealth"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -28,13 +29,13 @@ const (
 // connection whose bytes are counted. One goroutine keeps the latest look for the status.
 type cluster struct {
 	*process
-	node *clusterNode
-	book *addressBook
+	localNode *raftstore.Node // the provider node of this process; nil in role gateway
+	book      *addressBook
 
 	client   *rpc.Client
 	calls    rpc.ProviderClient
 	identity *certs.Loaded
-	self     selfReport
+	self     reporter
 	changes  rpc.StatusWatch // of the goroutine that looks
 
 	mu struct {
@@ -56,8 +57,22 @@ type cluster struct {
 	}
 }
 
-// start connects to the cluster with the identity l.
-func (c *cluster) start(l *certs.Loaded) (err error) {
+// newCluster returns a client that is not connected until Start.
+func newCluster(p *process) *cluster {
+	return &cluster{process: p}
+}
+
+// reporter supplies what a gateway reports about itself.
+type reporter interface {
+	// request returns the status request for the next poll.
+	request() *rpc.StatusRequest
+	// farewell is the last call before the connection is closed.
+	farewell(rpc.ProviderClient)
+}
+
+// start connects to the cluster with the identity l, and starts polling. local is nil if this process runs no provider node.
+func (c *cluster) start(l *certs.Loaded, local *raftstore.Node, self reporter) (err error) {
+	c.localNode, c.self, c.book = local, self, &addressBook{process: c.process, local: local}
 	if c.client, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS()}); err != nil {
 		return err
 	}
@@ -248,7 +263,7 @@ func (c *cluster) up() (*cluster, error) {
 	if err := c.process.up(); err != nil {
 		return nil, err
 	}
-	if c.role == api.RoleProvider && c.node.raft.Removed() {
+	if c.role == api.RoleProvider && c.localNode.Removed() {
 		h := nodehealth.Removed(c.role, c.certName)
 		return nil, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, h.Reason), "%s", h.Action)
 	}

@@ -18,6 +18,11 @@ type clusterNode struct {
 	raft *raftstore.Node // nil in role gateway
 }
 
+// newClusterNode returns a node that is not running until Start.
+func newClusterNode(p *process) *clusterNode {
+	return &clusterNode{process: p}
+}
+
 // packReserve is the space that packs leave free on a node's disk, so that what the cluster agrees on can still be
 // written when they fill it: such a node refuses packs and stays a member.
 const packReserve = 128 << 20

@@ -46,6 +46,14 @@ type groupOwner interface {
 	volumeAt(config.Disk) string
 }
 
+// newCommon returns the shared resources, which are not usable until Open. dropSessions ends the sessions of a volume and keeps hosts
+// out until reopen is called. cloned reports whether a clone of the group has the name.
+func newCommon(p *process, c *cluster, pins *pins, renewals *renewals,
+	dropSessions func(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error),
+	cloned func(path *intercept.Group, name string) bool) *common {
+	return &common{process: p, cluster: c, pins: pins, renewals: renewals, dropSessions: dropSessions, cloned: cloned}
+}
+
 func (g *common) open() (err error) {
 	if g.file, err = openGatewayFile(g.cfg.Data); err != nil {
 		return err

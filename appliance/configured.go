@@ -15,8 +15,7 @@ import (
 // makeConfiguredVolumes makes the volumes of the configuration that belong into one of the recovered groups and exist nowhere. One that
 // was moved stays where it is. groups has nil where errs has an error; new errors are added there.
 func (gw *gateway) makeConfiguredVolumes(groups []*group, errs []error) {
-	gw.groups.changes.Lock()
-	defer gw.groups.changes.Unlock()
+	defer gw.groups.beginChange()()
 	left := gw.groups.left()
 	have, missing := make(map[string]*intercept.Volume), make(map[string][]config.Volume)
 	for i, g := range groups {

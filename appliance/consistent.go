@@ -50,24 +50,28 @@ func (g *group) canFreeze() error {
 // whileFrozen calls seal between freeze and thaw. It thaws whatever came of the rest, for a freeze that failed may be half done. One
 // that does not thaw is an error, and the point is there all the same; it thaws again at the next start, as it does when the
 // process ends meanwhile. One at a time: the thaw of one would end the rest of another.
-func (g *group) whileFrozen(ctx context.Context, name string, seal func() error) (err error) {
-	if !g.hooks.resting.TryLock() {
+func (g *group) whileFrozen(ctx context.Context, name string, seal func() error) error {
+	return g.hooks.whileFrozen(ctx, g.gate, name, seal)
+}
+
+func (h *hooks) whileFrozen(ctx context.Context, operations *gate.Gate, name string, seal func() error) error {
+	if !h.resting.TryLock() {
 		return api.Advise(fmt.Errorf("%w: the applications of the source are being brought to rest, or given back", api.ErrConflict), "try again in a moment")
 	}
-	defer g.hooks.resting.Unlock()
+	defer h.resting.Unlock()
 	// A cutover that starts from here on waits for the lock before it stops the applications, so the thaw cannot undo that.
-	ctx, end, err := g.gate.Begin(ctx, gate.Op{Kind: gate.Freeze})
+	ctx, end, err := operations.Begin(ctx, gate.Op{Kind: gate.Freeze})
 	if err != nil {
 		return err
 	}
 	defer end()
-	if err := g.hooks.owe(hookThaw); err != nil {
+	if err := h.owe(hookThaw); err != nil {
 		return err
 	}
 	env := "WEIR_POINT=" + name
-	err = g.hooks.run(ctx, hookFreeze, env)
+	err = h.run(ctx, hookFreeze, env)
 	if err == nil {
 		err = seal()
 	}
-	return errors.Join(err, g.hooks.giveBack(context.WithoutCancel(ctx), hookThaw, env))
+	return errors.Join(err, h.giveBack(context.WithoutCancel(ctx), hookThaw, env))
 }

@@ -102,8 +102,7 @@ func (c contexts) head(ctx context.Context, off, n int64) (*pointDevice, []inter
 	p, volume := r.GetPoints()[0], c.id()
 	for _, v := range p.GetVolumes() {
 		if string(v.GetVolume()) == string(volume[:]) {
-			return &pointDevice{calls: calls, name: c.volume.Volume().Name(), point: p.GetPoint(), volume: c.volume.Volume().ID(), size: v.GetSize(),
-				blockSize: int(v.GetBlockSize())}, written, nil
+			return newPointDevice(calls, c.volume.Volume().Name(), p.GetPoint(), c.volume.Volume().ID(), v.GetSize(), int(v.GetBlockSize())), written, nil
 		}
 	}
 	return nil, nil, fmt.Errorf("%w: %w: volume %s in the newest point", target.ErrIO, api.ErrNotFound, c.volume.Volume().Name())
@@ -151,6 +150,8 @@ type dirty struct {
 	contexts
 	since *pointDevice
 }
+
+var _ nbd.Context = dirty{}
 
 // Status implements nbd.Context.
 func (d dirty) Status(off, n int64) ([]nbd.Status, error) {
@@ -207,9 +208,9 @@ func (c classes) Status(off, n int64) ([]nbd.Status, error) {
 		return nil, err
 	}
 	m := newBlockMap(off, n)
-	if head != nil && head.size > off {
-		has := min(n, head.size-off)
-		r, err := head.calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: head.point, Volume: head.volume.UUID[:], Offset: off, Length: has, Content: true})
+	if head != nil && head.Size() > off {
+		has := min(n, head.Size()-off)
+		r, err := c.groups.cluster.calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: head.point, Volume: head.volume.UUID[:], Offset: off, Length: has, Content: true})
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", target.ErrIO, err)
 		}

@@ -8,14 +8,13 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept"
-	"github.com/weirstor/weir/target/nbd"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // flagsOf asks a context for the status of every block of 4 KiB of [0, size).
 func flagsOf(t *testing.T, s *System, export, name string, size int64) []uint32 {
 	t.Helper()
-	_, info, err := exports{devices{s.groups, s.clones}}.Export(export)
+	_, info, err := s.volumeExports().Export(export)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +103,7 @@ func TestDirtyContext(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"weir:dirty:never", "weir:dirty:", "weir:", "weir:other", "weir:dirty:one:two"} {
-		_, info, _ := exports{devices{s.groups, s.clones}}.Export("v")
+		_, info, _ := s.volumeExports().Export("v")
 		if _, ok := info.Contexts.Context(name); ok {
 			t.Errorf("there is a context %s", name)
 		}
@@ -183,5 +182,3 @@ func TestClassContext(t *testing.T) {
 		t.Errorf("trimmed: %#x, want ZeroBlock, pending", f)
 	}
 }
-
-var _ nbd.Context = dirty{}

@@ -30,13 +30,13 @@ func (s *overview) Counters() api.Status {
 	groups := s.groups.serving()
 	st.Groups, st.Volumes = make([]api.Group, 0, len(groups)), make([]api.Volume, 0, len(groups))
 	for _, g := range groups {
-		g.addCounters(&st)
+		addCounters(g, &st)
 	}
 	return st
 }
 
 // addCounters adds those of the group and of its volumes.
-func (g *group) addCounters(st *api.Status) {
+func addCounters(g *group, st *api.Status) {
 	var sent replicate.Status
 	var wire api.Wire
 	if g.shipper != nil {

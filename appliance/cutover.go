@@ -37,7 +37,10 @@ type cutover struct {
 	report func(api.Progress)
 }
 
-var _ migrate.System = (*cutover)(nil)
+// newCutover returns the steps of the cutover of migration m, which run on g and send their progress to report.
+func newCutover(g *group, m *migrate.Migration, report func(api.Progress)) migrate.System {
+	return &cutover{g: g, to: m.Clone, hands: m.Handover, report: report}
+}
 
 // When what waits for the provider is little enough for writes to wait for it.
 const (
@@ -134,9 +137,7 @@ func (c *cutover) Quiesce(ctx context.Context) error {
 	if there, err := exists(c.g.hooks.path(hookQuiesce)); err != nil || there {
 		c.g.path.Hurry(false) // what it has applications write is the last there is, and the sooner it is written the better
 	}
-	c.g.hooks.resting.Lock()
-	defer c.g.hooks.resting.Unlock()
-	return c.g.hooks.run(ctx, hookQuiesce)
+	return c.g.hooks.quiesce(ctx)
 }
 
 func (c *cutover) Resume() error {

@@ -26,7 +26,7 @@ func TestCutoverComparesStates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c := &cutover{g: s.main()}
+	c := newCutover(s.main(), &migrate.Migration{}, quiet)
 	if err := c.Verify(t.Context(), nil, "second"); err != nil {
 		t.Error(err)
 	}
@@ -157,7 +157,7 @@ func TestHandoverNeedsFirstSync(t *testing.T) {
 	if _, err := s.CreateVolume(ctx, api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
 		t.Fatal(err)
 	}
-	handover := &cutover{g: s.main(), hands: true, report: quiet}
+	handover := newCutover(s.main(), &migrate.Migration{Handover: true}, quiet)
 	if _, err := handover.Commit(ctx, nil); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("the last commit of a handover during the first sync: %v", err)
 	}

@@ -82,9 +82,8 @@ func (gw *gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	if err != nil {
 		return d, err
 	}
-	entry.deciding.Lock()
-	defer entry.deciding.Unlock()
-	was := entry.state.Load()
+	defer entry.beginDecision()()
+	was := entry.current()
 	if err := gw.checkDecision(entry, was, a); err != nil {
 		return d, err
 	}
@@ -153,9 +152,8 @@ func (gw *gateway) checkDecision(entry *groupEntry, was *entryState, a api.Group
 
 // noteDecision is the point of no return. The names of the volumes that a restore brings are the group's from here on.
 func (gw *gateway) noteDecision(entry *groupEntry, was *entryState, a api.GroupAct, from ident.GroupID) error {
-	gw.groups.changes.Lock()
-	defer gw.groups.changes.Unlock()
-	if entry.state.Load() != was {
+	defer gw.groups.beginChange()()
+	if entry.current() != was {
 		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.name)
 	}
 	coming, err := gw.coming(entry.groupHome, from)
@@ -189,7 +187,7 @@ func (gw *gateway) fits(ctx context.Context, home *groupHome, from ident.GroupID
 // coming is fits by the latest look at the cluster, and returns the volumes that are new to home. from may be zero.
 func (gw *gateway) coming(home *groupHome, from ident.GroupID) (volumes []notedVolume, err error) {
 	for _, entry := range gw.groups.all() {
-		if entry.groupHome != home && !from.IsZero() && (entry.state.Load().id == from || entry.record.get().From == from) {
+		if entry.groupHome != home && !from.IsZero() && (entry.current().id == from || entry.record.get().From == from) {
 			return nil, api.Advise(fmt.Errorf("%w: this gateway has that group already, as %s", api.ErrConflict, entry.name), "decide about %s", entry.name)
 		}
 	}

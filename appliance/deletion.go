@@ -12,8 +12,7 @@ import (
 
 // DeleteVolume implements admin.Volumes.
 func (s *volumes) DeleteVolume(ctx context.Context, name string, drop bool) error {
-	s.groups.changes.Lock()
-	defer s.groups.changes.Unlock()
+	defer s.groups.beginChange()()
 	g, v, err := s.groups.volume(name)
 
 	if err != nil {

@@ -32,6 +32,6 @@ func (x devices) device(name string) (target.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.phase, d.attached = x.groups.phase, true
+	d.attachHosts(x.groups.phase)
 	return d, nil
 }

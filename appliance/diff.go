@@ -73,14 +73,14 @@ func (d *differ) run(ctx context.Context, volume string, limit int) (api.Snapsho
 	out := api.SnapshotDiff{Volume: volume, From: describePoint(d.old.point), To: describePoint(d.new.point)}
 	was, now := newReadAhead(d.old), newReadAhead(d.new)
 	var err error
-	if d.known, err = classify.ReadMap(now, d.new.size); err != nil {
+	if d.known, err = classify.ReadMap(now, d.new.Size()); err != nil {
 		return out, fmt.Errorf("file system at %s: %w", d.new.name, err)
 	}
 	if err := d.compare(ctx); err != nil {
 		return out, err
 	}
 	d.report(api.Progress{What: "reading directories", Unit: "bytes"})
-	before, after, err := origin.ReadChanged(ctx, origin.Moment{View: was, Size: d.old.size}, origin.Moment{View: now, Size: d.new.size}, d.changed)
+	before, after, err := origin.ReadChanged(ctx, origin.Moment{View: was, Size: d.old.Size()}, origin.Moment{View: now, Size: d.new.Size()}, d.changed)
 	if err != nil {
 		return out, fmt.Errorf("files at %s and %s: %w", d.old.name, d.new.name, err)
 	}
@@ -104,14 +104,14 @@ func (d *differ) compare(ctx context.Context) error {
 					continue
 				}
 				off := (first + int64(i)) * leaf.BlockSize
-				if err := d.window(off, old, new[:min(int64(end-i)*leaf.BlockSize, d.new.size-off)]); err != nil {
+				if err := d.window(off, old, new[:min(int64(end-i)*leaf.BlockSize, d.new.Size()-off)]); err != nil {
 					return err
 				}
 			}
-			d.report(api.Progress{What: "comparing", Done: min((first+int64(len(a)))*leaf.BlockSize, d.new.size), Total: d.new.size, Unit: "bytes"})
+			d.report(api.Progress{What: "comparing", Done: min((first+int64(len(a)))*leaf.BlockSize, d.new.Size()), Total: d.new.Size(), Unit: "bytes"})
 			return nil
 		}}
-	return blockdiff.DataRuns(leaf.Run{Count: uint64(blockdiff.Blocks(d.new.size))}, diffLeaves, func(r leaf.Run) error {
+	return blockdiff.DataRuns(leaf.Run{Count: uint64(blockdiff.Blocks(d.new.Size()))}, diffLeaves, func(r leaf.Run) error {
 		return comparison.Run(ctx, int64(r.First)*leaf.BlockSize, int64(r.End())*leaf.BlockSize)
 	}, d.old, d.new)
 }
@@ -144,7 +144,7 @@ func requestLeaves(ctx context.Context, p *pointDevice, first, count int64, read
 func (d *differ) window(off int64, old, new []byte) error {
 	old = old[:len(new)]
 	clear(old)
-	if n := min(int64(len(old)), d.old.size-off); n > 0 {
+	if n := min(int64(len(old)), d.old.Size()-off); n > 0 {
 		if err := d.old.ReadAt(old[:n], off); err != nil {
 			return err
 		}

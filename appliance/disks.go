@@ -22,6 +22,11 @@ type standbyDisks struct {
 	groups  *groupSet
 }
 
+// newStandbyDisks returns the service for standby disks.
+func newStandbyDisks(p *process, c *cluster, groups *groupSet) *standbyDisks {
+	return &standbyDisks{process: p, cluster: c, groups: groups}
+}
+
 // describeDisks turns the disks of a look into those of the API; one is behind when its group's head is not its point.
 func describeDisks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
 	heads := make(map[string]api.Point)

@@ -28,7 +28,7 @@ func TestVolumeAsItsOwnDisk(t *testing.T) {
 			t.Errorf("%s at %q: %v", c.place, c.own, got)
 		}
 	}
-	starting := newParts(&process{cfg: config.Config{NBD: "127.0.0.1:10809"}}) // its frontends are not open yet
+	starting := newStandbyDisks(&process{cfg: config.Config{NBD: "127.0.0.1:10809"}}, nil, nil) // its frontends are not open yet
 	if err := starting.checkPlace(config.Disk{Volume: "web", Kind: "nbd", Place: "nbd://127.0.0.1/web"}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("a disk of the configuration: %v, want %v", err, api.ErrInvalid)
 	}

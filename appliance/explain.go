@@ -35,6 +35,11 @@ type inspector struct {
 	tracing sync.Mutex
 }
 
+// newInspector returns an Inspector for the volumes of all groups in a set.
+func newInspector(p *process, c *cluster, groups *groupSet, pins *pins) *inspector {
+	return &inspector{process: p, cluster: c, groups: groups, pins: pins}
+}
+
 // Explain implements admin.Volumes.
 func (s *inspector) Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error) {
 	g, d, volume, err := s.explained(name)
@@ -58,7 +63,7 @@ func (s *inspector) Explain(ctx context.Context, name string, off, n int64) (api
 		}
 	case *pointDevice:
 		id = d.volume
-		point = &rpc.PointInfo{Point: d.point, Volumes: []*rpc.VolumeState{{Volume: id.UUID[:], Size: d.size}}}
+		point = &rpc.PointInfo{Point: d.point, Volumes: []*rpc.VolumeState{{Volume: id.UUID[:], Size: d.Size()}}}
 	}
 	epochs, head, err := s.latestEpochs(ctx, g.path.ID(), id.String())
 	if err != nil {

@@ -76,7 +76,7 @@ func exported(d *pointDevice, info *rpc.PointInfo) (v export.Volume, state strin
 			state = fmt.Sprintf("%x", x.GetStateHash())
 		}
 	}
-	v, err = export.ParseVolume(d.volume.String(), d.size, state)
+	v, err = export.ParseVolume(d.volume.String(), d.Size(), state)
 	return v, state, err
 }
 

@@ -22,9 +22,7 @@ func TestOpenVolumesAreTold(t *testing.T) {
 	if _, err := s.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
 		t.Fatal(err)
 	}
-	s.mu.Lock()
-	s.mu.addresses.NBDListeners = "0.0.0.0:10809"
-	s.mu.Unlock()
+	s.listensAt(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
 	s.tellExposed()
 	for where, text := range map[string]string{
 		"events": fmt.Sprint(s.journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),

@@ -19,10 +19,19 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
+// failbackService starts, shows and stops the failbacks of a gateway's groups.
+type failbackService struct {
+	groups *groupSet
+}
+
+// newFailbackService returns the service for the groups in a set.
+func newFailbackService(groups *groupSet) *failbackService {
+	return &failbackService{groups: groups}
+}
+
 const (
 	failbackPoll  = 500 * time.Millisecond // between two looks at the group's newest point
-	hookPoll      = 20 * time.Millisecond
-	failbackRound = 2 * time.Second // at least, between the begins of two rounds
+	failbackRound = 2 * time.Second        // at least, between the begins of two rounds
 )
 
 // What is said when the destination of a cutover writes where no gateway sees it.
@@ -36,6 +45,7 @@ const (
 // follows, and has the group opened anew with it once it was handed over. Safe for concurrent use.
 type failback struct {
 	g      *group
+	pins   pinKeeper
 	from   ident.GroupID
 	cancel context.CancelFunc
 	joined chan struct{}
@@ -49,6 +59,11 @@ type failback struct {
 	holder ident.UUID // gateway, at the latest look
 	lost   bool       // an operator says that it is gone for good
 	st     api.Failback
+}
+
+// pinKeeper protects points from retention until release is called.
+type pinKeeper interface {
+	keep(ctx context.Context, purpose string, points ...*rpc.Point) (release func(), err error)
 }
 
 // failbacks is a group's only failback. Safe for concurrent use.
@@ -86,7 +101,7 @@ func (x *failbacks) begin(g *group, from ident.GroupID) (*failback, error) {
 		return x.current, nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	f := &failback{g: g, from: from, cancel: cancel, joined: make(chan struct{}), wake: make(chan struct{}, 1)}
+	f := &failback{g: g, pins: g.pins, from: from, cancel: cancel, joined: make(chan struct{}), wake: make(chan struct{}, 1)}
 	f.st = api.Failback{Group: from.String(), State: api.FailbackFilling, Began: time.Now()}
 	x.current = f
 	go func() {
@@ -132,7 +147,7 @@ func (x *failbacks) stop() error {
 }
 
 // StartFailback implements admin.Failbacks.
-func (s *groupControl) StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error) {
+func (s *failbackService) StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error) {
 	g, err := s.groups.find(group)
 	if err != nil {
 		return api.Failback{}, err
@@ -141,7 +156,7 @@ func (s *groupControl) StartFailback(ctx context.Context, group string, in api.F
 		f.hurry(in.Lost)
 		return f.describe(), nil
 	}
-	if err := g.returnable(); err != nil {
+	if err := returnable(g); err != nil {
 		return api.Failback{}, err
 	}
 	ctx, end, err := g.gate.Begin(ctx, gate.Op{Kind: gate.Failback})
@@ -160,7 +175,7 @@ func (s *groupControl) StartFailback(ctx context.Context, group string, in api.F
 	defer cancel()
 	if h, err := g.remote.Head(asking, from); err != nil {
 		return api.Failback{}, clusterError(err)
-	} else if g.nobody(h) && !in.Lost {
+	} else if nobody(g, h) && !in.Lost {
 		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyNext)
 	}
 	if err := g.record.change(func(f *groupFile) { f.Failback = &from }); err != nil {
@@ -176,12 +191,12 @@ func (s *groupControl) StartFailback(ctx context.Context, group string, in api.F
 }
 
 // nobody reports whether a cutover or a failover has left the group to no gateway.
-func (g *group) nobody(h replicate.Head) bool {
+func nobody(g *group, h replicate.Head) bool {
 	return h.Gateway.String() == migrationOf(g).id() || h.Gateway == chain.FailedOver(h.Point.Group)
 }
 
 // returnable refuses a failback that makes no sense now.
-func (g *group) returnable() error {
+func returnable(g *group) error {
 	switch {
 	case g.shipper == nil:
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
@@ -194,7 +209,7 @@ func (g *group) returnable() error {
 }
 
 // Failback implements admin.Failbacks.
-func (s *groupControl) Failback(_ context.Context, group string) (api.Failback, error) {
+func (s *failbackService) Failback(_ context.Context, group string) (api.Failback, error) {
 	f, err := s.failbackOf(group)
 	if err != nil {
 		return api.Failback{}, err
@@ -203,7 +218,7 @@ func (s *groupControl) Failback(_ context.Context, group string) (api.Failback, 
 }
 
 // StopFailback implements admin.Failbacks.
-func (s *groupControl) StopFailback(_ context.Context, group string) error {
+func (s *failbackService) StopFailback(_ context.Context, group string) error {
 	f, err := s.failbackOf(group)
 	if err != nil {
 		return err
@@ -224,7 +239,7 @@ func (s *groupControl) StopFailback(_ context.Context, group string) error {
 	return os.RemoveAll(f.g.restoringFolder())
 }
 
-func (s *groupControl) failbackOf(group string) (*failback, error) {
+func (s *failbackService) failbackOf(group string) (*failback, error) {
 	g, err := s.groups.find(group)
 	if err != nil {
 		return nil, err
@@ -329,7 +344,7 @@ func (f *failback) look(ctx context.Context) (taken bool, err error) {
 	}
 	f.mu.Lock()
 	f.st.Holder, f.st.HandedOver, f.st.Head, f.st.Error = h.Name, h.HandedOver(), apiPoint(h.Point), ""
-	if f.g.nobody(h) {
+	if nobody(f.g, h) {
 		f.st.Error = nobodyHolds + "; " + nobodyNext
 	}
 	if !f.holder.IsZero() && f.holder != h.Gateway { // it was said of the one before
@@ -353,7 +368,7 @@ func (f *failback) look(ctx context.Context) (taken bool, err error) {
 func (f *failback) round(ctx context.Context, h replicate.Head) error {
 	f.began = time.Now()
 	keeping, cancel := context.WithTimeout(ctx, clusterTimeout)
-	release, err := f.g.pins.keep(keeping, "return of group "+f.g.name, rpc.FromPoint(h.Point))
+	release, err := f.pins.keep(keeping, "return of group "+f.g.name, rpc.FromPoint(h.Point))
 	cancel()
 	if errors.Is(err, rpc.ErrUnknown) { // its time was over since it was the newest; the next look finds the one that is
 		return nil
@@ -432,3 +447,5 @@ func filledText(f replicate.Filled) string {
 	return fmt.Sprintf("was filled from point %s: %d KiB were fetched, %d KiB of its old content had the right hashes",
 		f.Point, f.Fetched>>10, f.Near>>10)
 }
+
+const hookPoll = 20 * time.Millisecond

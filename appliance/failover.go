@@ -35,12 +35,18 @@ type failovers struct {
 	gate    *gate.Gate // shared by all groups
 }
 
+// newFailovers returns the failover service of a provider node.
+func newFailovers(p *process, c *cluster) *failovers {
+	return &failovers{process: p, cluster: c, gate: gate.New("")}
+}
+
 // failover is one attempt to go on with a group on its standby disks. Each step may be repeated, so the next attempt finishes one that
 // was cut off.
 type failover struct {
-	*failovers
-	in     api.FailoverRequest
-	report func(api.Progress)
+	*process
+	cluster *cluster
+	in      api.FailoverRequest
+	report  func(api.Progress)
 
 	// As of the latest look:
 	site  standbySite
@@ -51,7 +57,7 @@ type failover struct {
 
 // Failover implements admin.Failovers.
 func (s *failovers) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
-	f := &failover{failovers: s, in: in, report: report}
+	f := &failover{process: s.process, cluster: s.cluster, in: in, report: report}
 	if err := f.look(ctx); err != nil {
 		return api.Failover{}, err
 	}
@@ -77,7 +83,7 @@ func (s *failovers) Failover(ctx context.Context, in api.FailoverRequest, report
 }
 
 func (f *failover) look(ctx context.Context) (err error) {
-	if f.site, err = lookAtSite(ctx, f.failovers); err != nil {
+	if f.site, err = lookAtSite(ctx, f.process, f.cluster); err != nil {
 		return err
 	}
 	if f.group, err = f.site.group(f.in.Group); err != nil {

@@ -37,7 +37,7 @@ func TestFailoverCountsOnlyWhatItReleased(t *testing.T) {
 	}
 	disks, in := plans[0].Disks, api.FailoverRequest{Group: plans[0].Name, Force: true}
 	_, err = p.Failover(t.Context(), in, func(at api.Progress) {
-		if at.What == stepRelease {
+		if at.What == "releasing a disk" {
 			_ = os.Remove(disks[1].Place) // succeeds once
 		}
 	})

@@ -35,7 +35,7 @@ type standbySite struct {
 	disks      []api.Disk
 }
 
-func lookAtSite(ctx context.Context, s *failovers) (standbySite, error) {
+func lookAtSite(ctx context.Context, s *process, c *cluster) (standbySite, error) {
 	site := standbySite{node: s.certName, data: s.cfg.Data, now: s.clock.Now()}
 	if s.role != api.RoleProvider {
 		return site, api.Advise(fmt.Errorf("%w: a failover is made at a provider node, for a gateway that is gone", api.ErrUnsupported),
@@ -43,7 +43,7 @@ func lookAtSite(ctx context.Context, s *failovers) (standbySite, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
-	c, err := s.cluster.up()
+	_, err := c.up()
 	if err == nil {
 		err = awaitLeader(ctx, c.calls)
 	}
@@ -75,7 +75,7 @@ func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
 
 // Failovers implements admin.Failovers.
 func (s *failovers) Failovers(ctx context.Context) ([]api.Failover, error) {
-	site, err := lookAtSite(ctx, s)
+	site, err := lookAtSite(ctx, s.process, s.cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -30,22 +30,37 @@ type frontends struct {
 	iscsi     *iscsi.Server // likewise
 }
 
+// newFrontends returns servers that do not listen until StartForVolumes or StartForClones.
+func newFrontends(p *process, groups *groupSet, set *clones) *frontends {
+	return &frontends{process: p, groups: groups, clones: set}
+}
+
 // startForVolumes opens the frontends of a gateway that are configured.
 func (s *frontends) startForVolumes(of *common) error {
 	s.admit(of.access)
-	served := devices{s.groups, s.clones}
-	if err := s.startNBD(exports{served}, "nbd", "NBD server", s.cfg.NBD); err != nil {
+
+	if err := s.startNBD(s.volumeExports(), "nbd", "NBD server", s.cfg.NBD); err != nil {
 		return err
 	}
-	if err := s.startISCSI(served, of); err != nil {
+	if err := s.startISCSI(of); err != nil {
 		return err
 	}
 	s.tellExposed()
 	return nil
 }
 
+// volumeExports returns the volumes, points and clones of a gateway as NBD exports.
+func (s *frontends) volumeExports() nbd.Exports { return exports{devices{s.groups, s.clones}} }
+
+// volumeTargets returns the volumes, points and clones of a gateway as iSCSI targets.
+func (s *frontends) volumeTargets() iscsi.Targets {
+	t := &targets{devices: devices{s.groups, s.clones}, access: s.admission.table}
+	t.mu.points = make(map[string]weak.Pointer[pointDevice])
+	return t
+}
+
 func (s *frontends) admit(rules *access.Table) {
-	s.admission = &admission{event: s.event, clones: s.clones, table: rules}
+	s.admission = &admission{process: s.process, clones: s.clones, table: rules}
 }
 
 func (s *frontends) twins(now time.Time) map[string]string {
@@ -81,16 +96,14 @@ func (s *frontends) startNBD(e nbd.Exports, name, title, addresses string) error
 	return nil
 }
 
-func (s *frontends) startISCSI(served devices, of *common) error {
+func (s *frontends) startISCSI(of *common) error {
 	list, err := s.listeners("iscsi", "iSCSI target", s.cfg.ISCSI)
 	if err != nil || len(list) == 0 {
 		return err
 	}
 	first, all := addressesOf(list)
-	t := &targets{devices: served, access: of.access}
-	t.mu.points = make(map[string]weak.Pointer[pointDevice])
-	s.iscsi = iscsi.NewServer(t, iscsi.Options{
-		Logger: s.log.With("room", "iscsi"), Attach: s.admission.attachISCSI, Reservations: of.reservations, Modes: keptModes{of.file, s.groups},
+	s.iscsi = iscsi.NewServer(s.volumeTargets(), iscsi.Options{
+		Logger: s.log.With("room", "iscsi"), Attach: s.attachISCSI, Reservations: of.reservations, Modes: keptModes{of.file, s.groups},
 		MemoryTotal: s.memory.iscsi, PortalAddress: advertisedPortals(s.cfg), Portals: portalsOf(list),
 	})
 	s.serve("iSCSI target", list, s.iscsi)

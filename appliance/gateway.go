@@ -14,12 +14,21 @@ import (
 // gateway opens, makes, deletes and closes groups, and owns what they share. It alone changes the set, and the states of its entries.
 type gateway struct {
 	*common
-	groups *groupSet
+	proc    *process
+	cluster *cluster
+	groups  *groupSet
 
 	life     context.Context // ends when the gateway stops
 	endLife  context.CancelFunc
 	entering sync.Mutex     // from the look at life until working counts
 	working  sync.WaitGroup // on entries in state opening
+}
+
+// newGateway returns a gateway that has no groups until Start, and makes it the owner of the groups that use shared.
+func newGateway(groups *groupSet, shared *common) *gateway {
+	gw := &gateway{common: shared, proc: shared.process, cluster: shared.cluster, groups: groups}
+	shared.owner = gw
+	return gw
 }
 
 // sideBySide is how many groups are opened or closed at a time: that is mostly waiting for the disk.
@@ -43,7 +52,7 @@ func (gw *gateway) start(ctx context.Context) error {
 	for _, entry := range gw.groups.all() {
 		if f := entry.record.get(); f.Act == actRestore && f.Deleted == nil && len(gw.groups.all()) > 1 { // which takes hours, or waits for the cluster
 			later = append(later, entry)
-		} else if entry.state.Load().err == nil {
+		} else if entry.current().err == nil {
 			now = append(now, entry)
 		}
 	}
@@ -57,9 +66,9 @@ func (gw *gateway) start(ctx context.Context) error {
 		gw.each((*group).tellLost)
 	}
 	gw.cluster.onLook(func() { gw.each(updateForecast) })
-	gw.closing.every("limits of the link", limitTick, func(context.Context) { gw.each(func(g *group) { g.limiter.step(time.Now()) }) })
+	gw.closing.every("limits of the link", limitTick, func(context.Context) { gw.each((*group).applyLimitSchedule) })
 	gw.closing.every("sending of access rules", clusterPoll, func(ctx context.Context) { gw.each(func(g *group) { g.accessSender.spread(ctx) }) })
-	gw.closing.every("finishing of moves", clusterPoll, (&mover{gw.groups}).finishAll)
+	gw.closing.every("finishing of moves", clusterPoll, newMover(gw.groups).finishAll)
 	return gw.knownVolumes()
 }
 
@@ -75,8 +84,8 @@ func (gw *gateway) open(ctx context.Context, entries ...*groupEntry) error {
 	groups, errs := make([]*group, len(entries)), make([]error, len(entries))
 	inParallel(len(entries), func(i int) {
 		entry := entries[i]
-		if errs[i] = (&restorer{entry.groupHome, entry.report}).restoreIfDecided(ctx); errs[i] == nil {
-			groups[i], errs[i] = recoverGroup(entry.groupHome, entry.state.Load().opened)
+		if errs[i] = restoreIfDecided(ctx, entry.groupHome, entry.report); errs[i] == nil {
+			groups[i], errs[i] = recoverGroup(entry.groupHome, entry.current().opened)
 		}
 	})
 	gw.recoverMoves(groups)
@@ -92,7 +101,7 @@ func (gw *gateway) open(ctx context.Context, entries ...*groupEntry) error {
 			return
 		}
 		if g != nil {
-			errs[i] = errors.Join(errs[i], g.closing.close())
+			errs[i] = errors.Join(errs[i], g.close())
 		}
 		entries[i].setFailed(errs[i])
 		errs[i] = fmt.Errorf("group %s: %w", entries[i].name, errs[i])
@@ -128,13 +137,12 @@ func (gw *gateway) enter() bool {
 func (gw *gateway) reopen(g *group) {
 	entry := gw.groups.named(g.name)
 	for gw.life.Err() == nil {
-		st := entry.state.Load()
+		st := entry.current()
 		if st.err != nil || !st.opened.Equal(g.opened) {
 			return
 		}
 		if st.group == g && gw.up() == nil {
-			gw.groups.changes.Lock()
-			defer gw.groups.changes.Unlock()
+			defer gw.groups.beginChange()()
 			gw.reopenLocked(entry, st)
 			return
 		}
@@ -188,4 +196,4 @@ func (gw *gateway) finish(end func(*group) error) error {
 // release comes before the frontends close, which would wait for their hosts.
 func (gw *gateway) release() error { return gw.finish((*group).release) }
 
-func (gw *gateway) close() error { return gw.finish(func(g *group) error { return g.closing.close() }) }
+func (gw *gateway) close() error { return gw.finish((*group).close) }

@@ -22,6 +22,14 @@ import (
 // it. It calls what is common and knows no other group. Its fields are set before it serves; each part guards its own state.
 type group struct {
 	*groupHome
+
+	// Shortcuts to fields of the home:
+	proc    *process
+	cluster *cluster
+	shared  *common
+	name    string
+	record  *record[groupFile]
+
 	opened  time.Time
 	closing closing
 
@@ -51,14 +59,29 @@ type group struct {
 	}
 }
 
+func newGroup(home *groupHome, opened time.Time) *group {
+	g := &group{groupHome: home, proc: home.proc, cluster: home.cluster, shared: home.common, name: home.name, record: home.record, opened: opened}
+	g.hooks, g.accessSender, g.gate = &hooks{groupHome: home, proc: home.proc, parted: &g.parted}, &accessSender{g: g}, gate.New(home.name)
+	return g
+}
+
+// event publishes an event about this group.
+func (g *group) event(level, kind, text string) { g.groupHome.event(level, kind, text) }
+
+// close closes everything that the group has started, without waiting for hosts.
+func (g *group) close() error { return g.closing.close() }
+
+// applyLimitSchedule applies the bandwidth limit that the group's schedule has for the current time.
+func (g *group) applyLimitSchedule() { g.limiter.step(time.Now()) }
+
 // recoverGroup opens the write path of a group. Nothing is shipped or fenced before start.
 func recoverGroup(home *groupHome, opened time.Time) (_ *group, err error) {
-	g := &group{groupHome: home, opened: opened}
+	g := newGroup(home, opened)
 	if g.path, err = home.openPath(); err != nil {
 		return nil, err
 	}
 	g.closing.add("write path", g.closeGroup)
-	g.hooks, g.accessSender, g.gate = &hooks{groupHome: home, parted: &g.parted}, &accessSender{g: g}, gate.New(home.name)
+
 	return g, nil
 }
 

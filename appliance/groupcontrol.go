@@ -12,6 +12,11 @@ type groupControl struct {
 	groups *groupSet
 }
 
+// newGroupControl returns the service for the groups in a set.
+func newGroupControl(groups *groupSet) *groupControl {
+	return &groupControl{groups: groups}
+}
+
 // ChangeGroup implements admin.Groups. What it changes holds over restarts.
 func (s *groupControl) ChangeGroup(_ context.Context, group string, change api.GroupChange) (api.Group, error) {
 	g, err := s.groups.find(group)
@@ -40,7 +45,7 @@ func (s *groupControl) ChangeGroup(_ context.Context, group string, change api.G
 			return api.Group{}, err
 		}
 	}
-	return g.status().describe(), nil
+	return g.summary(), nil
 }
 
 func checkWeight(weight int) error {

@@ -17,9 +17,8 @@ import (
 // loadEntries fills the set with main, the groups that have a record, and the configured ones. A folder without a record is no group: it
 // may be somebody's copy of one.
 func (gw *gateway) loadEntries() error {
-	gw.groups.changes.Lock()
-	defer gw.groups.changes.Unlock()
-	main := gw.newEntry(api.DefaultGroup, gw.started)
+	defer gw.groups.beginChange()()
+	main := newEntry(gw.common, api.DefaultGroup, gw.started)
 	gw.groups.addLocked(main)
 	files, err := os.ReadDir(filepath.Join(gw.cfg.Data, recordsFolder))
 	if errors.Is(err, os.ErrNotExist) {
@@ -32,7 +31,7 @@ func (gw *gateway) loadEntries() error {
 		if !ok || name == api.DefaultGroup || config.CheckGroupName(name) != nil {
 			continue
 		}
-		entry := gw.newEntry(name, gw.started)
+		entry := newEntry(gw.common, name, gw.started)
 		gw.groups.addLocked(entry)
 		if entry.record.get().Deleted != nil {
 			_ = gw.eraseLocked(entry) // the entry tells of a failure
@@ -49,14 +48,15 @@ func (gw *gateway) loadEntries() error {
 }
 
 // newEntry reads the record of a group, if it has one. The entry is in state opening, or failed.
-func (gw *gateway) newEntry(name string, now time.Time) *groupEntry {
-	entry := &groupEntry{groupHome: &groupHome{common: gw.common, name: name, configured: gw.cfg.Group(name)}}
+func newEntry(shared *common, name string, now time.Time) *groupEntry {
+	home := &groupHome{common: shared, proc: shared.process, cluster: shared.cluster, name: name, configured: shared.cfg.Group(name)}
 	var err error
 	if name == api.DefaultGroup {
-		entry.record = mainRecord(gw.file)
+		home.record = mainRecord(shared.file)
 	} else {
-		entry.record, err = readRecord[groupFile](entry.recordPath())
+		home.record, err = readRecord[groupFile](home.recordPath())
 	}
+	entry := &groupEntry{groupHome: home, name: name, record: home.record}
 	st := &entryState{opened: now}
 	if last := entry.record.get().Granted; last != nil {
 		st.id = last.Group
@@ -84,9 +84,9 @@ func (gw *gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group
 		return api.Group{}, errStopping
 	}
 	defer gw.working.Done()
-	gw.groups.changes.Lock()
+	endChange := gw.groups.beginChange()
 	entry, err := gw.createLocked(in)
-	gw.groups.changes.Unlock()
+	endChange()
 	if err != nil {
 		return api.Group{}, err
 	}
@@ -105,7 +105,7 @@ func (gw *gateway) createLocked(in api.GroupCreate) (*groupEntry, error) {
 	if len(gw.groups.all()) >= config.GroupsMax {
 		return nil, api.Advise(fmt.Errorf("%w: a gateway has at most %d groups", api.ErrConflict, config.GroupsMax), "delete one, or use another gateway")
 	}
-	entry := gw.newEntry(in.Name, time.Now())
+	entry := newEntry(gw.common, in.Name, time.Now())
 	if there, err := exists(entry.folder()); err != nil {
 		return nil, err
 	} else if there {

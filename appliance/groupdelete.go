@@ -30,14 +30,13 @@ func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
 	if entry.name == api.DefaultGroup {
 		return fmt.Errorf("%w: group %s takes the volumes for which no group is named, and stays", api.ErrConflict, entry.name)
 	}
-	entry.deciding.Lock()
-	defer entry.deciding.Unlock()
-	was := entry.state.Load()
+	defer entry.beginDecision()()
+	was := entry.current()
 	if _, err := entry.serving(); err != nil && (was.err == nil || entry.unreadable) {
 		return err
 	}
 	if g := was.group; g != nil {
-		if err := g.lastCommit(ctx); err != nil {
+		if err := lastCommit(g, ctx); err != nil {
 			return err
 		}
 	}
@@ -53,13 +52,12 @@ func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
 			gw.log.Warn("a group that is deleted was not closed in order", "group", g.name, "error", err)
 		}
 	}
-	gw.groups.changes.Lock()
-	defer gw.groups.changes.Unlock()
+	defer gw.groups.beginChange()()
 	return gw.eraseLocked(entry)
 }
 
 // deletable says why the group is still needed.
-func (g *group) deletable() error {
+func deletable(g *group) error {
 	volumes := g.path.Volumes()
 	if len(volumes) > 0 && g.parted.get() == nil {
 		return api.Advise(fmt.Errorf("%w: group %s has volumes, such as %s", api.ErrConflict, g.name, volumes[0].Name()), "delete them, or move them to another group")
@@ -73,8 +71,8 @@ func (g *group) deletable() error {
 }
 
 // lastCommit returns when the cluster has all points of a group that can be deleted, and knows that its volumes are gone.
-func (g *group) lastCommit(ctx context.Context) error {
-	if err := cmp.Or(g.gate.Check(gate.Op{Kind: gate.DeleteGroup}), g.deletable()); err != nil || g.shipper == nil || g.stuck() != nil || len(g.record.get().Volumes) == 0 {
+func lastCommit(g *group, ctx context.Context) error {
+	if err := cmp.Or(g.gate.Check(gate.Op{Kind: gate.DeleteGroup}), deletable(g)); err != nil || g.shipper == nil || g.stuck() != nil || len(g.record.get().Volumes) == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*troubleGrace)
@@ -87,9 +85,8 @@ func (g *group) lastCommit(ctx context.Context) error {
 
 // noteDeletion is the point of no return.
 func (gw *gateway) noteDeletion(entry *groupEntry, was *entryState) error {
-	gw.groups.changes.Lock()
-	defer gw.groups.changes.Unlock()
-	if entry.state.Load() != was {
+	defer gw.groups.beginChange()()
+	if entry.current() != was {
 		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.name)
 	}
 	d := &deletion{Aside: branchName(entry.name, time.Now())}
@@ -99,7 +96,7 @@ func (gw *gateway) noteDeletion(entry *groupEntry, was *entryState) error {
 			return err
 		}
 		defer end()
-		if err := g.deletable(); err != nil {
+		if err := deletable(g); err != nil {
 			return err
 		}
 		if len(g.path.Volumes()) == 0 {

@@ -24,8 +24,10 @@ import (
 // Who has put it into state opening owns the group's files until it leaves that state.
 type groupEntry struct {
 	*groupHome
-	unreadable bool       // its record: nothing is known of it, and it stays failed
-	deciding   sync.Mutex // one decision or deletion at a time
+	name       string             // same as in the home
+	record     *record[groupFile] // likewise
+	unreadable bool               // its record: nothing is known of it, and it stays failed
+	deciding   sync.Mutex         // one decision or deletion at a time
 	state      atomic.Pointer[entryState]
 }
 
@@ -38,6 +40,15 @@ type entryState struct {
 	opened   time.Time     // when the latest opening began
 	what     string        // is being done for it
 	progress *api.Progress
+}
+
+// current returns the entry's state. Comparing two results shows whether the state has changed in between.
+func (s *groupEntry) current() *entryState { return s.state.Load() }
+
+// beginDecision waits until no other decision about the group, or deletion of it, is being made. The caller must call end.
+func (s *groupEntry) beginDecision() (end func()) {
+	s.deciding.Lock()
+	return s.deciding.Unlock
 }
 
 // begin enters state opening from was; false if the entry has left that.
@@ -98,7 +109,7 @@ func (s *groupEntry) describe() (out api.Group, volumes []api.Volume) {
 		for _, v := range g.path.Volumes() {
 			volumes = append(volumes, described(v))
 		}
-		return g.status().describe(), volumes
+		return g.summary(), volumes
 	}
 	f := s.record.get()
 	out = api.Group{Name: s.name, ID: st.id.String(), Opened: st.opened, Weight: s.weight(), Health: s.health(st), Replication: "on", LagUnknown: true,

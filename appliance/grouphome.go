@@ -17,6 +17,8 @@ import (
 // groupHome is what a group has also while it is closed: name, record, settings, and where its files lie.
 type groupHome struct {
 	*common
+	proc       *process
+	cluster    *cluster
 	name       string
 	record     *record[groupFile]
 	configured config.Group

@@ -51,7 +51,7 @@ func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	g, err := s.groups.find("shop")
 	ok(nil, err)
 	ok(s.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
-		if g.gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil && g.deletable() == nil {
+		if g.gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil && deletable(g) == nil {
 			t.Error("a group can be deleted while it is reverted")
 		}
 	})))
@@ -90,7 +90,7 @@ func second(_ any, err error) error { return err }
 func TestPurgeSparesWhatIsFetched(t *testing.T) {
 	s, ctx, ok := withDeletedVolume(t), t.Context(), ending(t, nil)
 	defer stop(t, s)
-	id := s.groups.named("shop").state.Load().id
+	id := s.groups.named("shop").current().id
 	ok(nil, s.DeleteGroup(ctx, "shop"))
 	record := s.groups.named(api.DefaultGroup).record
 	for _, fetching := range []func(*groupFile){func(f *groupFile) { f.From = id }, func(f *groupFile) { f.Failback = &id }} {

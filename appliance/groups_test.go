@@ -244,11 +244,11 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 	}
 	s = start(t, api.RoleAll, c)
 	left, _ := filepath.Glob(filepath.Join(c.Data, "groups", "*", "checkpoint"))
-	if len(s.groups.all()) != 2 || !s.serves("new") || len(left) != 3 || !strings.Contains(left[2], "shop.branch-") {
+	if len(s.groups.all()) != 2 || !s.gateway.serves("new") || len(left) != 3 || !strings.Contains(left[2], "shop.branch-") {
 		t.Errorf("%d groups, and the folders %v; want main, new, and shop's put aside", len(s.groups.all()), left)
 	}
 	for i := len(s.groups.all()); i < config.GroupsMax; i++ {
-		s.groups.addLocked(s.newEntry(fmt.Sprint("g", i), time.Now()))
+		s.groups.addLocked(newEntry(s.shared, fmt.Sprint("g", i), time.Now()))
 	}
 	conflict(s.CreateGroup(ctx, api.GroupCreate{Name: "onemore"}))
 }

@@ -26,6 +26,23 @@ type groupSet struct {
 	entries atomic.Pointer[[]*groupEntry] // sorted by name; replaced, never changed
 }
 
+// newGroupSet returns an empty set.
+func newGroupSet(p *process, c *cluster) *groupSet {
+	return &groupSet{process: p, cluster: c}
+}
+
+// beginChange waits until no other change of the set or of its volumes is in progress, so that a name that is found to be free stays
+// free. The caller must call end. Methods whose names end in Locked may only be called in between.
+func (s *groupSet) beginChange() (end func()) {
+	s.changes.Lock()
+	return s.changes.Unlock
+}
+
+// moveVolume moves v to another group. Lookups by name find it in one of the two groups throughout.
+func (s *groupSet) moveVolume(ctx context.Context, v *intercept.Volume, to *group, report func(copied, left int64)) (intercept.Moved, error) {
+	return v.MoveTo(ctx, to.path, intercept.MoveOptions{Lists: &s.lists, Report: report})
+}
+
 // up says why there are no groups to ask.
 func (s *groupSet) up() error {
 	if !s.hasGateway() {
@@ -54,7 +71,7 @@ func (s *groupSet) removeLocked(entry *groupEntry) {
 
 func (s *groupSet) serving() (out []*group) {
 	for _, entry := range s.all() {
-		if g := entry.state.Load().group; g != nil {
+		if g := entry.current().group; g != nil {
 			out = append(out, g)
 		}
 	}
@@ -72,7 +89,7 @@ func (s *groupSet) byID() map[ident.UUID]*group {
 // named returns the entry with a name or UUID; nil: there is none.
 func (s *groupSet) named(name string) *groupEntry {
 	for _, entry := range s.all() {
-		if id := entry.state.Load().id; entry.name == name || !id.IsZero() && isUUID(name, id.UUID) {
+		if id := entry.current().id; entry.name == name || !id.IsZero() && isUUID(name, id.UUID) {
 			return entry
 		}
 	}
@@ -203,7 +220,7 @@ func (s *groupSet) free(name string, except *groupHome) error {
 		return gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name}.Refusal(c.in.name)
 	}
 	for _, entry := range s.all() {
-		switch g := entry.state.Load().group; {
+		switch g := entry.current().group; {
 		case entry.groupHome == except:
 		case g == nil && entry.has(name), g != nil && volumeIn(g.path, name) != nil:
 			return fmt.Errorf("%w: volume %q exists, in group %s", api.ErrConflict, name, entry.name)
@@ -224,7 +241,7 @@ func (s *groupSet) namesakes(g *group, recovered []*group) error {
 			continue
 		}
 		for _, entry := range s.all() {
-			other := entry.state.Load().group
+			other := entry.current().group
 			if i := slices.IndexFunc(recovered, func(o *group) bool { return o != nil && o.name == entry.name }); i >= 0 {
 				other = recovered[i]
 			}
@@ -252,7 +269,7 @@ func (s *groupSet) unreadable() error {
 func (s *groupSet) pointDevice(volume, point string) (d *pointDevice, err error) {
 	var asked []*groupEntry
 	for _, entry := range s.all() {
-		if g := entry.state.Load().group; entry.has(volume) || g != nil && volumeIn(g.path, volume) != nil {
+		if g := entry.current().group; entry.has(volume) || g != nil && volumeIn(g.path, volume) != nil {
 			asked = slices.Insert(asked, 0, entry)
 		} else if entry.had(volume) {
 			asked = append(asked, entry)
@@ -286,11 +303,11 @@ func (s *groupSet) blame(group string, err error) error {
 func (s *groupSet) health() api.Health {
 	entries := s.all()
 	if len(entries) == 1 {
-		return entries[0].health(entries[0].state.Load())
+		return entries[0].health(entries[0].current())
 	}
 	worst, name, unwell, works := api.Health{State: api.HealthOK}, "", 0, false
 	for _, entry := range entries {
-		st := entry.state.Load()
+		st := entry.current()
 		h := entry.health(st)
 		works = works || h.State != api.HealthFailed && (st.group == nil || len(st.group.path.Volumes()) > 0)
 		if h.State == api.HealthOK || h.State == api.HealthStarting && st.what == "" {

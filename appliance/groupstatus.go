@@ -26,59 +26,59 @@ func (g *group) status() *groupStatus {
 }
 
 // describe returns what is known of the group on this gateway.
-func (g *groupStatus) describe() api.Group {
-	p, l := g.pending, g.lag()
+func (s *groupStatus) describe() api.Group {
+	p, l := s.pending, s.lag()
 	out := api.Group{
-		Name: g.name, ID: g.path.ID().String(), Timeline: g.path.Timeline().String(), Replication: "off",
-		Committed: apiPoint(g.path.Ledger().Committed), Sealed: p.EpochsSealed,
+		Name: s.name, ID: s.path.ID().String(), Timeline: s.path.Timeline().String(), Replication: "off",
+		Committed: apiPoint(s.path.Ledger().Committed), Sealed: p.EpochsSealed,
 		Pending: api.Pending{Epochs: p.Epochs, Bytes: p.Bytes, ActiveBytes: p.ActiveBytes, OldestSealed: p.OldestSealed},
 		Log:     api.Log{UsedBytes: p.LogUsed, BudgetBytes: p.LogBudget, NoSpace: p.NoSpace, Waiting: !p.FullSince.IsZero()},
-		Rates:   api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: g.path.Throttle(), CatchUp: l.CatchUp},
-		Weight:  g.weight(), Health: g.health(), Opened: g.opened,
+		Rates:   api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: s.path.Throttle(), CatchUp: l.CatchUp},
+		Weight:  s.weight(), Health: s.health(), Opened: s.opened,
 	}
 	if oldest := p.Oldest(); !oldest.IsZero() {
-		out.LagSeconds = max(g.now.Sub(oldest).Seconds(), 0)
+		out.LagSeconds = max(s.now.Sub(oldest).Seconds(), 0)
 	}
-	for _, v := range g.path.Volumes() {
+	for _, v := range s.path.Volumes() {
 		out.Volumes = append(out.Volumes, v.Name())
 		out.Wire.HostBytes += v.Stats().Writes.Bytes
 	}
-	if err := g.path.Err(); err != nil {
+	if err := s.path.Err(); err != nil {
 		out.Error = err.Error()
 	}
-	out.Mode = g.mode()
-	seen, disks, _ := g.cluster.latestOf(g.path.ID())
+	out.Mode = s.mode()
+	seen, disks, _ := s.cluster.latestOf(s.path.ID())
 	if seen != nil {
 		out.Quota, out.Kept = describeQuota(seen), describeKept(seen)
-		out.Quota.Group = g.name
+		out.Quota.Group = s.name
 	}
 	if out.Health.State == api.HealthOK {
 		out.Health = diskHealth(disks)
 	}
-	for _, op := range g.operations {
+	for _, op := range s.operations {
 		op.describe(&out)
 	}
-	out.Deciding, out.DecidingProgress = string(g.record.get().Act), g.overwriting()
-	out.Choices, out.Branches = g.choices(), g.branches()
-	out.Moved, out.Elsewhere = g.moved(), g.elsewhere()
-	if g.shipper == nil {
+	out.Deciding, out.DecidingProgress = string(s.record.get().Act), s.overwriting()
+	out.Choices, out.Branches = s.choices(), s.branches()
+	out.Moved, out.Elsewhere = s.moved(), s.elsewhere()
+	if s.shipper == nil {
 		return out
 	}
-	st := g.shipped
+	st := s.shipped
 	out.Replication = replicationWord(st.State)
 	if out.Error == "" {
 		out.Error = st.Reason
 	}
-	if h := g.renewals.health(g.cluster); h.State != api.HealthOK && out.Replication == "on" {
+	if h := s.renewals.health(s.cluster); h.State != api.HealthOK && out.Replication == "on" {
 		out.Replication, out.Error = replicationWord(replicate.Stopped), h.Reason
 	}
-	out.CutOff = out.Replication == "on" && !out.Moved && g.cluster.outage().Unreached()
+	out.CutOff = out.Replication == "on" && !out.Moved && s.cluster.outage().Unreached()
 	out.Committed.Time = st.HeadSealed
-	out.Wire.SentBytes, out.Wire.ReceivedBytes = g.traffic.Sent.Load(), g.traffic.Received.Load()
+	out.Wire.SentBytes, out.Wire.ReceivedBytes = s.traffic.Sent.Load(), s.traffic.Received.Load()
 	out.Wire.PackBytes, out.Wire.Epochs = st.PackBytes, st.Commits
 	out.Wire.SavedBytes = int64(out.Wire.HostBytes) - int64(out.Wire.SentBytes)
-	out.Stages, out.PackagingCPU = g.describeStages()
-	out.ObjectiveSeconds, out.Limit = g.objective().Seconds(), g.limiter.describe()
+	out.Stages, out.PackagingCPU = s.describeStages()
+	out.ObjectiveSeconds, out.Limit = s.objective().Seconds(), s.limiter.describe()
 	if l.Behind {
 		out.Bottleneck, out.BottleneckText, out.BottleneckAction = l.Bottleneck, l.Reason, l.Action
 	}
@@ -96,3 +96,9 @@ func replicationWord(s replicate.State) string {
 	}
 	return "on"
 }
+
+// summary returns the group's status for the API.
+func (g *group) summary() api.Group { return g.status().describe() }
+
+// explainLag returns the group's replication lag and its cause.
+func (g *group) explainLag() api.Lag { return g.status().lag() }

@@ -24,6 +24,7 @@ const (
 // that they rest for one reason at a time, and notes in the group's record what it owes them.
 type hooks struct {
 	*groupHome
+	proc    *process
 	parted  *parted
 	resting sync.Mutex
 }
@@ -63,6 +64,13 @@ func (h *hooks) run(ctx context.Context, name string, env ...string) error {
 		return api.Advise(fmt.Errorf("hook %s: %w: %s", name, err, lastPart(out)), "see what %s does, and try again", path)
 	}
 	return nil
+}
+
+// quiesce runs the quiesce hook, after any freeze, thaw or pending hook has finished.
+func (h *hooks) quiesce(ctx context.Context) error {
+	h.resting.Lock()
+	defer h.resting.Unlock()
+	return h.run(ctx, hookQuiesce)
 }
 
 // hookLine is one line of a list in a hook's environment. New places have no line ends; one in the name of an older disk is

@@ -55,8 +55,7 @@ func (s *volumes) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 
 // beginImport claims a name, against all groups, until end is called.
 func (s *volumes) beginImport(ctx context.Context, g *group, name string) (_ context.Context, end func(), err error) {
-	s.groups.changes.Lock()
-	defer s.groups.changes.Unlock()
+	defer s.groups.beginChange()()
 	if err := s.groups.free(name, nil); err != nil {
 		return nil, nil, err
 	}
@@ -97,15 +96,14 @@ func (s *volumes) importVolume(ctx context.Context, g *group, name string, in ap
 	if err != nil {
 		return nil, nil, err
 	}
-	s.groups.changes.Lock()
-	defer s.groups.changes.Unlock()
+	defer s.groups.beginChange()()
 	if now, _ := s.groups.find(g.name); now != g {
 		return nil, nil, fmt.Errorf("%w: group %s was closed during the import", api.ErrConflict, g.name)
 	}
 	v, err = g.path.CreateVolume(intercept.VolumeSpec{Name: name, BlockSize: in.BlockSize, Import: to})
 	if err == nil {
 		g.noteVolumes()
-		g.tellSectors(v, sectors)
+		tellSectors(g, v, sectors)
 	}
 	return v, trims, err
 }

@@ -17,34 +17,34 @@ func (s *groupControl) ExplainLag(_ context.Context, group string) (api.Lag, err
 	if err != nil {
 		return api.Lag{}, err
 	}
-	return g.status().lag(), nil
+	return g.explainLag(), nil
 }
 
-func (g *groupStatus) lag() api.Lag { return lag.Explain(g.lagFacts(g.now)) }
+func (s *groupStatus) lag() api.Lag { return lag.Explain(s.lagFacts(s.now)) }
 
 // lagFacts gathers what is known. It takes no lock of the write path and asks nobody.
-func (g *groupStatus) lagFacts(now time.Time) lag.Facts {
-	p := g.pending
+func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
+	p := s.pending
 	f := lag.Facts{
-		Now: now, Group: g.name, Interval: g.epoch(), Objective: g.objective(),
+		Now: now, Group: s.name, Interval: s.epoch(), Objective: s.objective(),
 		Waiting: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
 	}
 	if oldest := p.Oldest(); !oldest.IsZero() {
 		f.Lag = max(now.Sub(oldest), 0)
 	}
-	if g.shipper == nil {
+	if s.shipper == nil {
 		return f
 	}
-	st := g.shipped
+	st := s.shipped
 	f.Shipping, f.State, f.Reason, f.Damage = true, st.State, st.Reason, st.Damage
-	if err := g.parted.get(); err != nil && st.State != replicate.Following {
+	if err := s.parted.get(); err != nil && st.State != replicate.Following {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}
-	f.Stages, f.Trouble = g.shipper.Stages(), g.client.Trouble()
+	f.Stages, f.Trouble = s.shipper.Stages(), s.client.Trouble()
 	if f.Waiting > 0 || !p.Oldest().IsZero() { // which takes a system call for each connection
-		f.Queued = g.traffic.Queued()
+		f.Queued = s.traffic.Queued()
 	}
-	if seen, _, _ := g.cluster.latest(); seen != nil {
+	if seen, _, _ := s.cluster.latest(); seen != nil {
 		f.Refused, f.Faults = st.Refused, nodehealth.Faults(seen)
 		for _, n := range seen.GetNodes() {
 			f.Nodes++
@@ -57,10 +57,10 @@ func (g *groupStatus) lagFacts(now time.Time) lag.Facts {
 }
 
 // describeStages says where the time of replication went since the start.
-func (g *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
-	t := g.shipper.Stages().Totals
-	for _, s := range stages.All {
-		out = append(out, api.StageTime{Stage: s.String(), Seconds: t.Times[s].Seconds()})
+func (s *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
+	t := s.shipper.Stages().Totals
+	for _, stage := range stages.All {
+		out = append(out, api.StageTime{Stage: stage.String(), Seconds: t.Times[stage].Seconds()})
 	}
 	return out, t.CPU.Seconds()
 }

@@ -29,20 +29,6 @@ func TestLimit(t *testing.T) {
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
-	l := &limiter{g: s.main()} // one that no clock but this turns
-	if err := l.set(keptLimit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
-		t.Fatal(err)
-	}
-	noon := time.Date(2026, 11, 24, 11, 0, 0, 0, time.UTC) // a Tuesday
-	for _, tc := range []struct {
-		at   time.Time
-		want string
-	}{{noon, "20Mbit"}, {noon.Add(6 * time.Hour), "50Mbit"}, {noon.Add(24 * time.Hour), "20Mbit"}} {
-		l.step(tc.at)
-		if got := l.describe(); got.InForce != tc.want {
-			t.Errorf("at %s: %+v", tc.at, got)
-		}
-	}
 	if got, err := change(s, api.LimitDefault, ""); err != nil || got.Schedule != "unlimited" || got.BitsPerSecond != 0 || !got.Until.IsZero() {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -74,5 +60,23 @@ func TestObjective(t *testing.T) {
 			t.Errorf("an objective of -1 s: %v", err)
 		}
 		stop(t, s)
+	}
+}
+
+func TestLimitFollowsSchedule(t *testing.T) {
+	const schedule = "08:00-18:00 mon-fri 20Mbit; else 50Mbit"
+	l := &limiter{g: unstartedGroup(t)}
+	if err := l.set(keptLimit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
+		t.Fatal(err)
+	}
+	noon := time.Date(2026, 11, 24, 11, 0, 0, 0, time.UTC) // a Tuesday
+	for _, tc := range []struct {
+		at   time.Time
+		want string
+	}{{noon, "20Mbit"}, {noon.Add(6 * time.Hour), "50Mbit"}, {noon.Add(24 * time.Hour), "20Mbit"}} {
+		l.step(tc.at)
+		if got := l.describe(); got.InForce != tc.want {
+			t.Errorf("at %s: %+v", tc.at, got)
+		}
 	}
 }

@@ -47,7 +47,7 @@ func (s *policies) SetLock(ctx context.Context, group string, in api.LockSet) (a
 	switch _, err := s.cluster.up(); {
 	case err != nil:
 		return api.Lock{}, err
-	case s.node.raft == nil:
+	case s.cluster.localNode == nil:
 		return api.Lock{}, api.Advise(fmt.Errorf("%w: a gateway has no say in the lock of its group", api.ErrForbidden), "run the command at a provider node")
 	case in.QuotaBytes < 0:
 		return api.Lock{}, fmt.Errorf("%w: a quota of %d bytes", api.ErrInvalid, in.QuotaBytes)
@@ -58,7 +58,7 @@ func (s *policies) SetLock(ctx context.Context, group string, in api.LockSet) (a
 	if err != nil {
 		return api.Lock{}, err
 	}
-	client, err := raftstore.DialAs(s.node.raft)
+	client, err := raftstore.DialAs(s.cluster.localNode)
 	if err != nil {
 		return api.Lock{}, err
 	}

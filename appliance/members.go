@@ -21,7 +21,11 @@ type membership struct {
 	*process
 	cluster *cluster
 	groups  *groupSet
-	node    *clusterNode
+}
+
+// newMembership returns the service for cluster membership.
+func newMembership(p *process, c *cluster, groups *groupSet) *membership {
+	return &membership{process: p, cluster: c, groups: groups}
 }
 
 // CreateJoinToken implements admin.Membership.
@@ -146,7 +150,7 @@ func (s *membership) Cluster(ctx context.Context) (api.Cluster, error) {
 
 // RemoveNode implements admin.Cluster.
 func (s *membership) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
-	own := s.up() == nil && s.node.raft != nil && s.node.raft.Name() == name
+	own := s.up() == nil && s.cluster.localNode != nil && s.cluster.localNode.Name() == name
 	var before api.Cluster
 	if own {
 		before, _ = s.Cluster(ctx) // afterwards the others answer this node no more; an error is told by the removal

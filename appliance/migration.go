@@ -14,6 +14,16 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
+// migrations starts, shows, aborts and cuts over the migrations of a gateway's groups.
+type migrations struct {
+	groups *groupSet
+}
+
+// newMigrations returns the service for the groups in a set.
+func newMigrations(groups *groupSet) *migrations {
+	return &migrations{groups: groups}
+}
+
 // migration is the state of a group's current or latest migration. It is safe for concurrent use.
 type migration struct {
 	g        *group
@@ -156,7 +166,7 @@ func (x *migration) id() string {
 }
 
 // migrationUp returns the migration of a group.
-func (s *groupControl) migrationUp(group string) (*migration, error) {
+func (s *migrations) migrationUp(group string) (*migration, error) {
 	g, err := s.groups.find(group)
 	if err != nil {
 		return nil, err
@@ -165,7 +175,7 @@ func (s *groupControl) migrationUp(group string) (*migration, error) {
 }
 
 // Migration implements admin.Migrations.
-func (s *groupControl) Migration(ctx context.Context, group string) (api.Migration, error) {
+func (s *migrations) Migration(ctx context.Context, group string) (api.Migration, error) {
 	x, err := s.migrationUp(group)
 	if err != nil {
 		return api.Migration{}, err
@@ -174,7 +184,7 @@ func (s *groupControl) Migration(ctx context.Context, group string) (api.Migrati
 }
 
 // StartMigration implements admin.Migrations.
-func (s *groupControl) StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error) {
+func (s *migrations) StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error) {
 	x, err := s.migrationUp(group)
 	if err != nil {
 		return api.Migration{}, err
@@ -263,7 +273,7 @@ func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
 }
 
 // AbortMigration implements admin.Migrations.
-func (s *groupControl) AbortMigration(ctx context.Context, group string) (api.Migration, error) {
+func (s *migrations) AbortMigration(ctx context.Context, group string) (api.Migration, error) {
 	x, err := s.migrationUp(group)
 	if err != nil {
 		return api.Migration{}, err
@@ -317,7 +327,7 @@ func (x *migration) takenBack(act string) error {
 }
 
 // Cutover implements admin.Migrations.
-func (s *groupControl) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
+func (s *migrations) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
 	x, err := s.migrationUp(group)
 	if err != nil {
 		return api.Migration{}, err
@@ -330,7 +340,7 @@ func (s *groupControl) Cutover(ctx context.Context, group string, report func(ap
 	err = func() error {
 		defer end()
 		defer x.g.path.Hurry(false)
-		return migrate.Cutover(run, &cutover{x.g, m.Clone, m.Handover, report}, x.store, m, func(step migrate.Step) {
+		return migrate.Cutover(run, newCutover(x.g, m, report), x.store, m, func(step migrate.Step) {
 			report(api.Progress{What: string(step)})
 		})
 	}()

@@ -15,10 +15,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-const (
-	addDiskTimeout = 30 * time.Second
-	addDiskRetry   = time.Second
-)
+const addDiskRetry = time.Second
 
 // missingDisks adds the configured disks in the background, so that a provider that can not be reached keeps no frontend shut,
 // and tells who waits for a volume when all of them are there.
@@ -197,3 +194,5 @@ func (g *group) addDisk(ctx context.Context, d config.Disk) (string, error) {
 	}
 	return uuidText(added.GetDisk().GetId()), nil
 }
+
+const addDiskTimeout = 30 * time.Second

@@ -77,3 +77,10 @@ func (s *groupControl) SetGroupMode(_ context.Context, group string, m api.Group
 	g.event("info", "group.mode", fmt.Sprintf("group %s is in mode %s", g.name, m.Mode))
 	return g.mode(), nil
 }
+
+// applyModes applies the stored mode of every group again. A certificate renewal changes how long synchronous flushes may wait.
+func (s *groupSet) applyModes() {
+	for _, g := range s.serving() {
+		g.applyMode()
+	}
+}

@@ -33,7 +33,9 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
 	quiet()
-	<-s.main().missing.joined
+	if err := s.main().missing.wait(t.Context(), "v", func(api.Progress) {}); err != nil {
+		t.Fatal(err)
+	}
 	if disks, err := s.Disks(t.Context()); err != nil || len(disks) > 0 {
 		t.Errorf("the disk that the server runs on follows again: %+v, %v", disks, err)
 	}

@@ -13,15 +13,17 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-const (
-	movePoll   = 20 * time.Millisecond
-	finishTime = 30 * time.Second // of one attempt at a move for which nobody waits
-)
+const finishTime = 30 * time.Second // of one attempt at a move for which nobody waits
 
 // mover moves volumes between groups, and finishes the moves that a crash or an interrupt has cut off. It keeps no record: the groups'
 // volume tables say how far each has come.
 type mover struct {
 	groups *groupSet
+}
+
+// newMover returns the service for the groups in a set.
+func newMover(groups *groupSet) *mover {
+	return &mover{groups: groups}
 }
 
 // MoveVolume implements admin.Mover.
@@ -74,8 +76,7 @@ func (s *mover) awaitEarlier(ctx context.Context, name string, report func(api.P
 
 // takeBack makes a volume again of what it left in a group, if it is certain that no other group has it.
 func (s *mover) takeBack(name string, to *group) (warnings []string, err error) {
-	s.groups.changes.Lock()
-	defer s.groups.changes.Unlock()
+	defer s.groups.beginChange()()
 	c := s.groups.leftBy(name)
 	if _, v, _ := s.groups.lookUp(name); v != nil || c == nil || c.in != to {
 		return nil, nil
@@ -131,3 +132,5 @@ func (gw *gateway) recoverMoves(groups []*group) {
 		gw.event("error", "volume.not_moved", fmt.Sprintf("a move that was cut off waits for the next start: %v", err))
 	}
 }
+
+const movePoll = 20 * time.Millisecond

@@ -16,14 +16,19 @@ import (
 type namesakes struct {
 	rpc.ProviderClient
 	groups []*rpc.GroupStatus
-	points map[string]*rpc.Point
 }
 
 func (n namesakes) Status(context.Context, *rpc.StatusRequest, ...grpc.CallOption) (*rpc.StatusReply, error) {
 	return &rpc.StatusReply{Groups: n.groups}, nil
 }
 
-func (n namesakes) Points(_ context.Context, r *rpc.PointsRequest, _ ...grpc.CallOption) (*rpc.PointsReply, error) {
+// pointsByEnd is a provider that has points with the same end on different timelines.
+type pointsByEnd struct {
+	rpc.ProviderClient
+	points map[string]*rpc.Point
+}
+
+func (n pointsByEnd) Points(_ context.Context, r *rpc.PointsRequest, _ ...grpc.CallOption) (*rpc.PointsReply, error) {
 	return &rpc.PointsReply{Points: []*rpc.PointInfo{{Point: n.points[r.GetCalled()]}}}, nil
 }
 
@@ -46,7 +51,7 @@ func TestGroupsOfOneNameAreToldApart(t *testing.T) {
 }
 
 func TestPointsWithOneEndAreToldApart(t *testing.T) {
-	calls := namesakes{points: map[string]*rpc.Point{"7": {Timeline: []byte{1}, End: 7}, "07": {Timeline: []byte{2}, End: 7}}}
+	calls := pointsByEnd{points: map[string]*rpc.Point{"7": {Timeline: []byte{1}, End: 7}, "07": {Timeline: []byte{2}, End: 7}}}
 	for _, want := range calls.points {
 		end, err := byEnd(t.Context(), calls, want)
 		if err != nil {

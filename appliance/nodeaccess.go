@@ -16,7 +16,11 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-var _ raftstore.CloneAccess = nodeClones{}
+// nodeAccess receives, at a provider node, the access rules that gateways send for clones.
+type nodeAccess struct{ s *frontends }
+
+// newNodeAccess returns the receiver of access rules for the servers of a provider node.
+func newNodeAccess(s *frontends) raftstore.CloneAccess { return nodeAccess{s} }
 
 // openNodeAccess reads what a cluster node was told of who may attach which volume.
 func openNodeAccess(s *process) (*access.Table, error) {
@@ -29,8 +33,8 @@ func openNodeAccess(s *process) (*access.Table, error) {
 }
 
 // SetAccess implements raftstore.CloneAccess.
-func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
-	if _, err := n.s.clonesUp(); err != nil {
+func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
+	if err := n.s.up(); err != nil {
 		return nil, nodeError(err)
 	}
 	group, err1 := rpc.ToUUID(r.GetGroup())
@@ -49,7 +53,7 @@ func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 		}
 		volumes = append(volumes, v)
 	}
-	table := n.frontends.admission.table
+	table := n.s.admission.table
 	changed, err := table.Copy(ctx, group, gateway, volumes)
 	if err != nil {
 		return nil, nodeError(apiError(err))

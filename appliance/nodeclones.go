@@ -17,12 +17,16 @@ import (
 
 // nodeClones serves points at this node for others, such as a gateway that is cut over.
 type nodeClones struct {
-	s         *clones
-	frontends *frontends
-	name      string // of the node
+	s *clones
+	raftstore.CloneAccess
+
+	name string // of the node
 }
 
-var _ raftstore.Clones = nodeClones{}
+// newNodeClones returns the clone service for the provider port of the named node. rules receives the access rules that gateways send.
+func newNodeClones(m *clones, rules raftstore.CloneAccess, name string) raftstore.Clones {
+	return nodeClones{s: m, CloneAccess: rules, name: name}
+}
 
 // firstReadRetry is the time between two tries to read a point that this cluster may not have taken in yet.
 const firstReadRetry = 20 * time.Millisecond
@@ -205,7 +209,7 @@ func (n nodeClones) describe(c *clone.Clone) *rpc.Clone {
 		out.Error = err.Error()
 	}
 	for _, v := range spec.Volumes {
-		at := n.s.attachOf(v.Name+"@"+spec.Name, v.ID.UUID)
+		at := attachOf(n.s.Addresses(), v.Name+"@"+spec.Name, v.ID.UUID)
 		out.Total += v.Size
 		out.Volumes = append(out.Volumes, &rpc.CloneVolume{Name: v.Name, Size: v.Size, Place: v.Place, Nbd: at.NBD, Iscsi: at.ISCSI})
 	}

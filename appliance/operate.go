@@ -25,7 +25,7 @@ func operate[T any](ctx context.Context, s *membership, timeout time.Duration, c
 	}
 	client := c.client
 	if s.role == api.RoleAll {
-		if client, err = s.node.raft.Dial(); err != nil {
+		if client, err = s.cluster.localNode.Dial(); err != nil {
 			return reply, err
 		}
 		defer func() { err = errors.Join(err, client.Close()) }()

@@ -40,17 +40,23 @@ func (c *comparing) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeI
 	return off
 }
 
+// position returns the offset up to which a volume has been compared.
+func (c *comparing) position(v ident.VolumeID) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.at[v]
+}
+
 // overwriting says how far an overwrite is; nil when there is none.
-func (g *groupStatus) overwriting() *api.Progress {
-	if g.comparing == nil || g.record.get().Act != actOverwrite {
+func (s *groupStatus) overwriting() *api.Progress {
+	if s.comparing == nil || s.record.get().Act != actOverwrite {
 		return nil
 	}
 	out := api.Progress{What: "comparing with the cluster's newest point", Unit: "bytes"}
-	g.comparing.mu.Lock()
-	defer g.comparing.mu.Unlock()
-	for _, v := range g.path.Volumes() {
+
+	for _, v := range s.path.Volumes() {
 		out.Total += v.Size()
-		out.Done += min(g.comparing.at[v.ID()], v.Size())
+		out.Done += min(s.comparing.position(v.ID()), v.Size())
 	}
 	if out.Done == out.Total {
 		return &api.Progress{What: "sending what differs"}

@@ -3,9 +3,14 @@ package appliance
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"testing"
+	"time"
 
+	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate"
@@ -23,8 +28,14 @@ func (l *leaves) Leaves(context.Context, ident.Point, ident.VolumeID, uint64, in
 
 // TestOverwriteTellsHowFar: an overwrite tells what of the volumes is compared, also when it begins anew, and then that it sends.
 func TestOverwriteTellsHowFar(t *testing.T) {
-	g := gatewayFolder(t)
-	g.path = makeGroup(t, g, api.DefaultGroup, "v") // 1 MiB
+	g := unstartedGroup(t)
+	var err error
+	if g.path, err = g.openPath(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := g.path.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
 	defer func() {
 		if err := g.path.Close(); err != nil {
 			t.Error(err)
@@ -59,4 +70,21 @@ func TestOverwriteTellsHowFar(t *testing.T) {
 	if p := g.status().overwriting(); p == nil || p.Total != 0 {
 		t.Errorf("all is compared: %+v", p)
 	}
+}
+
+// servedOwner is a gateway that serves every group.
+type servedOwner struct{ groupOwner }
+
+func (servedOwner) serves(string) bool { return true }
+
+// unstartedGroup returns group main in a new data directory, without a write path.
+func unstartedGroup(t *testing.T) *group {
+	t.Helper()
+	c := config.Default()
+	c.Data, c.LogBudget = t.TempDir(), 256<<20
+	shared := &common{process: &process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}, owner: servedOwner{}}
+	if err := shared.open(); err != nil {
+		t.Fatal(err)
+	}
+	return newGroup(newEntry(shared, api.DefaultGroup, time.Now()).groupHome, time.Now())
 }

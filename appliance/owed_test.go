@@ -36,8 +36,9 @@ func await(t *testing.T, path string) {
 // owesNothing waits until all applications are given back.
 func owesNothing(t *testing.T, s *System) {
 	t.Helper()
-	s.main().hooks.resting.Lock() // held until what was owed has run
-	defer s.main().hooks.resting.Unlock()
+	if err := s.main().hooks.quiesce(t.Context()); err != nil { // there is no such hook, but it waits for the pending ones
+		t.Fatal(err)
+	}
 	if owed := s.main().record.get().Owed; len(owed) > 0 {
 		t.Errorf("hooks %v are owed", owed)
 	}
@@ -72,11 +73,13 @@ func TestThawOwed(t *testing.T) {
 	}
 	owesNothing(t, s)
 
-	s.main().hooks.resting.Lock()
-	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "three"); !errors.Is(err, api.ErrConflict) {
+	err := s.main().whileFrozen(t.Context(), "other", func() error {
+		_, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "three")
+		return err
+	})
+	if !errors.Is(err, api.ErrConflict) {
 		t.Errorf("while another one is being made: %v", err)
 	}
-	s.main().hooks.resting.Unlock()
 	stop(t, s)
 }
 
@@ -118,7 +121,7 @@ func TestCutOffResumes(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
-	if err := migrationOf(s.main()).store.Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
+	if err := migrate.NewStore(c.Data).Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)
@@ -132,9 +135,12 @@ func TestCutOffResumes(t *testing.T) {
 
 // TestReturnedWaits: the hook of a group that has come back does not run while the group belongs to another gateway.
 func TestReturnedWaits(t *testing.T) {
-	g := gatewayFolder(t)
+	g := unstartedGroup(t)
 	ran := filepath.Join(t.TempDir(), "ran")
-	hook(t, g.cfg.Data, hookReturned, "touch "+ran)
+	path := g.hooks.path(hookReturned)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("#!/bin/sh\ntouch "+ran+"\n"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
 	if err := g.hooks.owe(hookReturned); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
@@ -73,9 +74,9 @@ func (n fullNode) ApplyReplicationFactor(ctx context.Context) error {
 func TestUpDoesNotWaitForReplicas(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	s, node := start(t, api.RoleAll, testConfig(t)), make(fullNode)
-	defer stop(t, s)
-	if err := awaitOwnNode(ctx, s.process, node); err != nil {
+	p, node := &process{log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}, make(fullNode)
+	defer p.closing.close()
+	if err := awaitOwnNode(ctx, p, node); err != nil {
 		t.Fatal(err)
 	}
 	for _, result := range []error{syscall.ENOSPC, nil} {

@@ -11,7 +11,7 @@ import (
 )
 
 // codecOptions are those of all groups: the model and the sensitivity of volumes without their own.
-func (s *process) codecOptions() (codec.Options, error) {
+func (s *common) codecOptions() (codec.Options, error) {
 	opt := codec.Options{Sensitivity: s.cfg.Sensitivity, IndexBytes: int64(s.cfg.IndexBytes)}
 	if s.cfg.Model == "" {
 		return opt, nil

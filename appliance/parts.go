@@ -2,19 +2,18 @@ package appliance
 
 import (
 	"github.com/weirstor/weir/admin"
-	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/intercept/ident"
 )
 
-// parts is admin.Backend: each call goes to the part that has the method. All parts exist in every role and from before the start; one
-// that has nothing to do in a role says so.
-type parts struct {
+// backend adapts the services to admin.Backend: each call of the API goes to the service that has the method.
+// Only the admin port holds it.
+type backend struct {
 	*overview
 	*alerting
 	*frontends
 	*gateway
 	*groupControl
 	*volumes
-	*mover
 	*points
 	*policies
 	*pointReader
@@ -25,44 +24,53 @@ type parts struct {
 	*clones
 	*pins
 	*membership
+	*mover
+	*migrations
+	*failbackService
 	*failovers
+	*reverts
 	*clusterNode
-
-	groups   *groupSet
-	cluster  *cluster
-	renewals *renewals
 }
 
-var _ admin.Backend = (*parts)(nil)
+func (s *System) backend() admin.Backend {
+	return backend{s.overview, s.alerting, s.frontends, s.gateway, s.groupControl, s.volumes, s.points, s.policies, s.pointReader, s.inspector,
+		s.verifier, s.standbyDisks, s.scrubber, s.clones, s.pins, s.membership, s.mover, s.migrations, s.failbackService, s.failovers, s.reverts, s.clusterNode}
+}
 
-// newParts gives each part what it may call. Nothing is opened yet.
-func newParts(p *process) *parts {
-	node := &clusterNode{process: p}
-	c := &cluster{process: p, node: node, book: &addressBook{p, node}}
-	groups := &groupSet{process: p, cluster: c}
-	x := &parts{clusterNode: node, cluster: c, groups: groups, renewals: &renewals{s: p}}
-	x.pins = &pins{process: p, cluster: c}
-	x.clones = &clones{process: p, cluster: c, groups: groups, pins: x.pins, fills: newFills()}
-	x.frontends = &frontends{process: p, groups: groups, clones: x.clones}
-	x.gateway = &gateway{groups: groups, common: &common{process: p, cluster: c, pins: x.pins, renewals: x.renewals,
-		dropSessions: x.frontends.dropSessions, cloned: x.clones.cloned}}
-	x.groupControl = &groupControl{groups: groups}
-	x.volumes = &volumes{process: p, groups: groups}
-	x.mover = &mover{groups: groups}
-	x.pointReader = &pointReader{process: p, cluster: c, groups: groups, pins: x.pins}
-	x.points = &points{process: p, cluster: c, groups: groups, pins: x.pins, readings: &x.pointReader.readings}
-	x.policies = &policies{process: p, cluster: c, groups: groups, node: node}
-	x.inspector = &inspector{process: p, cluster: c, groups: groups, pins: x.pins}
-	x.standbyDisks = &standbyDisks{process: p, cluster: c, groups: groups}
-	x.membership = &membership{process: p, cluster: c, groups: groups, node: node}
-	x.failovers = &failovers{process: p, cluster: c, gate: gate.New("")}
-	x.alerting = &alerting{process: p, groups: groups, twins: x.frontends.twins}
-	x.verifier = &verifier{cluster: c, groups: groups, alerts: x.alerting}
-	x.scrubber = &scrubber{process: p, cluster: c, groups: groups, alerts: x.alerting}
-	x.overview = &overview{process: p, cluster: c, groups: groups, node: node, alerts: x.alerting, sessions: x.frontends.Sessions}
+// newSystem connects the components. It opens and starts nothing.
+func newSystem(p *process, l lasting) *System {
+	c := newCluster(p)
+	groups := newGroupSet(p, c)
+	s := &System{process: p, cluster: c, groups: groups}
+	s.adminPort = newAdminPort(p, l.token, l.browsers)
+	s.clusterNode = newClusterNode(p)
+	s.renewals = newRenewals(p)
+	s.selfReport = newSelfReport(groups)
 
-	// The few calls that go back to a part further down this list.
-	c.self.entries, x.pins.needed, x.clones.hosts, x.alerting.overview = groups.all, x.clones.needs, x.frontends, x.overview
-	x.gateway.owner = x.gateway
-	return x
+	s.pins = newPins(p, c, func(pin ident.UUID) bool { return s.clones.needs(pin) })
+	s.clones = newClones(p, c, groups, s.pins)
+	s.frontends = newFrontends(p, groups, s.clones)
+	s.clones.setHosts(s.frontends)
+	s.shared = newCommon(p, c, s.pins, s.renewals, s.frontends.dropSessions, s.clones.cloned)
+	s.gateway = newGateway(groups, s.shared)
+	s.groupControl = newGroupControl(groups)
+	s.volumes = newVolumes(p, groups)
+
+	s.pointReader = newPointReader(p, c, groups, s.pins)
+	s.points = newPoints(p, c, groups, s.pins, s.pointReader)
+	s.policies = newPolicies(p, c, groups)
+	s.inspector = newInspector(p, c, groups, s.pins)
+	s.standbyDisks = newStandbyDisks(p, c, groups)
+	s.membership = newMembership(p, c, groups)
+
+	s.mover = newMover(groups)
+	s.migrations = newMigrations(groups)
+	s.failbackService = newFailbackService(groups)
+	s.failovers = newFailovers(p, c)
+	s.reverts = newReverts(groups)
+
+	s.overview, s.alerting = newMonitor(p, c, groups, s.frontends, Version())
+	s.verifier = newVerifier(c, groups, s.alerting)
+	s.scrubber = newScrubber(p, c, groups, s.alerting)
+	return s
 }

@@ -22,6 +22,11 @@ type pins struct {
 	readers readers
 }
 
+// newPins returns a Pinner. needed reports whether a clone of this process uses a pin.
+func newPins(p *process, c *cluster, needed func(pin ident.UUID) bool) *pins {
+	return &pins{process: p, cluster: c, needed: needed}
+}
+
 // readingNote begins the notes of pins that last as long as work of this process that reads points.
 const readingNote = "reading: "
 

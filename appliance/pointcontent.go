@@ -2,7 +2,6 @@ package appliance
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,11 @@ type pointReader struct {
 	pins     *pins
 	readings readings
 	files    rememberedFiles
+}
+
+// newPointReader returns a Reader. Close releases the points that it has pinned.
+func newPointReader(p *process, c *cluster, groups *groupSet, pins *pins) *pointReader {
+	return &pointReader{process: p, cluster: c, groups: groups, pins: pins}
 }
 
 // readingKept is how long a point is kept for one who reads it piece by piece, after the latest piece. Who is killed leaves nothing.
@@ -67,31 +71,42 @@ func (s *pointReader) PointContent(ctx context.Context, group, point, volume str
 	if g, err := s.groups.find(group); err == nil {
 		group = g.path.ID().String() // after a restore the name may be another group's
 	}
-	key := group + "/" + volume + "@" + point
-	s.readings.mu.Lock()
-	defer s.readings.mu.Unlock()
-	if s.readings.closed {
-		return nil, fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
-	}
-	r := s.readings.open[key]
-	if r == nil {
+	r, err := s.readings.get(group+"/"+volume+"@"+point, func() (*reading, error) {
 		d, _, err := s.volumeAt(ctx, group, point, volume)
 		if err != nil {
 			return nil, err
 		}
 		release, err := s.pins.keep(ctx, "content of "+d.name, d.point)
-		if err != nil {
+		return &reading{device: d, release: release}, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return pointContent{r.device, r}, nil
+}
+
+// close releases all pinned points, and refuses further reads.
+func (s *pointReader) close() error { return s.readings.close() }
+
+// get returns the reading under key and extends its time. It calls begin if there is none yet.
+func (x *readings) get(key string, begin func() (*reading, error)) (r *reading, err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.closed {
+		return nil, errStopping
+	}
+	if r = x.open[key]; r == nil {
+		if r, err = begin(); err != nil {
 			return nil, err
 		}
-		r = &reading{device: d, release: release}
-		if s.readings.open == nil {
-			s.readings.open = map[string]*reading{}
+		if x.open == nil {
+			x.open = map[string]*reading{}
 		}
-		s.readings.open[key] = r
-		s.readings.lookLocked(key, r, readingKept)
+		x.open[key] = r
+		x.lookLocked(key, r, readingKept)
 	}
 	r.touch()
-	return pointContent{r.device, r}, nil
+	return r, nil
 }
 
 // lookLocked has end called for r after a while.

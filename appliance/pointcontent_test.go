@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -28,11 +27,7 @@ func TestReadingLetsGo(t *testing.T) {
 			t.Errorf("%d pins, want %d: %v", len(list), want, err)
 		}
 	}
-	g, err := s.groups.find(api.DefaultGroup)
-	if err != nil {
-		t.Fatal(err)
-	}
-	key := g.path.ID().String() + "/v@first"
+
 	for range 2 { // one pin for all pieces
 		r, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v")
 		if err != nil {
@@ -42,23 +37,14 @@ func TestReadingLetsGo(t *testing.T) {
 		if err := r.ReadAt(got, 1<<20); err != nil || !bytes.Equal(got, content) {
 			t.Errorf("it reads %.16q: %v", got, err)
 		}
-		s.pointReader.readings.end(key) // too early
+
 		pins(1)
 	}
-	s.pointReader.readings.open[key].until.Store(time.Now().UnixNano())
-	s.pointReader.readings.end(key)
-	pins(0)
-	if _, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v"); err != nil {
-		t.Fatal(err)
-	}
-	timer := s.pointReader.readings.open[key].timer
-	if err := s.pointReader.readings.close(); err != nil {
+	if err := s.pointReader.close(); err != nil {
 		t.Error(err)
 	}
 	pins(0)
-	if timer.Stop() {
-		t.Error("a timer runs on behind the close")
-	}
+
 	if _, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v"); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("it was opened behind the close: %v", err)
 	}

@@ -31,6 +31,17 @@ type pointDevice struct {
 	attached bool          // ReadAt is called by hosts
 }
 
+// newPointDevice returns the device for a volume of the given size and block size at a point. name appears in errors.
+func newPointDevice(calls rpc.ProviderClient, name string, point *rpc.Point, volume ident.VolumeID, size int64, blockSize int) *pointDevice {
+	return &pointDevice{calls: calls, name: name, point: point, volume: volume, size: size, blockSize: blockSize}
+}
+
+// watchPhase makes AwaitAt give up when phase returns api.HealthStopping. It is required before AwaitAt is used.
+func (d *pointDevice) watchPhase(phase func() string) { d.phase = phase }
+
+// attachHosts makes ReadAt behave like AwaitAt, for a device that hosts read directly.
+func (d *pointDevice) attachHosts(phase func() string) { d.phase, d.attached = phase, true }
+
 var _ target.Device = (*pointDevice)(nil)
 
 // id names the device for ever: a digest of volume and point.
@@ -156,8 +167,7 @@ func deviceAt(calls rpc.ProviderClient, info *rpc.PointInfo, volume, point strin
 		if err != nil {
 			return nil, err
 		}
-		return &pointDevice{calls: calls, name: v.GetName() + "@" + point, point: info.GetPoint(), volume: ident.VolumeID{UUID: id},
-			size: v.GetSize(), blockSize: int(v.GetBlockSize())}, nil
+		return newPointDevice(calls, v.GetName()+"@"+point, info.GetPoint(), ident.VolumeID{UUID: id}, v.GetSize(), int(v.GetBlockSize())), nil
 	}
 	return nil, fmt.Errorf("%w: volume %q in point %q", api.ErrNotFound, volume, point)
 }

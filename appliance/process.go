@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/wallclock"
+	"github.com/weirstor/weir/replicate/codec"
 )
 
 // process is what every part may know of the running role: its settings, its phase, and how operators are told. System owns it, and it
@@ -41,6 +42,20 @@ type process struct {
 		addresses api.Addresses
 	}
 }
+
+// newProcess returns the state of a role that is starting. It divides the configured memory among the components.
+func newProcess(role api.Role, cfg config.Config, log *slog.Logger, clock *wallclock.Clock, journal *admin.Journal) (*process, error) {
+	budget, err := divideMemory(role, cfg, codec.MachineBytes())
+	if err != nil {
+		return nil, err
+	}
+	p := &process{role: role, cfg: cfg, memory: budget, log: log, clock: clock, journal: journal, started: time.Now(), failed: make(chan error, 4)}
+	p.mu.phase = api.HealthStarting
+	return p, nil
+}
+
+// failures delivers the errors that were passed to Fail.
+func (s *process) failures() <-chan error { return s.failed }
 
 func (s *process) hasGateway() bool { return s.role != api.RoleProvider }
 

@@ -49,7 +49,7 @@ func (s *policies) withQuota(ctx context.Context, group string, set *api.QuotaSe
 	if set != nil {
 		client := c.client
 		if s.role == api.RoleAll { // as a gateway it has no say in the quota of a locked group
-			if client, err = raftstore.DialAs(s.node.raft); err != nil {
+			if client, err = raftstore.DialAs(s.cluster.localNode); err != nil {
 				return api.Quota{}, err
 			}
 			defer client.Close()
@@ -93,13 +93,13 @@ func describeQuota(g *rpc.GroupStatus) *api.Quota {
 
 // tellQuotas returns a function that looks at the latest status of the cluster and makes an event of a group that has come to its
 // quota since the last call, or away from it, or whose lock has changed.
-func (s *policies) tellQuotas(c *cluster) func() {
+func (s *policies) tellQuotas() func() {
 	full, kept := map[ident.UUID]bool{}, keptWatch{}
 	return func() {
 		if s.phase() == api.HealthStarting {
 			return
 		}
-		st, _, _ := c.latest()
+		st, _, _ := s.cluster.latest()
 		own := s.groups.byID()
 		for _, g := range st.GetGroups() {
 			id, err := rpc.ToUUID(g.GetGroup())

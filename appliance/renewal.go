@@ -21,14 +21,19 @@ const uncertifiedWait = 10 * time.Second
 
 // renewals keeps the certificates of a role from ending.
 type renewals struct {
-	s    *process
+	proc *process
 	list []*certs.Loaded
+}
+
+// newRenewals returns a Renewer without certificates; Start adds them.
+func newRenewals(p *process) *renewals {
+	return &renewals{proc: p}
 }
 
 // start comes before anything uses the certificates. A node can do nothing without a valid one, so it tries to renew one
 // that has ended, and else does not start. A gateway has hosts to serve, and starts.
 func (r *renewals) start(ctx context.Context, node, gateway *certs.Loaded) error {
-	s := r.s
+	s := r.proc
 	r.list = slices.Compact([]*certs.Loaded{gateway, node})
 	for _, l := range r.list {
 		l.FollowRenewals()
@@ -52,38 +57,35 @@ func (r *renewals) invalid() error {
 	if len(r.list) == 0 {
 		return nil
 	}
-	return r.list[0].Valid(r.s.clock.Now())
+	return r.list[0].Valid(r.proc.clock.Now())
 }
 
 // keep renews in the background until the system closes.
-func (r *renewals) keep(cluster *rpc.Client, groups *groupSet) {
+func (r *renewals) keep(client *rpc.Client, renewed func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for _, l := range r.list {
-		wg.Go(func() { r.renewer(l, cluster.Addresses, func() { r.applyMode(ctx, groups) }).Keep(ctx) })
+		wg.Go(func() { r.renewer(l, client.Addresses, func() { r.whenUp(ctx, renewed) }).Keep(ctx) })
 	}
-	r.s.closing.add("renewal of certificates", func() error {
+	r.proc.closing.add("renewal of certificates", func() error {
 		cancel()
 		wg.Wait()
 		return nil
 	})
 }
 
-// applyMode has mode sync hold again, once the gateway is up.
-func (r *renewals) applyMode(ctx context.Context, groups *groupSet) {
-	for r.s.phase() == api.HealthStarting && ctx.Err() == nil {
+// whenUp waits for the start to finish, and calls f unless the system is stopping.
+func (r *renewals) whenUp(ctx context.Context, f func()) {
+	for r.proc.phase() == api.HealthStarting && ctx.Err() == nil {
 		time.Sleep(hookPoll)
 	}
-	if r.s.phase() != api.HealthOK {
-		return
-	}
-	for _, g := range groups.serving() {
-		g.applyMode()
+	if r.proc.phase() == api.HealthOK {
+		f()
 	}
 }
 
 func (r *renewals) renewer(l *certs.Loaded, nodes func() []string, after func()) *certs.Renewer {
-	s, dir := r.s, CertsDir(r.s.cfg)
+	s, dir := r.proc, CertsDir(r.proc.cfg)
 	if madeByUp(dir) {
 		dir = filepath.Join(dir, "ca")
 	}
@@ -107,10 +109,10 @@ func (r *renewals) health(c *cluster) api.Health {
 		return api.Health{State: api.HealthDegraded, Reason: "replication is off: " + err.Error(),
 			Action: "replication goes on by itself once the certificate is valid; a cluster node that has the authority's key renews it when it is reached"}
 	}
-	if errors.Is(refused, rpc.ErrRevoked) && r.s.role == api.RoleGateway {
+	if errors.Is(refused, rpc.ErrRevoked) && r.proc.role == api.RoleGateway {
 		return api.Health{State: api.HealthDegraded, Reason: "replication is off: " + refused.Error(),
 			Action: fmt.Sprintf("to let it in again: at a provider, weir cluster token --role gateway --name %s; here, move %s away and start with --name %[1]s --token TOKEN",
-				r.s.certName, CertsDir(r.s.cfg))}
+				r.proc.certName, CertsDir(r.proc.cfg))}
 	}
 	return api.Health{State: api.HealthOK}
 }

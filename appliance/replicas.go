@@ -14,7 +14,7 @@ import (
 // does not wait for one.
 func (s *membership) checkReplicas() {
 	set := s.cfg.Replicas
-	if set == 0 || s.role == api.RoleGateway || s.role == api.RoleAll && s.node.raft.Alone() {
+	if set == 0 || s.role == api.RoleGateway || s.role == api.RoleAll && s.cluster.localNode.Alone() {
 		return // a weir up that is alone applies it
 	}
 	s.closing.run("check of replicas", func(ctx context.Context) {

@@ -27,12 +27,18 @@ const restoreRetry = 2 * time.Second
 // so the next one goes on wherever one was cut off: fill NAME.restoring, put NAME aside, rename, note it.
 type restorer struct {
 	*groupHome
+	proc   *process
 	report func(what string, p *api.Progress)
 }
 
-// restoreIfDecided carries out an operator's decision to restore, before the group is opened. It tries until ctx ends
+// restoreIfDecided carries out a restore that the record of a closed group asks for. It is called before the group is opened.
+func restoreIfDecided(ctx context.Context, home *groupHome, report func(what string, p *api.Progress)) error {
+	return (&restorer{groupHome: home, proc: home.proc, report: report}).run(ctx)
+}
+
+// run carries out an operator's decision to restore, before the group is opened. It tries until ctx ends
 // while trying again may help; when it can not help, the group stays as it was and an event says why.
-func (r *restorer) restoreIfDecided(ctx context.Context) error {
+func (r *restorer) run(ctx context.Context) error {
 	f := r.record.get()
 	if f.Act != actRestore {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
@@ -22,58 +23,26 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// gatewayFolder is group main of a gateway that was not started, in a new data folder.
-func gatewayFolder(t *testing.T) *group { return groupIn(t, testConfig(t)) }
-
-func groupIn(t *testing.T, c config.Config) *group {
-	t.Helper()
-	gw := newParts(&process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}).gateway
-	if err := errors.Join(gw.common.open(), gw.loadEntries()); err != nil {
-		t.Fatal(err)
-	}
-	entry := gw.groups.named(api.DefaultGroup)
-	g := &group{groupHome: entry.groupHome, gate: gate.New(entry.name)}
-	g.hooks = &hooks{groupHome: g.groupHome, parted: &g.parted}
-	entry.state.Store(&entryState{group: g})
-	return g
-}
-
-// makeGroup makes a group with a volume of that name in a folder, and closes it.
-func makeGroup(t *testing.T, g *group, folder, volume string) *intercept.Group {
-	t.Helper()
-	if err := os.MkdirAll(g.groupFolder(""), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	group, err := intercept.Create(g.groupFolder(folder), g.pathOptions())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := group.CreateVolume(intercept.VolumeSpec{Name: volume, Size: 1 << 20}); err != nil {
-		t.Fatal(err)
-	}
-	return group
-}
-
 // A restore that was cut off after it had put the group aside goes on with what it had filled, and what was put aside is
 // known.
 func TestRestoreCutOff(t *testing.T) {
-	g := gatewayFolder(t)
-	old, filled := makeGroup(t, g, api.DefaultGroup, "old"), makeGroup(t, g, "main.restoring", "new")
+	g := mainHome(t, t.TempDir())
+	old, filled := createPath(t, g, api.DefaultGroup, "old"), createPath(t, g, "main.restoring", "new")
 	if err := errors.Join(old.Close(), filled.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if err := g.record.change(func(f *groupFile) { f.Act, f.From = actRestore, filled.ID() }); err != nil {
 		t.Fatal(err)
 	}
-	r := &restorer{groupHome: g.groupHome}
+	r := &restorer{groupHome: g, proc: g.proc}
 	if done, err := r.finishRestore(); done || err != nil {
 		t.Fatalf("with the group in its place: %v, %v", done, err)
 	}
 	if err := r.putAside(); err != nil {
 		t.Fatal(err)
 	}
-	next := &restorer{groupHome: groupIn(t, g.cfg).groupHome} // what the next process finds
-	if err := next.restoreIfDecided(t.Context()); err != nil {
+	next := mainHome(t, g.cfg.Data) // what the next process finds
+	if err := restoreIfDecided(t.Context(), next, nil); err != nil {
 		t.Fatal(err)
 	}
 	group, err := g.openPath()
@@ -96,10 +65,18 @@ func TestRestoreCutOff(t *testing.T) {
 
 // Writes that a cutover holds without having come to its fence fail when the system stops, so that the frontends can close.
 func TestHeldWritesEndAtStop(t *testing.T) {
-	g := gatewayFolder(t)
-	g.path = makeGroup(t, g, api.DefaultGroup, "v")
-	defer g.closeGroup()
-	v, err := g.path.Volume("v")
+	c := config.Default()
+	c.Data, c.LogBudget = t.TempDir(), 256<<20
+	shared := newCommon(&process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}, nil, nil, nil, nil, nil)
+	if err := shared.open(); err != nil {
+		t.Fatal(err)
+	}
+	g, err := recoverGroup(newEntry(shared, api.DefaultGroup, time.Now()).groupHome, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.close()
+	v, err := g.path.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,4 +175,32 @@ func TestRestoreOverUsedVolumes(t *testing.T) {
 	if err := errors.Join(host.WriteAt(make([]byte, 4096), 0, false), host.Flush()); err != nil {
 		t.Errorf("the host can not go on: %v", err)
 	}
+}
+
+// mainHome returns the home of group main in the data directory dir, without a running gateway.
+func mainHome(t *testing.T, dir string) *groupHome {
+	t.Helper()
+	c := config.Default()
+	c.Data, c.LogBudget = dir, 256<<20
+	shared := newCommon(&process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}, nil, nil, nil, nil, nil)
+	if err := shared.open(); err != nil {
+		t.Fatal(err)
+	}
+	return newEntry(shared, api.DefaultGroup, time.Now()).groupHome
+}
+
+// createPath creates a write path with one volume in the named directory below DATA/groups.
+func createPath(t *testing.T, home *groupHome, dir, volume string) *intercept.Group {
+	t.Helper()
+	if err := os.MkdirAll(home.groupFolder(""), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	path, err := intercept.Create(home.groupFolder(dir), home.pathOptions())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := path.CreateVolume(intercept.VolumeSpec{Name: volume, Size: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }

@@ -15,7 +15,11 @@ type policies struct {
 	*process
 	cluster *cluster
 	groups  *groupSet
-	node    *clusterNode
+}
+
+// newPolicies returns the service for retention, quotas and locks.
+func newPolicies(p *process, c *cluster, groups *groupSet) *policies {
+	return &policies{process: p, cluster: c, groups: groups}
 }
 
 // Retention implements admin.Retention.

@@ -16,8 +16,18 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
+// reverts reverts volumes to a recovery point.
+type reverts struct {
+	groups *groupSet
+}
+
+// newReverts returns the service for the groups in a set.
+func newReverts(groups *groupSet) *reverts {
+	return &reverts{groups: groups}
+}
+
 // Revert implements admin.Reverter.
-func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
+func (s *reverts) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
 	named, err := s.groups.find(group)
 	if err != nil {
 		return api.Revert{}, err
@@ -51,8 +61,7 @@ func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRe
 	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.remote, Report: report, KeepPresent: x.keepPresent,
 		Elsewhere: func(volume string) error { return s.groups.free(volume, x.g.groupHome) },
 		Making: func(create func() error) error {
-			s.groups.changes.Lock()
-			defer s.groups.changes.Unlock()
+			defer s.groups.beginChange()()
 			defer x.g.noteVolumes()
 			return create()
 		}})
@@ -60,30 +69,36 @@ func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRe
 	return out, err
 }
 
+// foundPoint is a recovery point and the name of its group.
+type foundPoint struct {
+	group string
+	*rpc.PointInfo
+}
+
 // revertPoint finds the point of a request in g; if that lacks the volume, the newest that fits in the groups that the volume has left.
-func (s *groupControl) revertPoint(ctx context.Context, g *group, in api.RevertRequest) (groupPoint, error) {
+func (s *reverts) revertPoint(ctx context.Context, g *group, in api.RevertRequest) (foundPoint, error) {
 	p, err := reverting{g: g}.choose(ctx, in)
 	v := volumeIn(g.path, in.Volume)
 	named := func(x *rpc.VolumeState) bool { return x.GetName() == in.Volume }
 	if v == nil || slices.ContainsFunc(p.GetVolumes(), named) || err != nil && !errors.Is(err, api.ErrNotFound) {
-		return groupPoint{g.name, p}, err
+		return foundPoint{g.name, p}, err
 	}
-	var newest groupPoint
+	var newest foundPoint
 	for _, former := range s.groups.serving() {
 		if former == g || !former.had(v.ID().String()) {
 			continue
 		}
 		old, err := reverting{g: former}.choose(ctx, in)
 		if err != nil && !errors.Is(err, api.ErrNotFound) {
-			return groupPoint{}, err
+			return foundPoint{}, err
 		}
 		same := func(x *rpc.VolumeState) bool { return uuidText(x.GetVolume()) == v.ID().String() }
 		if slices.ContainsFunc(old.GetVolumes(), same) && old.GetTime() > newest.GetTime() {
-			newest = groupPoint{former.name, old}
+			newest = foundPoint{former.name, old}
 		}
 	}
 	if newest.PointInfo == nil {
-		return groupPoint{g.name, p}, err
+		return foundPoint{g.name, p}, err
 	}
 	return newest, nil
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/systemd"
 )
@@ -25,11 +24,7 @@ type Ready struct {
 
 // Ready says where the system is; valid once it has started.
 func (s *System) Ready() Ready {
-	r := Ready{Addresses: s.Addresses(), Setup: s.adminPort.setup}
-	if s.adminPort.web != nil {
-		r.Fingerprint = certs.Fingerprint(s.adminPort.web.pem())
-	}
-	return r
+	return Ready{Addresses: s.Addresses(), Setup: s.adminPort.setup, Fingerprint: s.adminPort.fingerprint()}
 }
 
 // Run starts a role, calls ready when its frontends are open, and ends it in order when ctx ends, or when
@@ -52,8 +47,8 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 		select {
 		case <-ctx.Done():
 			log.Info("shutting down", "reason", context.Cause(ctx))
-			s.cluster.self.stopped.Store(true)
-		case failed = <-s.failed:
+			s.selfReport.markStopped()
+		case failed = <-s.failures():
 			log.Warn("shutting down", "reason", failed)
 		}
 		anew := errors.Is(failed, errAnew) && ctx.Err() == nil && !activated

@@ -18,8 +18,18 @@ type scrubber struct {
 	*process
 	cluster *cluster
 	groups  *groupSet
-	alerts  *alerting
+	alerts  scrubAlerts
 	watch   *scrubWatch // nil where nobody deals with what is found
+}
+
+// scrubAlerts raises the alert for damage at a subject, or clears it if text is empty.
+type scrubAlerts interface {
+	differs(subject, text string)
+}
+
+// newScrubber returns a Scrubber that reports unrepaired damage to alerts.
+func newScrubber(p *process, c *cluster, groups *groupSet, alerts scrubAlerts) *scrubber {
+	return &scrubber{process: p, cluster: c, groups: groups, alerts: alerts}
 }
 
 // Scrub implements admin.Scrubber. Each damage is an event too.

@@ -9,7 +9,7 @@ import (
 
 // tellSectors says which sectors a volume has that was made of other content, where that is not what is usual or not what the content
 // wants.
-func (g *group) tellSectors(v *intercept.Volume, of importer.Sectors) {
+func tellSectors(g *group, v *intercept.Volume, of importer.Sectors) {
 	switch has := v.BlockSize(); {
 	case of.Size() != has:
 		g.event("warning", "volume.sectors", fmt.Sprintf("volume %s has sectors of %d bytes, but what is on it was written for %d: hosts will not find its partitions; make it anew without --block-size", v.Name(), has, of.Size()))

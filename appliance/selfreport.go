@@ -14,15 +14,20 @@ const farewellTimeout = 2 * time.Second
 
 // selfReport is what a gateway tells the cluster of itself with each look at it. Safe for concurrent use.
 type selfReport struct {
-	entries func() []*groupEntry
+	groups  *groupSet
 	stopped atomic.Bool // by an operator; a gateway that fails or starts anew is still waited for
 }
 
+// newSelfReport returns the report on the groups in a set.
+func newSelfReport(groups *groupSet) *selfReport {
+	return &selfReport{groups: groups}
+}
+
 func (r *selfReport) request() *rpc.StatusRequest {
-	entries := r.entries()
+	entries := r.groups.all()
 	m := &rpc.GatewayReport{Complete: len(entries) > 0}
 	for _, entry := range entries {
-		st := entry.state.Load()
+		st := entry.current()
 		l := &rpc.GroupLag{Group: st.id.UUID[:]}
 		if g := st.group; g == nil { // what its log has is not known, and it must not pass for being up to date
 			l.LagMs = max(time.Since(st.opened).Milliseconds(), 1)
@@ -45,7 +50,7 @@ func (r *selfReport) request() *rpc.StatusRequest {
 
 // farewell tells the cluster that the gateway was stopped, if it was. It has to be the last call.
 func (r *selfReport) farewell(calls rpc.ProviderClient) {
-	if !r.stopped.Load() || len(r.entries()) == 0 {
+	if !r.stopped.Load() || len(r.groups.all()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), farewellTimeout)
@@ -54,3 +59,6 @@ func (r *selfReport) farewell(calls rpc.ProviderClient) {
 	q.Gateway.Leaving = true
 	_, _ = calls.Status(ctx, q) // a cluster that does not hear it takes the gateway for silent, which is the safe side
 }
+
+// markStopped records that an operator is stopping the gateway.
+func (r *selfReport) markStopped() { r.stopped.Store(true) }

@@ -116,11 +116,6 @@ func reachable(addr string) string {
 	return addr
 }
 
-// attachOf says how a host reaches what the frontends serve under name.
-func (s *process) attachOf(name string, volume ident.UUID) api.Attach {
-	return attachOf(s.Addresses(), name, volume)
-}
-
 // attachedTo returns who is attached to an export, at the frontends of a gateway or of a provider; empty when nobody is.
 func (s *frontends) attachedTo(export string) string {
 	for _, x := range s.Sessions() {

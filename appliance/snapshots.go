@@ -20,6 +20,11 @@ type points struct {
 	readings *readings
 }
 
+// newPoints returns a Catalog. Before it deletes a point, it has reader release the pins of finished exports.
+func newPoints(p *process, c *cluster, groups *groupSet, pins *pins, reader *pointReader) *points {
+	return &points{process: p, cluster: c, groups: groups, pins: pins, readings: &reader.readings}
+}
+
 // Snapshots implements admin.Snapshots.
 func (s *points) Snapshots(ctx context.Context, group string) ([]api.Snapshot, error) {
 	all := []api.Snapshot{}

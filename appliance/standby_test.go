@@ -65,7 +65,7 @@ func TestDiskInDoubtIsNotDetached(t *testing.T) {
 func TestChangedDiskIsNotHandedOver(t *testing.T) {
 	s, id, place := standby(t)
 	writeBeside(t, place)
-	c := &cutover{g: s.main(), report: quiet}
+	c := newCutover(s.main(), &migrate.Migration{}, quiet)
 	disks := []migrate.Disk{{ID: id, Volume: "v", Kind: "raw", Place: place}}
 	if err := c.Drain(t.Context(), disks); !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrDiffers) {
 		t.Errorf("a cutover takes a disk that was written to: %v", err)

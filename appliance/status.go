@@ -15,11 +15,25 @@ import (
 // overview describes the whole from what the other parts know already. It has no state, and waits for nobody.
 type overview struct {
 	*process
-	cluster  *cluster
-	groups   *groupSet
-	node     *clusterNode
-	alerts   *alerting
-	sessions func() []api.Session
+	cluster *cluster
+	groups  *groupSet
+
+	alerts  *alerting
+	hosts   attachedHosts
+	version string
+}
+
+// attachedHosts reports on the hosts that are attached to the frontends.
+type attachedHosts interface {
+	Sessions() []api.Session
+	twins(now time.Time) map[string]string
+}
+
+// newMonitor returns the two halves of the monitor: alerts are evaluated on the status, and the status lists the firing alerts.
+func newMonitor(p *process, c *cluster, groups *groupSet, hosts attachedHosts, version string) (*overview, *alerting) {
+	o := &overview{process: p, cluster: c, groups: groups, hosts: hosts, version: version}
+	o.alerts = &alerting{process: p, groups: groups, overview: o, hosts: hosts}
+	return o, o.alerts
 }
 
 // Health implements admin.Overview.
@@ -36,10 +50,10 @@ func (s *overview) Health() api.Health {
 			return h
 		}
 	}
-	if s.node.raft != nil && s.node.raft.Removed() {
-		return nodehealth.Removed(s.role, s.node.raft.Name())
+	if s.cluster.localNode != nil && s.cluster.localNode.Removed() {
+		return nodehealth.Removed(s.role, s.cluster.localNode.Name())
 	}
-	if h := bucketHealth(s.node.raft); h.State != api.HealthOK {
+	if h := bucketHealth(s.cluster.localNode); h.State != api.HealthOK {
 		return h
 	}
 	if !s.hasGateway() {
@@ -53,13 +67,13 @@ func (s *overview) Health() api.Health {
 // Status implements admin.Overview.
 func (s *overview) Status() api.Status {
 	st := api.Status{
-		Version: Version(), Role: s.role, Node: s.shownName(), Started: s.started, Now: s.clock.Now(), Data: s.cfg.Data,
+		Version: s.version, Role: s.role, Node: s.shownName(), Started: s.started, Now: s.clock.Now(), Data: s.cfg.Data,
 		Health: s.Health(), Addresses: s.Addresses(), Alerts: s.alerts.firing(),
 	}
 	if s.up() != nil {
 		return st
 	}
-	st.Store = describeStore(s.node.raft, s.cfg.Data)
+	st.Store = describeStore(s.cluster.localNode, s.cfg.Data)
 	seen, disks, _ := s.cluster.latest()
 	if seen != nil {
 		c := describeCluster(seen)

@@ -27,9 +27,9 @@ func (s *overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 		return err
 	}
 	err = errors.Join(
-		add(support.JSON("version.json", map[string]string{"version": Version(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})),
+		add(support.JSON("version.json", map[string]string{"version": s.version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})),
 		add(support.JSON("status.json", api.Filled(s.Status()))),
-		add(support.JSON("sessions.json", s.sessions())),
+		add(support.JSON("sessions.json", s.hosts.Sessions())),
 		add(support.JSON("alerts.json", api.Filled(s.alerts.Alerts()))),
 		add(support.JSON("doctor.json", doctor.Examine(ctx, doctor.Options{Config: s.cfg}))),
 		add(support.Goroutines()),
@@ -42,7 +42,7 @@ func (s *overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 		if g.name != api.DefaultGroup {
 			name = "lag-" + g.name + ".json"
 		}
-		if err := add(support.JSON(name, g.status().lag())); err != nil {
+		if err := add(support.JSON(name, g.explainLag())); err != nil {
 			return err
 		}
 	}

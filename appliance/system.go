@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
-	"time"
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
@@ -16,14 +15,42 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/replicate"
-	"github.com/weirstor/weir/replicate/codec"
 )
 
 // System is one running role: it starts the parts and ends them. Safe for concurrent use; Close is called once.
 type System struct {
 	*process
-	*parts
+
 	adminPort *adminPort
+	*clusterNode
+	cluster    *cluster
+	renewals   *renewals
+	groups     *groupSet
+	selfReport *selfReport
+	shared     *common
+
+	// The services of the admin API. They exist in every role, also before the start; one that does not apply to the role refuses its calls.
+	*overview
+	*alerting
+	*frontends
+	*gateway
+	*groupControl
+	*volumes
+	*points
+	*policies
+	*pointReader
+	*inspector
+	*verifier
+	*standbyDisks
+	*scrubber
+	*clones
+	*pins
+	*membership
+	*mover
+	*migrations
+	*failbackService
+	*failovers
+	*reverts
 }
 
 // backgroundWorkers is how many locked threads pack, compress and scrub beside the frontends. They are locked to threads
@@ -60,17 +87,16 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err != nil {
 		return nil, err
 	}
-	p := &process{role: role, cfg: cfg, log: log, clock: clock, journal: l.journal, started: time.Now(), failed: make(chan error, 4)}
-	p.warnAboutSettings()
-	if p.memory, err = divideMemory(role, cfg, codec.MachineBytes()); err != nil {
+	p, err := newProcess(role, cfg, log, clock, l.journal)
+	if err != nil {
 		return nil, err
 	}
 	if l.ownsProcess {
 		p.memory.limitRuntime()
 		log.Info("memory is bounded", "memory", config.Size(p.memory.total))
 	}
-	p.mu.phase = api.HealthStarting
-	s := &System{process: p, parts: newParts(p), adminPort: &adminPort{process: p, token: l.token, browsers: l.browsers}}
+
+	s := newSystem(p, l)
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), explainStart(cfg, err)), s.Close())
 	}
@@ -100,27 +126,27 @@ func (s *System) start(ctx context.Context) error {
 	if err := s.renewals.start(ctx, node, gateway); err != nil {
 		return err
 	}
-	if err := s.adminPort.start(s.parts); err != nil {
+	if err := s.adminPort.start(s.backend()); err != nil {
 		return err
 	}
 	if s.role != api.RoleGateway {
-		if err := s.clusterNode.start(ctx, node, nodeClones{s.clones, s.frontends, node.Identity.Name}, s.adminPort.audit); err != nil {
+		if err := s.clusterNode.start(ctx, node, newNodeClones(s.clones, newNodeAccess(s.frontends), node.Identity.Name), s.adminPort.audit); err != nil {
 			return err
 		}
 	}
 	if s.role == api.RoleProvider {
 		gateway = node // a node looks at its cluster as itself
 	}
-	if err := s.cluster.start(gateway); err != nil {
+	if err := s.cluster.start(gateway, s.clusterNode.raft, s.selfReport); err != nil {
 		return err
 	}
-	s.cluster.onLook(s.policies.tellQuotas(s.cluster))
-	s.renewals.keep(s.cluster.client, s.groups)
+	s.cluster.onLook(s.policies.tellQuotas())
+	s.renewals.keep(s.cluster.client, s.groups.applyModes)
 	s.membership.checkReplicas()
 	if err := s.clones.start(); err != nil {
 		return err
 	}
-	s.closing.add("points that are read", s.pointReader.readings.close)
+	s.closing.add("points that are read", s.pointReader.close)
 	if s.hasGateway() {
 		if err := s.gateway.start(ctx); err != nil {
 			return err
@@ -164,7 +190,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 // open opens the frontends, says so, and leaves the run files.
 func (s *System) open() error {
 	if s.hasGateway() {
-		if err := s.frontends.startForVolumes(s.gateway.common); err != nil {
+		if err := s.frontends.startForVolumes(s.shared); err != nil {
 			return err
 		}
 		s.closing.add("what hosts wait for", s.gateway.release)
@@ -192,3 +218,6 @@ func (s *System) Close() error {
 	}
 	return s.closing.close()
 }
+
+// Addresses returns the addresses at which the system listens.
+func (s *System) Addresses() api.Addresses { return s.process.Addresses() }

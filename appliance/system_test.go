@@ -62,7 +62,7 @@ func dial(t testing.TB, s *System, export string) *client.Client {
 }
 
 // main returns the group that every gateway has.
-func (s *System) main() *group { return s.groups.named(api.DefaultGroup).state.Load().group }
+func (s *System) main() *group { return s.groups.named(api.DefaultGroup).current().group }
 
 func quiet(api.Progress) {}
 

@@ -100,7 +100,7 @@ func TestOldVolumesKeepTheirNames(t *testing.T) {
 	if n := unitNameOf(t, s, iscsi.IQN("v")); n != "iqn.2026-11.io.weir:v,L,0x0000000000000000" {
 		t.Errorf("the unit is %s now", n)
 	}
-	own := iscsi.IQN("v:" + strings.ReplaceAll(s.Status().Volumes[0].ID, "-", "")[:markDigits])
+	own := iscsi.IQN("v:" + strings.ReplaceAll(s.Status().Volumes[0].ID, "-", "")[:16])
 	if n := unitNameOf(t, s, own); n != "iqn.2026-11.io.weir:v,L,0x0000000000000000" {
 		t.Errorf("by the name with the ID the unit is %s", n)
 	}
@@ -122,7 +122,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attempt := func(from, alias string) iscsi.Attempt {
 		t.Helper()
-		_, info, err := (&targets{devices: devices{s.groups, s.clones}, access: s.access}).Target(iscsi.IQN("v"))
+		_, info, err := s.volumeTargets().Target(iscsi.IQN("v"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attach := func(a iscsi.Attempt) iscsi.Attachment {
 		t.Helper()
-		p, err := s.admission.attachISCSI(a)
+		p, err := s.attachISCSI(a)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,17 @@ const (
 type verifier struct {
 	cluster *cluster
 	groups  *groupSet
-	alerts  *alerting
+	alerts  verifyAlerts
+}
+
+// verifyAlerts raises or clears the alert for a volume that differs between gateway and provider.
+type verifyAlerts interface {
+	verified(api.VerifyVolume)
+}
+
+// newVerifier returns a Verifier that passes its results to alerts.
+func newVerifier(c *cluster, groups *groupSet, alerts verifyAlerts) *verifier {
+	return &verifier{cluster: c, groups: groups, alerts: alerts}
 }
 
 // Verify implements admin.Worker: it seals, waits for the commit, and compares leaves computed from the gateway's bytes
@@ -198,7 +208,7 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 		total += int64(r.Count)
 	}
 	var out []leaf.Run
-	there := &pointDevice{calls: g.calls, name: v.Name(), point: rpc.FromPoint(point), volume: v.ID(), size: v.Size()}
+	there := newPointDevice(g.calls, v.Name(), rpc.FromPoint(point), v.ID(), v.Size(), v.BlockSize())
 	comparison := blockdiff.Comparison{
 		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 			leaves, err := requestLeaves(ctx, there, first, count, true)

@@ -42,8 +42,7 @@ func (m *volumeMove) run(ctx context.Context, kind gate.Kind, work func(context.
 }
 
 func (m *volumeMove) begin(ctx context.Context, op gate.Op) (_ context.Context, end func(), err error) {
-	m.groups.changes.Lock()
-	defer m.groups.changes.Unlock()
+	defer m.groups.beginChange()()
 	if serving := m.groups.serving(); !slices.Contains(serving, m.from) || !slices.Contains(serving, m.to) {
 		return nil, nil, fmt.Errorf("%w: group %s or %s has just been closed", api.ErrConflict, m.from.name, m.to.name)
 	}
@@ -136,7 +135,7 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 		}
 	})
 	var told time.Time
-	moved, err := v.MoveTo(ctx, m.to.path, intercept.MoveOptions{Lists: &m.groups.lists, Report: func(copied, left int64) {
+	moved, err := m.groups.moveVolume(ctx, v, m.to, func(copied, left int64) {
 		if err := m.fits(left); err != nil && told.IsZero() {
 			cancel(err)
 		}
@@ -144,7 +143,7 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 			told = time.Now()
 			m.report(api.Progress{What: "copying", Done: copied, Total: copied + left, Unit: "bytes"})
 		}
-	}})
+	})
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:
@@ -169,8 +168,7 @@ func (m *volumeMove) fits(n int64) error {
 
 // arrived gives the new group what was chosen for the volume.
 func (m *volumeMove) arrived() error {
-	m.groups.changes.Lock()
-	defer m.groups.changes.Unlock()
+	defer m.groups.beginChange()()
 	m.to.noteVolumes()
 	m.from.noteVolumes()
 	chosen := m.to.file.get()

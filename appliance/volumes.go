@@ -21,10 +21,14 @@ type volumes struct {
 	groups *groupSet
 }
 
+// newVolumes returns the service for the volumes of all groups in a set.
+func newVolumes(p *process, groups *groupSet) *volumes {
+	return &volumes{process: p, groups: groups}
+}
+
 // CreateVolume implements admin.Volumes.
 func (s *volumes) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Volume, error) {
-	s.groups.changes.Lock()
-	defer s.groups.changes.Unlock()
+	defer s.groups.beginChange()()
 	g, err := s.groups.find(cmp.Or(in.Group, api.DefaultGroup))
 	if errors.Is(err, api.ErrNotFound) {
 		err = api.At("group", err)
@@ -60,7 +64,7 @@ func (s *volumes) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	g.noteVolumes()
 	if in.Adopt != "" {
 		g.event("info", "volume.adopted", fmt.Sprintf("volume %s is %s from now on; its first sync has begun", in.Name, in.Adopt))
-		g.tellSectors(v, sectors)
+		tellSectors(g, v, sectors)
 	}
 	g.event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", in.Name, config.Size(v.Size())))
 	return g.describe(v), nil
@@ -68,8 +72,7 @@ func (s *volumes) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 
 // ResizeVolume implements admin.Volumes.
 func (s *volumes) ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error) {
-	s.groups.changes.Lock()
-	defer s.groups.changes.Unlock()
+	defer s.groups.beginChange()()
 	g, v, err := s.groups.volume(name)
 	if err != nil {
 		return api.Volume{}, err

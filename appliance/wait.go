@@ -17,10 +17,7 @@ import (
 
 const (
 	commitPoll = 5 * time.Millisecond  // between two looks at the ledger
-	tellEvery  = time.Second / 4       // between two reports of the same progress
-	diskWait   = time.Second           // of waiting for disks, between two looks at their state
 	diskPause  = 20 * time.Millisecond // after a look, for the cluster may answer at once that it can not wait
-	diskGrace  = 15 * time.Second      // that a disk may be out of reach before waiting for it is given up
 )
 
 // Wait implements admin.Worker.
@@ -254,3 +251,9 @@ func (g *group) sealedPoint(ctx context.Context) (ident.Point, error) {
 	}
 	return g.committed(ctx, end, func(api.Progress) {})
 }
+
+const tellEvery = time.Second / 4 // between two reports of the same progress
+
+const diskGrace = 15 * time.Second // that a disk may be out of reach before waiting for it is given up
+
+const diskWait = time.Second // of waiting for disks, between two looks at their state

@@ -47,8 +47,7 @@ func (s *volumes) SetWrites(_ context.Context, volume string, w api.Writes) (api
 	if err := own.Set(w.Writes); err != nil {
 		return w, api.At("writes", fmt.Errorf("%w: %w", api.ErrInvalid, err))
 	}
-	s.groups.changes.Lock()
-	defer s.groups.changes.Unlock()
+	defer s.groups.beginChange()()
 	g, v, err := s.groups.volume(volume)
 	if err != nil {
 		return w, err
