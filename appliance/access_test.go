@@ -40,7 +40,7 @@ func login(t *testing.T, s *System, opt initiator.Options) (*initiator.Session, 
 
 func rule(t *testing.T, s *System, a api.Access) {
 	t.Helper()
-	if _, err := s.SetAccess(t.Context(), "v", a); err != nil {
+	if _, err := s.frontends.SetAccess(t.Context(), "v", a); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -56,22 +56,22 @@ func TestSecondWriter(t *testing.T) {
 		t.Fatal("an iSCSI writer was let in beside an NBD writer")
 	}
 	refused := false
-	for _, e := range s.journal.Since(0) {
+	for _, e := range s.proc.journal.Since(0) {
 		refused = refused || e.Kind == "access.refused" && strings.Contains(e.Text, "weir session drop 1")
 	}
 	if !refused {
 		t.Error("no event tells of the refusal and of what to do")
 	}
-	list := s.Sessions()
+	list := s.frontends.Sessions()
 	if len(list) != 2 || list[0].ID != "1" || list[0].Door != "nbd" || list[0].Volume != "v" || list[0].Since.IsZero() || list[0].ReadOnly {
 		t.Fatalf("sessions %+v", list)
 	}
 	for _, x := range list {
-		if err := s.DropSession(t.Context(), x.ID); err != nil {
+		if err := s.frontends.DropSession(t.Context(), x.ID); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := s.DropSession(t.Context(), "1"); !errors.Is(err, api.ErrNotFound) {
+	if err := s.frontends.DropSession(t.Context(), "1"); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("a session that is gone: %v", err)
 	}
 	if err := n.WriteAt(make([]byte, 512), 0, false); err == nil {
@@ -99,7 +99,7 @@ func TestAccessRules(t *testing.T) {
 		Users:      []api.AccessUser{{Name: "alice", Secret: secret}},
 		Mutual:     &api.AccessUser{Name: "gateway", Secret: secret + "?"},
 	})
-	if a, err := s.Access(t.Context(), "v"); err != nil || len(a.Users) != 1 || a.Users[0].Secret != "" || a.Mutual == nil || a.Mutual.Secret != "" || a.Revision != 1 {
+	if a, err := s.frontends.Access(t.Context(), "v"); err != nil || len(a.Users) != 1 || a.Users[0].Secret != "" || a.Mutual == nil || a.Mutual.Secret != "" || a.Revision != 1 {
 		t.Errorf("shown: %+v, %v", a, err)
 	}
 	for what, opt := range map[string]initiator.Options{
@@ -131,7 +131,7 @@ func TestAccessRules(t *testing.T) {
 	if one.WriteAt(block, 0, false) == nil || two.ReadAt(block, 0) == nil {
 		t.Error("sessions that the new rules do not let be go on")
 	}
-	if list := s.Sessions(); len(list) != 0 {
+	if list := s.frontends.Sessions(); len(list) != 0 {
 		t.Errorf("sessions %+v", list)
 	}
 	for what, a := range map[string]api.Access{
@@ -139,11 +139,11 @@ func TestAccessRules(t *testing.T) {
 		"certificates without authority": {TLS: []api.AccessEntry{{Name: "web"}}},
 		"no address":                     {Hosts: []api.AccessEntry{{Name: "nowhere"}}},
 	} {
-		if _, err := s.SetAccess(t.Context(), "v", a); !errors.Is(err, api.ErrInvalid) {
+		if _, err := s.frontends.SetAccess(t.Context(), "v", a); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%s: %v, want invalid", what, err)
 		}
 	}
-	if _, err := s.SetAccess(t.Context(), "v", api.Access{Revision: 1}); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.frontends.SetAccess(t.Context(), "v", api.Access{Revision: 1}); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a change of old rules: %v, want conflict", err)
 	}
 }
@@ -153,7 +153,7 @@ func TestRulesOfPoints(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
 	rule(t, s, api.Access{Initiators: []api.AccessEntry{{Name: hostOne}}})
@@ -170,7 +170,7 @@ func TestRulesOfPoints(t *testing.T) {
 				t.Errorf("%s by %s: %v", name, host, err)
 			}
 			if err == nil {
-				if list := s.Sessions(); len(list) != 1 || list[0].Volume != "v@one" || !list[0].ReadOnly {
+				if list := s.frontends.Sessions(); len(list) != 1 || list[0].Volume != "v@one" || !list[0].ReadOnly {
 					t.Errorf("sessions %+v", list)
 				}
 				_ = i.Logout()
@@ -184,13 +184,13 @@ func TestDeleteAttached(t *testing.T) {
 	s := oneVolumeSystem(t)
 	n := dial(t, s, "v")
 	defer func() { _ = n.Close() }()
-	if err := s.DeleteVolume(t.Context(), "v", false); !errors.Is(err, api.ErrConflict) {
+	if err := s.volumes.DeleteVolume(t.Context(), "v", false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("deleted under a client: %v, want conflict", err)
 	}
 	if err := n.WriteAt(make([]byte, 512), 0, false); err != nil {
 		t.Errorf("after the refused deletion: %v", err)
 	}
-	if err := s.DeleteVolume(t.Context(), "v", true); err != nil {
+	if err := s.volumes.DeleteVolume(t.Context(), "v", true); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.WriteAt(make([]byte, 512), 0, false); err == nil {
@@ -230,7 +230,7 @@ func TestListeners(t *testing.T) {
 	_ = conn.Close()
 	other := c
 	other.Data = t.TempDir()
-	if x, err := Start(t.Context(), api.RoleAll, other, s.log); !errors.Is(err, api.ErrConflict) {
+	if x, err := Start(t.Context(), api.RoleAll, other, s.proc.log); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a socket in use was taken over: %v", err)
 		if err == nil {
 			_ = x.Close()

@@ -13,7 +13,7 @@ import (
 
 // Access implements admin.Access.
 func (s *frontends) Access(_ context.Context, volume string) (api.Access, error) {
-	if err := s.up(); err != nil {
+	if err := s.proc.up(); err != nil {
 		return api.Access{}, err
 	}
 	id, _, err := s.ruled(volume)
@@ -25,14 +25,14 @@ func (s *frontends) Access(_ context.Context, volume string) (api.Access, error)
 
 // SetAccess implements admin.Access.
 func (s *frontends) SetAccess(ctx context.Context, volume string, in api.Access) (api.Access, error) {
-	if err := s.up(); err != nil {
+	if err := s.proc.up(); err != nil {
 		return api.Access{}, err
 	}
 	id, name, err := s.ruled(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
-	if len(in.TLS) > 0 && !s.knowsTLSClients() {
+	if len(in.TLS) > 0 && !s.proc.knowsTLSClients() {
 		return api.Access{}, api.Advise(fmt.Errorf("%w: rules of client certificates, and this daemon knows no authority of clients: nobody could attach", api.ErrInvalid),
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
@@ -40,9 +40,9 @@ func (s *frontends) SetAccess(ctx context.Context, volume string, in api.Access)
 	if err != nil {
 		return api.Access{}, apiError(err)
 	}
-	s.event("info", "access.changed", fmt.Sprintf("access rules of volume %s were changed, to revision %d", name, r.Revision))
+	s.proc.event("info", "access.changed", fmt.Sprintf("access rules of volume %s were changed, to revision %d", name, r.Revision))
 	for _, g := range s.groups.serving() {
-		if _, err := g.volume(id.String()); err == nil || g.had(id.String()) {
+		if _, err := g.volume(id.String()); err == nil || g.home.had(id.String()) {
 			g.accessSender.spread(ctx)
 		}
 	}
@@ -51,7 +51,7 @@ func (s *frontends) SetAccess(ctx context.Context, volume string, in api.Access)
 
 // ruled finds a volume by name or UUID; of deleted volumes the points may still be there, and so are the rules.
 func (s *frontends) ruled(volume string) (ident.UUID, string, error) {
-	if !s.hasGateway() {
+	if !s.proc.hasGateway() {
 		return clonedVolume(s.clones.cloneDevices(), volume)
 	}
 	_, v, err := s.groups.volume(volume)

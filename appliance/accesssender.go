@@ -48,13 +48,13 @@ func (r *accessSender) current() (volumes []access.Volume, version uint64) {
 	for _, v := range r.g.path.Volumes() {
 		id := v.ID().UUID
 		present[id] = true
-		volumes = append(volumes, access.Volume{ID: id, Name: v.Name(), Rules: r.g.access.Rules(id)})
+		volumes = append(volumes, access.Volume{ID: id, Name: v.Name(), Rules: r.g.shared.access.Rules(id)})
 	}
 	for _, v := range r.g.record.get().Volumes {
 		if present[v.ID] {
 			continue
 		}
-		if rules := r.g.access.Rules(v.ID); rules.Revision > 0 {
+		if rules := r.g.shared.access.Rules(v.ID); rules.Revision > 0 {
 			volumes = append(volumes, access.Volume{ID: v.ID, Name: v.Name, Rules: rules})
 		}
 	}
@@ -69,8 +69,8 @@ func (r *accessSender) current() (volumes []access.Volume, version uint64) {
 func (r *accessSender) nodes() []*rpc.NodeStatus {
 	st, _, err := r.g.cluster.latest()
 	g, _, _ := r.g.cluster.latestOf(r.g.path.ID())
-	alone := r.g.role == api.RoleAll && len(st.GetNodes()) == 1
-	if err != nil || alone || g.GetGatewayName() != r.g.certName {
+	alone := r.g.proc.role == api.RoleAll && len(st.GetNodes()) == 1
+	if err != nil || alone || g.GetGatewayName() != r.g.proc.certName {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(st.GetNodes()), func(n *rpc.NodeStatus) bool { return !n.GetReachable() })
@@ -101,7 +101,7 @@ func (r *accessSender) spread(ctx context.Context) {
 				return
 			}
 			if !sent[i].failed && anyAccessRules(volumes) {
-				r.g.log.Warn("a node has not taken the access rules for its clones yet", "node", n.GetName(), "error", err)
+				r.g.proc.log.Warn("a node has not taken the access rules for its clones yet", "node", n.GetName(), "error", err)
 			}
 			sent[i] = sentAccess{version, time.Now().Add(accessRetry), true}
 		})
@@ -122,7 +122,7 @@ func anyAccessRules(volumes []access.Volume) bool {
 
 // send gives a node the rules, and returns the volumes that it could serve to nobody.
 func (r *accessSender) send(ctx context.Context, node string, volumes []access.Volume) (shut []string, err error) {
-	group, gateway := r.g.path.ID(), r.g.gatewayID
+	group, gateway := r.g.path.ID(), r.g.shared.gatewayID
 	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:]}
 	for _, v := range volumes {
 		q.Volumes = append(q.Volumes, accessToWire(v))
@@ -135,7 +135,7 @@ func (r *accessSender) send(ctx context.Context, node string, volumes []access.V
 func (r *accessSender) prepare(ctx context.Context, node string) error {
 	var volumes []access.Volume
 	for _, v := range r.g.path.Volumes() {
-		volumes = append(volumes, access.Volume{ID: v.ID().UUID, Name: v.Name(), Rules: r.g.access.Rules(v.ID().UUID)})
+		volumes = append(volumes, access.Volume{ID: v.ID().UUID, Name: v.Name(), Rules: r.g.shared.access.Rules(v.ID().UUID)})
 	}
 	if !anyAccessRules(volumes) {
 		return nil

@@ -10,23 +10,23 @@ import (
 
 // addressBook keeps over restarts where the nodes of the cluster answer.
 type addressBook struct {
-	*process
+	proc  *process
 	local *raftstore.Node // nil in role gateway
 }
 
 // providers are the addresses to begin with: the configured ones, and those that a gateway has learnt before. Nodes can have
 // moved since the configuration was written; a name in it is looked up anew at each attempt to connect.
 func (s *addressBook) providers() []string {
-	list := slices.Clone(s.cfg.Providers)
+	list := slices.Clone(s.proc.cfg.Providers)
 	if s.local != nil {
 		list = []string{s.local.Address()}
-		if s.role == api.RoleProvider || s.local.Alone() {
+		if s.proc.role == api.RoleProvider || s.local.Alone() {
 			return list
 		}
 	}
-	learnt, err := certs.Members(s.cfg.Data)
+	learnt, err := certs.Members(s.proc.cfg.Data)
 	if err != nil {
-		s.log.Warn("where the providers were last is not known any more", "err", err)
+		s.proc.log.Warn("where the providers were last is not known any more", "err", err)
 	}
 	for _, a := range learnt {
 		if !slices.Contains(list, a) {
@@ -42,11 +42,11 @@ func (s *addressBook) remember(addresses []string) {
 	if len(addresses) == 0 {
 		return
 	}
-	if s.role == api.RoleGateway || s.role == api.RoleAll && s.cfg.Listens() {
-		s.keepMembers(s.cfg.Data, addresses)
+	if s.proc.role == api.RoleGateway || s.proc.role == api.RoleAll && s.proc.cfg.Listens() {
+		s.keepMembers(s.proc.cfg.Data, addresses)
 	}
-	if known, err := certs.Members(CertsDir(s.cfg)); err == nil && len(known) > 0 {
-		s.keepMembers(CertsDir(s.cfg), addresses)
+	if known, err := certs.Members(CertsDir(s.proc.cfg)); err == nil && len(known) > 0 {
+		s.keepMembers(CertsDir(s.proc.cfg), addresses)
 	}
 }
 
@@ -58,6 +58,6 @@ func (s *addressBook) keepMembers(dir string, addresses []string) {
 		return
 	}
 	if err := certs.SaveMembers(dir, addresses); err != nil {
-		s.log.Warn("where the members of the cluster answer was not kept", "dir", dir, "err", err)
+		s.proc.log.Warn("where the members of the cluster answer was not kept", "dir", dir, "err", err)
 	}
 }

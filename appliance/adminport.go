@@ -29,7 +29,7 @@ const adminFolder = "admin"
 // adminPort serves the API and the pages, and leaves the run files by which commands find them. It knows the other parts only as
 // admin.Backend.
 type adminPort struct {
-	*process
+	proc     *process
 	token    string
 	browsers *auth.Sessions
 	audit    *audit.Log // nil while the port is off
@@ -40,7 +40,7 @@ type adminPort struct {
 
 // newAdminPort returns a port that is closed until Start. token authorizes commands on this machine.
 func newAdminPort(p *process, token string, browsers *auth.Sessions) *adminPort {
-	return &adminPort{process: p, token: token, browsers: browsers}
+	return &adminPort{proc: p, token: token, browsers: browsers}
 }
 
 // start opens the admin port: over TLS outside loopback. While there are no users, it makes a setup token.
@@ -58,8 +58,8 @@ func (s *adminPort) start(backend admin.Backend) error {
 	if s.web != nil {
 		page = "https://" + pageHost(l.Addr()) + "/"
 	}
-	log := s.log.With("room", "admin")
-	dir := filepath.Join(s.cfg.Data, adminFolder)
+	log := s.proc.log.With("room", "admin")
+	dir := filepath.Join(s.proc.cfg.Data, adminFolder)
 	gate, err := auth.Open(auth.Options{Dir: dir, Local: s.token, Sessions: s.browsers, Logger: log})
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -71,24 +71,24 @@ func (s *adminPort) start(backend admin.Backend) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	proxies, err := s.cfg.ProxyNetworks()
+	proxies, err := s.proc.cfg.ProxyNetworks()
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
 	server, err := admin.New(admin.Options{
-		Backend: backend, Journal: s.journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.hosts(),
+		Backend: backend, Journal: s.proc.journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.proc.hosts(),
 	})
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
 	s.audit = server.Audit()
 	server.Serve(l)
-	s.closing.add("admin", func() error {
+	s.proc.closing.add("admin", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), adminCloseTimeout)
 		defer cancel()
 		return server.Close(ctx)
 	})
-	s.listensAt(func(at *api.Addresses) {
+	s.proc.listensAt(func(at *api.Addresses) {
 		at.Admin, at.Page = l.Addr().String(), page
 	})
 	return nil
@@ -96,17 +96,17 @@ func (s *adminPort) start(backend admin.Backend) error {
 
 // adminListener opens the admin port, or takes the one of the service manager; nil when none is wanted.
 func (s *adminPort) adminListener() (net.Listener, error) {
-	list := s.inherited("admin")
+	list := s.proc.inherited("admin")
 	if len(list) > 1 {
 		return nil, errors.Join(fmt.Errorf("%w: %d sockets are called admin, want one", api.ErrInvalid, len(list)), closeAll(list))
 	}
 	if len(list) == 1 {
 		return list[0], nil
 	}
-	if s.cfg.Admin == config.Off {
+	if s.proc.cfg.Admin == config.Off {
 		return nil, nil
 	}
-	return listen("admin", s.cfg.Admin)
+	return listen("admin", s.proc.cfg.Admin)
 }
 
 // hosts are the names under which the admin port may be asked for besides addresses.
@@ -155,11 +155,11 @@ func isLoopback(a net.Addr) bool {
 
 // announce leaves the run files.
 func (s *adminPort) announce() (*runfile.Announcement, error) {
-	d := runfile.Daemon{Addresses: s.Addresses(), Token: s.token}
+	d := runfile.Daemon{Addresses: s.proc.Addresses(), Token: s.token}
 	if s.web != nil {
 		d.Certificate = s.web.pem()
 	}
-	run, err := runfile.Announce(s.cfg.Data, d, durable.Replace)
+	run, err := runfile.Announce(s.proc.cfg.Data, d, durable.Replace)
 	s.run.Store(run)
 	return run, err
 }

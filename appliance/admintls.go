@@ -17,29 +17,29 @@ const adminLook = 10 * time.Second
 // adminTLS makes l speak TLS where it is to: outside loopback, unless it is switched off, and where it is switched on.
 func (s *adminPort) adminTLS(l net.Listener) (net.Listener, error) {
 	local := isLoopback(l.Addr())
-	if s.cfg.AdminTLS == config.Off || s.cfg.AdminTLS == "auto" && local && s.cfg.AdminTLSCert == "" {
+	if s.proc.cfg.AdminTLS == config.Off || s.proc.cfg.AdminTLS == "auto" && local && s.proc.cfg.AdminTLSCert == "" {
 		if !local {
-			s.log.Warn("the admin port is open to others without TLS: passwords and tokens can be read on the way", "address", l.Addr().String())
+			s.proc.log.Warn("the admin port is open to others without TLS: passwords and tokens can be read on the way", "address", l.Addr().String())
 		}
 		return l, nil
 	}
-	d := &serverTLS{what: "admin port", cert: s.cfg.AdminTLSCert, key: s.cfg.AdminTLSKey}
+	d := &serverTLS{what: "admin port", cert: s.proc.cfg.AdminTLSCert, key: s.proc.cfg.AdminTLSKey}
 	d.failed = func(err error) {
-		s.event("warning", "admin.tls", "the admin port goes on with the certificate that it has: "+err.Error())
+		s.proc.event("warning", "admin.tls", "the admin port goes on with the certificate that it has: "+err.Error())
 	}
 	d.changed = func(pem []byte) {
-		s.log.Info("the admin port has a certificate", "certificate sha256", certs.Fingerprint(pem))
+		s.proc.log.Info("the admin port has a certificate", "certificate sha256", certs.Fingerprint(pem))
 		run := s.run.Load()
 		if run == nil {
 			return
 		}
 		if err := run.SetCertificate(pem); err != nil {
-			s.log.Warn("commands on this machine do not know the new certificate of the admin port", "error", err)
+			s.proc.log.Warn("commands on this machine do not know the new certificate of the admin port", "error", err)
 		}
 	}
 	if d.cert == "" {
-		dir := filepath.Join(s.cfg.Data, "web")
-		if _, err := certs.OpenWeb(dir, s.webNames(l.Addr()), time.Now()); err != nil {
+		dir := filepath.Join(s.proc.cfg.Data, "web")
+		if _, err := certs.OpenWeb(dir, s.proc.webNames(l.Addr()), time.Now()); err != nil {
 			return nil, err
 		}
 		d.cert, d.key = certs.WebFiles(dir)
@@ -55,7 +55,7 @@ func (s *adminPort) adminTLS(l net.Listener) (net.Listener, error) {
 // watchAdminTLS looks at the files from time to time, so that commands on this machine, which compare with the run file,
 // know a new certificate before they meet it.
 func (s *adminPort) watchAdminTLS(d *serverTLS) {
-	s.closing.every("certificate of the admin port", adminLook, func(context.Context) {
+	s.proc.closing.every("certificate of the admin port", adminLook, func(context.Context) {
 		_, _ = d.current(nil) // an error has been told of
 	})
 }

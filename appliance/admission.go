@@ -16,7 +16,7 @@ import (
 
 // admission lets hosts in by the access rules, at the servers of a gateway or of a cluster node.
 type admission struct {
-	*process
+	proc     *process
 	clones   *clones
 	twins    twins
 	table    *access.Table
@@ -108,7 +108,7 @@ func (s *frontends) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	if err != nil {
 		return nil, g.refused("iscsi", name, c, err)
 	}
-	if g.hasGateway() {
+	if g.proc.hasGateway() {
 		g.twins.look(g, p, a.Replaced)
 	}
 	return p, nil
@@ -121,14 +121,14 @@ func (g *admission) refused(frontend, volume string, c access.Client, err error)
 		return err
 	}
 	if g.refusals.first(frontend + volume + c.String() + r.Text) {
-		g.event("warning", "access.refused", c.String()+" was refused: "+r.Text)
+		g.proc.event("warning", "access.refused", c.String()+" was refused: "+r.Text)
 	}
 	return nbd.Refuse("%s", r.Text)
 }
 
 // DropSession implements admin.Access.
 func (s *frontends) DropSession(ctx context.Context, id string) error {
-	if err := s.up(); err != nil {
+	if err := s.proc.up(); err != nil {
 		return err
 	}
 	g := s.admission
@@ -147,7 +147,7 @@ func (s *frontends) DropSession(ctx context.Context, id string) error {
 		return api.Advise(noSession(id), "see: weir session list")
 	}
 	if err == nil {
-		s.event("warning", "session.dropped", "session "+id+" was ended by an operator: "+who)
+		s.proc.event("warning", "session.dropped", "session "+id+" was ended by an operator: "+who)
 	}
 	return err
 }

@@ -22,7 +22,7 @@ const (
 
 // alerting watches the system in a goroutine of its own, and tells receivers what is wrong. It guards alerts and silences.
 type alerting struct {
-	*process
+	proc     *process
 	groups   *groupSet
 	overview *overview
 	hosts    attachedHosts
@@ -45,23 +45,23 @@ type alerting struct {
 
 // start begins to watch.
 func (a *alerting) start() error {
-	rules, err := alerts.Rules(a.cfg.Alerts, time.Duration(a.cfg.RPO))
+	rules, err := alerts.Rules(a.proc.cfg.Alerts, time.Duration(a.proc.cfg.RPO))
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	a.rules = rules
-	a.sender = alerts.NewSender(alerts.Receivers(a.cfg.Alerts), a.save, a.log.With("room", "alerts"))
+	a.sender = alerts.NewSender(alerts.Receivers(a.proc.cfg.Alerts), a.save, a.proc.log.With("room", "alerts"))
 	a.mu.engine, a.mu.groupOf = alerts.NewEngine(rules), alerts.GroupsOf(&api.Status{})
 	if err := a.restore(); err != nil {
 		a.sender.Close()
 		return err
 	}
-	a.closing.add("sending of alerts", func() error {
+	a.proc.closing.add("sending of alerts", func() error {
 		a.sender.Close()
 		return nil
 	})
-	a.closing.every("alerts", alertsEvery, func(context.Context) {
-		if a.phase() == api.HealthOK {
+	a.proc.closing.every("alerts", alertsEvery, func(context.Context) {
+		if a.proc.phase() == api.HealthOK {
 			a.look(time.Now())
 		}
 	})
@@ -77,7 +77,7 @@ func (a *alerting) look(now time.Time) {
 	a.mu.engine.SetOwnRules(a.lagRules())
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Tell(now, changes)
-	for _, m := range a.mu.engine.Messages(a.shownName(), now, told) { // with mu locked, so that what is saved has each either to be told or waiting
+	for _, m := range a.mu.engine.Messages(a.proc.shownName(), now, told) { // with mu locked, so that what is saved has each either to be told or waiting
 		a.sender.Send(m)
 	}
 	a.mu.Unlock()
@@ -89,7 +89,7 @@ func (a *alerting) look(now time.Time) {
 		if c.Status == alerts.StatusFiring {
 			level, kind = c.Alert.Rule.Level, "alert.firing"
 		}
-		a.publish(api.Event{Level: level, Kind: kind, Text: c.Alert.Rule.Name + ": " + c.Alert.Text, Group: groupOf(&c.Alert)})
+		a.proc.publish(api.Event{Level: level, Kind: kind, Text: c.Alert.Rule.Name + ": " + c.Alert.Text, Group: groupOf(&c.Alert)})
 	}
 }
 
@@ -99,7 +99,7 @@ func (a *alerting) lagRule(group string) (alerts.Rule, bool) {
 	if entry == nil {
 		return alerts.Rule{}, false
 	}
-	rules, _ := alerts.Rules(a.cfg.Alerts, entry.objective()) // the start has checked them
+	rules, _ := alerts.Rules(a.proc.cfg.Alerts, entry.home.objective()) // the start has checked them
 	i := slices.IndexFunc(rules, func(r alerts.Rule) bool { return r.Name == alerts.RuleLag })
 	if i < 0 {
 		return alerts.Rule{}, false
@@ -111,7 +111,7 @@ func (a *alerting) lagRule(group string) (alerts.Rule, bool) {
 func (a *alerting) lagRules() map[string]alerts.Rule {
 	out := make(map[string]alerts.Rule)
 	for _, entry := range a.groups.all() {
-		if entry.objective() != time.Duration(a.cfg.RPO) {
+		if entry.home.objective() != time.Duration(a.proc.cfg.RPO) {
 			out[entry.name], _ = a.lagRule(entry.name)
 		}
 	}
@@ -121,15 +121,15 @@ func (a *alerting) lagRules() map[string]alerts.Rule {
 func (a *alerting) facts(now time.Time) *alerts.Facts {
 	f := &alerts.Facts{Now: now, Status: a.overview.Status(), Lag: make(map[string]api.Lag), Space: make(map[string]alerts.Space),
 		Mismatch: make(map[string]string), Scrambled: make(map[string]alerts.Rise)}
-	if a.hasGateway() {
+	if a.proc.hasGateway() {
 		for _, g := range a.groups.serving() {
 			f.Lag[g.name] = g.explainLag()
 		}
 		a.sample(f)
 		f.Twins = a.hosts.twins(now)
 	}
-	if space, err := spaceOf(a.cfg.Data); err == nil {
-		f.Space[a.cfg.Data] = space
+	if space, err := spaceOf(a.proc.cfg.Data); err == nil {
+		f.Space[a.proc.cfg.Data] = space
 	}
 	f.Certificates = a.certificates(now)
 	a.mu.Lock()
@@ -175,13 +175,13 @@ func (a *alerting) certificates(now time.Time) map[string]time.Time {
 		return a.ends
 	}
 	a.looked, a.ends = now, make(map[string]time.Time)
-	dir := a.cfg.Certs
+	dir := a.proc.cfg.Certs
 	if dir == "" {
-		dir = filepath.Join(a.cfg.Data, "certs")
+		dir = filepath.Join(a.proc.cfg.Data, "certs")
 	}
-	places := []string{dir, filepath.Join(dir, localGateway), filepath.Join(a.cfg.Data, "web"), filepath.Join(a.cfg.Data, "nbd-tls")}
-	if a.cfg.NBDTLSCert != "" {
-		places = append(places, a.cfg.NBDTLSCert)
+	places := []string{dir, filepath.Join(dir, localGateway), filepath.Join(a.proc.cfg.Data, "web"), filepath.Join(a.proc.cfg.Data, "nbd-tls")}
+	if a.proc.cfg.NBDTLSCert != "" {
+		places = append(places, a.proc.cfg.NBDTLSCert)
 	}
 	for _, p := range places {
 		list, _ := certs.Show(p) // not every role has all of them
@@ -234,7 +234,7 @@ func (a *alerting) verified(v api.VerifyVolume) {
 // Alerts implements admin.Alerter.
 func (a *alerting) Alerts() api.Alerts {
 	out := a.list()
-	if a.up() == nil {
+	if a.proc.up() == nil {
 		out.Health = a.overview.Health()
 	}
 	return out
@@ -242,7 +242,7 @@ func (a *alerting) Alerts() api.Alerts {
 
 // list is Alerts without the health.
 func (a *alerting) list() (out api.Alerts) {
-	if a.up() != nil {
+	if a.proc.up() != nil {
 		return out
 	}
 	now := time.Now()
@@ -282,10 +282,10 @@ func (a *alerting) firing() (out []api.Alert) {
 
 // TestAlerts implements admin.Alerter.
 func (a *alerting) TestAlerts(ctx context.Context) (api.AlertTest, error) {
-	if err := a.up(); err != nil {
+	if err := a.proc.up(); err != nil {
 		return api.AlertTest{}, err
 	}
-	return api.AlertTest{Receivers: describeOutcomes(a.sender.Test(ctx, alerts.TestMessage(a.shownName(), time.Now())))}, nil
+	return api.AlertTest{Receivers: describeOutcomes(a.sender.Test(ctx, alerts.TestMessage(a.proc.shownName(), time.Now())))}, nil
 }
 
 func describeOutcomes(of []alerts.Outcome) (out []api.AlertReceiver) {

@@ -32,14 +32,14 @@ func TestAlertsOfASystem(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	testenv.Until(t, "the cluster has answered", func() bool { return s.Health().State == api.HealthOK })
+	testenv.Until(t, "the cluster has answered", func() bool { return s.overview.Health().State == api.HealthOK })
 	now := time.Now()
 	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
 	s.alerting.look(now)
-	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.certName {
+	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.proc.certName {
 		t.Errorf("%+v", m)
 	}
-	if l := s.Alerts(); len(l.Items) != 1 || l.Items[0].State != "firing" || len(l.Rules) == 0 || len(l.Receivers) != 1 {
+	if l := s.alerting.Alerts(); len(l.Items) != 1 || l.Items[0].State != "firing" || len(l.Rules) == 0 || len(l.Receivers) != 1 {
 		t.Errorf("%+v", l)
 	}
 	s.alerting.verified(api.VerifyVolume{Volume: "v", Equal: true})
@@ -48,7 +48,7 @@ func TestAlertsOfASystem(t *testing.T) {
 	if m := <-got; m.Status != alerts.StatusResolved {
 		t.Errorf("%+v", m)
 	}
-	r, err := s.TestAlerts(t.Context())
+	r, err := s.alerting.TestAlerts(t.Context())
 	if err != nil || len(r.Receivers) != 1 || r.Receivers[0].Error != "" {
 		t.Errorf("%+v, %v", r, err)
 	}

@@ -25,7 +25,7 @@ func (a *alerting) restore() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.mismatch = make(map[string]string)
-	dir := filepath.Join(a.cfg.Data, adminFolder)
+	dir := filepath.Join(a.proc.cfg.Data, adminFolder)
 	path := filepath.Join(dir, alertsFile)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("alerts: %w", err)
@@ -39,7 +39,7 @@ func (a *alerting) restore() error {
 		err = a.mu.engine.Restore(s)
 	}
 	if err != nil {
-		a.event("error", "alert.forgotten", fmt.Sprintf("which alerts fired before the start, and what is silenced, is not known (%v); the file is kept as %s",
+		a.proc.event("error", "alert.forgotten", fmt.Sprintf("which alerts fired before the start, and what is silenced, is not known (%v); the file is kept as %s",
 			err, path+asideSuffix))
 		return durable.Rename(path, path+asideSuffix)
 	}
@@ -53,7 +53,7 @@ func (a *alerting) restore() error {
 // save keeps alerts, silences and messages that wait. A disk that does not take them is told of, and does not keep alerts from being sent.
 func (a *alerting) save() {
 	if err := a.keep(); err != nil {
-		a.log.Error("alerts can not be kept over a restart", "room", "alerts", "error", err)
+		a.proc.log.Error("alerts can not be kept over a restart", "room", "alerts", "error", err)
 	}
 }
 
@@ -66,12 +66,12 @@ func (a *alerting) keep() error {
 	s.Mismatch = maps.Clone(a.mu.mismatch)
 	s.Waiting = a.sender.Waiting()
 	a.mu.Unlock()
-	return durable.ReplaceJSON(filepath.Join(a.cfg.Data, adminFolder, alertsFile), s)
+	return durable.ReplaceJSON(filepath.Join(a.proc.cfg.Data, adminFolder, alertsFile), s)
 }
 
 // SilenceAlerts implements admin.Alerter.
 func (a *alerting) SilenceAlerts(_ context.Context, c api.SilenceCreate, by string) (api.Silence, error) {
-	if err := a.up(); err != nil {
+	if err := a.proc.up(); err != nil {
 		return api.Silence{}, err
 	}
 	seconds := c.ForSeconds
@@ -94,7 +94,7 @@ func (a *alerting) SilenceAlerts(_ context.Context, c api.SilenceCreate, by stri
 
 // EndSilence implements admin.Alerter.
 func (a *alerting) EndSilence(_ context.Context, id string) error {
-	if err := a.up(); err != nil {
+	if err := a.proc.up(); err != nil {
 		return err
 	}
 	if err := a.endSilence(id); err != nil {

@@ -69,19 +69,19 @@ func TestAlertsOverRestart(t *testing.T) {
 	now := time.Now()
 	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
 	s.alerting.look(now)
-	if _, err := s.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: alerts.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
+	if _, err := s.alerting.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: alerts.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)
 
 	s = start(t, api.RoleAll, c)
 	s.alerting.look(now.Add(2 * alerts.ClearFor))
-	l := s.Alerts()
+	l := s.alerting.Alerts()
 	if len(l.Items) != 1 || l.Items[0].State != "firing" || !l.Items[0].Since.Equal(now) || l.Items[0].SilencedUntil.IsZero() ||
 		len(l.Silences) != 1 || l.Silences[0].By != "ann" {
 		t.Errorf("after a restart: %+v", l)
 	}
-	if err := s.EndSilence(t.Context(), l.Silences[0].ID); err != nil {
+	if err := s.alerting.EndSilence(t.Context(), l.Silences[0].ID); err != nil {
 		t.Error(err)
 	}
 	stop(t, s)
@@ -92,14 +92,14 @@ func TestAlertsOverRestart(t *testing.T) {
 	}
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if l := s.Alerts(); len(l.Items)+len(l.Silences) != 0 {
+	if l := s.alerting.Alerts(); len(l.Items)+len(l.Silences) != 0 {
 		t.Errorf("of a damaged file: %+v", l)
 	}
 	if b, err := os.ReadFile(file + ".damaged"); err != nil || string(b) != "{" {
 		t.Errorf("put aside: %q, %v", b, err)
 	}
 	told := false
-	for _, e := range s.journal.Since(0) {
+	for _, e := range s.proc.journal.Since(0) {
 		told = told || e.Kind == "alert.forgotten" && strings.Contains(e.Text, file)
 	}
 	if !told {

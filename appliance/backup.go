@@ -8,5 +8,5 @@ import (
 
 // Backup implements admin.Keeper.
 func (s *overview) Backup(w io.Writer) error {
-	return backup.Save(w, s.cfg.Data, CertsDir(s.cfg), s.clock.Now())
+	return backup.Save(w, s.proc.cfg.Data, CertsDir(s.proc.cfg), s.proc.clock.Now())
 }

@@ -25,7 +25,7 @@ func TestBackupMakesTheSame(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	want := certificate()
 	var b bytes.Buffer
-	err := s.Backup(&b)
+	err := s.overview.Backup(&b)
 	stop(t, s)
 	c.Data = filepath.Join(t.TempDir(), "new")
 	if _, lerr := backup.Load(&b, c.Data); err != nil || lerr != nil {

@@ -20,7 +20,7 @@ func (g *common) noteBoot() (lostMemory bool, err error) {
 	if boot != last {
 		err = g.file.change(func(f *gatewayFile) { f.Boot = boot })
 	}
-	g.closing.add("note of the machine's run", func() error {
+	g.proc.closing.add("note of the machine's run", func() error {
 		return g.file.change(func(f *gatewayFile) { f.Boot = "" })
 	})
 	return last != "" && last != boot, err

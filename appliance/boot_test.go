@@ -13,11 +13,11 @@ func TestLostMemoryIsTold(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "fast", Size: 1 << 20, BlockSize: 512}, {Name: "safe", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
-	if _, err := s.SetWrites(t.Context(), "fast", api.Writes{Writes: api.WritesCached}); err != nil {
+	if _, err := s.volumes.SetWrites(t.Context(), "fast", api.Writes{Writes: api.WritesCached}); err != nil {
 		t.Fatal(err)
 	}
 	told := func() (text string) {
-		for _, e := range s.journal.Since(0) {
+		for _, e := range s.proc.journal.Since(0) {
 			if e.Kind == "volume.lost" {
 				text = e.Text
 			}

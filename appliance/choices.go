@@ -5,7 +5,6 @@ import (
 	"maps"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
 // with returns a copy of m, which others may be reading, that has v under id.
@@ -35,8 +34,6 @@ type keptModes struct {
 	file   *record[gatewayFile]
 	groups *groupSet
 }
-
-var _ scsi.Store = keptModes{}
 
 // Load implements scsi.Store.
 func (k keptModes) Load(id [16]byte) ([]byte, error) { return k.file.get().Modes[id], nil }

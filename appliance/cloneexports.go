@@ -21,23 +21,23 @@ var _ nbd.Exports = cloneExports{}
 
 // startForClones opens the frontends of a provider that are configured.
 func (s *frontends) startForClones() error {
-	rules, err := openNodeAccess(s.process)
+	rules, err := openNodeAccess(s.proc)
 	if err != nil {
 		return err
 	}
 	s.admit(rules)
-	if err := s.startNBD(cloneExports{s.clones}, "serve-nbd", "NBD server for clones", s.cfg.ServeNBD); err != nil {
+	if err := s.startNBD(cloneExports{s.clones}, "serve-nbd", "NBD server for clones", s.proc.cfg.ServeNBD); err != nil {
 		return err
 	}
-	if s.cfg.ServeISCSI != config.Off {
-		list, err := s.listeners("serve-iscsi", "iSCSI target for clones", s.cfg.ServeISCSI)
+	if s.proc.cfg.ServeISCSI != config.Off {
+		list, err := s.proc.listeners("serve-iscsi", "iSCSI target for clones", s.proc.cfg.ServeISCSI)
 		if err != nil {
 			return err
 		}
-		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{MemoryTotal: s.memory.iscsi,
-			Logger: s.log.With("room", "iscsi"), Attach: s.attachISCSI})
+		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{MemoryTotal: s.proc.memory.iscsi,
+			Logger: s.proc.log.With("room", "iscsi"), Attach: s.attachISCSI})
 		s.serve("iSCSI target for clones", list, s.iscsi)
-		s.listensAt(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
+		s.proc.listensAt(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
 	}
 	s.tellExposed()
 	return nil

@@ -21,7 +21,7 @@ import (
 
 // clones makes, fills and deletes the points that this machine serves as disks. It owns their set.
 type clones struct {
-	*process
+	proc    *process
 	cluster *cluster
 	groups  *groupSet
 	pins    *pins
@@ -50,29 +50,29 @@ func (s *clones) readOnly(export string) bool {
 
 // newClones returns a manager that has no clones until Start.
 func newClones(p *process, c *cluster, groups *groupSet, pins *pins) *clones {
-	return &clones{process: p, cluster: c, groups: groups, pins: pins, fills: newFills()}
+	return &clones{proc: p, cluster: c, groups: groups, pins: pins, fills: newFills()}
 }
 
 // start opens the clones of this machine. They are served as soon as the frontends open; the cluster may come later.
 func (s *clones) start() error {
 	set, err := clone.Open(clone.Options{
-		Dir: filepath.Join(s.cfg.Data, "clones"), Pins: s.pins.atCluster(), Base: s.basePoint,
-		Cached: s.cfg.Writes == config.WritesCached,
-		Now:    s.clock.Now, Logger: s.log.With("room", "clones"),
+		Dir: filepath.Join(s.proc.cfg.Data, "clones"), Pins: s.pins.atCluster(), Base: s.basePoint,
+		Cached: s.proc.cfg.Writes == config.WritesCached,
+		Now:    s.proc.clock.Now, Logger: s.proc.log.With("room", "clones"),
 	})
 	if err != nil {
 		return err
 	}
 	s.set = set
-	s.closing.add("clones", set.Close)
-	s.closing.add("filling of clones", s.fills.close)
+	s.proc.closing.add("clones", set.Close)
+	s.proc.closing.add("filling of clones", s.fills.close)
 	return nil
 }
 
 // basePoint reads a volume at a point for a clone.
 func (s *clones) basePoint(p ident.Point, v clone.Volume) clone.Base {
 	d := newPointDevice(s.cluster.calls, v.Name+" at "+p.String(), rpc.FromPoint(p), v.ID, v.Size, v.BlockSize)
-	d.watchPhase(s.phase)
+	d.watchPhase(s.proc.phase)
 	return d
 }
 
@@ -137,7 +137,7 @@ func (s *clones) hidesNoPoint(ctx context.Context, spec clone.Spec) error {
 func (s *clones) needs(pin ident.UUID) bool { return s.set.Needs(pin) }
 
 func (s *clones) clonesUp() (*clone.Set, error) {
-	if err := s.up(); err != nil {
+	if err := s.proc.up(); err != nil {
 		return nil, err
 	}
 	return s.set, nil
@@ -166,7 +166,7 @@ func (s *clones) describeClone(c *clone.Clone) api.Clone {
 	for _, d := range c.Devices() {
 		v := d.Spec()
 		out.Volumes = append(out.Volumes, api.CloneVolume{Volume: v.Name, Export: d.Name(), Size: v.Size, BlockSize: v.BlockSize,
-			OwnBytes: d.OwnBytes(), Place: v.Place, Attach: attachOf(s.Addresses(), d.Name(), d.Spec().ID.UUID)})
+			OwnBytes: d.OwnBytes(), Place: v.Place, Attach: attachOf(s.proc.Addresses(), d.Name(), d.Spec().ID.UUID)})
 	}
 	return out
 }
@@ -199,9 +199,9 @@ func (s *clones) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone
 	if err != nil {
 		return api.Clone{}, clusterError(err)
 	}
-	s.event("info", "clone.created", fmt.Sprintf("clone %s of point %s at %d is served after %d ms", c.Spec().Name, in.Point,
+	s.proc.event("info", "clone.created", fmt.Sprintf("clone %s of point %s at %d is served after %d ms", c.Spec().Name, in.Point,
 		info.GetPoint().GetEnd(), time.Since(started).Milliseconds()))
-	if !s.hasGateway() {
+	if !s.proc.hasGateway() {
 		s.hosts.tellExposed()
 	}
 	return s.describeClone(c), nil
@@ -257,12 +257,12 @@ func (s *clones) clonePlace(place string) (string, error) {
 		return "", api.Advise(fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, place),
 			"give the whole path, as the machine of the daemon sees it")
 	}
-	places, err := s.cfg.Places()
+	places, err := s.proc.cfg.Places()
 	if err = errors.Join(err, disk.CheckName(place), places.AllowPath(filepath.Clean(place))); err != nil {
 		return "", fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	place = resolved(filepath.Clean(place))
-	return place, s.outsideData(config.Disk{Kind: "raw", Place: place})
+	return place, s.proc.outsideData(config.Disk{Kind: "raw", Place: place})
 }
 
 // DeleteClone implements admin.Clones.
@@ -287,7 +287,7 @@ func (s *clones) DeleteClone(_ context.Context, name string, force bool) error {
 	if err := set.Delete(name); err != nil {
 		return clusterError(err)
 	}
-	s.event("info", "clone.deleted", "clone "+name+" is not served any more")
+	s.proc.event("info", "clone.deleted", "clone "+name+" is not served any more")
 	return nil
 }
 
@@ -307,6 +307,6 @@ func (s *clones) FillClone(ctx context.Context, name string, report func(api.Pro
 	if c == nil {
 		return api.Clone{}, fmt.Errorf("%w: clone %q was deleted when it had just been filled", api.ErrNotFound, name)
 	}
-	s.event("info", "clone.filled", "clone "+name+" holds everything itself")
+	s.proc.event("info", "clone.filled", "clone "+name+" holds everything itself")
 	return s.describeClone(c), nil
 }

@@ -61,31 +61,31 @@ func TestClones(t *testing.T) {
 	old, fresh := bytes.Repeat([]byte("old....."), 1024), bytes.Repeat([]byte("fresh..."), 1024)
 	for _, v := range []string{"v", "w"} {
 		put(t, s, v, old, 8192)
-		if _, err := s.Wait(t.Context(), v, quiet); err != nil {
+		if _, err := s.verifier.Wait(t.Context(), v, quiet); err != nil {
 			t.Fatal(err)
 		}
 	}
-	list, err := s.Snapshots(t.Context(), api.DefaultGroup)
+	list, err := s.points.Snapshots(t.Context(), api.DefaultGroup)
 	if err != nil || len(list) == 0 {
 		t.Fatalf("points: %v, %v", list, err)
 	}
 	point := list[0] // the head: nothing but the clones keeps it
 	end := pointText(point)
-	both, err := s.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "both", Writable: true})
+	both, err := s.clones.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "both", Writable: true})
 	if err != nil || len(both.Volumes) != 2 {
 		t.Fatalf("clone: %+v, %v", both, err)
 	}
-	one, err := s.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Volumes: []string{"v"}, Writable: true})
+	one, err := s.clones.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Volumes: []string{"v"}, Writable: true})
 	if err != nil || one.Name != "clone-1" {
 		t.Fatalf("clone: %+v, %v", one, err)
 	}
-	if _, err := s.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "still"}); err != nil {
+	if _, err := s.clones.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "still"}); err != nil {
 		t.Fatal(err)
 	}
 	cloneRefusals(t, s, end)
 	for i := range 3 {
 		put(t, s, "v", fresh, int64(i)*65536)
-		if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+		if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -105,14 +105,14 @@ func TestClones(t *testing.T) {
 		}
 	}
 	check()
-	if err := s.DeleteSnapshot(t.Context(), api.DefaultGroup, end); !errors.Is(err, api.ErrConflict) {
+	if err := s.points.DeleteSnapshot(t.Context(), api.DefaultGroup, end); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("deletion of a point that is served: %v", err)
 	}
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
 	check()
-	clones, err := s.Clones(t.Context())
+	clones, err := s.clones.Clones(t.Context())
 	if err != nil || len(clones) != 3 {
 		t.Fatalf("clones: %+v, %v", clones, err)
 	}
@@ -136,14 +136,14 @@ func cloneRefusals(t *testing.T, s *System, end string) {
 		"no point":     {api.CloneCreate{Group: api.DefaultGroup, Point: "never"}, api.ErrNotFound},
 		"no volume":    {api.CloneCreate{Group: api.DefaultGroup, Point: end, Volumes: []string{"x"}}, api.ErrNotFound},
 		"bad name":     {api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "7"}, api.ErrInvalid},
-		"data folder":  {api.CloneCreate{Group: api.DefaultGroup, Point: end, Writable: true, Places: map[string]string{"v": filepath.Join(s.cfg.Data, "x")}}, api.ErrInvalid},
+		"data folder":  {api.CloneCreate{Group: api.DefaultGroup, Point: end, Writable: true, Places: map[string]string{"v": filepath.Join(s.proc.cfg.Data, "x")}}, api.ErrInvalid},
 		"other volume": {api.CloneCreate{Group: api.DefaultGroup, Point: end, Writable: true, Volumes: []string{"w"}, Places: map[string]string{"v": "/x"}}, api.ErrInvalid},
 	} {
-		if _, err := s.CreateClone(t.Context(), step.in); !errors.Is(err, step.want) {
+		if _, err := s.clones.CreateClone(t.Context(), step.in); !errors.Is(err, step.want) {
 			t.Errorf("%s: %v, want %v", name, err, step.want)
 		}
 	}
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "both"); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "both"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("point with the name of a clone: %v", err)
 	}
 }
@@ -152,10 +152,10 @@ func cloneRefusals(t *testing.T, s *System, end string) {
 func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 	t.Helper()
 	attached := dial(t, s, "v@both")
-	if err := s.DeleteClone(t.Context(), "both", false); !errors.Is(err, api.ErrConflict) {
+	if err := s.clones.DeleteClone(t.Context(), "both", false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("deletion of an attached clone: %v", err)
 	}
-	if err := s.DeleteClone(t.Context(), "both", true); err != nil {
+	if err := s.clones.DeleteClone(t.Context(), "both", true); err != nil {
 		t.Error(err)
 	}
 	if err := attached.ReadAt(make([]byte, 512), 0); err == nil {
@@ -163,7 +163,7 @@ func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 	}
 	_ = attached.Close()
 	for _, name := range []string{"clone-1", "still"} {
-		if err := s.DeleteClone(t.Context(), name, false); err != nil {
+		if err := s.clones.DeleteClone(t.Context(), name, false); err != nil {
 			t.Error(err)
 		}
 	}
@@ -172,7 +172,7 @@ func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 	testenv.Until(t, "the point of the clones is deleted", func() bool {
-		list, err := s.Snapshots(t.Context(), api.DefaultGroup)
+		list, err := s.points.Snapshots(t.Context(), api.DefaultGroup)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -183,7 +183,7 @@ func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 // cloneAtProvider serves a point at a node without a gateway.
 func cloneAtProvider(t *testing.T, p *System, end string) {
 	t.Helper()
-	if _, err := p.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "c", Writable: true}); err != nil {
+	if _, err := p.clones.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "c", Writable: true}); err != nil {
 		t.Fatal(err)
 	}
 	want := bytes.Repeat([]byte("clone..."), 1024)
@@ -195,11 +195,11 @@ func cloneAtProvider(t *testing.T, p *System, end string) {
 	if err := attached.Flush(); err != nil { // what is answered is attached
 		t.Fatal(err)
 	}
-	if err := p.DeleteClone(t.Context(), "c", false); !errors.Is(err, api.ErrConflict) {
+	if err := p.clones.DeleteClone(t.Context(), "c", false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("deletion of an attached clone: %v", err)
 	}
 	_ = attached.Close()
-	if err := p.DeleteClone(t.Context(), "c", true); err != nil {
+	if err := p.clones.DeleteClone(t.Context(), "c", true); err != nil {
 		t.Error(err)
 	}
 }

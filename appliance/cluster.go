@@ -28,7 +28,7 @@ const (
 // cluster is the provider cluster as this process sees it, over connections of its own: looking costs no bytes of the
 // connection whose bytes are counted. One goroutine keeps the latest look for the status.
 type cluster struct {
-	*process
+	proc      *process
 	localNode *raftstore.Node // the provider node of this process; nil in role gateway
 	book      *addressBook
 
@@ -59,7 +59,7 @@ type cluster struct {
 
 // newCluster returns a client that is not connected until Start.
 func newCluster(p *process) *cluster {
-	return &cluster{process: p}
+	return &cluster{proc: p}
 }
 
 // reporter supplies what a gateway reports about itself.
@@ -72,16 +72,16 @@ type reporter interface {
 
 // start connects to the cluster with the identity l, and starts polling. local is nil if this process runs no provider node.
 func (c *cluster) start(l *certs.Loaded, local *raftstore.Node, self reporter) (err error) {
-	c.localNode, c.self, c.book = local, self, &addressBook{process: c.process, local: local}
+	c.localNode, c.self, c.book = local, self, &addressBook{proc: c.proc, local: local}
 	if c.client, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS()}); err != nil {
 		return err
 	}
 	c.calls, c.identity, c.mu.pupils = rpc.NewProviderClient(c.client), l, make(map[*rpc.Client]*rpc.Traffic)
-	c.closing.add("connection to the cluster", func() error {
+	c.proc.closing.add("connection to the cluster", func() error {
 		c.self.farewell(c.calls)
 		return c.client.Close()
 	})
-	c.closing.run("view of the cluster", c.watch)
+	c.proc.closing.run("view of the cluster", c.watch)
 	return nil
 }
 
@@ -260,11 +260,11 @@ func (c *cluster) ask(ctx context.Context) (*rpc.StatusReply, error) {
 
 // up returns c, or why it can not be asked.
 func (c *cluster) up() (*cluster, error) {
-	if err := c.process.up(); err != nil {
+	if err := c.proc.up(); err != nil {
 		return nil, err
 	}
-	if c.role == api.RoleProvider && c.localNode.Removed() {
-		h := nodehealth.Removed(c.role, c.certName)
+	if c.proc.role == api.RoleProvider && c.localNode.Removed() {
+		h := nodehealth.Removed(c.proc.role, c.proc.certName)
 		return nil, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, h.Reason), "%s", h.Action)
 	}
 	return c, nil

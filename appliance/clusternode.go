@@ -14,13 +14,13 @@ import (
 
 // clusterNode turns the settings into the node of the provider cluster that this process runs, and owns it.
 type clusterNode struct {
-	*process
+	proc *process
 	raft *raftstore.Node // nil in role gateway
 }
 
 // newClusterNode returns a node that is not running until Start.
 func newClusterNode(p *process) *clusterNode {
-	return &clusterNode{process: p}
+	return &clusterNode{proc: p}
 }
 
 // packReserve is the space that packs leave free on a node's disk, so that what the cluster agrees on can still be
@@ -30,27 +30,27 @@ const packReserve = 128 << 20
 // start opens the provider node and waits until its cluster works; a node that joins is waited for in the
 // background, since it may be started before the others.
 func (s *clusterNode) start(ctx context.Context, l *certs.Loaded, clones raftstore.Clones, audited *audit.Log) error {
-	places, err := s.cfg.Places()
+	places, err := s.proc.cfg.Places()
 	if err != nil {
 		return err
 	}
 	opt := raftstore.Options{
-		Name: l.Identity.Name, DataDir: filepath.Join(s.cfg.Data, "provider"),
-		Listen: s.cfg.Listen, Advertise: advertised(s.cfg), TLS: l.TLS(),
-		MemoryBytes: s.memory.node, ReserveBytes: packReserve, ScrubEvery: time.Duration(s.cfg.ScrubEvery),
-		DiskPlace:  func(path string) error { return s.outsideData(config.Disk{Place: path}) },
+		Name: l.Identity.Name, DataDir: filepath.Join(s.proc.cfg.Data, "provider"),
+		Listen: s.proc.cfg.Listen, Advertise: advertised(s.proc.cfg), TLS: l.TLS(),
+		MemoryBytes: s.proc.memory.node, ReserveBytes: packReserve, ScrubEvery: time.Duration(s.proc.cfg.ScrubEvery),
+		DiskPlace:  func(path string) error { return s.proc.outsideData(config.Disk{Place: path}) },
 		DiskPlaces: places,
-		Encryption: encryption(s.cfg.Encryption),
-		Lending:    raftstore.Lending(s.cfg.Lending),
-		Bucket:     bucketOf(s.cfg.S3),
-		Bootstrap:  s.cfg.Bootstrap, ReplicationFactor: s.cfg.Replicas, KeepLast: s.cfg.KeepLast,
-		Clones: clones, Now: s.clock.Now, Logger: s.log.With("room", "provider"),
+		Encryption: encryption(s.proc.cfg.Encryption),
+		Lending:    raftstore.Lending(s.proc.cfg.Lending),
+		Bucket:     bucketOf(s.proc.cfg.S3),
+		Bootstrap:  s.proc.cfg.Bootstrap, ReplicationFactor: s.proc.cfg.Replicas, KeepLast: s.proc.cfg.KeepLast,
+		Clones: clones, Now: s.proc.clock.Now, Logger: s.proc.log.With("room", "provider"),
 	}
-	if s.cfg.Join != "" {
-		opt.Join = []string{s.cfg.Join}
+	if s.proc.cfg.Join != "" {
+		opt.Join = []string{s.proc.cfg.Join}
 	}
-	if s.role == api.RoleAll {
-		if err := ownNodeOptions(&opt, s.cfg); err != nil {
+	if s.proc.role == api.RoleAll {
+		if err := ownNodeOptions(&opt, s.proc.cfg); err != nil {
 			return err
 		}
 	}
@@ -60,7 +60,7 @@ func (s *clusterNode) start(ctx context.Context, l *certs.Loaded, clones raftsto
 	if err := s.rebuildWanted(ctx); err != nil {
 		return err
 	}
-	log, err := newPortAudit(s.process, audited)
+	log, err := newPortAudit(s.proc, audited)
 	if err != nil {
 		return err
 	}
@@ -70,10 +70,10 @@ func (s *clusterNode) start(ctx context.Context, l *certs.Loaded, clones raftsto
 		return err
 	}
 	s.raft = node
-	s.closing.add("provider", node.Close)
-	s.listensAt(func(at *api.Addresses) { at.Provider = node.Address() })
-	if s.role == api.RoleAll {
-		return awaitOwnNode(ctx, s.process, node)
+	s.proc.closing.add("provider", node.Close)
+	s.proc.listensAt(func(at *api.Addresses) { at.Provider = node.Address() })
+	if s.proc.role == api.RoleAll {
+		return awaitOwnNode(ctx, s.proc, node)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 // common is all that a group may use beside what is its own. The gateway owns it and fills it before the first group is opened. Each
 // member is safe for concurrent use, and none leads to another group.
 type common struct {
-	*process
+	proc     *process
 	cluster  *cluster
 	pins     *pins
 	renewals *renewals
@@ -51,37 +51,39 @@ type groupOwner interface {
 func newCommon(p *process, c *cluster, pins *pins, renewals *renewals,
 	dropSessions func(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error),
 	cloned func(path *intercept.Group, name string) bool) *common {
-	return &common{process: p, cluster: c, pins: pins, renewals: renewals, dropSessions: dropSessions, cloned: cloned}
+	return &common{proc: p, cluster: c, pins: pins, renewals: renewals, dropSessions: dropSessions, cloned: cloned}
 }
 
 func (g *common) open() (err error) {
-	if g.file, err = openGatewayFile(g.cfg.Data); err != nil {
+	if g.file, err = openGatewayFile(g.proc.cfg.Data); err != nil {
 		return err
 	}
 	g.gatewayID = g.file.get().ID
-	if g.access, err = access.Open(filepath.Join(g.cfg.Data, "access")); err != nil {
+	if g.access, err = access.Open(filepath.Join(g.proc.cfg.Data, "access")); err != nil {
 		return err
 	}
-	if g.reservations, err = openReservations(filepath.Join(g.cfg.Data, "reservations")); err != nil {
+	if g.reservations, err = openReservations(filepath.Join(g.proc.cfg.Data, "reservations")); err != nil {
 		return err
 	}
-	if g.codec, err = g.codecOptions(); err != nil && g.cfg.Replication {
+	if g.codec, err = g.codecOptions(); err != nil && g.proc.cfg.Replication {
 		return err
 	}
-	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.cfg.LogBudget), MemoryBytes: g.memory.writePath})
-	g.shippers = replicate.NewPool(replicate.PoolOptions{MemoryBytes: g.memory.packaging})
+	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.proc.cfg.LogBudget), MemoryBytes: g.proc.memory.writePath})
+	g.shippers = replicate.NewPool(replicate.PoolOptions{MemoryBytes: g.proc.memory.packaging})
 	return nil
 }
 
-func (g *common) groupFolder(name string) string { return filepath.Join(g.cfg.Data, "groups", name) }
+func (g *common) groupFolder(name string) string {
+	return filepath.Join(g.proc.cfg.Data, "groups", name)
+}
 
 // makeFolder makes a folder up to two levels below the data folder, durably.
 func (g *common) makeFolder(dir string) error {
-	if dir == g.cfg.Data {
+	if dir == g.proc.cfg.Data {
 		return nil
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(durable.SyncFolder(filepath.Dir(dir)), durable.SyncFolder(g.cfg.Data))
+	return errors.Join(durable.SyncFolder(filepath.Dir(dir)), durable.SyncFolder(g.proc.cfg.Data))
 }

@@ -29,20 +29,20 @@ func (gw *gateway) makeConfiguredVolumes(groups []*group, errs []error) {
 			left = append(left, g.left()...)
 		}
 	}
-	for _, want := range gw.cfg.AllVolumes() {
+	for _, want := range gw.proc.cfg.AllVolumes() {
 		switch v := have[want.Name]; {
 		case v == nil:
 			if slices.ContainsFunc(left, func(c leftCopy) bool { return c.Name == want.Name }) {
 				continue // it is on its way to a group that is not among these
 			}
 			for _, entry := range gw.groups.all() {
-				if entry.has(want.Name) {
+				if entry.home.has(want.Name) {
 					want.Group = entry.name
 				}
 			}
 			missing[want.Group] = append(missing[want.Group], want)
 		case v.Size() != int64(want.Size):
-			gw.event("warning", "volume.size", fmt.Sprintf("volume %s has %d bytes, %d are configured: it is opened as it is (weir volume resize grows it)",
+			gw.proc.event("warning", "volume.size", fmt.Sprintf("volume %s has %d bytes, %d are configured: it is opened as it is (weir volume resize grows it)",
 				want.Name, v.Size(), int64(want.Size)))
 		}
 	}
@@ -55,7 +55,7 @@ func (gw *gateway) makeConfiguredVolumes(groups []*group, errs []error) {
 
 func (gw *gateway) makeVolumes(g *group, volumes []config.Volume) error {
 	for _, v := range volumes {
-		if err := gw.groups.free(v.Name, g.groupHome); err != nil {
+		if err := gw.groups.free(v.Name, g.home); err != nil {
 			g.event("warning", "volume.left_out", fmt.Sprintf("the configured volume %s is not made: %v", v.Name, err))
 			continue
 		}
@@ -70,7 +70,7 @@ func (gw *gateway) makeVolumes(g *group, volumes []config.Volume) error {
 
 // knownVolumes refuses configured disks of volumes that are not there: they would be waited for without an end.
 func (gw *gateway) knownVolumes() error {
-	for _, d := range gw.cfg.Disks {
+	for _, d := range gw.proc.cfg.Disks {
 		if _, _, err := gw.groups.lookUp(d.Volume); !errors.Is(err, api.ErrNotFound) || gw.groups.unreadable() != nil {
 			continue
 		}

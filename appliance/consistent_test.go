@@ -36,13 +36,13 @@ func TestOneRestAtATime(t *testing.T) {
 	}
 	first := make(chan error, 1)
 	go func() {
-		_, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "first")
+		_, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "first")
 		first <- err
 	}()
 	if _, err := os.ReadFile(begun); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "second"); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "second"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a second one: %v", err)
 	}
 	if err := os.WriteFile(goOn, nil, 0o600); err != nil {

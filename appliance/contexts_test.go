@@ -14,7 +14,7 @@ import (
 // flagsOf asks a context for the status of every block of 4 KiB of [0, size).
 func flagsOf(t *testing.T, s *System, export, name string, size int64) []uint32 {
 	t.Helper()
-	_, info, err := s.volumeExports().Export(export)
+	_, info, err := s.frontends.volumeExports().Export(export)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestDirtyContext(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
 	scribble(t, rng, v, size)
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
 	old, now := make([]byte, size), make([]byte, size)
@@ -89,12 +89,12 @@ func TestDirtyContext(t *testing.T) {
 			t.Fatal(err)
 		}
 		check("sealed")
-		if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+		if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 			t.Fatal(err)
 		}
 		check("committed")
 	}
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
 		t.Fatal(err)
 	}
 	for i, f := range flagsOf(t, s, "v@two", "weir:dirty:one", size) { // between two points, only real changes
@@ -103,7 +103,7 @@ func TestDirtyContext(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"weir:dirty:never", "weir:dirty:", "weir:", "weir:other", "weir:dirty:one:two"} {
-		_, info, _ := s.volumeExports().Export("v")
+		_, info, _ := s.frontends.volumeExports().Export("v")
 		if _, ok := info.Contexts.Context(name); ok {
 			t.Errorf("there is a context %s", name)
 		}
@@ -159,7 +159,7 @@ func TestClassContext(t *testing.T) {
 			t.Fatalf("in the log: block %d has %#x", i, f)
 		}
 	}
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	for i, f := range flagsOf(t, s, "v", "weir:class", 1<<20) {
@@ -168,7 +168,7 @@ func TestClassContext(t *testing.T) {
 		}
 	}
 	write([]byte("a few bytes"), 5*4096+100)
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	flags := flagsOf(t, s, "v", "weir:class", 1<<20)

@@ -9,8 +9,8 @@ import (
 
 // Counters implements admin.Overview.
 func (s *overview) Counters() api.Status {
-	st := api.Status{Now: s.clock.Now()}
-	if s.up() != nil {
+	st := api.Status{Now: s.proc.clock.Now()}
+	if s.proc.up() != nil {
 		return st
 	}
 	seen, _, _ := s.cluster.latest()
@@ -18,7 +18,7 @@ func (s *overview) Counters() api.Status {
 		c := describeCluster(seen)
 		st.Cluster = &c
 	}
-	if !s.hasGateway() {
+	if !s.proc.hasGateway() {
 		st.Volumes = make([]api.Volume, 0, len(seen.GetGroups()))
 		for _, g := range seen.GetGroups() {
 			for _, v := range g.GetVolumes() {
@@ -40,7 +40,7 @@ func addCounters(g *group, st *api.Status) {
 	var sent replicate.Status
 	var wire api.Wire
 	if g.shipper != nil {
-		sent, wire.SentBytes = g.shipper.Status(), g.traffic.Sent.Load()
+		sent, wire.SentBytes = g.shipper.Status(), g.home.traffic.Sent.Load()
 	}
 	for _, v := range g.path.Volumes() {
 		out := api.Volume{ID: v.ID().String(), Host: describeHost(v.Stats()), Latency: make([]api.Latency, 0, intercept.NumOperations)}

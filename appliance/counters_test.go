@@ -14,10 +14,10 @@ func TestCountersAreThoseOfTheStatus(t *testing.T) {
 	defer stop(t, s)
 	put(t, s, "web", blockOf(1), 0)
 	hasBlock(t, s, "web", 1)
-	ending(t, nil)(s.CreateSnapshot(t.Context(), "shop", "noon"))
+	ending(t, nil)(s.points.CreateSnapshot(t.Context(), "shop", "noon"))
 	testenv.Until(t, "counters that are those of the status", func() bool {
 		var want api.Status
-		st, got := s.Status(), s.Counters()
+		st, got := s.overview.Status(), s.overview.Counters()
 		for _, g := range st.Groups {
 			want.Groups = append(want.Groups, api.Group{ID: g.ID, Wire: api.Wire{HostBytes: g.Wire.HostBytes, SentBytes: g.Wire.SentBytes}})
 		}

@@ -70,7 +70,7 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 			return late(ctx, err)
 		}
 		took := time.Since(began)
-		c.g.log.Info("what waited has come over", "took", took)
+		c.g.proc.log.Info("what waited has come over", "took", took)
 		if took <= drained || float64(took) > drainGain*float64(last) {
 			return c.covers(disks) // before the applications are stopped
 		}
@@ -274,8 +274,8 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 		return err
 	}
 	file := c.g.record.get()
-	q := replicate.SessionRequest{Group: c.g.path.ID(), GroupName: c.g.name, Gateway: owner, GatewayName: c.g.certName,
-		Cluster: file.Cluster, KnownHead: head, Takeover: true, Holder: c.g.gatewayID}
+	q := replicate.SessionRequest{Group: c.g.path.ID(), GroupName: c.g.name, Gateway: owner, GatewayName: c.g.proc.certName,
+		Cluster: file.Cluster, KnownHead: head, Takeover: true, Holder: c.g.shared.gatewayID}
 	if c.hands {
 		q.Gateway = chain.Successor(head)
 	}

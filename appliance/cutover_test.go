@@ -22,7 +22,7 @@ func TestCutoverComparesStates(t *testing.T) {
 	defer stop(t, s)
 	for i, name := range []string{"first", "second"} {
 		put(t, s, "v", []byte{31: byte(i + 1), 4095: 0}, 1<<20)
-		if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, name); err != nil {
+		if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, name); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -58,10 +58,10 @@ func TestHostsWaitForLittle(t *testing.T) {
 	if err := write(0); err != nil { // so that a rate is known
 		t.Fatal(err)
 	}
-	if _, err := s.Wait(t.Context(), "v", func(api.Progress) {}); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
+	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
 	waiting := func() int64 {
@@ -82,7 +82,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 	}()
 	defer func() { <-ended }() // it is refused behind the fence
 	var left int64
-	m, err := s.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
+	m, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
 		if p.What == string(migrate.Hold) {
 			left = waiting()
 		}
@@ -100,13 +100,13 @@ func TestHostsWaitForLittle(t *testing.T) {
 // TestFailedResumeIsTold: a cutover that could not give the source back to its applications does not say that it goes on.
 func TestFailedResumeIsTold(t *testing.T) {
 	s, _, _ := standby(t)
-	if _, err := s.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
+	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
-	hook(t, s.cfg.Data, hookQuiesce, "exit 1")
+	hook(t, s.proc.cfg.Data, hookQuiesce, "exit 1")
 	for script, want := range map[string]string{"exit 0": "the source goes on", "exit 1": "may still be at rest"} {
-		hook(t, s.cfg.Data, hookResume, script)
-		_, err := s.Cutover(t.Context(), api.DefaultGroup, quiet)
+		hook(t, s.proc.cfg.Data, hookResume, script)
+		_, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, quiet)
 		if err == nil || !strings.Contains(api.ProblemOf(err).Action, want) {
 			t.Errorf("resume does %q: %v, want advice with %q", script, err, want)
 		}
@@ -117,24 +117,24 @@ func TestFailedResumeIsTold(t *testing.T) {
 func TestCutoverCoversAllVolumes(t *testing.T) {
 	s, _, _ := standby(t)
 	ctx := t.Context()
-	if _, err := s.StartMigration(ctx, api.DefaultGroup, api.MigrationStart{}); err != nil {
+	if _, err := s.migrations.StartMigration(ctx, api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.CreateVolume(ctx, api.VolumeCreate{Name: "late", Size: 1 << 20}); err != nil {
+	if _, err := s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "late", Size: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Cutover(ctx, api.DefaultGroup, quiet); !errors.Is(err, api.ErrConflict) || !strings.Contains(api.ProblemOf(err).Action, "weir migrate abort") {
+	if _, err := s.migrations.Cutover(ctx, api.DefaultGroup, quiet); !errors.Is(err, api.ErrConflict) || !strings.Contains(api.ProblemOf(err).Action, "weir migrate abort") {
 		t.Fatalf("cutover without volume late: %v", err)
 	}
 	put(t, s, "late", make([]byte, 4096), 0)
-	if err := s.DeleteVolume(ctx, "late", true); err != nil {
+	if err := s.volumes.DeleteVolume(ctx, "late", true); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.Cutover(ctx, api.DefaultGroup, func(p api.Progress) {
+	_, err := s.migrations.Cutover(ctx, api.DefaultGroup, func(p api.Progress) {
 		if p.What != string(migrate.Quiesce) {
 			return
 		}
-		if _, err := s.CreateVolume(ctx, api.VolumeCreate{Name: "later", Size: 1 << 20}); !errors.Is(err, api.ErrConflict) {
+		if _, err := s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "later", Size: 1 << 20}); !errors.Is(err, api.ErrConflict) {
 			t.Errorf("creating a volume during the cutover: %v", err)
 		}
 	})
@@ -154,7 +154,7 @@ func TestHandoverNeedsFirstSync(t *testing.T) {
 	}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if _, err := s.CreateVolume(ctx, api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
+	if _, err := s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
 		t.Fatal(err)
 	}
 	handover := newCutover(s.main(), &migrate.Migration{Handover: true}, quiet)

@@ -39,7 +39,7 @@ func (g *group) act(f groupFile) replicate.Act {
 	case actTakeover:
 		return replicate.Takeover
 	}
-	if g.cfg.Takeover {
+	if g.proc.cfg.Takeover {
 		return replicate.Takeover
 	}
 	return replicate.None
@@ -101,8 +101,8 @@ func (gw *gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	d = api.GroupDecision{Act: a.Act, Group: was.id.String()}
 	var from ident.GroupID
 	if a.Act == api.ActRestore {
-		if from, err = entry.source(ctx, a.From, was.id); err == nil {
-			err = gw.fits(ctx, entry.groupHome, from)
+		if from, err = entry.home.source(ctx, a.From, was.id); err == nil {
+			err = gw.fits(ctx, entry.home, from)
 		}
 		if err != nil {
 			return d, err
@@ -123,7 +123,7 @@ func (gw *gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 }
 
 func (gw *gateway) checkDecision(entry *groupEntry, was *entryState, a api.GroupAct) error {
-	if !gw.cfg.Replication {
+	if !gw.proc.cfg.Replication {
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	}
 	var own []*intercept.Volume
@@ -140,7 +140,7 @@ func (gw *gateway) checkDecision(entry *groupEntry, was *entryState, a api.Group
 		if path == "" {
 			return fmt.Errorf("%w: volume %s has no disk", api.ErrInvalid, volume)
 		}
-		if err := gw.checkImage(path); err != nil {
+		if err := gw.proc.checkImage(path); err != nil {
 			return err
 		}
 		if err := diskFree(path, own); err != nil {
@@ -156,7 +156,7 @@ func (gw *gateway) noteDecision(entry *groupEntry, was *entryState, a api.GroupA
 	if entry.current() != was {
 		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.name)
 	}
-	coming, err := gw.coming(entry.groupHome, from)
+	coming, err := gw.coming(entry.home, from)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (gw *gateway) noteDecision(entry *groupEntry, was *entryState, a api.GroupA
 	if err != nil {
 		return err
 	}
-	entry.event("warning", "group.decided", fmt.Sprintf("an operator decided to %s group %s; it is opened anew for that", a.Act, entry.name))
+	entry.home.event("warning", "group.decided", fmt.Sprintf("an operator decided to %s group %s; it is opened anew for that", a.Act, entry.name))
 	gw.reopenLocked(entry, was)
 	return nil
 }
@@ -187,7 +187,7 @@ func (gw *gateway) fits(ctx context.Context, home *groupHome, from ident.GroupID
 // coming is fits by the latest look at the cluster, and returns the volumes that are new to home. from may be zero.
 func (gw *gateway) coming(home *groupHome, from ident.GroupID) (volumes []notedVolume, err error) {
 	for _, entry := range gw.groups.all() {
-		if entry.groupHome != home && !from.IsZero() && (entry.current().id == from || entry.record.get().From == from) {
+		if entry.home != home && !from.IsZero() && (entry.current().id == from || entry.record.get().From == from) {
 			return nil, api.Advise(fmt.Errorf("%w: this gateway has that group already, as %s", api.ErrConflict, entry.name), "decide about %s", entry.name)
 		}
 	}
@@ -196,7 +196,7 @@ func (gw *gateway) coming(home *groupHome, from ident.GroupID) (volumes []notedV
 		if home.has(v.GetName()) {
 			continue
 		}
-		if g, _, _ := gw.groups.lookUp(uuidText(v.GetVolume())); g != nil && g.groupHome != home {
+		if g, _, _ := gw.groups.lookUp(uuidText(v.GetVolume())); g != nil && g.home != home {
 			return nil, api.Advise(fmt.Errorf("%w: volume %s was moving between %s and group %s, and both have it", api.ErrConflict, v.GetName(), fullName(seen), g.name),
 				"the group that it moved to has the newer content: restore the other one first and delete the volume there, or use another gateway")
 		}
@@ -257,7 +257,7 @@ func (g *group) unused() error {
 		return nil
 	}
 
-	for _, p := range g.access.Sessions() {
+	for _, p := range g.shared.access.Sessions() {
 		if !p.ReadOnly() && volumeIn(g.path, p.Volume.String()) != nil {
 			return api.Advise(fmt.Errorf("%w: %s writes to volume %s of this gateway (session %d), which another group would replace", api.ErrConflict,
 				p.Client, p.Name, p.ID), "run it at the gateway that is to take the group; if it is this one, detach its hosts first")
@@ -275,7 +275,7 @@ func (g *groupHome) source(ctx context.Context, from string, present ident.Group
 	if err != nil {
 		return ident.GroupID{}, clusterError(err)
 	}
-	own, named := present.String(), g.certName+"/"+g.name
+	own, named := present.String(), g.proc.certName+"/"+g.name
 	// Of groups with one name, the deleted ones have no volumes, and the replaced ones older points.
 	slices.SortStableFunc(st.Groups, func(a, b *rpc.GroupStatus) int {
 		return cmp.Or(cmp.Compare(min(len(b.GetVolumes()), 1), min(len(a.GetVolumes()), 1)), cmp.Compare(b.GetHeadTime(), a.GetHeadTime()))
@@ -310,10 +310,10 @@ func orOwn(from, named string) string {
 func (g *groupHome) branches() []api.Branch {
 	var out []api.Branch
 	for _, b := range g.record.get().Branches {
-		if there, err := exists(g.groupFolder(b.Name)); err == nil && !there {
+		if there, err := exists(g.shared.groupFolder(b.Name)); err == nil && !there {
 			continue // recorded, and the restore was cut off before it put anything aside; or removed since
 		}
-		out = append(out, api.Branch{Name: b.Name, Path: g.groupFolder(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
+		out = append(out, api.Branch{Name: b.Name, Path: g.shared.groupFolder(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
 	}
 	return out
 }

@@ -29,7 +29,7 @@ func (s *volumes) DeleteVolume(ctx context.Context, name string, drop bool) erro
 			return err
 		}
 	}
-	reopen, err := g.dropSessions(ctx, v, "is being deleted")
+	reopen, err := g.shared.dropSessions(ctx, v, "is being deleted")
 	defer reopen()
 	if err != nil {
 		return err
@@ -39,10 +39,10 @@ func (s *volumes) DeleteVolume(ctx context.Context, name string, drop bool) erro
 	}
 	g.noteVolumes()
 	g.event("info", "volume.deleted", "volume "+v.Name()+" was deleted")
-	if err := g.reservations.Save(id, nil); err != nil {
+	if err := g.shared.reservations.Save(id, nil); err != nil {
 		g.event("warning", "reservations.kept", fmt.Sprintf("reservations of the deleted volume %s are still on disk: %v", v.Name(), err))
 	}
-	if err := g.forgetChoices(id); err != nil {
+	if err := g.shared.forgetChoices(id); err != nil {
 		g.event("warning", "volume.choices", fmt.Sprintf("what was chosen for the deleted volume %s is still on disk: %v", v.Name(), err))
 	}
 	return nil
@@ -51,7 +51,7 @@ func (s *volumes) DeleteVolume(ctx context.Context, name string, drop bool) erro
 // unattached refuses while clients are attached to a volume.
 func (g *group) unattached(id ident.UUID, name string) error {
 	var errs []error
-	for _, p := range g.access.Sessions() {
+	for _, p := range g.shared.access.Sessions() {
 		if p.Volume == id && p.Name == name {
 			errs = append(errs, fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, name, p.Client, p.ID))
 		}

@@ -32,6 +32,6 @@ func (x devices) device(name string) (target.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.attachHosts(x.groups.phase)
+	d.attachHosts(x.groups.proc.phase)
 	return d, nil
 }

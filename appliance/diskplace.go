@@ -46,23 +46,23 @@ func checkDisk(d *config.Disk, here bool) error {
 
 // checkPlace refuses the volume itself, and a place inside the data folder. Places at other machines are theirs to judge.
 func (s *standbyDisks) checkPlace(d config.Disk) error {
-	frontends := strings.Split(cmp.Or(s.Addresses().NBDListeners, s.cfg.NBD), ",") // disks of the configuration come before the frontends are open
+	frontends := strings.Split(cmp.Or(s.proc.Addresses().NBDListeners, s.proc.cfg.NBD), ",") // disks of the configuration come before the frontends are open
 	if d.Kind == "nbd" && slices.ContainsFunc(frontends, func(own string) bool { return ownExport(d, strings.TrimSpace(own)) }) {
 		return api.Advise(fmt.Errorf("%w: %s is volume %s itself, and would be overwritten with what it had before", api.ErrInvalid, d.Place, d.Volume),
 			"name an export of another server")
 	}
-	if s.role != api.RoleAll || d.Kind == "nbd" {
+	if s.proc.role != api.RoleAll || d.Kind == "nbd" {
 		return nil
 	}
 	if v := s.groups.volumeAt(d); v != "" {
 		return api.Advise(fmt.Errorf("%w: %s is volume %s itself", api.ErrInvalid, d.Place, v), "name another file")
 	}
-	return s.outsideData(d)
+	return s.proc.outsideData(d)
 }
 
 // volumeAt is the volume whose own content a place of this machine is, as after the way back from a cutover; "" if there is none.
 func (s *groupSet) volumeAt(d config.Disk) string {
-	if s.role != api.RoleAll || d.Kind == "nbd" {
+	if s.proc.role != api.RoleAll || d.Kind == "nbd" {
 		return ""
 	}
 	there, err := os.Stat(d.Place)

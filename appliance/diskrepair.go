@@ -39,7 +39,7 @@ func (s *standbyDisks) repairDisk(ctx context.Context, d api.Disk, report func(a
 		out.After = &after
 	}
 	if n := len(out.Found.Differ); n > 0 {
-		s.event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %d ranges, which were written again; what they had is in %s on node %s",
+		s.proc.event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %d ranges, which were written again; what they had is in %s on node %s",
 			d.Place, n, out.Saved, d.Node))
 	}
 	return out, nil

@@ -21,7 +21,7 @@ func TestRepairDisk(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	put(t, s, "v", bytes.Repeat([]byte("content "), 8192), 0)
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	f, err := os.OpenFile(place, os.O_RDWR, 0)
@@ -34,28 +34,28 @@ func TestRepairDisk(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	v, err := s.Verify(t.Context(), "v", quiet)
+	v, err := s.verifier.Verify(t.Context(), "v", quiet)
 	if err != nil || v.Equal || len(v.Disks) != 1 || len(v.Disks[0].Differ) != 1 || v.Disks[0].Differ[0] != (api.Range{Off: 8192, Len: 4096}) {
 		t.Fatalf("verify: %+v, %v", v, err)
 	}
-	r, err := s.RepairDisk(t.Context(), v.Disks[0].Disk.ID, quiet)
+	r, err := s.standbyDisks.RepairDisk(t.Context(), v.Disks[0].Disk.ID, quiet)
 	if err != nil || r.Found.Equal || r.After == nil || !r.After.Equal {
 		t.Fatalf("repair: %+v, %v", r, err)
 	}
 	if saved, err := os.ReadFile(r.Saved); err != nil || !bytes.Contains(saved, []byte("not ours")) {
 		t.Errorf("what was replaced is not in %q: %v", r.Saved, err)
 	}
-	if r, err := s.RepairDisk(t.Context(), v.Disks[0].Disk.ID, quiet); err != nil || !r.Found.Equal || r.After != nil || r.Saved != "" {
+	if r, err := s.standbyDisks.RepairDisk(t.Context(), v.Disks[0].Disk.ID, quiet); err != nil || !r.Found.Equal || r.After != nil || r.Saved != "" {
 		t.Errorf("repair of a sound disk: %+v, %v", r, err)
 	}
 	put(t, s, "v", bytes.Repeat([]byte("and on it goes. "), 32), 8192)
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
-	if v, err := s.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
+	if v, err := s.verifier.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
 		t.Errorf("verify afterwards: %+v, %v", v, err)
 	}
-	if _, err := s.RepairDisk(t.Context(), "no disk", quiet); !errors.Is(err, api.ErrNotFound) {
+	if _, err := s.standbyDisks.RepairDisk(t.Context(), "no disk", quiet); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("a disk that is not there: %v", err)
 	}
 }

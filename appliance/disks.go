@@ -17,14 +17,14 @@ import (
 
 // standbyDisks adds, compares, repairs and detaches the disks that follow volumes. The cluster has all its state.
 type standbyDisks struct {
-	*process
+	proc    *process
 	cluster *cluster
 	groups  *groupSet
 }
 
 // newStandbyDisks returns the service for standby disks.
 func newStandbyDisks(p *process, c *cluster, groups *groupSet) *standbyDisks {
-	return &standbyDisks{process: p, cluster: c, groups: groups}
+	return &standbyDisks{proc: p, cluster: c, groups: groups}
 }
 
 // describeDisks turns the disks of a look into those of the API; one is behind when its group's head is not its point.
@@ -82,7 +82,7 @@ func (s *standbyDisks) Disks(ctx context.Context) ([]api.Disk, error) {
 		return nil, err
 	}
 	disks, err := c.disks(ctx, nil)
-	if s.hasGateway() {
+	if s.proc.hasGateway() {
 		disks = ownDisks(disks, s.groups.volumes())
 	}
 	return disks, err
@@ -124,7 +124,7 @@ func (s *standbyDisks) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, e
 		return api.Disk{}, api.Advise(fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, d.Place),
 			"give the whole path, as the machine with the disk sees it")
 	}
-	if err := checkDisk(&d, s.role == api.RoleAll); err != nil {
+	if err := checkDisk(&d, s.proc.role == api.RoleAll); err != nil {
 		return api.Disk{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	if err := s.checkPlace(d); err != nil {
@@ -225,10 +225,10 @@ func (c *cluster) detached(name string, r *rpc.RemoveDiskReply, err error) error
 		return clusterError(err)
 	}
 	if still := r.GetStill(); still != "" {
-		c.event("warning", "disk.detached", "disk "+name+" was detached; "+still)
+		c.proc.event("warning", "disk.detached", "disk "+name+" was detached; "+still)
 		return api.Advise(fmt.Errorf("%w: disk %s was detached, but %s", api.ErrUnavailable, name, still),
 			"bring the node back; or, if it is off for good, remove it from the cluster: weir cluster remove")
 	}
-	c.event("info", "disk.detached", "disk "+name+" does not follow any more")
+	c.proc.event("info", "disk.detached", "disk "+name+" does not follow any more")
 	return nil
 }

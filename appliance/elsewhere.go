@@ -34,11 +34,11 @@ func (g *group) elsewhere() *api.Elsewhere {
 		return nil
 	}
 	c, _, err := g.cluster.latestOf(g.path.ID())
-	out := &api.Elsewhere{From: g.certName + "/" + g.name, Unknown: c == nil && err != nil}
+	out := &api.Elsewhere{From: g.proc.certName + "/" + g.name, Unknown: c == nil && err != nil}
 	if c != nil {
 		if e := elsewhereOf(c); e != nil {
 			out = e
-		} else if c.GetGatewayName() != g.certName {
+		} else if c.GetGatewayName() != g.proc.certName {
 			out.Holder = c.GetGatewayName()
 		}
 	}

@@ -28,7 +28,7 @@ const (
 
 // inspector says what lies on a volume, what has changed, and what that has cost. It only reads, and guards the one trace.
 type inspector struct {
-	*process
+	proc    *process
 	cluster *cluster
 	groups  *groupSet
 	pins    *pins
@@ -37,7 +37,7 @@ type inspector struct {
 
 // newInspector returns an Inspector for the volumes of all groups in a set.
 func newInspector(p *process, c *cluster, groups *groupSet, pins *pins) *inspector {
-	return &inspector{process: p, cluster: c, groups: groups, pins: pins}
+	return &inspector{proc: p, cluster: c, groups: groups, pins: pins}
 }
 
 // Explain implements admin.Volumes.

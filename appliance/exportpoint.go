@@ -66,7 +66,7 @@ func (s *pointReader) checkExport(in *api.Export) error {
 		return fmt.Errorf("%w: an export needs a volume, and the absolute path of a file: %q", api.ErrInvalid, in.File)
 	}
 	in.File = filepath.Clean(in.File)
-	return s.outsideData(config.Disk{Kind: "raw", Place: in.File})
+	return s.proc.outsideData(config.Disk{Kind: "raw", Place: in.File})
 }
 
 // exported finds what a volume has to hash to at a point.

@@ -21,22 +21,22 @@ func TestExportPoint(t *testing.T) {
 	defer stop(t, s)
 	content := bytes.Repeat([]byte("content."), 1<<15)
 	put(t, s, "v", content, 1<<20)
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Fatal(err)
 	}
 	put(t, s, "v", make([]byte, len(content)), 1<<20) // not in the point
 	dir := t.TempDir()
 	in := api.Export{Volume: "v", File: filepath.Join(dir, "v.img")}
 	reports := 0
-	out, err := s.ExportPoint(t.Context(), api.DefaultGroup, "first", in, func(p api.Progress) {
+	out, err := s.pointReader.ExportPoint(t.Context(), api.DefaultGroup, "first", in, func(p api.Progress) {
 		reports++
-		if list, err := s.Clones(t.Context()); err != nil || len(list) != 0 { // a process that is killed now would leave it
+		if list, err := s.clones.Clones(t.Context()); err != nil || len(list) != 0 { // a process that is killed now would leave it
 			t.Errorf("clones during an export: %v, %v", list, err)
 		}
-		if list, err := s.Pins(t.Context()); err != nil || len(list) != 1 {
+		if list, err := s.pins.Pins(t.Context()); err != nil || len(list) != 1 {
 			t.Errorf("pins during an export: %v, %v", list, err)
 		}
 		if _, err := os.Stat(in.File); err == nil {
@@ -62,20 +62,20 @@ func TestExportPoint(t *testing.T) {
 		{api.Export{Volume: "w", File: filepath.Join(dir, "w.img")}, api.ErrNotFound},
 		{api.Export{Volume: "v", File: filepath.Join(dir, "none", "v.img")}, api.ErrNotFound},
 	} {
-		if _, err := s.ExportPoint(t.Context(), api.DefaultGroup, "first", x.in, quiet); !errors.Is(err, x.want) {
+		if _, err := s.pointReader.ExportPoint(t.Context(), api.DefaultGroup, "first", x.in, quiet); !errors.Is(err, x.want) {
 			t.Errorf("%+v: %v, want %v", x.in, err, x.want)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	in.File = filepath.Join(dir, "cut.img")
-	if _, err := s.ExportPoint(ctx, api.DefaultGroup, "first", in, func(api.Progress) { cancel() }); err == nil {
+	if _, err := s.pointReader.ExportPoint(ctx, api.DefaultGroup, "first", in, func(api.Progress) { cancel() }); err == nil {
 		t.Log("the whole image had been read when it was cancelled")
 	}
 	left, err := os.ReadDir(dir)
 	if err != nil || len(left) > 2 {
 		t.Errorf("left: %v, %v", left, err)
 	}
-	if list, err := s.Pins(t.Context()); err != nil || len(list) != 0 {
+	if list, err := s.pins.Pins(t.Context()); err != nil || len(list) != 0 {
 		t.Errorf("pins that stay: %v, %v", list, err)
 	}
 }

@@ -14,19 +14,19 @@ const exposedTold = 5
 func (s *frontends) tellExposed() {
 	open := 0
 	look := func(name string, r access.Rules) {
-		if text, action := api.Exposure(name, describeAccess(r), s.Addresses()); text != "" {
+		if text, action := api.Exposure(name, describeAccess(r), s.proc.Addresses()); text != "" {
 			if open++; open <= exposedTold {
-				s.event("warning", "access.open", text+"; to restrict it: "+action)
+				s.proc.event("warning", "access.open", text+"; to restrict it: "+action)
 			}
 		}
 	}
-	if s.hasGateway() {
+	if s.proc.hasGateway() {
 		volumes := s.groups.volumes()
 		for _, v := range volumes {
 			look(v.Name(), s.admission.table.Rules(v.ID().UUID))
 		}
-		if at := s.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 {
-			s.event("warning", "access.open", api.NewVolumesExposed(at))
+		if at := s.proc.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 {
+			s.proc.event("warning", "access.open", api.NewVolumesExposed(at))
 		}
 	} else {
 		for _, d := range s.clones.cloneDevices() {
@@ -34,6 +34,6 @@ func (s *frontends) tellExposed() {
 		}
 	}
 	if open > exposedTold {
-		s.event("warning", "access.open", fmt.Sprintf("%d more volumes are open to everybody; weir doctor lists them", open-exposedTold))
+		s.proc.event("warning", "access.open", fmt.Sprintf("%d more volumes are open to everybody; weir doctor lists them", open-exposedTold))
 	}
 }

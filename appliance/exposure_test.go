@@ -19,13 +19,13 @@ func TestOpenVolumesAreTold(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "open", Size: 1 << 20}, {Name: "ruled", Size: 1 << 20}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if _, err := s.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
+	if _, err := s.frontends.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
 		t.Fatal(err)
 	}
-	s.listensAt(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
-	s.tellExposed()
+	s.proc.listensAt(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
+	s.frontends.tellExposed()
 	for where, text := range map[string]string{
-		"events": fmt.Sprint(s.journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
+		"events": fmt.Sprint(s.proc.journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
 		"pages": volumePage(t, s, "open") + volumePage(t, s, "ruled"),
 	} {
 		if !strings.Contains(text, "everybody who reaches 0.0.0.0:10809 may read and write volume open") || strings.Count(text, "may read and write volume") != 1 ||
@@ -61,8 +61,8 @@ func TestHugeVolumesAreRefusedPlainly(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	for _, size := range []int64{1 << 50, 1 << 62} {
-		_, created := s.CreateVolume(t.Context(), api.VolumeCreate{Name: fmt.Sprint(size), Size: size, BlockSize: 512})
-		_, grown := s.ResizeVolume(t.Context(), "v", size)
+		_, created := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: fmt.Sprint(size), Size: size, BlockSize: 512})
+		_, grown := s.volumes.ResizeVolume(t.Context(), "v", size)
 		for _, err := range []error{created, grown} {
 			if t.Log(err); err != nil && (!errors.Is(err, api.ErrInvalid) || strings.Contains(err.Error(), c.Data)) {
 				t.Errorf("%d bytes: %v", size, err)

@@ -81,7 +81,7 @@ func resumeFailback(g *group) error {
 		return nil
 	}
 	if g.parted.get() == nil { // something else was decided
-		return errors.Join(g.record.change(func(f *groupFile) { f.Failback = nil }), os.RemoveAll(g.restoringFolder()))
+		return errors.Join(g.record.change(func(f *groupFile) { f.Failback = nil }), os.RemoveAll(g.home.restoringFolder()))
 	}
 	if g.shipper == nil { // the next process may have one
 		return nil
@@ -101,7 +101,7 @@ func (x *failbacks) begin(g *group, from ident.GroupID) (*failback, error) {
 		return x.current, nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	f := &failback{g: g, pins: g.pins, from: from, cancel: cancel, joined: make(chan struct{}), wake: make(chan struct{}, 1)}
+	f := &failback{g: g, pins: g.shared.pins, from: from, cancel: cancel, joined: make(chan struct{}), wake: make(chan struct{}, 1)}
 	f.st = api.Failback{Group: from.String(), State: api.FailbackFilling, Began: time.Now()}
 	x.current = f
 	go func() {
@@ -164,9 +164,9 @@ func (s *failbackService) StartFailback(ctx context.Context, group string, in ap
 		return api.Failback{}, err
 	}
 	defer end()
-	from, err := g.source(ctx, "", g.path.ID())
+	from, err := g.home.source(ctx, "", g.path.ID())
 	if err == nil {
-		err = g.owner.fits(ctx, g.groupHome, from)
+		err = g.shared.owner.fits(ctx, g.home, from)
 	}
 	if err != nil {
 		return api.Failback{}, err
@@ -236,7 +236,7 @@ func (s *failbackService) StopFailback(_ context.Context, group string) error {
 		return err
 	}
 	f.g.event("info", "failback.stopped", "the return of group "+f.g.name+" was stopped; this gateway is what it was")
-	return os.RemoveAll(f.g.restoringFolder())
+	return os.RemoveAll(f.g.home.restoringFolder())
 }
 
 func (s *failbackService) failbackOf(group string) (*failback, error) {
@@ -279,7 +279,7 @@ func (f *failback) hurry(lost bool) {
 // run goes on until ctx ends, the group is taken, or trying again can not help.
 func (f *failback) run(ctx context.Context) {
 	g := f.g
-	old := intercept.OpenOldContent(vfs.OS{}, g.folder())
+	old := intercept.OpenOldContent(vfs.OS{}, g.home.folder())
 	defer old.Close()
 	f.standby = replicate.NewFilling(f.options(old))
 	defer func() {
@@ -297,7 +297,7 @@ func (f *failback) run(ctx context.Context) {
 			return
 		case err != nil && hopeless(err) && !errors.Is(err, chain.ErrPartial):
 		case err != nil:
-			g.log.Warn("failback", "error", err)
+			g.proc.log.Warn("failback", "error", err)
 			f.change(func(st *api.Failback) { st.Error = err.Error() })
 			err = nil
 		}
@@ -310,7 +310,7 @@ func (f *failback) run(ctx context.Context) {
 
 // prepare makes a folder that was filled, and that the gateway did not come to start with, one that is filled on.
 func (f *failback) prepare() error {
-	return emptied(f.g.restoringFolder(), groupFile{})
+	return emptied(f.g.home.restoringFolder(), groupFile{})
 }
 
 func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
@@ -318,8 +318,8 @@ func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
 	file := g.record.get()
 	return replicate.RestoreOptions{
 		Group: f.from, Provider: g.remote, Content: g.remote, Changes: g.remote, Near: old.ReadAt,
-		Gateway: g.gatewayID, GatewayName: g.certName, Cluster: file.Cluster,
-		Dir: g.restoringFolder(), Intercept: g.pathOptions(),
+		Gateway: g.shared.gatewayID, GatewayName: g.proc.certName, Cluster: file.Cluster,
+		Dir: g.home.restoringFolder(), Intercept: g.home.pathOptions(),
 		Report: func(_ string, done, total int64) {
 			f.change(func(st *api.Failback) { st.Done, st.Total = done, total })
 		},
@@ -353,7 +353,7 @@ func (f *failback) look(ctx context.Context) (taken bool, err error) {
 	f.holder = h.Gateway
 	lost := f.lost
 	f.mu.Unlock()
-	own := h.Gateway == f.g.gatewayID // an earlier attempt has come so far
+	own := h.Gateway == f.g.shared.gatewayID // an earlier attempt has come so far
 	switch {
 	case lost || own || h.HandedOver():
 		err := f.take(ctx, h.Gateway)
@@ -395,7 +395,7 @@ func (f *failback) round(ctx context.Context, h replicate.Head) error {
 // take takes the group from the gateway that was seen to hold it, and has it opened anew with what was filled. When another
 // one was faster, that one is followed from now on; it is not lost because the one before was.
 func (f *failback) take(ctx context.Context, holder ident.UUID) error {
-	if err := f.g.owner.fits(ctx, f.g.groupHome, f.from); err != nil {
+	if err := f.g.shared.owner.fits(ctx, f.g.home, f.from); err != nil {
 		return err
 	}
 	before := f.state()
@@ -410,7 +410,7 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 	g := f.g
 	there, err := exists(g.hooks.path(hookReturned))
 	if err != nil {
-		g.log.Warn("the hook of a return is not seen", "error", err)
+		g.proc.log.Warn("the hook of a return is not seen", "error", err)
 	}
 	what := filledText(filled)
 	err = g.record.change(func(file *groupFile) {
@@ -423,7 +423,7 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 		return errors.Join(err, f.prepare())
 	}
 	g.event("warning", "group.decided", fmt.Sprintf("group %s is back; it is opened anew", g.name))
-	g.owner.reopen(g)
+	g.shared.owner.reopen(g)
 	return nil
 }
 
@@ -434,11 +434,11 @@ func (f *failback) fail(err error) {
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
 	g.event("error", "failback.failed", fmt.Sprintf("group %s did not come back: %v; this gateway is what it was", g.name, err))
 	f.standby.Close()
-	if err := os.RemoveAll(g.restoringFolder()); err != nil {
-		g.log.Warn("what a failback has filled is left", "error", err)
+	if err := os.RemoveAll(g.home.restoringFolder()); err != nil {
+		g.proc.log.Warn("what a failback has filled is left", "error", err)
 	}
 	if err := f.g.record.change(func(file *groupFile) { file.Failback = nil }); err != nil {
-		g.log.Warn("a failback that has failed is tried again at the next start", "error", err)
+		g.proc.log.Warn("a failback that has failed is tried again at the next start", "error", err)
 	}
 }
 

@@ -30,20 +30,20 @@ const (
 
 // failovers lets a node go on with the group of a gateway that is gone. What it remembers is in DATA/failovers.
 type failovers struct {
-	*process
+	proc    *process
 	cluster *cluster
 	gate    *gate.Gate // shared by all groups
 }
 
 // newFailovers returns the failover service of a provider node.
 func newFailovers(p *process, c *cluster) *failovers {
-	return &failovers{process: p, cluster: c, gate: gate.New("")}
+	return &failovers{proc: p, cluster: c, gate: gate.New("")}
 }
 
 // failover is one attempt to go on with a group on its standby disks. Each step may be repeated, so the next attempt finishes one that
 // was cut off.
 type failover struct {
-	*process
+	proc    *process
 	cluster *cluster
 	in      api.FailoverRequest
 	report  func(api.Progress)
@@ -57,7 +57,7 @@ type failover struct {
 
 // Failover implements admin.Failovers.
 func (s *failovers) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
-	f := &failover{process: s.process, cluster: s.cluster, in: in, report: report}
+	f := &failover{proc: s.proc, cluster: s.cluster, in: in, report: report}
 	if err := f.look(ctx); err != nil {
 		return api.Failover{}, err
 	}
@@ -83,7 +83,7 @@ func (s *failovers) Failover(ctx context.Context, in api.FailoverRequest, report
 }
 
 func (f *failover) look(ctx context.Context) (err error) {
-	if f.site, err = lookAtSite(ctx, f.process, f.cluster); err != nil {
+	if f.site, err = lookAtSite(ctx, f.proc, f.cluster); err != nil {
 		return err
 	}
 	if f.group, err = f.site.group(f.in.Group); err != nil {
@@ -180,7 +180,7 @@ func (f *failover) fence(ctx context.Context) error {
 	if err != nil {
 		return api.Advise(fmt.Errorf("fencing gateway %s: %w", f.plan.Gateway, clusterError(err)), "it takes a majority of the nodes: see weir cluster status")
 	}
-	f.event("warning", "failover.fenced", fmt.Sprintf("%s is failed over at point %d: gateway %s is fenced", f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway))
+	f.proc.event("warning", "failover.fenced", fmt.Sprintf("%s is failed over at point %d: gateway %s is fenced", f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway))
 	return f.until(ctx, func() (bool, error) { return f.group.GetTerm() >= r.GetTerm(), nil }) // the node that answers may be behind
 }
 
@@ -245,7 +245,7 @@ func (f *failover) release(ctx context.Context) error {
 		}
 	}
 	rec.Done = true
-	f.event("warning", "failover.done", fmt.Sprintf("the disks of %s are ready to start its servers on; nothing protects them there", f.plan.Name))
+	f.proc.event("warning", "failover.done", fmt.Sprintf("the disks of %s are ready to start its servers on; nothing protects them there", f.plan.Name))
 	return f.note(rec)
 }
 

@@ -23,20 +23,20 @@ func TestFailoverCountsOnlyWhatItReleased(t *testing.T) {
 	gc.Certs, gc.Providers = filepath.Join(pki, "g"), []string{p.Addresses().Provider}
 	g := start(t, api.RoleGateway, gc)
 	for _, v := range []string{"a", "b", "c"} {
-		_, created := g.CreateVolume(t.Context(), api.VolumeCreate{Name: v, Size: 1 << 20})
-		_, added := g.AddDisk(t.Context(), api.DiskAdd{Volume: v, Kind: "raw", Place: filepath.Join(dir, v)})
-		_, waited := g.Wait(t.Context(), v, quiet)
+		_, created := g.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: v, Size: 1 << 20})
+		_, added := g.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: v, Kind: "raw", Place: filepath.Join(dir, v)})
+		_, waited := g.verifier.Wait(t.Context(), v, quiet)
 		if err := errors.Join(created, added, waited); err != nil {
 			t.Error(err)
 		}
 	}
 	stop(t, g)
-	plans, err := p.Failovers(t.Context())
+	plans, err := p.failovers.Failovers(t.Context())
 	if err != nil || len(plans) != 1 || len(plans[0].Disks) != 3 {
 		t.Fatalf("%+v, %v", plans, err)
 	}
 	disks, in := plans[0].Disks, api.FailoverRequest{Group: plans[0].Name, Force: true}
-	_, err = p.Failover(t.Context(), in, func(at api.Progress) {
+	_, err = p.failovers.Failover(t.Context(), in, func(at api.Progress) {
 		if at.What == "releasing a disk" {
 			_ = os.Remove(disks[1].Place) // succeeds once
 		}
@@ -44,14 +44,14 @@ func TestFailoverCountsOnlyWhatItReleased(t *testing.T) {
 	if !errors.Is(err, api.ErrConflict) {
 		t.Fatalf("with a disk whose file is gone: %v", err)
 	}
-	if err := errors.Join(p.DetachDisk(t.Context(), disks[1].ID, true), p.DetachDisk(t.Context(), disks[2].ID, true)); err != nil {
+	if err := errors.Join(p.standbyDisks.DetachDisk(t.Context(), disks[1].ID, true), p.standbyDisks.DetachDisk(t.Context(), disks[2].ID, true)); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := p.Failover(t.Context(), in, quiet); !errors.Is(err, api.ErrConflict) {
+	if out, err := p.failovers.Failover(t.Context(), in, quiet); !errors.Is(err, api.ErrConflict) {
 		t.Fatalf("repeated, it is %s with %d disks: %v", out.State, len(out.Disks), err)
 	}
 	in.Without = []string{disks[1].Volume, disks[2].Volume}
-	if out, err := p.Failover(t.Context(), in, quiet); err != nil || out.State != api.FailoverDone || !slices.Equal(out.Lacking, in.Without) {
+	if out, err := p.failovers.Failover(t.Context(), in, quiet); err != nil || out.State != api.FailoverDone || !slices.Equal(out.Lacking, in.Without) {
 		t.Errorf("without them: %+v, %v", out, err)
 	}
 }

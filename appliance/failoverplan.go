@@ -75,7 +75,7 @@ func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
 
 // Failovers implements admin.Failovers.
 func (s *failovers) Failovers(ctx context.Context) ([]api.Failover, error) {
-	site, err := lookAtSite(ctx, s.process, s.cluster)
+	site, err := lookAtSite(ctx, s.proc, s.cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func TestPlaces(t *testing.T) {
 	}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	added, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: filepath.Join(dir, "v.img")})
+	added, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: filepath.Join(dir, "v.img")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,11 +38,11 @@ func TestPlaces(t *testing.T) {
 		{"w", dir + "/./v.img", api.ErrConflict},
 		{"w", link, api.ErrConflict},
 	} {
-		if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: x.volume, Kind: "raw", Place: x.place}); !errors.Is(err, x.want) {
+		if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: x.volume, Kind: "raw", Place: x.place}); !errors.Is(err, x.want) {
 			t.Errorf("disk %s for volume %s: %+v, %v, want %v", x.place, x.volume, d, err, x.want)
 		}
 	}
-	if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: link}); err != nil || d.ID != added.ID {
+	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: link}); err != nil || d.ID != added.ID {
 		t.Errorf("the same disk again: %+v, %v, want %s", d, err, added.ID)
 	}
 }
@@ -87,7 +87,7 @@ func TestSnapshotNames(t *testing.T) {
 	errs := make(chan error, tries)
 	for range tries {
 		go func() {
-			_, err := s.CreateSnapshot(context.WithoutCancel(t.Context()), api.DefaultGroup, "one")
+			_, err := s.points.CreateSnapshot(context.WithoutCancel(t.Context()), api.DefaultGroup, "one")
 			errs <- err
 		}()
 	}
@@ -99,7 +99,7 @@ func TestSnapshotNames(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if list, err := s.Snapshots(t.Context(), api.DefaultGroup); made != 1 || err != nil {
+	if list, err := s.points.Snapshots(t.Context(), api.DefaultGroup); made != 1 || err != nil {
 		t.Errorf("%d points were made, %+v, %v; want one", made, list, err)
 	}
 }

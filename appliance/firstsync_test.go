@@ -30,7 +30,7 @@ func TestAdoptImage(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	refused := func(in api.VolumeCreate, want error) {
 		t.Helper()
-		if _, err := s.CreateVolume(t.Context(), in); !errors.Is(err, want) {
+		if _, err := s.volumes.CreateVolume(t.Context(), in); !errors.Is(err, want) {
 			t.Errorf("%+v: %v, want %v", in, err, want)
 		}
 	}
@@ -43,7 +43,7 @@ func TestAdoptImage(t *testing.T) {
 	}
 	refused(api.VolumeCreate{Name: "x", BlockSize: 512, Adopt: image}, api.ErrConflict)
 	f.Close()
-	v, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", BlockSize: 512, Adopt: image})
+	v, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", BlockSize: 512, Adopt: image})
 	if err != nil || v.Size != int64(len(content)) || v.Image != image {
 		t.Fatalf("%+v, %v", v, err)
 	}
@@ -57,19 +57,19 @@ func TestAdoptImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.Close()
-	if _, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: disk}); err != nil {
+	if _, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: disk}); err != nil {
 		t.Fatal(err)
 	}
-	if w, err := s.Wait(t.Context(), "v", quiet); err != nil || len(w.Disks) != 1 {
+	if w, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil || len(w.Disks) != 1 {
 		t.Fatalf("%+v, %v", w, err)
 	}
 	if copied, err := os.ReadFile(disk); err != nil || !bytes.Equal(copied, content) {
 		t.Fatalf("the disk is not the volume: %v", err)
 	}
-	if r, err := s.Verify(t.Context(), "v", quiet); err != nil || !r.Equal {
+	if r, err := s.verifier.Verify(t.Context(), "v", quiet); err != nil || !r.Equal {
 		t.Errorf("verify: %+v, %v", r, err)
 	}
-	for _, v := range s.Status().Volumes {
+	for _, v := range s.overview.Status().Volumes {
 		if v.FirstSync != nil || v.Image != image {
 			t.Errorf("after the first sync: %+v", v)
 		}
@@ -78,7 +78,7 @@ func TestAdoptImage(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	deadline := time.Now().Add(time.Minute)
 	for removed := false; !removed; { // a session may be counted until its connection is seen to be gone
-		err := s.DeleteVolume(t.Context(), "v", false)
+		err := s.volumes.DeleteVolume(t.Context(), "v", false)
 		if removed = err == nil; !removed && time.Now().After(deadline) {
 			t.Fatal(err)
 		}

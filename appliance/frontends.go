@@ -21,7 +21,7 @@ import (
 // frontends are the NBD server and the iSCSI target, through which hosts reach the volumes of a gateway or the clones of a node. It owns
 // the servers and their admission, and asks groups and clones for devices.
 type frontends struct {
-	*process
+	proc   *process
 	groups *groupSet
 	clones *clones
 
@@ -32,14 +32,14 @@ type frontends struct {
 
 // newFrontends returns servers that do not listen until StartForVolumes or StartForClones.
 func newFrontends(p *process, groups *groupSet, set *clones) *frontends {
-	return &frontends{process: p, groups: groups, clones: set}
+	return &frontends{proc: p, groups: groups, clones: set}
 }
 
 // startForVolumes opens the frontends of a gateway that are configured.
 func (s *frontends) startForVolumes(of *common) error {
 	s.admit(of.access)
 
-	if err := s.startNBD(s.volumeExports(), "nbd", "NBD server", s.cfg.NBD); err != nil {
+	if err := s.startNBD(s.volumeExports(), "nbd", "NBD server", s.proc.cfg.NBD); err != nil {
 		return err
 	}
 	if err := s.startISCSI(of); err != nil {
@@ -60,7 +60,7 @@ func (s *frontends) volumeTargets() iscsi.Targets {
 }
 
 func (s *frontends) admit(rules *access.Table) {
-	s.admission = &admission{process: s.process, clones: s.clones, table: rules}
+	s.admission = &admission{proc: s.proc, clones: s.clones, table: rules}
 }
 
 func (s *frontends) twins(now time.Time) map[string]string {
@@ -78,38 +78,38 @@ func (s *frontends) dropSessions(ctx context.Context, v *intercept.Volume, why s
 
 // startNBD opens the NBD server; name, title and addresses are as for listeners.
 func (s *frontends) startNBD(e nbd.Exports, name, title, addresses string) error {
-	list, err := s.listeners(name, title, addresses)
+	list, err := s.proc.listeners(name, title, addresses)
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	opt := nbd.Options{TotalBytes: s.memory.nbd, Logger: s.log.With("room", "nbd"), Authorize: s.admission.authorize, Attach: s.admission.attachNBD}
+	opt := nbd.Options{TotalBytes: s.proc.memory.nbd, Logger: s.proc.log.With("room", "nbd"), Authorize: s.admission.authorize, Attach: s.admission.attachNBD}
 	if opt.TLSMode, opt.TLS, err = s.nbdTLS(list); err != nil {
 		return errors.Join(err, closeAll(list))
 	}
 	s.nbd = nbd.NewServer(e, opt)
 	s.serve(title, list, s.nbd)
-	s.listensAt(func(at *api.Addresses) {
+	s.proc.listensAt(func(at *api.Addresses) {
 		at.NBD, at.NBDListeners = addressesOf(list)
 		at.NBDTLS = opt.TLSMode.String()
-		at.NBDCertified = s.cfg.NBDTLS == "require" && s.knowsTLSClients()
+		at.NBDCertified = s.proc.cfg.NBDTLS == "require" && s.proc.knowsTLSClients()
 	})
 	return nil
 }
 
 func (s *frontends) startISCSI(of *common) error {
-	list, err := s.listeners("iscsi", "iSCSI target", s.cfg.ISCSI)
+	list, err := s.proc.listeners("iscsi", "iSCSI target", s.proc.cfg.ISCSI)
 	if err != nil || len(list) == 0 {
 		return err
 	}
 	first, all := addressesOf(list)
 	s.iscsi = iscsi.NewServer(s.volumeTargets(), iscsi.Options{
-		Logger: s.log.With("room", "iscsi"), Attach: s.attachISCSI, Reservations: of.reservations, Modes: keptModes{of.file, s.groups},
-		MemoryTotal: s.memory.iscsi, PortalAddress: advertisedPortals(s.cfg), Portals: portalsOf(list),
+		Logger: s.proc.log.With("room", "iscsi"), Attach: s.attachISCSI, Reservations: of.reservations, Modes: keptModes{of.file, s.groups},
+		MemoryTotal: s.proc.memory.iscsi, PortalAddress: advertisedPortals(s.proc.cfg), Portals: portalsOf(list),
 	})
 	s.serve("iSCSI target", list, s.iscsi)
-	s.listensAt(func(at *api.Addresses) {
+	s.proc.listensAt(func(at *api.Addresses) {
 		at.ISCSI, at.ISCSIListeners = first, all
-		if portals := advertisedPortals(s.cfg); portals != "" {
+		if portals := advertisedPortals(s.proc.cfg); portals != "" {
 			at.ISCSI, _, _ = strings.Cut(portals, ",")
 		}
 	})
@@ -160,11 +160,11 @@ func (s *frontends) serve(name string, list []net.Listener, d frontend) {
 			select {
 			case <-closing:
 			default:
-				s.fail(fmt.Errorf("%s at %s has ended: %w", name, l.Addr(), errors.Join(err)))
+				s.proc.fail(fmt.Errorf("%s at %s has ended: %w", name, l.Addr(), errors.Join(err)))
 			}
 		}()
 	}
-	s.closing.add(name, func() error {
+	s.proc.closing.add(name, func() error {
 		close(closing)
 		err := d.Close()
 		for range list {
@@ -176,13 +176,13 @@ func (s *frontends) serve(name string, list []net.Listener, d frontend) {
 
 // nbdTLS returns how the NBD server speaks TLS.
 func (s *frontends) nbdTLS(list []net.Listener) (nbd.TLSMode, *tls.Config, error) {
-	mode, err := nbd.ParseTLSMode(s.cfg.NBDTLS)
+	mode, err := nbd.ParseTLSMode(s.proc.cfg.NBDTLS)
 	if err != nil || mode == nbd.TLSOff {
 		return mode, nil, err
 	}
 	var names []string
 	for _, l := range list {
-		for _, n := range s.webNames(l.Addr()) {
+		for _, n := range s.proc.webNames(l.Addr()) {
 			if !slices.Contains(names, n) {
 				names = append(names, n)
 			}

@@ -13,7 +13,7 @@ import (
 
 // gateway opens, makes, deletes and closes groups, and owns what they share. It alone changes the set, and the states of its entries.
 type gateway struct {
-	*common
+	shared  *common
 	proc    *process
 	cluster *cluster
 	groups  *groupSet
@@ -26,7 +26,7 @@ type gateway struct {
 
 // newGateway returns a gateway that has no groups until Start, and makes it the owner of the groups that use shared.
 func newGateway(groups *groupSet, shared *common) *gateway {
-	gw := &gateway{common: shared, proc: shared.process, cluster: shared.cluster, groups: groups}
+	gw := &gateway{shared: shared, proc: shared.proc, cluster: shared.cluster, groups: groups}
 	shared.owner = gw
 	return gw
 }
@@ -36,15 +36,15 @@ const sideBySide = 16
 
 // start opens the groups. One that can not be opened keeps no other from its hosts; without any the start fails.
 func (gw *gateway) start(ctx context.Context) error {
-	if err := gw.common.open(); err != nil {
+	if err := gw.shared.open(); err != nil {
 		return err
 	}
-	lostMemory, err := gw.noteBoot()
+	lostMemory, err := gw.shared.noteBoot()
 	if err != nil {
 		return err
 	}
 	gw.life, gw.endLife = context.WithCancel(context.Background())
-	gw.closing.add("groups", gw.close)
+	gw.proc.closing.add("groups", gw.close)
 	if err := gw.loadEntries(); err != nil {
 		return err
 	}
@@ -66,9 +66,9 @@ func (gw *gateway) start(ctx context.Context) error {
 		gw.each((*group).tellLost)
 	}
 	gw.cluster.onLook(func() { gw.each(updateForecast) })
-	gw.closing.every("limits of the link", limitTick, func(context.Context) { gw.each((*group).applyLimitSchedule) })
-	gw.closing.every("sending of access rules", clusterPoll, func(ctx context.Context) { gw.each(func(g *group) { g.accessSender.spread(ctx) }) })
-	gw.closing.every("finishing of moves", clusterPoll, newMover(gw.groups).finishAll)
+	gw.proc.closing.every("limits of the link", limitTick, func(context.Context) { gw.each((*group).applyLimitSchedule) })
+	gw.proc.closing.every("sending of access rules", clusterPoll, func(ctx context.Context) { gw.each(func(g *group) { g.accessSender.spread(ctx) }) })
+	gw.proc.closing.every("finishing of moves", clusterPoll, newMover(gw.groups).finishAll)
 	return gw.knownVolumes()
 }
 
@@ -84,8 +84,8 @@ func (gw *gateway) open(ctx context.Context, entries ...*groupEntry) error {
 	groups, errs := make([]*group, len(entries)), make([]error, len(entries))
 	inParallel(len(entries), func(i int) {
 		entry := entries[i]
-		if errs[i] = restoreIfDecided(ctx, entry.groupHome, entry.report); errs[i] == nil {
-			groups[i], errs[i] = recoverGroup(entry.groupHome, entry.current().opened)
+		if errs[i] = restoreIfDecided(ctx, entry.home, entry.report); errs[i] == nil {
+			groups[i], errs[i] = recoverGroup(entry.home, entry.current().opened)
 		}
 	})
 	gw.recoverMoves(groups)
@@ -141,7 +141,7 @@ func (gw *gateway) reopen(g *group) {
 		if st.err != nil || !st.opened.Equal(g.opened) {
 			return
 		}
-		if st.group == g && gw.up() == nil {
+		if st.group == g && gw.proc.up() == nil {
 			defer gw.groups.beginChange()()
 			gw.reopenLocked(entry, st)
 			return

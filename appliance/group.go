@@ -21,7 +21,7 @@ import (
 // group is one consistency group from its opening to its close: its write path, and what carries that to the provider. Its entry owns
 // it. It calls what is common and knows no other group. Its fields are set before it serves; each part guards its own state.
 type group struct {
-	*groupHome
+	home *groupHome
 
 	// Shortcuts to fields of the home:
 	proc    *process
@@ -60,13 +60,13 @@ type group struct {
 }
 
 func newGroup(home *groupHome, opened time.Time) *group {
-	g := &group{groupHome: home, proc: home.proc, cluster: home.cluster, shared: home.common, name: home.name, record: home.record, opened: opened}
-	g.hooks, g.accessSender, g.gate = &hooks{groupHome: home, proc: home.proc, parted: &g.parted}, &accessSender{g: g}, gate.New(home.name)
+	g := &group{home: home, proc: home.proc, cluster: home.cluster, shared: home.shared, name: home.name, record: home.record, opened: opened}
+	g.hooks, g.accessSender, g.gate = &hooks{home: home, proc: home.proc, parted: &g.parted}, &accessSender{g: g}, gate.New(home.name)
 	return g
 }
 
 // event publishes an event about this group.
-func (g *group) event(level, kind, text string) { g.groupHome.event(level, kind, text) }
+func (g *group) event(level, kind, text string) { g.home.event(level, kind, text) }
 
 // close closes everything that the group has started, without waiting for hosts.
 func (g *group) close() error { return g.closing.close() }
@@ -91,18 +91,18 @@ func (g *group) start(ctx context.Context, resume ...func(*group) error) (err er
 	if err := g.applyWrites(); err != nil {
 		return err
 	}
-	g.path.SetReplication(bool(g.cfg.Replication))
+	g.path.SetReplication(bool(g.proc.cfg.Replication))
 	g.applyMode()
 	g.path.SetThrottle(g.record.get().Throttle)
 	if err := startLimiter(g); err != nil {
 		return err
 	}
-	if g.reverter, err = revert.Open(revert.Options{Dir: g.folder(), Group: g.path, Access: g.access, Event: g.event}); err != nil {
+	if g.reverter, err = revert.Open(revert.Options{Dir: g.home.folder(), Group: g.path, Access: g.shared.access, Event: g.event}); err != nil {
 		return err
 	}
 	g.closing.add("revert", g.reverter.Close)
 	awaitLogBudget(ctx, g.path)
-	if g.cfg.Replication {
+	if g.proc.cfg.Replication {
 		g.fenceIfReadOnly()
 		if err := g.startShipper(); err != nil {
 			return err
@@ -116,7 +116,7 @@ func (g *group) start(ctx context.Context, resume ...func(*group) error) (err er
 	}
 	g.late = newLatePoints()
 	g.closing.add("points on their way", g.late.close)
-	g.missing = addMissingDisks(g, g.cfg.Disks)
+	g.missing = addMissingDisks(g, g.proc.cfg.Disks)
 	g.closing.add("adding of disks", g.missing.close)
 	g.hooks.startOwed(&g.closing)
 	g.closing.add("running operations", func() error {
@@ -142,49 +142,49 @@ func (g *group) stop(why string) error {
 	released, volumes := g.release(), g.path.Volumes()
 	for _, v := range volumes {
 		for { // the files stay open for as long as a request is with them
-			reopen, err := g.dropSessions(context.Background(), v, why)
+			reopen, err := g.shared.dropSessions(context.Background(), v, why)
 			if err == nil {
 				defer reopen()
 				break
 			}
-			g.log.Warn("a group waits for its hosts before it closes", "group", g.name, "error", err)
+			g.proc.log.Warn("a group waits for its hosts before it closes", "group", g.name, "error", err)
 		}
 	}
 	err := errors.Join(released, g.closing.close())
 	for _, v := range volumes {
-		g.access.Unreserve(v.ID().UUID) // by a revert that has stopped; the next opening reserves what it still needs
+		g.shared.access.Unreserve(v.ID().UUID) // by a revert that has stopped; the next opening reserves what it still needs
 	}
-	g.traffic.Sent.Store(0) // compared with what hosts wrote, which is counted from the opening
-	g.traffic.Received.Store(0)
+	g.home.traffic.Sent.Store(0) // compared with what hosts wrote, which is counted from the opening
+	g.home.traffic.Received.Store(0)
 	return err
 }
 
 // startShipper runs the shipper until its end; one that ends by itself is an event, not the end of the role: hosts
 // still read, and a fenced or broken group refuses writes by itself.
 func (g *group) startShipper() error {
-	client, hangUp, err := g.cluster.dial(&g.traffic)
+	client, hangUp, err := g.cluster.dial(&g.home.traffic)
 	if err != nil {
 		return err
 	}
 	g.client = client
 	g.closing.add("connection to the provider", hangUp)
-	packaging, chosen := g.codec, g.file.get()
-	packaging.Logger = g.log.With("room", "codec", "group", g.name)
+	packaging, chosen := g.shared.codec, g.shared.file.get()
+	packaging.Logger = g.proc.log.With("room", "codec", "group", g.name)
 	file, remote := g.record.get(), replicate.NewRemote(g.client)
-	remote.Now = g.clock.Now
+	remote.Now = g.proc.clock.Now
 	g.remote = remote
 	g.comparing = &comparing{Content: remote, at: make(map[ident.VolumeID]int64)}
 	g.shipper = replicate.NewShipper(replicate.Options{
 		Group: g.path, GroupName: g.name, Provider: remote, Content: g.comparing,
-		Gateway: g.gatewayID, GatewayName: g.certName, Cluster: file.Cluster,
+		Gateway: g.shared.gatewayID, GatewayName: g.proc.certName, Cluster: file.Cluster,
 		OnCluster: func(c ident.ClusterID) error {
 			return g.record.change(func(f *groupFile) { f.Cluster = c })
 		},
-		Act: g.act(file), Holder: file.holder(g.gatewayID), OnAct: g.actDone,
+		Act: g.act(file), Holder: file.holder(g.shared.gatewayID), OnAct: g.actDone,
 		Term: file.Granted.termOf(g.path.ID()), OnTerm: g.keepTerm, OnWentBack: g.clusterWentBack,
-		Pool: g.shippers, Weight: g.weight(), Limited: g.traffic.Limited,
-		SendAll: g.cfg.Lending == "off", Codec: packaging, Carried: g.traffic.Carried,
-		Logger: g.log.With("room", "replicate", "group", g.name),
+		Pool: g.shared.shippers, Weight: g.home.weight(), Limited: g.home.traffic.Limited,
+		SendAll: g.proc.cfg.Lending == "off", Codec: packaging, Carried: g.home.traffic.Carried,
+		Logger: g.proc.log.With("room", "replicate", "group", g.name),
 	})
 	g.shipper.SetSensitivity(chosen.sensitivities())
 	g.closing.run("shipper", func(ctx context.Context) {

@@ -18,11 +18,11 @@ import (
 // may be somebody's copy of one.
 func (gw *gateway) loadEntries() error {
 	defer gw.groups.beginChange()()
-	main := newEntry(gw.common, api.DefaultGroup, gw.started)
+	main := newEntry(gw.shared, api.DefaultGroup, gw.proc.started)
 	gw.groups.addLocked(main)
-	files, err := os.ReadDir(filepath.Join(gw.cfg.Data, recordsFolder))
+	files, err := os.ReadDir(filepath.Join(gw.proc.cfg.Data, recordsFolder))
 	if errors.Is(err, os.ErrNotExist) {
-		main.noteRuled()
+		main.home.noteRuled()
 	} else if err != nil {
 		return fmt.Errorf("records of the groups: %w", err)
 	}
@@ -31,13 +31,13 @@ func (gw *gateway) loadEntries() error {
 		if !ok || name == api.DefaultGroup || config.CheckGroupName(name) != nil {
 			continue
 		}
-		entry := newEntry(gw.common, name, gw.started)
+		entry := newEntry(gw.shared, name, gw.proc.started)
 		gw.groups.addLocked(entry)
 		if entry.record.get().Deleted != nil {
 			_ = gw.eraseLocked(entry) // the entry tells of a failure
 		}
 	}
-	for _, name := range gw.cfg.GroupNames() {
+	for _, name := range gw.proc.cfg.GroupNames() {
 		if gw.groups.named(name) == nil {
 			if _, err := gw.createLocked(api.GroupCreate{Name: name}); err != nil {
 				return fmt.Errorf("group %s: %w", name, err)
@@ -49,14 +49,14 @@ func (gw *gateway) loadEntries() error {
 
 // newEntry reads the record of a group, if it has one. The entry is in state opening, or failed.
 func newEntry(shared *common, name string, now time.Time) *groupEntry {
-	home := &groupHome{common: shared, proc: shared.process, cluster: shared.cluster, name: name, configured: shared.cfg.Group(name)}
+	home := &groupHome{shared: shared, proc: shared.proc, cluster: shared.cluster, name: name, configured: shared.proc.cfg.Group(name)}
 	var err error
 	if name == api.DefaultGroup {
 		home.record = mainRecord(shared.file)
 	} else {
 		home.record, err = readRecord[groupFile](home.recordPath())
 	}
-	entry := &groupEntry{groupHome: home, name: name, record: home.record}
+	entry := &groupEntry{home: home, name: name, record: home.record}
 	st := &entryState{opened: now}
 	if last := entry.record.get().Granted; last != nil {
 		st.id = last.Group
@@ -105,21 +105,21 @@ func (gw *gateway) createLocked(in api.GroupCreate) (*groupEntry, error) {
 	if len(gw.groups.all()) >= config.GroupsMax {
 		return nil, api.Advise(fmt.Errorf("%w: a gateway has at most %d groups", api.ErrConflict, config.GroupsMax), "delete one, or use another gateway")
 	}
-	entry := newEntry(gw.common, in.Name, time.Now())
-	if there, err := exists(entry.folder()); err != nil {
+	entry := newEntry(gw.shared, in.Name, time.Now())
+	if there, err := exists(entry.home.folder()); err != nil {
 		return nil, err
 	} else if there {
-		return nil, api.Advise(fmt.Errorf("%w: %s is there, without the record of a group", api.ErrConflict, entry.folder()),
-			"move it away; or, if it is this group's, write {} into %s and restart the gateway", entry.recordPath())
+		return nil, api.Advise(fmt.Errorf("%w: %s is there, without the record of a group", api.ErrConflict, entry.home.folder()),
+			"move it away; or, if it is this group's, write {} into %s and restart the gateway", entry.home.recordPath())
 	}
-	if err := gw.makeFolder(filepath.Dir(entry.recordPath())); err != nil {
+	if err := gw.shared.makeFolder(filepath.Dir(entry.home.recordPath())); err != nil {
 		return nil, err
 	}
 	// With the cluster of main it sends nothing to another one that the gateway is pointed at by mistake.
-	if err := entry.record.change(func(f *groupFile) { *f = groupFile{Weight: in.Weight, Cluster: gw.file.get().Cluster} }); err != nil {
+	if err := entry.record.change(func(f *groupFile) { *f = groupFile{Weight: in.Weight, Cluster: gw.shared.file.get().Cluster} }); err != nil {
 		return nil, err
 	}
 	gw.groups.addLocked(entry)
-	entry.event("info", "group.created", "group "+in.Name+" was made")
+	entry.home.event("info", "group.created", "group "+in.Name+" was made")
 	return entry, nil
 }

@@ -49,7 +49,7 @@ func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
 	}
 	if g := was.group; g != nil {
 		if err := g.stop("is being deleted with its group"); err != nil {
-			gw.log.Warn("a group that is deleted was not closed in order", "group", g.name, "error", err)
+			gw.proc.log.Warn("a group that is deleted was not closed in order", "group", g.name, "error", err)
 		}
 	}
 	defer gw.groups.beginChange()()
@@ -115,13 +115,13 @@ func (gw *gateway) noteDeletion(entry *groupEntry, was *entryState) error {
 // eraseLocked removes a closed group whose deletion is noted.
 func (gw *gateway) eraseLocked(entry *groupEntry) error {
 	entry.record.refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.name)) // a late call must not bring it back
-	text, gone := "group "+entry.name+" was deleted", []string{entry.restoringFolder(), entry.migrationFolder(), entry.recordPath()}
+	text, gone := "group "+entry.name+" was deleted", []string{entry.home.restoringFolder(), entry.home.migrationFolder(), entry.home.recordPath()}
 	var err error
 	if aside := entry.record.get().Deleted.Aside; aside == "" {
-		gone = slices.Insert(gone, 0, entry.folder())
+		gone = slices.Insert(gone, 0, entry.home.folder())
 	} else {
-		text += "; the content of its volumes is kept in " + gw.groupFolder(aside) + " until you remove that"
-		err = unlessMissing(durable.Rename(entry.folder(), gw.groupFolder(aside)))
+		text += "; the content of its volumes is kept in " + gw.shared.groupFolder(aside) + " until you remove that"
+		err = unlessMissing(durable.Rename(entry.home.folder(), gw.shared.groupFolder(aside)))
 	}
 	for _, path := range gone {
 		if err == nil {
@@ -133,10 +133,10 @@ func (gw *gateway) eraseLocked(entry *groupEntry) error {
 		return err
 	}
 	gw.groups.removeLocked(entry)
-	if slices.Contains(gw.cfg.GroupNames(), entry.name) {
+	if slices.Contains(gw.proc.cfg.GroupNames(), entry.name) {
 		text += "; the configuration names it, so a start makes it anew"
 	}
-	entry.event("info", "group.deleted", text)
+	entry.home.event("info", "group.deleted", text)
 	return nil
 }
 

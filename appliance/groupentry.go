@@ -23,7 +23,7 @@ import (
 //
 // Who has put it into state opening owns the group's files until it leaves that state.
 type groupEntry struct {
-	*groupHome
+	home       *groupHome
 	name       string             // same as in the home
 	record     *record[groupFile] // likewise
 	unreadable bool               // its record: nothing is known of it, and it stays failed
@@ -61,7 +61,7 @@ func (s *groupEntry) report(what string, p *api.Progress) {
 	st := *s.state.Load()
 	st.what, st.progress = what, p
 	s.state.Store(&st)
-	s.setOpening(what, p)
+	s.home.proc.setOpening(what, p)
 }
 
 func (s *groupEntry) serve(g *group) {
@@ -72,7 +72,7 @@ func (s *groupEntry) setFailed(err error) {
 	was := s.state.Load()
 	s.state.Store(&entryState{err: err, id: was.id, opened: was.opened})
 	if !errors.Is(err, context.Canceled) {
-		s.event("error", "group.failed", fmt.Sprintf("group %s is not served: %v", s.name, err))
+		s.home.event("error", "group.failed", fmt.Sprintf("group %s is not served: %v", s.name, err))
 	}
 }
 
@@ -96,7 +96,7 @@ func (s *groupEntry) health(st *entryState) api.Health {
 	}
 	action := "remove the cause and restart the gateway; or fetch what the cluster has, which keeps the present folder aside: weir group restore " + s.name
 	if s.unreadable {
-		action = fmt.Sprintf("bring %s back from a backup, or write {} into it, which forgets the group's settings; then restart the gateway", s.recordPath())
+		action = fmt.Sprintf("bring %s back from a backup, or write {} into it, which forgets the group's settings; then restart the gateway", s.home.recordPath())
 	}
 	return api.Health{State: api.HealthFailed, Reason: "it could not be opened: " + st.err.Error(), Action: action}
 }
@@ -112,8 +112,8 @@ func (s *groupEntry) describe() (out api.Group, volumes []api.Volume) {
 		return g.summary(), volumes
 	}
 	f := s.record.get()
-	out = api.Group{Name: s.name, ID: st.id.String(), Opened: st.opened, Weight: s.weight(), Health: s.health(st), Replication: "on", LagUnknown: true,
-		Mode: api.GroupMode{Mode: api.ModeAsync}, Branches: s.branches(), Deciding: string(f.Act), DecidingProgress: st.progress}
+	out = api.Group{Name: s.name, ID: st.id.String(), Opened: st.opened, Weight: s.home.weight(), Health: s.health(st), Replication: "on", LagUnknown: true,
+		Mode: api.GroupMode{Mode: api.ModeAsync}, Branches: s.home.branches(), Deciding: string(f.Act), DecidingProgress: st.progress}
 	if f.Sync != nil && f.Sync.On {
 		out.Mode.Mode = api.ModeSync
 	}

@@ -13,56 +13,56 @@ import (
 
 // health looks at the write path and the shipper.
 func (s *groupStatus) health() api.Health {
-	switch err := s.parted.get(); {
-	case s.moved():
+	switch err := s.group.parted.get(); {
+	case s.group.moved():
 		return api.Health{State: api.HealthOK}
 	case err != nil:
-		if e := s.elsewhere(); e != nil {
+		if e := s.group.elsewhere(); e != nil {
 			return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: it was failed over", Action: e.Action()}
 		}
-		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: advicePart(s.name, err)}
+		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: advicePart(s.group.name, err)}
 	}
-	if err := s.path.Err(); err != nil {
+	if err := s.group.path.Err(); err != nil {
 		return api.Health{State: api.HealthFailed, Reason: "writes are refused: " + err.Error(),
 			Action: "look at the disk under the data folder; a restart recovers the log"}
 	}
-	if h := s.reverter.Health(); h.State != api.HealthOK {
+	if h := s.group.reverter.Health(); h.State != api.HealthOK {
 		return h
 	}
 	if h := s.spaceHealth(); h.State != api.HealthOK {
 		return h
 	}
-	if s.shipper == nil {
+	if s.group.shipper == nil {
 		return api.Health{State: api.HealthOK}
 	}
-	if h := s.renewals.health(s.cluster); h.State != api.HealthOK {
+	if h := s.group.shared.renewals.health(s.group.cluster); h.State != api.HealthOK {
 		return h
 	}
 	st := s.shipped
 	if st.Damage != nil {
 		return api.Health{State: api.HealthDegraded, Reason: "replication stands still: " + st.Damage.Error(), Action: replicate.DamageAdvice}
 	}
-	if h := s.cluster.faultHealth(api.FaultMajority); h.State != api.HealthOK {
+	if h := s.group.cluster.faultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h
 	}
-	if o := s.cluster.outage(); o.Unreached() && replicationWord(st.State) == "on" {
+	if o := s.group.cluster.outage(); o.Unreached() && replicationWord(st.State) == "on" {
 		h := outageHealth(o)
-		if s.path.SyncStatus().Degraded {
+		if s.group.path.SyncStatus().Degraded {
 			h.Reason += "; " + syncDegraded
 		}
 		return h
 	}
-	if h := s.cluster.faultHealth(api.FaultNodeFull, api.FaultBucket); h.State != api.HealthOK && errors.Is(st.Refused, rpc.ErrFull) {
+	if h := s.group.cluster.faultHealth(api.FaultNodeFull, api.FaultBucket); h.State != api.HealthOK && errors.Is(st.Refused, rpc.ErrFull) {
 		h.Reason = "the provider takes in no points: " + h.Reason
 		return h
 	}
-	if h := refusedHealth(cmp.Or(st.Refused, stalled(s.client.Trouble()))); h.State != api.HealthOK {
+	if h := refusedHealth(cmp.Or(st.Refused, stalled(s.group.client.Trouble()))); h.State != api.HealthOK {
 		return h
 	}
 	if h := wentBackHealth(st); h.State != api.HealthOK {
 		return h
 	}
-	if s.path.SyncStatus().Degraded {
+	if s.group.path.SyncStatus().Degraded {
 		return api.Health{State: api.HealthDegraded, Reason: syncDegraded,
 			Action: "look at the providers and at the network; it waits again when commits keep up"}
 	}
@@ -92,7 +92,7 @@ func (s *groupStatus) spaceHealth() api.Health {
 	case p.NoSpace != "":
 		return api.Health{State: api.HealthDegraded, Reason: "the disk of the data folder has no room for what hosts write: " + p.NoSpace,
 			Action: "make room there, have hosts discard what they do not need (fstrim), or keep fewer points if their store is on that disk; it goes on by itself"}
-	case !p.FullSince.IsZero() && time.Since(p.FullSince) > fullGrace && s.shipper != nil:
+	case !p.FullSince.IsZero() && time.Since(p.FullSince) > fullGrace && s.group.shipper != nil:
 		return api.Health{State: api.HealthDegraded, Reason: "the write log is full: writes wait, and fail when that takes too long",
 			Action: "make room on the disk of the data folder, or have hosts write less; a larger --log-budget gives more time"}
 	}

@@ -16,7 +16,7 @@ import (
 
 // groupHome is what a group has also while it is closed: name, record, settings, and where its files lie.
 type groupHome struct {
-	*common
+	shared     *common
 	proc       *process
 	cluster    *cluster
 	name       string
@@ -26,22 +26,22 @@ type groupHome struct {
 }
 
 // event tells operators of something that concerns this group.
-func (g *groupHome) event(level, kind, text string) { g.eventsOf(g.name)(level, kind, text) }
+func (g *groupHome) event(level, kind, text string) { g.proc.eventsOf(g.name)(level, kind, text) }
 
-func (g *groupHome) folder() string { return g.groupFolder(g.name) }
+func (g *groupHome) folder() string { return g.shared.groupFolder(g.name) }
 
 // restoringFolder is the one that a restore or a failback fills.
 func (g *groupHome) restoringFolder() string { return g.folder() + ".restoring" }
 
 func (g *groupHome) recordPath() string {
-	return filepath.Join(g.cfg.Data, recordsFolder, g.name+".json")
+	return filepath.Join(g.proc.cfg.Data, recordsFolder, g.name+".json")
 }
 
 func (g *groupHome) migrationFolder() string {
 	if g.name == api.DefaultGroup {
-		return g.cfg.Data
+		return g.proc.cfg.Data
 	}
-	return filepath.Join(g.cfg.Data, "migrations", g.name)
+	return filepath.Join(g.proc.cfg.Data, "migrations", g.name)
 }
 
 func (g *groupHome) weight() int {
@@ -53,15 +53,15 @@ func (g *groupHome) objective() time.Duration {
 	if o := g.record.get().Objective; o != nil {
 		return *o
 	}
-	return time.Duration(cmp.Or(g.configured.RPO, g.cfg.RPO))
+	return time.Duration(cmp.Or(g.configured.RPO, g.proc.cfg.RPO))
 }
 
 func (g *groupHome) epoch() time.Duration {
-	return time.Duration(cmp.Or(g.configured.Epoch, g.cfg.Epoch))
+	return time.Duration(cmp.Or(g.configured.Epoch, g.proc.cfg.Epoch))
 }
 
 func (g *groupHome) configuredLimit() keptLimit {
-	return keptLimit{cmp.Or(g.configured.Limit, g.cfg.Limit), g.cfg.LimitZone, g.configured.Limit == ""}
+	return keptLimit{cmp.Or(g.configured.Limit, g.proc.cfg.Limit), g.proc.cfg.LimitZone, g.configured.Limit == ""}
 }
 
 // volumesLeave is what volumes leave free beside the reserve of a provider on the same disk, bytes.
@@ -69,14 +69,14 @@ const volumesLeave = 32 << 20
 
 func (g *groupHome) pathOptions() intercept.Options {
 	var leave int64
-	if g.role == api.RoleAll { // its store, on the same disk, goes on when volumes have filled it: what hosts discard makes room there too
-		leave = raftstore.Reserve(g.cfg.Data, packReserve) + volumesLeave
+	if g.proc.role == api.RoleAll { // its store, on the same disk, goes on when volumes have filled it: what hosts discard makes room there too
+		leave = raftstore.Reserve(g.proc.cfg.Data, packReserve) + volumesLeave
 	}
 	return intercept.Options{
 		LeaveBytes: leave,
-		Pool:       g.logs, Weight: g.weight(), EpochInterval: g.epoch(), EpochBytes: int64(g.cfg.EpochBytes),
-		Logger: g.log.With("room", "intercept", "group", g.name), OnDegraded: g.degraded, Now: g.clock.Now,
-		Cached: func(ident.VolumeID) bool { return g.cfg.Writes == config.WritesCached },
+		Pool:       g.shared.logs, Weight: g.weight(), EpochInterval: g.epoch(), EpochBytes: int64(g.proc.cfg.EpochBytes),
+		Logger: g.proc.log.With("room", "intercept", "group", g.name), OnDegraded: g.degraded, Now: g.proc.clock.Now,
+		Cached: func(ident.VolumeID) bool { return g.proc.cfg.Writes == config.WritesCached },
 	}
 }
 
@@ -90,7 +90,7 @@ func (g *groupHome) openPath() (*intercept.Group, error) {
 	var path *intercept.Group
 	if there {
 		path, err = intercept.Open(dir, opt)
-	} else if err = g.makeFolder(filepath.Dir(dir)); err == nil {
+	} else if err = g.shared.makeFolder(filepath.Dir(dir)); err == nil {
 		path, err = intercept.Create(dir, opt)
 	}
 	if errors.As(err, new(*intercept.DamageError)) {

@@ -14,11 +14,11 @@ import (
 // withDeletedVolume starts a system whose group shop has lost its volume web since the point noon.
 func withDeletedVolume(t *testing.T) *System {
 	s, ctx, ok := start(t, api.RoleAll, testConfig(t)), t.Context(), ending(t, nil)
-	ok(s.CreateGroup(ctx, api.GroupCreate{Name: "shop"}))
-	ok(s.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20, Group: "shop"}))
+	ok(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "shop"}))
+	ok(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20, Group: "shop"}))
 	put(t, s, "web", blockOf(1), 0)
-	ok(s.CreateSnapshot(ctx, "shop", "noon"))
-	ok(nil, s.DeleteVolume(ctx, "web", true))
+	ok(s.points.CreateSnapshot(ctx, "shop", "noon"))
+	ok(nil, s.volumes.DeleteVolume(ctx, "web", true))
 	return s
 }
 
@@ -36,8 +36,8 @@ func atStep(step string, f func()) func(api.Progress) {
 func TestRevertLeavesANameThatWasTaken(t *testing.T) {
 	s, ctx := withDeletedVolume(t), t.Context()
 	defer stop(t, s)
-	_, err := s.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
-		ending(t, nil)(s.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
+	_, err := s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
+		ending(t, nil)(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
 		put(t, s, "web", blockOf(2), 0)
 	}))
 	ending(t, api.ErrConflict)(nil, err)
@@ -50,16 +50,16 @@ func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	defer func() { stop(t, s) }()
 	g, err := s.groups.find("shop")
 	ok(nil, err)
-	ok(s.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
+	ok(s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
 		if g.gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil && deletable(g) == nil {
 			t.Error("a group can be deleted while it is reverted")
 		}
 	})))
 	hasBlock(t, s, "web", 1)
 	stop(t, s)
-	ok(nil, os.WriteFile(filepath.Join(g.folder(), "checkpoint"), []byte("junk"), 0o600))
-	s = start(t, api.RoleAll, s.cfg)
-	conflict(s.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
+	ok(nil, os.WriteFile(filepath.Join(g.home.folder(), "checkpoint"), []byte("junk"), 0o600))
+	s = start(t, api.RoleAll, s.proc.cfg)
+	conflict(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
 }
 
 // VOLUME@NAME is one thing also when the volume has moved, and its clones and points are of different groups.
@@ -67,19 +67,19 @@ func TestCloneHidesNoPointOfAMovedVolume(t *testing.T) {
 	s, ctx, ok, conflict := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil), ending(t, api.ErrConflict)
 	defer stop(t, s)
 	put(t, s, "web", blockOf(1), 0)
-	ok(s.CreateSnapshot(ctx, "shop", "noon"))
-	ok(s.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "test"}))
-	ok(s.MoveVolume(ctx, "web", api.VolumeMove{Group: "mail"}, quiet))
+	ok(s.points.CreateSnapshot(ctx, "shop", "noon"))
+	ok(s.clones.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "test"}))
+	ok(s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: "mail"}, quiet))
 	put(t, s, "web", blockOf(2), 0)
-	ok(s.CreateSnapshot(ctx, "mail", "night"))
+	ok(s.points.CreateSnapshot(ctx, "mail", "night"))
 	for what, err := range map[string]error{
-		"a point made":  second(s.CreateSnapshot(ctx, "mail", "test")),
-		"a clone made":  second(s.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "night"})),
-		"a point named": second(s.NameSnapshot(ctx, "mail", "night", "test")),
+		"a point made":  second(s.points.CreateSnapshot(ctx, "mail", "test")),
+		"a clone made":  second(s.clones.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "night"})),
+		"a point named": second(s.points.NameSnapshot(ctx, "mail", "night", "test")),
 	} {
 		t.Run(what, func(t *testing.T) { ending(t, api.ErrConflict)(nil, err) })
 	}
-	conflict(s.CreateSnapshot(ctx, "shop", "test"))
+	conflict(s.points.CreateSnapshot(ctx, "shop", "test"))
 	hasBlock(t, s, "web@night", 2)
 	hasBlock(t, s, "web@test", 1)
 }
@@ -91,12 +91,12 @@ func TestPurgeSparesWhatIsFetched(t *testing.T) {
 	s, ctx, ok := withDeletedVolume(t), t.Context(), ending(t, nil)
 	defer stop(t, s)
 	id := s.groups.named("shop").current().id
-	ok(nil, s.DeleteGroup(ctx, "shop"))
+	ok(nil, s.gateway.DeleteGroup(ctx, "shop"))
 	record := s.groups.named(api.DefaultGroup).record
 	for _, fetching := range []func(*groupFile){func(f *groupFile) { f.From = id }, func(f *groupFile) { f.Failback = &id }} {
 		ok(nil, record.change(fetching))
-		ending(t, api.ErrConflict)(s.PurgeGroup(ctx, id.String(), true))
+		ending(t, api.ErrConflict)(s.membership.PurgeGroup(ctx, id.String(), true))
 		ok(nil, record.change(func(f *groupFile) { f.From, f.Failback = ident.GroupID{}, nil }))
 	}
-	ok(s.PurgeGroup(ctx, id.String(), true))
+	ok(s.membership.PurgeGroup(ctx, id.String(), true))
 }

@@ -34,7 +34,7 @@ func (s *membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (
 	}
 	out = api.GroupPurged{Name: fullName(g), ID: uuidText(g.GetGroup()), Points: r.GetPoints(), Named: r.GetNamed()}
 	if !dryRun {
-		s.eventsOf(g.GetName())("warning", "group.purged", fmt.Sprintf("group %s (%s) was purged, with %d points", out.Name, out.ID, out.Points))
+		s.proc.eventsOf(g.GetName())("warning", "group.purged", fmt.Sprintf("group %s (%s) was purged, with %d points", out.Name, out.ID, out.Points))
 	}
 	return out, nil
 }
@@ -44,7 +44,7 @@ func (s *membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStat
 	var found []string
 	why := fmt.Errorf("%w: the cluster has no group %q", api.ErrNotFound, name)
 	for _, g := range st.GetGroups() {
-		id, own := uuidText(g.GetGroup()), s.hasGateway() && g.GetGatewayName() == s.certName
+		id, own := uuidText(g.GetGroup()), s.proc.hasGateway() && g.GetGatewayName() == s.proc.certName
 		switch {
 		case id != name && fullName(g) != name && (g.GetName() != name || !own):
 		case s.groups.named(id) != nil:

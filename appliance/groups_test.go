@@ -76,7 +76,7 @@ func bystander(t *testing.T, s *System, group, volume string) (end func()) {
 		ok(nil, writing.close())
 		write(t.Context())
 		ok(nil, host.Close())
-		ok(s.CreateSnapshot(t.Context(), group, "afterwards"))
+		ok(s.points.CreateSnapshot(t.Context(), group, "afterwards"))
 		hasBlock(t, s, volume+"@afterwards", last)
 		if now := shownGroup(s, group); !now.Opened.Equal(before.Opened) || now.Timeline != before.Timeline || now.Migration != "" {
 			t.Errorf("group %s was %+v, and is %+v", group, before, now)
@@ -96,26 +96,26 @@ func TestGroupsKeepTheirOwn(t *testing.T) {
 	defer func() { stop(t, s) }()
 	put(t, s, "web", blockOf(1), 0)
 	put(t, s, "box", blockOf(2), 0)
-	ok(s.ConsistentSnapshot(ctx, "shop", "noon"))
-	ending(t, api.ErrConflict)(s.ConsistentSnapshot(ctx, "mail", "noon"))
+	ok(s.points.ConsistentSnapshot(ctx, "shop", "noon"))
+	ending(t, api.ErrConflict)(s.points.ConsistentSnapshot(ctx, "mail", "noon"))
 	if text, _ := os.ReadFile(ran); string(text) != "groups/shop/freeze shop\ngroups/shop/thaw shop\n" {
 		t.Errorf("hooks that ran: %s", text)
 	}
-	ending(t, api.ErrNotFound)(s.Snapshot(ctx, "mail", "noon"))
-	ok(s.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "test"}))
-	ok(s.CreateSnapshot(ctx, "mail", "test"))
+	ending(t, api.ErrNotFound)(s.points.Snapshot(ctx, "mail", "noon"))
+	ok(s.clones.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "test"}))
+	ok(s.points.CreateSnapshot(ctx, "mail", "test"))
 	hasBlock(t, s, "web@test", 1)
 	hasBlock(t, s, "box@test", 2)
 
 	end := bystander(t, s, "mail", "box")
 	put(t, s, "web", blockOf(3), 0)
-	ok(s.Revert(ctx, "shop", api.RevertRequest{Point: "noon", Yes: true}, quiet))
+	ok(s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon", Yes: true}, quiet))
 	hasBlock(t, s, "web", 1)
 	on, objective, weight := true, 7.0, 300
-	ok(s.ChangeGroup(ctx, "shop", api.GroupChange{Throttle: &on, Objective: &objective, Weight: &weight, Limit: &api.LimitChange{Schedule: "8Mbit"}}))
-	ok(s.SetGroupMode(ctx, "shop", api.GroupMode{Mode: api.ModeSync}))
-	ok(s.SetRetention(ctx, "shop", api.RetentionSet{Retention: api.Retention{Last: 7}}))
-	ok(s.SetQuota(ctx, "shop", api.QuotaSet{Bytes: 1}))
+	ok(s.groupControl.ChangeGroup(ctx, "shop", api.GroupChange{Throttle: &on, Objective: &objective, Weight: &weight, Limit: &api.LimitChange{Schedule: "8Mbit"}}))
+	ok(s.groupControl.SetGroupMode(ctx, "shop", api.GroupMode{Mode: api.ModeSync}))
+	ok(s.policies.SetRetention(ctx, "shop", api.RetentionSet{Retention: api.Retention{Last: 7}}))
+	ok(s.policies.SetQuota(ctx, "shop", api.QuotaSet{Bytes: 1}))
 	end()
 
 	stop(t, s)
@@ -123,12 +123,12 @@ func TestGroupsKeepTheirOwn(t *testing.T) {
 	const usual = "async false 0 100 800Mbit true 300 0 false"
 	for name, want := range map[string]string{"shop": "sync true 7 300 8Mbit false 7 1 true", "mail": usual, "main": usual} {
 		g := shownGroup(s, name)
-		rule, _ := s.lagRule(name)
-		kept, err := s.Retention(ctx, name)
+		rule, _ := s.alerting.lagRule(name)
+		kept, err := s.policies.Retention(ctx, name)
 		ok(nil, err)
-		quota, err := s.Quota(ctx, name)
+		quota, err := s.policies.Quota(ctx, name)
 		ok(nil, err)
-		got := fmt.Sprintln(g.Mode.Mode, g.Rates.Throttle, g.ObjectiveSeconds, g.Weight, g.Limit.InForce, s.groups.named(name).traffic.Common.Load() != nil,
+		got := fmt.Sprintln(g.Mode.Mode, g.Rates.Throttle, g.ObjectiveSeconds, g.Weight, g.Limit.InForce, s.groups.named(name).home.traffic.Common.Load() != nil,
 			rule.Limit, quota.Bytes, kept.Retention.Last == 7)
 		if got != want+"\n" {
 			t.Errorf("group %s: %swant %s", name, got, want)
@@ -148,15 +148,15 @@ func TestDecisionsDisturbNoOtherGroup(t *testing.T) {
 		old, v, err := s.groups.volume("web")
 		ok(nil, err)
 		for _, name := range []string{"shop", "main"} {
-			ok(s.StartMigration(ctx, name, api.MigrationStart{Handover: true}))
+			ok(s.migrations.StartMigration(ctx, name, api.MigrationStart{Handover: true}))
 		}
 		for _, name := range []string{"shop", "main"} {
-			ok(s.Cutover(ctx, name, quiet))
-			ok(s.DecideGroup(ctx, name, api.GroupAct{Act: act}))
+			ok(s.migrations.Cutover(ctx, name, quiet))
+			ok(s.gateway.DecideGroup(ctx, name, api.GroupAct{Act: act}))
 		}
 		awaitDecided(t, s, "shop")
 		awaitDecided(t, s, "main")
-		if list := s.Sessions(); len(list) != 1 || list[0].Volume != "box" {
+		if list := s.frontends.Sessions(); len(list) != 1 || list[0].Volume != "box" {
 			t.Errorf("sessions after %s: %+v", act, list)
 		}
 		_ = host.Close()
@@ -165,7 +165,7 @@ func TestDecisionsDisturbNoOtherGroup(t *testing.T) {
 			t.Error("a late call to the closed group succeeds")
 		}
 	}
-	ending(t, api.ErrConflict)(s.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore, From: "gateway/mail"}))
+	ending(t, api.ErrConflict)(s.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore, From: "gateway/mail"}))
 }
 
 // A damaged group keeps the names of its volumes, and no other from serving; it is restored while they do.
@@ -174,23 +174,23 @@ func TestDamagedGroup(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
 	put(t, s, "web", blockOf(1), 0)
-	ok(s.Wait(ctx, "web", quiet))
+	ok(s.verifier.Wait(ctx, "web", quiet))
 	damage := func(file string) {
 		stop(t, s)
 		ok(nil, os.WriteFile(filepath.Join(c.Data, file), []byte("junk"), 0o600))
 		s = start(t, api.RoleAll, c)
-		if h := s.Health(); h.State != api.HealthDegraded || !strings.Contains(h.Reason, "shop") || shownGroup(s, "shop").Health.State != api.HealthFailed {
+		if h := s.overview.Health(); h.State != api.HealthDegraded || !strings.Contains(h.Reason, "shop") || shownGroup(s, "shop").Health.State != api.HealthFailed {
 			t.Errorf("health with a damaged %s: %+v", file, h)
 		}
-		if _, err := s.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}); err == nil || len(s.Status().Volumes) != 2 {
+		if _, err := s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}); err == nil || len(s.overview.Status().Volumes) != 2 {
 			t.Fatalf("with a damaged %s an empty volume has the name of its volume", file)
 		}
 	}
 	c.Volumes[1].Group = "" // as if it had been moved to shop
 	damage("groups/shop/checkpoint")
-	ending(t, api.ErrUnavailable)(s.Verify(ctx, "", quiet))
+	ending(t, api.ErrUnavailable)(s.verifier.Verify(ctx, "", quiet))
 	end := bystander(t, s, "mail", "box")
-	ok(s.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore}))
+	ok(s.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore}))
 	awaitDecided(t, s, "shop")
 	end()
 	hasBlock(t, s, "web", 1)
@@ -203,37 +203,37 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
 	web := api.VolumeCreate{Name: "web", Size: 1 << 20, Group: "shop"}
-	ending(t, api.ErrNotFound)(s.CreateVolume(ctx, web))
-	ending(t, api.ErrInvalid)(s.CreateGroup(ctx, api.GroupCreate{Name: "../shop"}))
-	conflict(s.CreateGroup(ctx, api.GroupCreate{Name: "main"}))
-	conflict(nil, s.DeleteGroup(ctx, "main"))
+	ending(t, api.ErrNotFound)(s.volumes.CreateVolume(ctx, web))
+	ending(t, api.ErrInvalid)(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "../shop"}))
+	conflict(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "main"}))
+	conflict(nil, s.gateway.DeleteGroup(ctx, "main"))
 	create := func() {
-		ok(s.CreateGroup(ctx, api.GroupCreate{Name: "shop"}))
-		ok(s.CreateVolume(ctx, web))
+		ok(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "shop"}))
+		ok(s.volumes.CreateVolume(ctx, web))
 		put(t, s, "web", blockOf(1), 0)
-		ok(s.CreateSnapshot(ctx, "shop", "noon"))
+		ok(s.points.CreateSnapshot(ctx, "shop", "noon"))
 	}
 	create()
-	conflict(s.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
-	conflict(nil, s.DeleteGroup(ctx, "shop"))
+	conflict(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
+	conflict(nil, s.gateway.DeleteGroup(ctx, "shop"))
 	var saved bytes.Buffer
-	ok(nil, s.Backup(&saved))
+	ok(nil, s.overview.Backup(&saved))
 	if files, err := backup.Load(&saved, t.TempDir()); !slices.Contains(files, "group-records/shop.json") {
 		t.Errorf("a backup has %v: %v", files, err)
 	}
-	ok(nil, s.DeleteVolume(ctx, "web", true))
+	ok(nil, s.volumes.DeleteVolume(ctx, "web", true))
 	hasBlock(t, s, "web@noon", 1)
 	old, err := s.groups.find("shop")
-	ok(nil, errors.Join(err, s.DeleteGroup(ctx, "shop")))
+	ok(nil, errors.Join(err, s.gateway.DeleteGroup(ctx, "shop")))
 	ending(t, api.ErrNotFound)(nil, old.changeWeight(5))
 	if _, err := old.makePoint(ctx, "late", old.path.Seal); err == nil {
 		t.Error("a point of a deleted group was made")
 	}
 
 	create()
-	ok(s.StartMigration(ctx, "shop", api.MigrationStart{Handover: true}))
-	ok(s.Cutover(ctx, "shop", quiet))
-	ok(nil, s.DeleteGroup(ctx, "shop"))
+	ok(s.migrations.StartMigration(ctx, "shop", api.MigrationStart{Handover: true}))
+	ok(s.migrations.Cutover(ctx, "shop", quiet))
+	ok(nil, s.gateway.DeleteGroup(ctx, "shop"))
 	stop(t, s)
 
 	// What a crash leaves of a creation, and of a deletion before and after its folder has gone.
@@ -244,13 +244,13 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 	}
 	s = start(t, api.RoleAll, c)
 	left, _ := filepath.Glob(filepath.Join(c.Data, "groups", "*", "checkpoint"))
-	if len(s.groups.all()) != 2 || !s.gateway.serves("new") || len(left) != 3 || !strings.Contains(left[2], "shop.branch-") {
+	if len(s.groups.all()) != 2 || s.groups.named("new").current().group == nil || len(left) != 3 || !strings.Contains(left[2], "shop.branch-") {
 		t.Errorf("%d groups, and the folders %v; want main, new, and shop's put aside", len(s.groups.all()), left)
 	}
 	for i := len(s.groups.all()); i < config.GroupsMax; i++ {
 		s.groups.addLocked(newEntry(s.shared, fmt.Sprint("g", i), time.Now()))
 	}
-	conflict(s.CreateGroup(ctx, api.GroupCreate{Name: "onemore"}))
+	conflict(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "onemore"}))
 }
 
 // A group that comes with the name of a neighbour's volume, as a restore can bring it, does not take that from its hosts.

@@ -19,7 +19,7 @@ import (
 // groupSet finds groups and volumes by the names that people and hosts give. The gateway adds to it and removes from it; at a provider
 // it is empty.
 type groupSet struct {
-	*process
+	proc    *process
 	cluster *cluster
 	changes sync.Mutex                    // one change of volumes, or of the set, at a time: a name is given once
 	lists   sync.RWMutex                  // locked while a volume passes from one group to another, which who looks for it would miss
@@ -28,7 +28,7 @@ type groupSet struct {
 
 // newGroupSet returns an empty set.
 func newGroupSet(p *process, c *cluster) *groupSet {
-	return &groupSet{process: p, cluster: c}
+	return &groupSet{proc: p, cluster: c}
 }
 
 // beginChange waits until no other change of the set or of its volumes is in progress, so that a name that is found to be free stays
@@ -45,10 +45,10 @@ func (s *groupSet) moveVolume(ctx context.Context, v *intercept.Volume, to *grou
 
 // up says why there are no groups to ask.
 func (s *groupSet) up() error {
-	if !s.hasGateway() {
+	if !s.proc.hasGateway() {
 		return api.Advise(fmt.Errorf("%w: this is a provider", api.ErrUnsupported), "ask the gateway")
 	}
-	return s.process.up()
+	return s.proc.up()
 }
 
 func (s *groupSet) all() []*groupEntry {
@@ -126,7 +126,7 @@ func (s *groupSet) find(name string) (*group, error) {
 
 // id finds a group by name or UUID: the gateway's own, or, on a provider, any.
 func (s *groupSet) id(ctx context.Context, name string) (ident.GroupID, string, error) {
-	if s.hasGateway() {
+	if s.proc.hasGateway() {
 		g, err := s.find(name)
 		if err != nil {
 			return ident.GroupID{}, "", err
@@ -190,7 +190,7 @@ func (s *groupSet) lookUp(name string) (in *group, found *intercept.Volume, err 
 	for _, entry := range s.all() {
 		g, closed := entry.serving()
 		if closed != nil {
-			if entry.has(name) {
+			if entry.home.has(name) {
 				err = fmt.Errorf("volume %s: %w", name, closed)
 			}
 			continue
@@ -221,8 +221,8 @@ func (s *groupSet) free(name string, except *groupHome) error {
 	}
 	for _, entry := range s.all() {
 		switch g := entry.current().group; {
-		case entry.groupHome == except:
-		case g == nil && entry.has(name), g != nil && volumeIn(g.path, name) != nil:
+		case entry.home == except:
+		case g == nil && entry.home.has(name), g != nil && volumeIn(g.path, name) != nil:
 			return fmt.Errorf("%w: volume %q exists, in group %s", api.ErrConflict, name, entry.name)
 		case g != nil:
 			if op, running := g.gate.Running(name, gate.Import); running {
@@ -237,7 +237,7 @@ func (s *groupSet) free(name string, except *groupHome) error {
 // it. A restore can not always know before: the cluster hides the volumes of a group from a gateway that has not taken it.
 func (s *groupSet) namesakes(g *group, recovered []*group) error {
 	for _, v := range g.path.Volumes() {
-		if g.has(v.Name()) {
+		if g.home.has(v.Name()) {
 			continue
 		}
 		for _, entry := range s.all() {
@@ -246,7 +246,7 @@ func (s *groupSet) namesakes(g *group, recovered []*group) error {
 				other = recovered[i]
 			}
 			// The notes of a closed group may still have a volume that has moved here.
-			if entry.has(v.Name()) && (other == nil && !entry.has(v.ID().String()) || other != nil && volumeIn(other.path, v.Name()) != nil) {
+			if entry.home.has(v.Name()) && (other == nil && !entry.home.has(v.ID().String()) || other != nil && volumeIn(other.path, v.Name()) != nil) {
 				return fmt.Errorf("%w: it has a volume %s, and so has group %s; a gateway has each name once", api.ErrConflict, v.Name(), entry.name)
 			}
 		}
@@ -269,9 +269,9 @@ func (s *groupSet) unreadable() error {
 func (s *groupSet) pointDevice(volume, point string) (d *pointDevice, err error) {
 	var asked []*groupEntry
 	for _, entry := range s.all() {
-		if g := entry.current().group; entry.has(volume) || g != nil && volumeIn(g.path, volume) != nil {
+		if g := entry.current().group; entry.home.has(volume) || g != nil && volumeIn(g.path, volume) != nil {
 			asked = slices.Insert(asked, 0, entry)
-		} else if entry.had(volume) {
+		} else if entry.home.had(volume) {
 			asked = append(asked, entry)
 		}
 	}

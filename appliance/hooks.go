@@ -23,7 +23,7 @@ const (
 // hooks runs the programs with which the operator of a group brings its applications to rest and back. The group owns it. It guards
 // that they rest for one reason at a time, and notes in the group's record what it owes them.
 type hooks struct {
-	*groupHome
+	home    *groupHome
 	proc    *process
 	parted  *parted
 	resting sync.Mutex
@@ -31,10 +31,10 @@ type hooks struct {
 
 // path is where a hook lies. No group runs those of another: they stop servers.
 func (h *hooks) path(name string) string {
-	if h.name == api.DefaultGroup {
-		return filepath.Join(h.cfg.Data, "hooks", name)
+	if h.home.name == api.DefaultGroup {
+		return filepath.Join(h.proc.cfg.Data, "hooks", name)
 	}
-	return filepath.Join(h.cfg.Data, "hooks", "groups", h.name, name)
+	return filepath.Join(h.proc.cfg.Data, "hooks", "groups", h.home.name, name)
 }
 
 // run runs a hook, if there is one, with env added to the environment, and waits for its end. Who
@@ -47,7 +47,7 @@ func (h *hooks) run(ctx context.Context, name string, env ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
 	c := hookCommand(ctx, path)
-	c.Env = append(append(os.Environ(), "WEIR_GROUP="+h.name, "WEIR_HOOK="+name), env...)
+	c.Env = append(append(os.Environ(), "WEIR_GROUP="+h.home.name, "WEIR_HOOK="+name), env...)
 	// Of a group of its own: what the hook has started ends with it and can not freeze what is thawed by then, and a Ctrl-C at
 	// the terminal of weir ends no thaw.
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -59,7 +59,7 @@ func (h *hooks) run(ctx context.Context, name string, env ...string) error {
 	}
 	c.WaitDelay = hookGrace
 	out, err := c.CombinedOutput()
-	h.log.Info("hook has run", "group", h.name, "hook", name, "error", err, "output", lastPart(out))
+	h.proc.log.Info("hook has run", "group", h.home.name, "hook", name, "error", err, "output", lastPart(out))
 	if err != nil {
 		return api.Advise(fmt.Errorf("hook %s: %w: %s", name, err, lastPart(out)), "see what %s does, and try again", path)
 	}

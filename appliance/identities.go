@@ -20,7 +20,7 @@ const identitiesTimeout = 15 * time.Second
 
 // identities returns the provider of identities that is configured; nil without.
 func (s *adminPort) identities() (weblogin.SSO, error) {
-	o := s.cfg.OIDC
+	o := s.proc.cfg.OIDC
 	if o == nil {
 		return nil, nil
 	}
@@ -44,7 +44,7 @@ func (s *adminPort) identities() (weblogin.SSO, error) {
 		}
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, IdleConnTimeout: 30 * time.Second, ForceAttemptHTTP2: true}
-	s.closing.add("provider of identities", func() error {
+	s.proc.closing.add("provider of identities", func() error {
 		transport.CloseIdleConnections()
 		return nil
 	})

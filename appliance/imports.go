@@ -27,7 +27,7 @@ func (s *volumes) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 	}
 	if !strings.Contains(in.Source, "://") {
 		file, _ := importer.Split(in.Source)
-		if err := s.checkImage(file); err != nil {
+		if err := s.proc.checkImage(file); err != nil {
 			return api.Volume{}, err
 		}
 	}
@@ -65,7 +65,7 @@ func (s *volumes) beginImport(ctx context.Context, g *group, name string) (_ con
 // importVolume copies the content into a file that is not a volume, and makes one of it when it is whole.
 func (s *volumes) importVolume(ctx context.Context, g *group, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, trims []api.Trim, err error) {
 	report(api.Progress{What: "looking at the source"})
-	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.cfg.Data}.Open(ctx, in.Source)
+	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.proc.cfg.Data}.Open(ctx, in.Source)
 	if err != nil {
 		return nil, nil, err
 	}

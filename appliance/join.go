@@ -94,9 +94,9 @@ func learnt(role api.Role, cfg *config.Config) error {
 
 // enrollment gives a provider what it needs to admit others, and where it may join itself.
 func (s *clusterNode) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
-	dir := CertsDir(s.cfg)
-	if s.role == api.RoleAll {
-		if !s.cfg.Listens() {
+	dir := CertsDir(s.proc.cfg)
+	if s.proc.role == api.RoleAll {
+		if !s.proc.cfg.Listens() {
 			return nil
 		}
 		dir = filepath.Join(dir, "ca")
@@ -106,7 +106,7 @@ func (s *clusterNode) enrollment(opt *raftstore.Options, l *certs.Loaded) error 
 	switch {
 	case err == nil && a.Cluster == l.Identity.Cluster:
 		opt.Authority = a
-		opt.Renew = func(c *x509.Certificate) ([]byte, error) { return a.Renew(c, s.clock.Now()) }
+		opt.Renew = func(c *x509.Certificate) ([]byte, error) { return a.Renew(c, s.proc.clock.Now()) }
 		opt.Issued = func() []*x509.Certificate { return certs.Issued(dir) }
 	case err == nil:
 		return fmt.Errorf("%w: %s holds the authority of cluster %s and the certificate of a node of %s", api.ErrInvalid, dir, a.Cluster, l.Identity.Cluster)

@@ -26,25 +26,25 @@ func (s *groupStatus) lag() api.Lag { return lag.Explain(s.lagFacts(s.now)) }
 func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	p := s.pending
 	f := lag.Facts{
-		Now: now, Group: s.name, Interval: s.epoch(), Objective: s.objective(),
+		Now: now, Group: s.group.name, Interval: s.group.home.epoch(), Objective: s.group.home.objective(),
 		Waiting: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
 	}
 	if oldest := p.Oldest(); !oldest.IsZero() {
 		f.Lag = max(now.Sub(oldest), 0)
 	}
-	if s.shipper == nil {
+	if s.group.shipper == nil {
 		return f
 	}
 	st := s.shipped
 	f.Shipping, f.State, f.Reason, f.Damage = true, st.State, st.Reason, st.Damage
-	if err := s.parted.get(); err != nil && st.State != replicate.Following {
+	if err := s.group.parted.get(); err != nil && st.State != replicate.Following {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}
-	f.Stages, f.Trouble = s.shipper.Stages(), s.client.Trouble()
+	f.Stages, f.Trouble = s.group.shipper.Stages(), s.group.client.Trouble()
 	if f.Waiting > 0 || !p.Oldest().IsZero() { // which takes a system call for each connection
-		f.Queued = s.traffic.Queued()
+		f.Queued = s.group.home.traffic.Queued()
 	}
-	if seen, _, _ := s.cluster.latest(); seen != nil {
+	if seen, _, _ := s.group.cluster.latest(); seen != nil {
 		f.Refused, f.Faults = st.Refused, nodehealth.Faults(seen)
 		for _, n := range seen.GetNodes() {
 			f.Nodes++
@@ -58,7 +58,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 
 // describeStages says where the time of replication went since the start.
 func (s *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
-	t := s.shipper.Stages().Totals
+	t := s.group.shipper.Stages().Totals
 	for _, stage := range stages.All {
 		out = append(out, api.StageTime{Stage: stage.String(), Seconds: t.Times[stage].Seconds()})
 	}

@@ -142,7 +142,7 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 	p := make([]byte, 256<<10)
 	var l api.Lag
 	testenv.Eventually(t, fmt.Sprintf("the bottleneck is %s", want), func() error {
-		if l, err = s.ExplainLag(t.Context(), api.DefaultGroup); err != nil {
+		if l, err = s.groupControl.ExplainLag(t.Context(), api.DefaultGroup); err != nil {
 			t.Fatal(err)
 		}
 		if l.Behind && l.Bottleneck == want {
@@ -166,7 +166,7 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 func caughtUp(t *testing.T, s *System) {
 	t.Helper()
 	testenv.Eventually(t, "replication catches up", func() error {
-		l, err := s.ExplainLag(t.Context(), api.DefaultGroup)
+		l, err := s.groupControl.ExplainLag(t.Context(), api.DefaultGroup)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -231,7 +231,7 @@ func TestLagNamesTheQuorum(t *testing.T) {
 func waitForNodes(t *testing.T, s *System, want int) {
 	t.Helper()
 	testenv.Eventually(t, "all nodes vote", func() error {
-		c, err := s.Cluster(t.Context())
+		c, err := s.membership.Cluster(t.Context())
 		ready := 0
 		for _, n := range c.Nodes {
 			if n.Voter && n.Reachable {
@@ -250,10 +250,10 @@ func TestLagOfOtherGroups(t *testing.T) {
 	c.Replication = false
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if l, err := s.ExplainLag(t.Context(), api.DefaultGroup); err != nil || l.Bottleneck != api.LagOff {
+	if l, err := s.groupControl.ExplainLag(t.Context(), api.DefaultGroup); err != nil || l.Bottleneck != api.LagOff {
 		t.Errorf("%+v, %v", l, err)
 	}
-	if _, err := s.ExplainLag(t.Context(), "other"); api.ProblemOf(err).Status != 404 {
+	if _, err := s.groupControl.ExplainLag(t.Context(), "other"); api.ProblemOf(err).Status != 404 {
 		t.Errorf("another group: %v", err)
 	}
 }

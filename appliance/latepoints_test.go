@@ -33,7 +33,7 @@ func TestLatePoint(t *testing.T) {
 	}
 	quota := func(bytes int64) (full bool) {
 		t.Helper()
-		q, err := s.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: bytes})
+		q, err := s.policies.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: bytes})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +41,7 @@ func TestLatePoint(t *testing.T) {
 	}
 	told := func(kind, name string) func() bool {
 		return func() bool {
-			for _, e := range s.journal.Since(0) {
+			for _, e := range s.proc.journal.Since(0) {
 				if e.Kind == kind && strings.Contains(e.Text, "point "+name+" ") {
 					return true
 				}
@@ -53,10 +53,10 @@ func TestLatePoint(t *testing.T) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := s.CreateSnapshot(ctx, api.DefaultGroup, name); !errors.Is(err, api.ErrTimeout) {
+		if _, err := s.points.CreateSnapshot(ctx, api.DefaultGroup, name); !errors.Is(err, api.ErrTimeout) {
 			t.Fatalf("a point that can not be made yet: %v", err)
 		}
-		if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, name); !errors.Is(err, api.ErrConflict) {
+		if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, name); !errors.Is(err, api.ErrConflict) {
 			t.Errorf("another point of the name: %v", err)
 		}
 	}
@@ -66,7 +66,7 @@ func TestLatePoint(t *testing.T) {
 	giveUp("first")
 	quota(0)
 	testenv.Until(t, "an event says that the point is made", told("snapshot.created", "first"))
-	if _, err := s.Snapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
+	if _, err := s.points.Snapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Error(err)
 	}
 

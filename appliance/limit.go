@@ -36,7 +36,7 @@ type limiter struct {
 func startLimiter(g *group) error {
 	l := &limiter{g: g}
 	g.limiter = l
-	kept := g.configuredLimit()
+	kept := g.home.configuredLimit()
 	if k := g.record.get().Limit; k != nil {
 		kept = *k
 	}
@@ -84,13 +84,13 @@ func (l *limiter) step(now time.Time) {
 
 func (l *limiter) applyLocked(now time.Time) {
 	l.rate, l.until = l.schedule.At(now), l.schedule.Next(now)
-	l.g.traffic.Limit.Set(float64(l.rate) / 8)
+	l.g.home.traffic.Limit.Set(float64(l.rate) / 8)
 	var common *rpc.Limit
 	if l.common {
-		common = &l.g.limit
+		common = &l.g.shared.limit
 		common.Set(float64(l.rate) / 8)
 	}
-	l.g.traffic.Common.Store(common)
+	l.g.home.traffic.Common.Store(common)
 }
 
 // describe says which limit is in force; nil without a schedule.
@@ -108,7 +108,7 @@ func (g *group) changeLimit(change *api.LimitChange) error {
 	k := &keptLimit{Schedule: change.Schedule, Zone: change.Zone}
 	effective := *k
 	if change.Schedule == api.LimitDefault {
-		k, effective = nil, g.configuredLimit()
+		k, effective = nil, g.home.configuredLimit()
 	} else if change.Schedule == "" {
 		return fmt.Errorf("%w: the schedule is empty; unlimited is one", api.ErrInvalid)
 	}

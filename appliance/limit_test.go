@@ -13,7 +13,7 @@ func TestLimit(t *testing.T) {
 	c := testConfig(t)
 	c.Limit, c.LimitZone = "unlimited", "UTC"
 	change := func(s *System, schedule, zone string) (*api.Limit, error) {
-		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: schedule, Zone: zone}})
+		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: schedule, Zone: zone}})
 		return g.Limit, err
 	}
 	s := start(t, api.RoleAll, c)
@@ -38,7 +38,7 @@ func TestLimit(t *testing.T) {
 func TestObjective(t *testing.T) {
 	c := testConfig(t)
 	limitOfLag := func(s *System) float64 {
-		for _, r := range s.Alerts().Rules {
+		for _, r := range s.alerting.Alerts().Rules {
 			if r.Name == "lag" {
 				return r.Limit
 			}
@@ -51,12 +51,12 @@ func TestObjective(t *testing.T) {
 			t.Errorf("start %d: the alert fires at %g s, want %g", round, got, want)
 		}
 		next := float64(20 * (round + 1))
-		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &next})
+		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &next})
 		if err != nil || g.ObjectiveSeconds != next || limitOfLag(s) != next {
 			t.Errorf("%+v, %v, the alert fires at %g s", g.ObjectiveSeconds, err, limitOfLag(s))
 		}
 		wrong := -1.0
-		if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &wrong}); !errors.Is(err, api.ErrInvalid) {
+		if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &wrong}); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("an objective of -1 s: %v", err)
 		}
 		stop(t, s)

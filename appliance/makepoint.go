@@ -28,7 +28,7 @@ func (g *group) preparePoint(ctx context.Context, name string) (release func(), 
 	if err := checkPointName(name); err != nil {
 		return nil, err
 	}
-	if g.cloned(g.path, name) {
+	if g.shared.cloned(g.path, name) {
 		return nil, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
 	}
 	if release, err = g.claim(name); err != nil {

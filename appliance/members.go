@@ -18,23 +18,23 @@ const (
 
 // membership steers who belongs to the cluster: nodes, tokens, certificates, groups. The cluster has all its state.
 type membership struct {
-	*process
+	proc    *process
 	cluster *cluster
 	groups  *groupSet
 }
 
 // newMembership returns the service for cluster membership.
 func newMembership(p *process, c *cluster, groups *groupSet) *membership {
-	return &membership{process: p, cluster: c, groups: groups}
+	return &membership{proc: p, cluster: c, groups: groups}
 }
 
 // CreateJoinToken implements admin.Membership.
 func (s *membership) CreateJoinToken(ctx context.Context, t api.JoinTokenCreate) (api.JoinToken, error) {
-	if s.role == api.RoleAll && !s.cfg.Listens() {
+	if s.proc.role == api.RoleAll && !s.proc.cfg.Listens() {
 		return api.JoinToken{}, api.Advise(fmt.Errorf("%w: no other machine can reach the provider of this weir up", api.ErrUnsupported),
 			"start weir up with --listen HOST:8481, then ask again")
 	}
-	if s.role == api.RoleGateway {
+	if s.proc.role == api.RoleGateway {
 		return api.JoinToken{}, api.Advise(fmt.Errorf("%w: only the admin port of a provider makes tokens", api.ErrUnsupported),
 			"weir cluster token --admin HOST:PORT of a provider")
 	}
@@ -46,7 +46,7 @@ func (s *membership) CreateJoinToken(ctx context.Context, t api.JoinTokenCreate)
 	if err != nil {
 		return api.JoinToken{}, err
 	}
-	s.event("info", "cluster.token", fmt.Sprintf("token %s for a %s was issued", r.GetId(), t.Role))
+	s.proc.event("info", "cluster.token", fmt.Sprintf("token %s for a %s was issued", r.GetId(), t.Role))
 	return api.JoinToken{ID: r.GetId(), Token: r.GetToken(), Role: t.Role, Name: t.Name, Expires: time.Unix(0, r.GetExpires()).UTC()}, nil
 }
 
@@ -76,7 +76,7 @@ func (s *membership) RevokeJoinToken(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	s.event("info", "cluster.token", "token "+id+" was revoked")
+	s.proc.event("info", "cluster.token", "token "+id+" was revoked")
 	return nil
 }
 
@@ -88,7 +88,7 @@ func (s *membership) TransferLead(ctx context.Context, node string) (api.Cluster
 	if err != nil {
 		return api.Cluster{}, err
 	}
-	s.event("info", "cluster.leader", "node "+r.GetLeader()+" was made the leader")
+	s.proc.event("info", "cluster.leader", "node "+r.GetLeader()+" was made the leader")
 	return s.Cluster(ctx)
 }
 
@@ -100,7 +100,7 @@ func (s *membership) ReplaceNode(ctx context.Context, node string, force bool) (
 	if err != nil {
 		return api.Placement{}, err
 	}
-	s.event("warning", "node.replaced", "node "+node+" was removed from the cluster; others take in its groups")
+	s.proc.event("warning", "node.replaced", "node "+node+" was removed from the cluster; others take in its groups")
 	return s.Placement(ctx)
 }
 
@@ -150,7 +150,7 @@ func (s *membership) Cluster(ctx context.Context) (api.Cluster, error) {
 
 // RemoveNode implements admin.Cluster.
 func (s *membership) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
-	own := s.up() == nil && s.cluster.localNode != nil && s.cluster.localNode.Name() == name
+	own := s.proc.up() == nil && s.cluster.localNode != nil && s.cluster.localNode.Name() == name
 	var before api.Cluster
 	if own {
 		before, _ = s.Cluster(ctx) // afterwards the others answer this node no more; an error is told by the removal
@@ -161,7 +161,7 @@ func (s *membership) RemoveNode(ctx context.Context, name string, force bool) (a
 	if err != nil {
 		return api.Cluster{}, err
 	}
-	s.event("warning", "node.removed", "node "+name+" was removed from the cluster")
+	s.proc.event("warning", "node.removed", "node "+name+" was removed from the cluster")
 	if own {
 		return withoutNode(before, name), nil
 	}

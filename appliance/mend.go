@@ -17,7 +17,7 @@ const mendBytes = 1 << 20
 // stays in the list is gone: points of which neither a replica nor the gateway has the content. failed says that some of it could not
 // be offered now, and may be later.
 func (s *scrubber) mend(ctx context.Context, n *api.ScrubNode, report func(api.Progress)) (failed bool) {
-	if !s.hasGateway() || len(n.Damages) == 0 {
+	if !s.proc.hasGateway() || len(n.Damages) == 0 {
 		return false // volumes are mended when their own gateway has the cluster scrubbed
 	}
 	damages := n.Damages

@@ -39,7 +39,7 @@ func migrationOf(g *group) *migration { return operationOf[*migration](g) }
 
 // resumeMigration attaches the migration state to a group that is being started.
 func resumeMigration(g *group) error {
-	x, err := openMigration(g, g.migrationFolder())
+	x, err := openMigration(g, g.home.migrationFolder())
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (x *migration) start(m *migrate.Migration) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
-	if err := x.g.makeFolder(x.g.migrationFolder()); err != nil {
+	if err := x.g.shared.makeFolder(x.g.home.migrationFolder()); err != nil {
 		return err
 	}
 	if err := x.store.Save(m); err != nil {
@@ -411,7 +411,7 @@ func (x *migration) waiting() api.MigrationLag {
 	p := x.g.path.Pending()
 	out := api.MigrationLag{Bytes: p.Bytes + p.ActiveBytes}
 	if oldest := p.Oldest(); !oldest.IsZero() {
-		out.Seconds = max(x.g.clock.Now().Sub(oldest).Seconds(), 0)
+		out.Seconds = max(x.g.proc.clock.Now().Sub(oldest).Seconds(), 0)
 	}
 	return out
 }

@@ -68,12 +68,12 @@ func (a *missingDisks) run(ctx context.Context) {
 			a.note(d, nil)
 			continue
 		}
-		if v := a.g.owner.volumeAt(d); v != "" {
+		if v := a.g.shared.owner.volumeAt(d); v != "" {
 			a.g.event("info", "disk.left_out", fmt.Sprintf("disk %s is volume %s itself by now, and does not follow", d.Place, v))
 			a.note(d, nil)
 			continue
 		}
-		err := checkDisk(&d, a.g.role == api.RoleAll)
+		err := checkDisk(&d, a.g.proc.role == api.RoleAll)
 		if err == nil {
 			try, cancel := context.WithTimeout(ctx, addDiskTimeout)
 			_, err = a.g.addDisk(try, d)

@@ -23,12 +23,12 @@ type syncMode struct {
 func (g *group) applyMode() {
 	if m := g.record.get().Sync; m != nil {
 		after := m.DegradeAfter
-		if m.On && g.renewals.invalid() != nil {
+		if m.On && g.shared.renewals.invalid() != nil {
 			after = cmp.Or(after, uncertifiedWait)
 		}
 		g.path.SetSync(intercept.SyncMode{On: m.On, DegradeAfter: after})
-		if m.On && !bool(g.cfg.Replication) {
-			g.degraded(true, "replication is off")
+		if m.On && !bool(g.proc.cfg.Replication) {
+			g.home.degraded(true, "replication is off")
 		}
 	}
 }
@@ -46,7 +46,7 @@ func (g *groupHome) degraded(on bool, why string) {
 func (g *group) mode() api.GroupMode {
 	st := g.path.SyncStatus()
 	m := api.GroupMode{Mode: api.ModeAsync, DegradeAfter: st.DegradeAfter.Seconds(), Waiting: st.Waiting,
-		Degraded: st.Degraded || st.On && !bool(g.cfg.Replication)}
+		Degraded: st.Degraded || st.On && !bool(g.proc.cfg.Replication)}
 	if st.On {
 		m.Mode = api.ModeSync
 	}

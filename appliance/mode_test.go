@@ -20,14 +20,14 @@ func TestGroupMode(t *testing.T) {
 		"unknown mode": {Mode: "half"}, "async with a limit": {Mode: api.ModeAsync, DegradeAfter: 1},
 		"negative limit": {Mode: api.ModeSync, DegradeAfter: -1}, "huge limit": {Mode: api.ModeSync, DegradeAfter: 1e9},
 	} {
-		if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, m); !errors.Is(err, api.ErrInvalid) {
+		if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, m); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := s.SetGroupMode(t.Context(), "other", api.GroupMode{Mode: api.ModeSync}); !errors.Is(err, api.ErrNotFound) {
+	if _, err := s.groupControl.SetGroupMode(t.Context(), "other", api.GroupMode{Mode: api.ModeSync}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("another group: %v", err)
 	}
-	if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
+	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
 	d := dial(t, s, "v")
@@ -46,11 +46,11 @@ func TestGroupMode(t *testing.T) {
 	_ = d.Close()
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
-	if m := s.Status().Groups[0].Mode; m.Mode != api.ModeSync {
+	if m := s.overview.Status().Groups[0].Mode; m.Mode != api.ModeSync {
 		t.Errorf("after a restart: %+v", m)
 	}
 	// Without its provider the gateway ends all the same, and the flush that waits fails.
-	if err := s.raft.Close(); err != nil {
+	if err := s.clusterNode.raft.Close(); err != nil {
 		t.Fatal(err)
 	}
 	d = dial(t, s, "v")
@@ -79,7 +79,7 @@ func benchFlush(b *testing.B, mode string) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 64 << 20, BlockSize: 512}}
 	s := start(b, api.RoleAll, c)
 	defer stop(b, s)
-	if _, err := s.SetGroupMode(b.Context(), api.DefaultGroup, api.GroupMode{Mode: mode}); err != nil {
+	if _, err := s.groupControl.SetGroupMode(b.Context(), api.DefaultGroup, api.GroupMode{Mode: mode}); err != nil {
 		b.Fatal(err)
 	}
 	d := dial(b, s, "v")
@@ -109,7 +109,7 @@ func TestSyncWithoutReplication(t *testing.T) {
 	c.Replication = false
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if m := s.Status().Groups[0].Mode; m.Mode != api.ModeSync || !m.Degraded {
+	if m := s.overview.Status().Groups[0].Mode; m.Mode != api.ModeSync || !m.Degraded {
 		t.Errorf("%+v", m)
 	}
 }

@@ -16,14 +16,14 @@ import (
 // still be taken back.
 func TestMovedIsNoTrouble(t *testing.T) {
 	s, c := startToMove(t)
-	if _, err := s.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); err != nil {
+	if _, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
 	quiet := func() {
 		t.Helper()
 		s.alerting.look(time.Now())
-		testenv.Until(t, "a cluster that answers", func() bool { return s.Status().Cluster != nil })
-		st := s.Status()
+		testenv.Until(t, "a cluster that answers", func() bool { return s.overview.Status().Cluster != nil })
+		st := s.overview.Status()
 		if g := st.Groups[0]; !g.Moved || st.Health.State != api.HealthOK || len(st.Alerts) > 0 {
 			t.Errorf("after the move: %+v, %+v, %+v", g, st.Health, st.Alerts)
 		}
@@ -36,7 +36,7 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	if err := s.main().missing.wait(t.Context(), "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
-	if disks, err := s.Disks(t.Context()); err != nil || len(disks) > 0 {
+	if disks, err := s.standbyDisks.Disks(t.Context()); err != nil || len(disks) > 0 {
 		t.Errorf("the disk that the server runs on follows again: %+v, %v", disks, err)
 	}
 	if err := s.main().decidable(api.GroupAct{Act: api.ActTakeover}); err != nil {
@@ -53,10 +53,10 @@ func startToMove(t *testing.T) (*System, config.Config) {
 	s := start(t, api.RoleAll, c)
 	put(t, s, "v", make([]byte, 4096), 0)
 	testenv.Until(t, "a clean disk", func() bool {
-		disks := s.Status().Disks
+		disks := s.overview.Status().Disks
 		return len(disks) == 1 && disks[0].State == "clean" && !disks[0].Behind
 	})
-	if _, err := s.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
+	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
 	return s, c
@@ -78,9 +78,9 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 		}
 	}
 	cut := func(s *System) error {
-		_, err := s.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
+		_, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
 			if p.What == string(migrate.Start) {
-				started <- s.Status().Groups[0].Moved
+				started <- s.overview.Status().Groups[0].Moved
 			}
 		})
 		return err
@@ -94,7 +94,7 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 	}
 	trouble := func(when string) {
 		t.Helper()
-		if st := s.Status(); st.Groups[0].Moved || st.Health.State == api.HealthOK {
+		if st := s.overview.Status(); st.Groups[0].Moved || st.Health.State == api.HealthOK {
 			t.Errorf("%s: %+v, %+v", when, st.Groups[0], st.Health)
 		}
 	}
@@ -108,7 +108,7 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 	if err := cut(s); err != nil {
 		t.Fatal(err)
 	}
-	if st := s.Status(); !st.Groups[0].Moved || st.Health.State != api.HealthOK {
+	if st := s.overview.Status(); !st.Groups[0].Moved || st.Health.State != api.HealthOK {
 		t.Errorf("it was finished: %+v, %+v", st.Groups[0], st.Health)
 	}
 }

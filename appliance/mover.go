@@ -108,7 +108,7 @@ func (s *mover) finishAll(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, finishTime)
 			defer cancel()
 			if err := m.run(ctx, gate.FinishMove, m.finish); err != nil && !errors.Is(err, api.ErrConflict) {
-				to.log.Warn("a move is not finished yet", "volume", c.Name, "group", to.name, "error", err)
+				to.proc.log.Warn("a move is not finished yet", "volume", c.Name, "group", to.name, "error", err)
 				_ = backoff.Sleep(ctx, 5*time.Second)
 			}
 		})
@@ -126,10 +126,10 @@ func (gw *gateway) recoverMoves(groups []*group) {
 	}
 	stayed, err := intercept.RecoverMoves(paths)
 	for _, name := range stayed {
-		gw.event("warning", "volume.not_moved", fmt.Sprintf("the move of volume %s was cut off and is undone: give weir volume move again", name))
+		gw.proc.event("warning", "volume.not_moved", fmt.Sprintf("the move of volume %s was cut off and is undone: give weir volume move again", name))
 	}
 	if err != nil {
-		gw.event("error", "volume.not_moved", fmt.Sprintf("a move that was cut off waits for the next start: %v", err))
+		gw.proc.event("error", "volume.not_moved", fmt.Sprintf("a move that was cut off waits for the next start: %v", err))
 	}
 }
 

@@ -74,7 +74,7 @@ func (m *moving) shows(export string, want []byte) {
 // isIn checks the group of web, its content and its standby disk.
 func (m *moving) isIn(group string) {
 	m.t.Helper()
-	m.ok(m.Wait(m.t.Context(), "web", quiet))
+	m.ok(m.verifier.Wait(m.t.Context(), "web", quiet))
 	m.shows("web", m.content)
 	onDisk, _ := os.ReadFile(m.disk)
 	if g, _, _ := m.groups.volume("web"); g.name != group || !bytes.Equal(onDisk, m.content) {
@@ -84,7 +84,7 @@ func (m *moving) isIn(group string) {
 
 // move calls at when the step is first reported.
 func (m *moving) move(ctx context.Context, group, step string, at func()) (api.VolumeMoved, error) {
-	return m.MoveVolume(ctx, "web", api.VolumeMove{Group: group}, func(p api.Progress) {
+	return m.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: group}, func(p api.Progress) {
 		if p.What == step {
 			step = "none"
 			at()
@@ -111,37 +111,37 @@ func (m *moving) cutOff(group, step string) {
 
 func TestMoveVolume(t *testing.T) {
 	m, ctx := startMoving(t), t.Context()
-	m.ok(m.CreateSnapshot(ctx, "main", "noon"))
+	m.ok(m.points.CreateSnapshot(ctx, "main", "noon"))
 	noon := bytes.Clone(m.content)
 	shop, _ := m.groups.find("shop")
 	m.ok(m.move(ctx, "shop", "copying", func() {
 		m.write(8192)
 		m.refused(m.move(ctx, "shop", "", nil))
-		m.refused(m.ResizeVolume(ctx, "web", 8<<20))
-		m.refused(nil, m.DeleteVolume(ctx, "web", true))
-		m.refused(m.StartMigration(ctx, "shop", api.MigrationStart{Handover: true}))
-		m.refused(m.Revert(ctx, "main", api.RevertRequest{Point: "noon"}, quiet))
-		if p, err := m.CreateSnapshot(ctx, "shop", "during"); err != nil || len(p.Volumes) != 1 {
+		m.refused(m.volumes.ResizeVolume(ctx, "web", 8<<20))
+		m.refused(nil, m.volumes.DeleteVolume(ctx, "web", true))
+		m.refused(m.migrations.StartMigration(ctx, "shop", api.MigrationStart{Handover: true}))
+		m.refused(m.reverts.Revert(ctx, "main", api.RevertRequest{Point: "noon"}, quiet))
+		if p, err := m.points.CreateSnapshot(ctx, "shop", "during"); err != nil || len(p.Volumes) != 1 {
 			t.Errorf("a point of the new group during the copy: %+v, %v", p.Volumes, err)
 		}
 	}))
-	if sent := shop.traffic.Sent.Load(); int(sent) > len(m.content)/8 {
+	if sent := shop.home.traffic.Sent.Load(); int(sent) > len(m.content)/8 {
 		t.Errorf("%d bytes have crossed the link for %d that the provider had", sent, len(m.content))
 	}
 	m.isIn("shop")
 	m.shows("web@noon", noon)
-	m.ok(m.Diff(ctx, "web", "noon", "", 10, quiet))
+	m.ok(m.inspector.Diff(ctx, "web", "noon", "", 10, quiet))
 
-	m.ok(m.Revert(ctx, "main", api.RevertRequest{Point: "noon"}, quiet))
+	m.ok(m.reverts.Revert(ctx, "main", api.RevertRequest{Point: "noon"}, quiet))
 	m.isIn("shop") // neither reverted, nor made anew in main
-	m.ok(m.Revert(ctx, "shop", api.RevertRequest{Volume: "web", Point: "noon"}, quiet))
+	m.ok(m.reverts.Revert(ctx, "shop", api.RevertRequest{Volume: "web", Point: "noon"}, quiet))
 	copy(m.content, noon)
 	m.isIn("shop")
 
-	m.ok(m.StartMigration(ctx, "main", api.MigrationStart{Handover: true}))
+	m.ok(m.migrations.StartMigration(ctx, "main", api.MigrationStart{Handover: true}))
 	m.refused(m.move(ctx, "main", "", nil))
-	m.ok(m.AbortMigration(ctx, "main"))
-	m.ok(m.SetQuota(ctx, "main", api.QuotaSet{Bytes: 3 << 20}))
+	m.ok(m.migrations.AbortMigration(ctx, "main"))
+	m.ok(m.policies.SetQuota(ctx, "main", api.QuotaSet{Bytes: 3 << 20}))
 	m.refused(m.move(ctx, "main", "", nil))
 }
 
@@ -154,7 +154,7 @@ func TestMoveIsCutOff(t *testing.T) {
 		m.System = start(t, api.RoleAll, m.config)
 		m.isIn(c.want)
 	}
-	if v, err := m.Verify(t.Context(), "", quiet); err != nil || !v.Equal {
+	if v, err := m.verifier.Verify(t.Context(), "", quiet); err != nil || !v.Equal {
 		t.Fatalf("%+v, %v", v, err)
 	}
 
@@ -166,7 +166,7 @@ func TestMoveIsCutOff(t *testing.T) {
 	if _, _, err := m.groups.volume("web"); !errors.Is(err, api.ErrUnavailable) {
 		t.Fatalf("a volume whose group is lost: %v", err)
 	}
-	m.refused(m.CreateVolume(t.Context(), api.VolumeCreate{Name: "web", Size: 1 << 20}))
+	m.refused(m.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "web", Size: 1 << 20}))
 	m.ok(m.move(t.Context(), "main", "", nil))
 	m.content = asItLeft
 	m.isIn("main")
@@ -190,7 +190,7 @@ func TestRestoreDuringMove(t *testing.T) {
 	m.ok(nil, os.RemoveAll(filepath.Join(m.config.Data, "groups", "shop")))
 	m.System = start(t, api.RoleAll, m.config)
 	testenv.Until(t, "a restore", func() bool {
-		_, err := m.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore})
+		_, err := m.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore})
 		return err == nil
 	})
 	testenv.Until(t, "the restored group", func() bool {
@@ -205,13 +205,13 @@ func TestMoveAdoptedImage(t *testing.T) {
 	m, ctx, image := startMoving(t), t.Context(), filepath.Join(t.TempDir(), "old.raw")
 	want := bytes.Repeat([]byte("old."), 1<<14)
 	m.ok(nil, os.WriteFile(image, want, 0o600))
-	m.ok(m.CreateVolume(ctx, api.VolumeCreate{Name: "old", Adopt: image}))
-	m.ok(m.Wait(ctx, "old", quiet))
-	m.refused(m.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop"}, quiet))
+	m.ok(m.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "old", Adopt: image}))
+	m.ok(m.verifier.Wait(ctx, "old", quiet))
+	m.refused(m.mover.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop"}, quiet))
 	c := dial(t, m.System, "old")
 	copy(want, "new!")
 	m.ok(nil, errors.Join(c.WriteAt(want[:4096], 0, false), c.Close()))
-	m.ok(m.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop", CopyImage: true}, quiet))
+	m.ok(m.mover.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop", CopyImage: true}, quiet))
 	m.shows("old", want)
 	if left, _ := os.ReadFile(image); !bytes.Equal(left, want) {
 		t.Error("the image is not as it was at the move")
@@ -221,35 +221,35 @@ func TestMoveAdoptedImage(t *testing.T) {
 func TestMoment(t *testing.T) {
 	m, ctx, both := startMoving(t), t.Context(), []string{"shop", "main"}
 	points := func(name string) int {
-		got, _ := m.Moment(ctx, "main", name)
+		got, _ := m.points.Moment(ctx, "main", name)
 		return len(got.Points)
 	}
-	m.ok(m.CreateSnapshot(ctx, "shop", "apart"))
-	m.refused(m.CreateMoment(ctx, api.MomentCreate{Name: "apart", Groups: both}))
-	m.ok(m.CreateSnapshot(ctx, "main", "apart"))
+	m.ok(m.points.CreateSnapshot(ctx, "shop", "apart"))
+	m.refused(m.points.CreateMoment(ctx, api.MomentCreate{Name: "apart", Groups: both}))
+	m.ok(m.points.CreateSnapshot(ctx, "main", "apart"))
 
 	noon, log := api.MomentCreate{Name: "noon", Groups: both, Consistent: true}, filepath.Join(t.TempDir(), "hooks")
-	m.refused(m.CreateMoment(ctx, noon))
+	m.refused(m.points.CreateMoment(ctx, noon))
 	for _, g := range m.groups.serving() {
 		for _, hook := range []string{hookFreeze, hookThaw} {
 			path, script := g.hooks.path(hook), "#!/bin/sh\necho "+hook+"-"+g.name+" >>"+log+"\n"
 			m.ok(nil, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(script), 0o700)))
 		}
 	}
-	m.ok(m.CreateMoment(ctx, noon))
+	m.ok(m.points.CreateMoment(ctx, noon))
 	if ran, _ := os.ReadFile(log); strings.Join(strings.Fields(string(ran)), " ") != "freeze-shop freeze-main thaw-main thaw-shop" {
 		t.Errorf("hooks: %s", ran)
 	}
 
-	m.refused(nil, m.DeleteSnapshot(ctx, "shop", "noon"))
-	m.refused(m.NameSnapshot(ctx, "shop", "noon", ""))
-	m.ok(m.CreateClone(ctx, api.CloneCreate{Group: "main", Point: "noon", Name: "drill"}))
-	m.refused(nil, m.DeleteMoment(ctx, "main", "noon"))
+	m.refused(nil, m.points.DeleteSnapshot(ctx, "shop", "noon"))
+	m.refused(m.points.NameSnapshot(ctx, "shop", "noon", ""))
+	m.ok(m.clones.CreateClone(ctx, api.CloneCreate{Group: "main", Point: "noon", Name: "drill"}))
+	m.refused(nil, m.points.DeleteMoment(ctx, "main", "noon"))
 	if points("noon") != 2 || points("apart") != 1 {
 		t.Fatalf("noon has %d points, apart %d", points("noon"), points("apart"))
 	}
-	m.ok(nil, m.DeleteClone(ctx, "drill", false))
-	testenv.Until(t, "the deletion of the moment", func() bool { return m.DeleteMoment(ctx, "shop", "noon") == nil })
+	m.ok(nil, m.clones.DeleteClone(ctx, "drill", false))
+	testenv.Until(t, "the deletion of the moment", func() bool { return m.points.DeleteMoment(ctx, "shop", "noon") == nil })
 	if points("noon") != 0 {
 		t.Error("a point of the moment is left")
 	}
@@ -269,7 +269,7 @@ func BenchmarkMove(b *testing.B) {
 		_, _ = random.Read(p)
 		err = host.WriteAt(p, off, false)
 	}
-	if _, waitErr := s.Wait(ctx, "web", quiet); err != nil || waitErr != nil {
+	if _, waitErr := s.verifier.Wait(ctx, "web", quiet); err != nil || waitErr != nil {
 		b.Fatal(err, waitErr)
 	}
 	writing, cancel := context.WithCancel(ctx)
@@ -287,15 +287,15 @@ func BenchmarkMove(b *testing.B) {
 	}()
 	for groups := []string{"shop", "main"}; b.Loop(); slices.Reverse(groups) {
 		to, _ := s.groups.find(groups[0])
-		before := to.traffic.Sent.Load()
-		moved, err1 := s.MoveVolume(ctx, "web", api.VolumeMove{Group: to.name}, quiet)
-		moment, err2 := s.CreateMoment(ctx, api.MomentCreate{Name: fmt.Sprint("m", before), Groups: groups})
+		before := to.home.traffic.Sent.Load()
+		moved, err1 := s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: to.name}, quiet)
+		moment, err2 := s.points.CreateMoment(ctx, api.MomentCreate{Name: fmt.Sprint("m", before), Groups: groups})
 		if err := errors.Join(err1, err2); err != nil {
 			b.Error(err)
 		}
 		b.ReportMetric(moved.Held*1000, "held-ms")
 		b.ReportMetric(moment.Held*1000, "moment-ms")
-		b.ReportMetric(float64(to.traffic.Sent.Load()-before)/(1<<20), "link-MiB")
+		b.ReportMetric(float64(to.home.traffic.Sent.Load()-before)/(1<<20), "link-MiB")
 	}
 	cancel()
 	b.ReportMetric((<-slowest).Seconds()*1000, "slowest-write-ms")

@@ -35,7 +35,7 @@ func (n pointsByEnd) Points(_ context.Context, r *rpc.PointsRequest, _ ...grpc.C
 func TestUUIDGoesBeforeAGroupsName(t *testing.T) {
 	want, other := ident.NewUUID(), ident.NewUUID()
 	decoy := &rpc.GroupStatus{Group: other[:], Name: want.String()}
-	s := &groupSet{process: &process{role: api.RoleProvider}, cluster: &cluster{calls: namesakes{groups: []*rpc.GroupStatus{decoy, {Group: want[:], Name: "main"}, decoy}}}}
+	s := &groupSet{proc: &process{role: api.RoleProvider}, cluster: &cluster{calls: namesakes{groups: []*rpc.GroupStatus{decoy, {Group: want[:], Name: "main"}, decoy}}}}
 	if id, _, err := s.id(t.Context(), want.String()); err != nil || id.UUID != want {
 		t.Errorf("found %s, %v", id, err)
 	}
@@ -44,7 +44,7 @@ func TestUUIDGoesBeforeAGroupsName(t *testing.T) {
 func TestGroupsOfOneNameAreToldApart(t *testing.T) {
 	deleted, again := ident.NewUUID(), ident.NewUUID()
 	groups := []*rpc.GroupStatus{{Group: deleted[:], GatewayName: "gw", Name: "shop"}, {Group: again[:], GatewayName: "gw", Name: "shop", Volumes: []*rpc.VolumeState{{}}}}
-	s := &groupSet{process: &process{role: api.RoleProvider}, cluster: &cluster{calls: namesakes{groups: groups}}}
+	s := &groupSet{proc: &process{role: api.RoleProvider}, cluster: &cluster{calls: namesakes{groups: groups}}}
 	if _, _, err := s.id(t.Context(), "gw/shop"); err == nil || !strings.Contains(api.ProblemOf(err).Action, again.String()+" is gw/shop, volumes: 1") {
 		t.Errorf("%v", err)
 	}

@@ -34,7 +34,7 @@ func openNodeAccess(s *process) (*access.Table, error) {
 
 // SetAccess implements raftstore.CloneAccess.
 func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
-	if err := n.s.up(); err != nil {
+	if err := n.s.proc.up(); err != nil {
 		return nil, nodeError(err)
 	}
 	group, err1 := rpc.ToUUID(r.GetGroup())
@@ -42,7 +42,7 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
-	if n.s.hasGateway() {
+	if n.s.proc.hasGateway() {
 		return &rpc.SetAccessReply{}, nil // gateway and node in one: it serves its own groups only, by its own rules
 	}
 	var volumes []access.Volume
@@ -60,10 +60,10 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	}
 	reply := &rpc.SetAccessReply{Changed: len(changed) > 0}
 	if reply.Changed {
-		n.s.log.Info("a gateway has sent access rules", "group", group, "volumes", changed)
+		n.s.proc.log.Info("a gateway has sent access rules", "group", group, "volumes", changed)
 	}
 	for _, v := range volumes {
-		if !attachable(table.Rules(access.Key(group, v.ID)), n.s.Addresses(), n.s.knowsTLSClients()) {
+		if !attachable(table.Rules(access.Key(group, v.ID)), n.s.proc.Addresses(), n.s.proc.knowsTLSClients()) {
 			reply.Shut = append(reply.Shut, v.Name)
 		}
 	}

@@ -120,7 +120,7 @@ func (n nodeClones) served(ctx context.Context, c *clone.Clone) (*rpc.Clone, err
 
 // ready checks that hosts could reach a clone, and that its content has where to go.
 func (n nodeClones) ready(ctx context.Context, places map[string]string) error {
-	if a := n.s.Addresses(); a.NBDListeners == "" && a.ISCSIListeners == "" {
+	if a := n.s.proc.Addresses(); a.NBDListeners == "" && a.ISCSIListeners == "" {
 		return api.Advise(fmt.Errorf("%w: node %s has no NBD server or iSCSI target for clones", api.ErrConflict, n.name),
 			"start it with --serve-nbd HOST:PORT or --serve-iscsi HOST:PORT")
 	}
@@ -209,7 +209,7 @@ func (n nodeClones) describe(c *clone.Clone) *rpc.Clone {
 		out.Error = err.Error()
 	}
 	for _, v := range spec.Volumes {
-		at := attachOf(n.s.Addresses(), v.Name+"@"+spec.Name, v.ID.UUID)
+		at := attachOf(n.s.proc.Addresses(), v.Name+"@"+spec.Name, v.ID.UUID)
 		out.Total += v.Size
 		out.Volumes = append(out.Volumes, &rpc.CloneVolume{Name: v.Name, Size: v.Size, Place: v.Place, Nbd: at.NBD, Iscsi: at.ISCSI})
 	}

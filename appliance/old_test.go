@@ -63,20 +63,20 @@ func oldEncrypted(t *testing.T, data string) config.Config {
 func makeOld(t *testing.T, data string) {
 	s := start(t, api.RoleAll, oldConfig(t, data))
 	put(t, s, "v", oldContent(1), 0)
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: "one", Name: "c", Writable: true}); err != nil {
+	if _, err := s.clones.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: "one", Name: "c", Writable: true}); err != nil {
 		t.Fatal(err)
 	}
 	put(t, s, "v@c", oldContent(3), 1<<20)
 	stop(t, s)
 	s = start(t, api.RoleAll, oldEncrypted(t, data))
 	put(t, s, "v", oldContent(2), 32<<10)
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	addOldGroup(t, s)
@@ -93,17 +93,17 @@ func addOldGroup(t *testing.T, s *System) {
 			t.Fatal(err)
 		}
 	}
-	done(s.CreateGroup(ctx, api.GroupCreate{Name: "shop", Weight: 200}))
-	done(s.CreateVolume(ctx, api.VolumeCreate{Name: "db", Size: 1 << 20, BlockSize: 4096}))
+	done(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "shop", Weight: 200}))
+	done(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "db", Size: 1 << 20, BlockSize: 4096}))
 	put(t, s, "db", oldContent(5), 0)
-	done(s.MoveVolume(ctx, "db", api.VolumeMove{Group: "shop"}, quiet))
-	done(s.Wait(ctx, "db", quiet))
-	done(s.CreateMoment(ctx, api.MomentCreate{Name: "close", Groups: []string{api.DefaultGroup, "shop"}}))
-	done(s.SetLock(ctx, "shop", api.LockSet{Days: 3650, QuotaBytes: 1 << 30})) // locks the newest point
-	done(s.SetWrites(ctx, "db", api.Writes{Writes: api.WritesCached}))
-	done(s.SetAccess(ctx, "db", api.Access{Hosts: []api.AccessEntry{{Name: "127.0.0.0/8"}}}))
+	done(s.mover.MoveVolume(ctx, "db", api.VolumeMove{Group: "shop"}, quiet))
+	done(s.verifier.Wait(ctx, "db", quiet))
+	done(s.points.CreateMoment(ctx, api.MomentCreate{Name: "close", Groups: []string{api.DefaultGroup, "shop"}}))
+	done(s.policies.SetLock(ctx, "shop", api.LockSet{Days: 3650, QuotaBytes: 1 << 30})) // locks the newest point
+	done(s.volumes.SetWrites(ctx, "db", api.Writes{Writes: api.WritesCached}))
+	done(s.frontends.SetAccess(ctx, "db", api.Access{Hosts: []api.AccessEntry{{Name: "127.0.0.0/8"}}}))
 	put(t, s, "db", oldContent(6), 0)
-	done(s.Wait(ctx, "db", quiet))
+	done(s.verifier.Wait(ctx, "db", quiet))
 }
 
 // checkOldGroup checks what addOldGroup stored.
@@ -112,25 +112,25 @@ func checkOldGroup(t *testing.T, s *System) {
 	readOld(t, s, "db", 0, oldContent(6))
 	readOld(t, s, "db@close", 0, oldContent(5))
 	readOld(t, s, "v@close", 32<<10, oldContent(2))
-	if v, err := s.Verify(ctx, "db", quiet); err != nil || !v.Equal {
+	if v, err := s.verifier.Verify(ctx, "db", quiet); err != nil || !v.Equal {
 		t.Errorf("verify db: %+v, %v", v, err)
 	}
-	status := s.Status()
+	status := s.overview.Status()
 	if !slices.ContainsFunc(status.Groups, func(g api.Group) bool {
 		return g.Name == "shop" && g.Weight == 200 && slices.Equal(g.Volumes, []string{"db"})
 	}) {
 		t.Errorf("want group shop with weight 200 and volume db, got %+v", status.Groups)
 	}
-	if w, err := s.Writes(ctx, "db"); err != nil || w.Writes != api.WritesCached {
+	if w, err := s.volumes.Writes(ctx, "db"); err != nil || w.Writes != api.WritesCached {
 		t.Errorf("write mode of db: %+v, %v", w, err)
 	}
-	if a, err := s.Access(ctx, "db"); err != nil || !slices.Equal(a.Hosts, []api.AccessEntry{{Name: "127.0.0.0/8"}}) {
+	if a, err := s.frontends.Access(ctx, "db"); err != nil || !slices.Equal(a.Hosts, []api.AccessEntry{{Name: "127.0.0.0/8"}}) {
 		t.Errorf("access rules of db: %+v, %v", a, err)
 	}
-	if l, err := s.Lock(ctx, "shop"); err != nil || l.Days != 3650 || l.QuotaBytes != 1<<30 {
+	if l, err := s.policies.Lock(ctx, "shop"); err != nil || l.Days != 3650 || l.QuotaBytes != 1<<30 {
 		t.Errorf("lock of shop: %+v, %v", l, err)
 	}
-	if p, err := s.Snapshot(ctx, "shop", "close"); err != nil || p.LockedUntil.IsZero() {
+	if p, err := s.points.Snapshot(ctx, "shop", "close"); err != nil || p.LockedUntil.IsZero() {
 		t.Errorf("snapshot close of shop is not locked: %+v, %v", p, err)
 	}
 }
@@ -155,7 +155,7 @@ func TestOldData(t *testing.T) {
 			defer stop(t, s)
 			one := append(oldContent(1), make([]byte, 64<<10)...)
 			two := append(bytes.Clone(oldContent(1)[:32<<10]), oldContent(2)...)
-			if v, err := s.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
+			if v, err := s.verifier.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
 				t.Errorf("verify: %+v, %v", v, err)
 			}
 			for export, want := range map[string][]byte{"v": two, "v@one": one, "v@two": two, "v@c": one} {
@@ -169,10 +169,10 @@ func TestOldData(t *testing.T) {
 				t.Errorf("scrub: %+v", r)
 			}
 			put(t, s, "v", oldContent(4), 2<<20)
-			if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+			if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 				t.Fatal(err)
 			}
-			if v, err := s.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
+			if v, err := s.verifier.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
 				t.Errorf("verify after another point: %+v, %v", v, err)
 			}
 		})

@@ -24,7 +24,7 @@ func operate[T any](ctx context.Context, s *membership, timeout time.Duration, c
 		return reply, err
 	}
 	client := c.client
-	if s.role == api.RoleAll {
+	if s.proc.role == api.RoleAll {
 		if client, err = s.cluster.localNode.Dial(); err != nil {
 			return reply, err
 		}

@@ -40,7 +40,7 @@ func (c *cluster) outage() *api.Outage {
 		o.Nodes = append(o.Nodes, n.GetName())
 	}
 	for _, g := range c.mu.status.GetGroups() {
-		if c.hasGateway() && g.GetGatewayName() == c.certName {
+		if c.proc.hasGateway() && g.GetGatewayName() == c.proc.certName {
 			o.Points += g.GetPoints()
 		}
 	}

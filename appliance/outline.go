@@ -22,7 +22,7 @@ func (s *points) PointOutline(ctx context.Context, group string) (out api.PointO
 		return out, err
 	}
 	r, err := c.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Outline: true, Brief: true, Paged: true})
-	if s.hasGateway() && errors.Is(err, rpc.ErrUnknown) {
+	if s.proc.hasGateway() && errors.Is(err, rpc.ErrUnknown) {
 		return out, nil // the first term of the group has not begun yet
 	}
 	if err != nil {

@@ -49,14 +49,14 @@ func (c *comparing) position(v ident.VolumeID) int64 {
 
 // overwriting says how far an overwrite is; nil when there is none.
 func (s *groupStatus) overwriting() *api.Progress {
-	if s.comparing == nil || s.record.get().Act != actOverwrite {
+	if s.group.comparing == nil || s.group.record.get().Act != actOverwrite {
 		return nil
 	}
 	out := api.Progress{What: "comparing with the cluster's newest point", Unit: "bytes"}
 
-	for _, v := range s.path.Volumes() {
+	for _, v := range s.group.path.Volumes() {
 		out.Total += v.Size()
-		out.Done += min(s.comparing.position(v.ID()), v.Size())
+		out.Done += min(s.group.comparing.position(v.ID()), v.Size())
 	}
 	if out.Done == out.Total {
 		return &api.Progress{What: "sending what differs"}

@@ -30,7 +30,7 @@ func (l *leaves) Leaves(context.Context, ident.Point, ident.VolumeID, uint64, in
 func TestOverwriteTellsHowFar(t *testing.T) {
 	g := unstartedGroup(t)
 	var err error
-	if g.path, err = g.openPath(); err != nil {
+	if g.path, err = g.home.openPath(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := g.path.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 1 << 20}); err != nil {
@@ -82,9 +82,9 @@ func unstartedGroup(t *testing.T) *group {
 	t.Helper()
 	c := config.Default()
 	c.Data, c.LogBudget = t.TempDir(), 256<<20
-	shared := &common{process: &process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}, owner: servedOwner{}}
+	shared := &common{proc: &process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}, owner: servedOwner{}}
 	if err := shared.open(); err != nil {
 		t.Fatal(err)
 	}
-	return newGroup(newEntry(shared, api.DefaultGroup, time.Now()).groupHome, time.Now())
+	return newGroup(newEntry(shared, api.DefaultGroup, time.Now()).home, time.Now())
 }

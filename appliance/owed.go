@@ -12,26 +12,26 @@ import (
 // owe notes a hook that gives the source back to its applications, before something keeps them from it: whatever happens to
 // this process, the next one runs it. Durable on return.
 func (h *hooks) owe(hook string) error {
-	if slices.Contains(h.record.get().Owed, hook) {
+	if slices.Contains(h.home.record.get().Owed, hook) {
 		return nil
 	}
-	return h.record.change(func(f *groupFile) { f.Owed = append(slices.Clone(f.Owed), hook) })
+	return h.home.record.change(func(f *groupFile) { f.Owed = append(slices.Clone(f.Owed), hook) })
 }
 
 // giveBack runs a hook that is owed; it is owed until it has succeeded.
 func (h *hooks) giveBack(ctx context.Context, hook string, env ...string) error {
 	if err := h.run(ctx, hook, env...); err != nil {
-		h.event("error", "hook."+hook, fmt.Sprintf("the applications of the source may still be at rest: %v", err))
+		h.home.event("error", "hook."+hook, fmt.Sprintf("the applications of the source may still be at rest: %v", err))
 		return err
 	}
-	return h.record.change(func(f *groupFile) {
+	return h.home.record.change(func(f *groupFile) {
 		f.Owed = slices.DeleteFunc(slices.Clone(f.Owed), func(h string) bool { return h == hook })
 	})
 }
 
 // startOwed runs the hooks that an earlier process has not come to. They may need the frontends, and take long: nobody waits for them.
 func (h *hooks) startOwed(c *closing) {
-	owed := h.record.get().Owed
+	owed := h.home.record.get().Owed
 	if len(owed) == 0 {
 		return
 	}
@@ -43,7 +43,7 @@ func (h *hooks) startOwed(c *closing) {
 				h.returned(ctx)
 				continue
 			}
-			h.event("warning", "hook."+hook, "the process has ended while the applications of the source were at rest: running the hook "+hook)
+			h.home.event("warning", "hook."+hook, "the process has ended while the applications of the source were at rest: running the hook "+hook)
 			_ = h.giveBack(ctx, hook) // it has told of its failure, and stays owed
 		}
 	})
@@ -51,13 +51,13 @@ func (h *hooks) startOwed(c *closing) {
 
 // returned runs the hook of a group that has come back, once its volumes can be attached and the group is the gateway's.
 func (h *hooks) returned(ctx context.Context) {
-	for h.phase() == api.HealthStarting || !h.owner.serves(h.name) || h.record.get().Act != actNone {
+	for h.proc.phase() == api.HealthStarting || !h.home.shared.owner.serves(h.home.name) || h.home.record.get().Act != actNone {
 		if backoff.Sleep(ctx, hookPoll) != nil {
 			return
 		}
 	}
 	if err := h.parted.get(); err != nil {
-		h.event("warning", "hook."+hookReturned, fmt.Sprintf("the hook waits for the group, which is not back: %v", err))
+		h.home.event("warning", "hook."+hookReturned, fmt.Sprintf("the hook waits for the group, which is not back: %v", err))
 		return
 	}
 	_ = h.giveBack(ctx, hookReturned) // it has told of its failure, and stays owed

@@ -51,7 +51,7 @@ func TestThawOwed(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	frozen, thawed := filepath.Join(t.TempDir(), "frozen"), filepath.Join(t.TempDir(), "thawed")
 	hook(t, c.Data, hookFreeze, "touch "+frozen)
-	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("without a hook that thaws: %v", err)
 	}
 	if _, err := os.Stat(frozen); err == nil {
@@ -59,7 +59,7 @@ func TestThawOwed(t *testing.T) {
 	}
 
 	hook(t, c.Data, hookThaw, "exit 1")
-	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); err == nil {
+	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); err == nil {
 		t.Error("a thaw that fails is no error")
 	}
 	await(t, frozen)
@@ -68,13 +68,13 @@ func TestThawOwed(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	await(t, thawed)
 	owesNothing(t, s)
-	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
+	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
 		t.Error(err)
 	}
 	owesNothing(t, s)
 
 	err := s.main().whileFrozen(t.Context(), "other", func() error {
-		_, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "three")
+		_, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "three")
 		return err
 	})
 	if !errors.Is(err, api.ErrConflict) {
@@ -96,7 +96,7 @@ func TestFreezeGivenUp(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	made := make(chan error, 1)
 	go func() {
-		_, err := s.ConsistentSnapshot(ctx, api.DefaultGroup, "one")
+		_, err := s.points.ConsistentSnapshot(ctx, api.DefaultGroup, "one")
 		made <- err
 	}()
 	await(t, begun)

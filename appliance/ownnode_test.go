@@ -35,10 +35,10 @@ func TestUpCanNotListen(t *testing.T) {
 	stop(t, start(t, api.RoleAll, plain))
 	s := start(t, api.RoleAll, c)
 	put(t, s, "v", make([]byte, 4096), 0)
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Error(err)
 	}
-	if _, err := s.CreateJoinToken(t.Context(), api.JoinTokenCreate{Role: "node"}); err == nil {
+	if _, err := s.membership.CreateJoinToken(t.Context(), api.JoinTokenCreate{Role: "node"}); err == nil {
 		t.Error("it invites nodes that can not reach it")
 	}
 	stop(t, s)

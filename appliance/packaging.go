@@ -12,11 +12,11 @@ import (
 
 // codecOptions are those of all groups: the model and the sensitivity of volumes without their own.
 func (s *common) codecOptions() (codec.Options, error) {
-	opt := codec.Options{Sensitivity: s.cfg.Sensitivity, IndexBytes: int64(s.cfg.IndexBytes)}
-	if s.cfg.Model == "" {
+	opt := codec.Options{Sensitivity: s.proc.cfg.Sensitivity, IndexBytes: int64(s.proc.cfg.IndexBytes)}
+	if s.proc.cfg.Model == "" {
 		return opt, nil
 	}
-	m, err := engine.Load(s.cfg.Model)
+	m, err := engine.Load(s.proc.cfg.Model)
 	if err != nil {
 		return opt, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "make one with: weir train --out FILE; or leave --model away")
 	}
@@ -39,11 +39,11 @@ func (s *volumes) Packaging(_ context.Context, volume string) (api.Packaging, er
 	if err != nil {
 		return api.Packaging{}, err
 	}
-	f := g.file.get()
+	f := g.shared.file.get()
 	if own, ok := f.Sensitivity[v.ID().UUID]; ok {
 		return api.Packaging{Sensitivity: own.String()}, nil
 	}
-	return api.Packaging{Sensitivity: s.cfg.Sensitivity.String()}, nil
+	return api.Packaging{Sensitivity: s.proc.cfg.Sensitivity.String()}, nil
 }
 
 // SetPackaging implements admin.Packaging.
@@ -56,11 +56,11 @@ func (s *volumes) SetPackaging(_ context.Context, volume string, p api.Packaging
 	if err := own.UnmarshalText([]byte(p.Sensitivity)); err != nil {
 		return p, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
-	err = g.file.change(func(f *gatewayFile) { f.Sensitivity = with(f.Sensitivity, v.ID().UUID, own) })
+	err = g.shared.file.change(func(f *gatewayFile) { f.Sensitivity = with(f.Sensitivity, v.ID().UUID, own) })
 	if err != nil {
 		return p, err
 	}
-	if f := g.file.get(); g.shipper != nil {
+	if f := g.shared.file.get(); g.shipper != nil {
 		g.shipper.SetSensitivity(f.sensitivities())
 	}
 	g.event("info", "volume.sensitivity", fmt.Sprintf("volume %s is packaged at sensitivity %v from the next epoch on", v.Name(), own))

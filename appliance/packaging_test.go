@@ -24,13 +24,13 @@ func TestPackagingIsSteered(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	if p, err := s.Packaging(ctx, "v"); err != nil || p.Sensitivity != "thorough" {
+	if p, err := s.volumes.Packaging(ctx, "v"); err != nil || p.Sensitivity != "thorough" {
 		t.Errorf("at first %+v, %v", p, err)
 	}
-	if _, err := s.SetPackaging(ctx, "v", api.Packaging{Sensitivity: "hasty"}); !errors.Is(err, api.ErrInvalid) {
+	if _, err := s.volumes.SetPackaging(ctx, "v", api.Packaging{Sensitivity: "hasty"}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("an unknown sensitivity: %v", err)
 	}
-	if p, err := s.SetPackaging(ctx, "v", api.Packaging{Sensitivity: "fast"}); err != nil || p.Sensitivity != "fast" {
+	if p, err := s.volumes.SetPackaging(ctx, "v", api.Packaging{Sensitivity: "fast"}); err != nil || p.Sensitivity != "fast" {
 		t.Errorf("set to %+v, %v", p, err)
 	}
 	type recorded struct {
@@ -41,11 +41,11 @@ func TestPackagingIsSteered(t *testing.T) {
 	began := make(chan struct{}, 1000)
 	tctx, end := context.WithCancel(ctx)
 	go func() {
-		r, err := s.RecordTrace(tctx, time.Hour, 1<<20, func(api.Progress) { began <- struct{}{} })
+		r, err := s.inspector.RecordTrace(tctx, time.Hour, 1<<20, func(api.Progress) { began <- struct{}{} })
 		done <- recorded{r, err}
 	}()
 	<-began
-	if _, err := s.RecordTrace(ctx, time.Second, 1<<20, nil); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.inspector.RecordTrace(ctx, time.Second, 1<<20, nil); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a second trace: %v", err)
 	}
 	conn := dial(t, s, "v")
@@ -53,7 +53,7 @@ func TestPackagingIsSteered(t *testing.T) {
 	if err := conn.WriteAt(bytes.Repeat([]byte("some text "), 2048), 8192, false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Wait(ctx, "v", func(api.Progress) {}); err != nil {
+	if _, err := s.verifier.Wait(ctx, "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
 	end()
@@ -67,7 +67,7 @@ func TestPackagingIsSteered(t *testing.T) {
 	if p, err := lab.Replay("", []string{r.t.Path}); err != nil || !p.Complete || p.Changed == 0 || len(p.Rows) != 7 {
 		t.Errorf("replayed %+v, %v", p, err)
 	}
-	x, err := s.Explain(ctx, "v", 0, 0)
+	x, err := s.inspector.Explain(ctx, "v", 0, 0)
 	if err != nil || len(x.Decisions) == 0 || x.Decisions[0].Encoding != "literal" || x.Decisions[0].Out == 0 {
 		t.Errorf("explained %+v, %v", x.Decisions, err)
 	}
@@ -81,7 +81,7 @@ func TestPackagingIsSteered(t *testing.T) {
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if p, err := s.Packaging(ctx, "v"); err != nil || p.Sensitivity != "fast" {
+	if p, err := s.volumes.Packaging(ctx, "v"); err != nil || p.Sensitivity != "fast" {
 		t.Errorf("after a restart %+v, %v", p, err)
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // backend adapts the services to admin.Backend: each call of the API goes to the service that has the method.
-// Only the admin port holds it.
+// No service holds it.
 type backend struct {
 	*overview
 	*alerting
@@ -32,7 +32,8 @@ type backend struct {
 	*clusterNode
 }
 
-func (s *System) backend() admin.Backend {
+// API returns the calls of the admin API, for programs that run the system in their own process.
+func (s *System) API() admin.Backend {
 	return backend{s.overview, s.alerting, s.frontends, s.gateway, s.groupControl, s.volumes, s.points, s.policies, s.pointReader, s.inspector,
 		s.verifier, s.standbyDisks, s.scrubber, s.clones, s.pins, s.membership, s.mover, s.migrations, s.failbackService, s.failovers, s.reverts, s.clusterNode}
 }
@@ -41,7 +42,7 @@ func (s *System) backend() admin.Backend {
 func newSystem(p *process, l lasting) *System {
 	c := newCluster(p)
 	groups := newGroupSet(p, c)
-	s := &System{process: p, cluster: c, groups: groups}
+	s := &System{proc: p, cluster: c, groups: groups}
 	s.adminPort = newAdminPort(p, l.token, l.browsers)
 	s.clusterNode = newClusterNode(p)
 	s.renewals = newRenewals(p)

@@ -16,7 +16,7 @@ import (
 
 // pins keeps points from retention while this process needs them. It guards which of the cluster's pins those are.
 type pins struct {
-	*process
+	proc    *process
 	cluster *cluster
 	needed  func(pin ident.UUID) bool // by a clone
 	readers readers
@@ -24,7 +24,7 @@ type pins struct {
 
 // newPins returns a Pinner. needed reports whether a clone of this process uses a pin.
 func newPins(p *process, c *cluster, needed func(pin ident.UUID) bool) *pins {
-	return &pins{process: p, cluster: c, needed: needed}
+	return &pins{proc: p, cluster: c, needed: needed}
 }
 
 // readingNote begins the notes of pins that last as long as work of this process that reads points.
@@ -64,7 +64,7 @@ func (s *pins) keep(ctx context.Context, what string, points ...*rpc.Point) (rel
 	release = func() {
 		for _, id := range pinned {
 			if err := pins.Unpin(context.WithoutCancel(ctx), id); err != nil {
-				s.log.Warn("a pin is left until the next start", "pin", id, "for", what, "err", err)
+				s.proc.log.Warn("a pin is left until the next start", "pin", id, "for", what, "err", err)
 			}
 			s.readers.set(id, false)
 		}
@@ -131,7 +131,7 @@ func (s *pins) ReleasePin(ctx context.Context, pin string) error {
 		if _, err := s.atCluster().calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:], Force: true}); err != nil {
 			return clusterError(err)
 		}
-		s.event("warning", "pin.released", fmt.Sprintf("pin %s (%s of %s) was released by hand; retention may delete the point", p.ID, p.Note, p.Owner))
+		s.proc.event("warning", "pin.released", fmt.Sprintf("pin %s (%s of %s) was released by hand; retention may delete the point", p.ID, p.Note, p.Owner))
 		return nil
 	}
 	return fmt.Errorf("%w: pin %s", api.ErrNotFound, id)

@@ -14,7 +14,7 @@ import (
 
 // pointReader hands out the content of points: ranges, files, whole images. It guards which points are open for that.
 type pointReader struct {
-	*process
+	proc     *process
 	cluster  *cluster
 	groups   *groupSet
 	pins     *pins
@@ -24,7 +24,7 @@ type pointReader struct {
 
 // newPointReader returns a Reader. Close releases the points that it has pinned.
 func newPointReader(p *process, c *cluster, groups *groupSet, pins *pins) *pointReader {
-	return &pointReader{process: p, cluster: c, groups: groups, pins: pins}
+	return &pointReader{proc: p, cluster: c, groups: groups, pins: pins}
 }
 
 // readingKept is how long a point is kept for one who reads it piece by piece, after the latest piece. Who is killed leaves nothing.

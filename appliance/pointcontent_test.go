@@ -18,18 +18,18 @@ func TestReadingLetsGo(t *testing.T) {
 	defer stop(t, s)
 	content := bytes.Repeat([]byte("content."), 512)
 	put(t, s, "v", content, 1<<20)
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Fatal(err)
 	}
 	pins := func(want int) {
 		t.Helper()
-		if list, err := s.Pins(t.Context()); err != nil || len(list) != want {
+		if list, err := s.pins.Pins(t.Context()); err != nil || len(list) != want {
 			t.Errorf("%d pins, want %d: %v", len(list), want, err)
 		}
 	}
 
 	for range 2 { // one pin for all pieces
-		r, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v")
+		r, err := s.pointReader.PointContent(t.Context(), api.DefaultGroup, "first", "v")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestReadingLetsGo(t *testing.T) {
 	}
 	pins(0)
 
-	if _, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v"); !errors.Is(err, api.ErrUnavailable) {
+	if _, err := s.pointReader.PointContent(t.Context(), api.DefaultGroup, "first", "v"); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("it was opened behind the close: %v", err)
 	}
 }
@@ -59,10 +59,10 @@ func TestDeleteBehindExport(t *testing.T) {
 	for _, off := range []int64{0, 1 << 20} {
 		put(t, s, "v", bytes.Repeat([]byte{1}, 4096), off)
 	}
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "nightly"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "nightly"); err != nil {
 		t.Fatal(err)
 	}
-	r, err := s.PointContent(t.Context(), api.DefaultGroup, "nightly", "v")
+	r, err := s.pointReader.PointContent(t.Context(), api.DefaultGroup, "nightly", "v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,14 +71,14 @@ func TestDeleteBehindExport(t *testing.T) {
 		t.Fatalf("%v, %v", ranges, err)
 	}
 	for _, x := range ranges {
-		if err := s.DeleteSnapshot(t.Context(), api.DefaultGroup, "nightly"); !errors.Is(err, api.ErrConflict) {
+		if err := s.points.DeleteSnapshot(t.Context(), api.DefaultGroup, "nightly"); !errors.Is(err, api.ErrConflict) {
 			t.Fatalf("during the export: %v", err)
 		}
 		if err := r.ReadAt(make([]byte, x.Len), x.Off); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := s.DeleteSnapshot(t.Context(), api.DefaultGroup, "nightly"); err != nil {
+	if err := s.points.DeleteSnapshot(t.Context(), api.DefaultGroup, "nightly"); err != nil {
 		t.Errorf("behind the export: %v", err)
 	}
 }

@@ -36,7 +36,7 @@ func (s *points) NameSnapshot(ctx context.Context, group, point, name string) (a
 	if err := checkPointName(name); name != "" && err != nil {
 		return api.Snapshot{}, err
 	}
-	if name != "" && g.cloned(g.path, name) {
+	if name != "" && g.shared.cloned(g.path, name) {
 		return api.Snapshot{}, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
 	}
 	release, err := g.claim(name)

@@ -29,7 +29,7 @@ func (s *policies) SetQuota(ctx context.Context, group string, in api.QuotaSet) 
 		if q.Bytes > 0 {
 			text = fmt.Sprintf("points of group %s may hold %d bytes on each provider node", q.Group, q.Bytes)
 		}
-		s.eventsOf(q.Group)("info", "quota.set", text)
+		s.proc.eventsOf(q.Group)("info", "quota.set", text)
 	}
 	return q, err
 }
@@ -48,7 +48,7 @@ func (s *policies) withQuota(ctx context.Context, group string, set *api.QuotaSe
 	}
 	if set != nil {
 		client := c.client
-		if s.role == api.RoleAll { // as a gateway it has no say in the quota of a locked group
+		if s.proc.role == api.RoleAll { // as a gateway it has no say in the quota of a locked group
 			if client, err = raftstore.DialAs(s.cluster.localNode); err != nil {
 				return api.Quota{}, err
 			}
@@ -96,17 +96,17 @@ func describeQuota(g *rpc.GroupStatus) *api.Quota {
 func (s *policies) tellQuotas() func() {
 	full, kept := map[ident.UUID]bool{}, keptWatch{}
 	return func() {
-		if s.phase() == api.HealthStarting {
+		if s.proc.phase() == api.HealthStarting {
 			return
 		}
 		st, _, _ := s.cluster.latest()
 		own := s.groups.byID()
 		for _, g := range st.GetGroups() {
 			id, err := rpc.ToUUID(g.GetGroup())
-			if err != nil || s.hasGateway() && own[id] == nil {
+			if err != nil || s.proc.hasGateway() && own[id] == nil {
 				continue
 			}
-			event := s.eventsOf(g.GetName())
+			event := s.proc.eventsOf(g.GetName())
 			kept.look(g, event)
 			q := describeQuota(g)
 			switch was := full[id]; {

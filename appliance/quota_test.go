@@ -39,7 +39,7 @@ func TestQuota(t *testing.T) {
 	committed := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		_, err := s.Wait(ctx, "v", quiet)
+		_, err := s.verifier.Wait(ctx, "v", quiet)
 		return err
 	}
 	write(0, 1<<20)
@@ -49,7 +49,7 @@ func TestQuota(t *testing.T) {
 	var q api.Quota
 	testenv.Until(t, "the group is counted", func() bool {
 		var err error
-		if q, err = s.Quota(t.Context(), api.DefaultGroup); err != nil {
+		if q, err = s.policies.Quota(t.Context(), api.DefaultGroup); err != nil {
 			t.Fatal(err)
 		}
 		return q.Held >= 900<<10
@@ -57,39 +57,39 @@ func TestQuota(t *testing.T) {
 	if q.Bytes != 0 || q.Full || q.Held > 2<<20 {
 		t.Errorf("1 MiB that does not compress: %+v", q)
 	}
-	if _, err := s.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: -1}); !errors.Is(err, api.ErrInvalid) {
+	if _, err := s.policies.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: -1}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("negative quota: %v", err)
 	}
-	if _, err := s.SetQuota(t.Context(), "other", api.QuotaSet{}); !errors.Is(err, api.ErrNotFound) {
+	if _, err := s.policies.SetQuota(t.Context(), "other", api.QuotaSet{}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("quota of another group: %v", err)
 	}
 
-	q, err := s.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: 1 << 19})
+	q, err := s.policies.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: 1 << 19})
 	if err != nil || !q.Full || q.Bytes != 1<<19 {
 		t.Fatalf("%+v, %v", q, err)
 	}
-	before := s.Status().Groups[0].Committed.End
+	before := s.overview.Status().Groups[0].Committed.End
 	write(1<<20, 1<<20)
 	testenv.Until(t, "health names the quota", func() bool {
-		h := s.Health()
+		h := s.overview.Health()
 		return h.State == api.HealthDegraded && strings.Contains(h.Reason, "quota") && strings.Contains(h.Action, "weir group quota")
 	})
 	write(1<<20, 2<<20) // the log takes it
 	testenv.Until(t, "the status shows the quota", func() bool {
-		g := s.Status().Groups[0]
+		g := s.overview.Status().Groups[0]
 		return g.Quota != nil && g.Quota.Full && strings.Contains(g.Error, "at its quota")
 	})
-	if end := s.Status().Groups[0].Committed.End; end != before {
+	if end := s.overview.Status().Groups[0].Committed.End; end != before {
 		t.Errorf("point %d was committed at the quota, the last one before is %d", end, before)
 	}
 
-	if q, err = s.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: 1 << 30}); err != nil || q.Full {
+	if q, err = s.policies.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: 1 << 30}); err != nil || q.Full {
 		t.Fatalf("%+v, %v", q, err)
 	}
 	if err := committed(); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Until(t, "health is well again", func() bool { return s.Health().State == api.HealthOK })
+	testenv.Until(t, "health is well again", func() bool { return s.overview.Health().State == api.HealthOK })
 	p := make([]byte, size)
 	if err := d.ReadAt(p, 0); err != nil || !bytes.Equal(p, now) {
 		t.Errorf("the volume differs from what was written: %v", err)
@@ -97,7 +97,7 @@ func TestQuota(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Error(err)
 	}
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "end"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "end"); err != nil {
 		t.Fatal(err)
 	}
 	d = dial(t, s, "v@end")

@@ -60,35 +60,35 @@ const wantedRebuild = "rebuild.wanted"
 
 // RebuildIndex implements admin.Scrubber.
 func (s *clusterNode) RebuildIndex(context.Context) error {
-	if err := s.up(); err != nil {
+	if err := s.proc.up(); err != nil {
 		return err
 	}
 	if s.raft == nil {
 		return fmt.Errorf("%w: this process has no provider node", api.ErrUnsupported)
 	}
-	if err := durable.Replace(filepath.Join(s.cfg.Data, "provider", wantedRebuild), nil); err != nil {
+	if err := durable.Replace(filepath.Join(s.proc.cfg.Data, "provider", wantedRebuild), nil); err != nil {
 		return err
 	}
-	s.event("warning", "index.rebuild", "the provider starts anew, and makes its snapshot index anew from its packs")
-	s.fail(errAnew)
+	s.proc.event("warning", "index.rebuild", "the provider starts anew, and makes its snapshot index anew from its packs")
+	s.proc.fail(errAnew)
 	return nil
 }
 
 // rebuildWanted makes the index anew if RebuildIndex has asked for it. When that fails the old one stays, and the node starts with it.
 func (s *clusterNode) rebuildWanted(ctx context.Context) error {
-	file := filepath.Join(s.cfg.Data, "provider", wantedRebuild)
+	file := filepath.Join(s.proc.cfg.Data, "provider", wantedRebuild)
 	if there, err := exists(file); err != nil || !there {
 		return err
 	}
-	r, err := RebuildIndex(ctx, s.cfg, s.log, func(p api.Progress) { s.setOpening("the snapshot index is made anew", &p) })
+	r, err := RebuildIndex(ctx, s.proc.cfg, s.proc.log, func(p api.Progress) { s.proc.setOpening("the snapshot index is made anew", &p) })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	s.setOpening("", nil)
+	s.proc.setOpening("", nil)
 	if err != nil {
-		s.event("error", "index.rebuild", "the snapshot index stays as it was: "+err.Error())
+		s.proc.event("error", "index.rebuild", "the snapshot index stays as it was: "+err.Error())
 	} else {
-		s.event("info", "index.rebuilt", fmt.Sprintf("the snapshot index was made anew: %d points from %d store packs, %d left out", r.Points, r.Packs, len(r.Left)))
+		s.proc.event("info", "index.rebuilt", fmt.Sprintf("the snapshot index was made anew: %d points from %d store packs, %d left out", r.Points, r.Packs, len(r.Left)))
 	}
 	return os.Remove(file)
 }

@@ -28,7 +28,7 @@ func TestCopyAfterRestart(t *testing.T) {
 		if err := conn.WriteAt(p, off, false); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Wait(ctx, "v", func(api.Progress) {}); err != nil {
+		if _, err := s.verifier.Wait(ctx, "v", func(api.Progress) {}); err != nil {
 			t.Fatal(err)
 		}
 		v, err := s.main().volume("v")

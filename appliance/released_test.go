@@ -18,7 +18,7 @@ import (
 // Discovery lists a new volume once, by its name with the ID, as in 0.2.0. A login by the short name of 0.1.0 reaches the same disk.
 func TestReleasedTargetNames(t *testing.T) {
 	s := oneVolumeSystem(t)
-	short := iscsi.IQN(s.Status().Volumes[0].Name)
+	short := iscsi.IQN(s.overview.Status().Volumes[0].Name)
 	listed := targetsOf(t, s)
 	if len(listed) != 1 || listed[0] == short {
 		t.Fatalf("discovery lists %q, want one name with an ID", listed)
@@ -32,14 +32,14 @@ func TestReleasedTargetNames(t *testing.T) {
 func TestReleasedDiskAdd(t *testing.T) {
 	s := oneVolumeSystem(t)
 	dir := filepath.Join(t.TempDir(), "later")
-	add := api.DiskAdd{Volume: s.Status().Volumes[0].Name, Kind: "raw", Place: filepath.Join(dir, "v.img")}
-	if _, err := s.AddDisk(t.Context(), add); err == nil {
+	add := api.DiskAdd{Volume: s.overview.Status().Volumes[0].Name, Kind: "raw", Place: filepath.Join(dir, "v.img")}
+	if _, err := s.standbyDisks.AddDisk(t.Context(), add); err == nil {
 		t.Fatal("a disk in a missing directory was added")
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.AddDisk(t.Context(), add); err != nil {
+	if _, err := s.standbyDisks.AddDisk(t.Context(), add); err != nil {
 		t.Errorf("after creating the directory: %v", err)
 	}
 }

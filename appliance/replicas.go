@@ -13,13 +13,13 @@ import (
 // checkReplicas warns if a node's setting replicas is not what its cluster keeps. Only a leader knows that for sure, and the start
 // does not wait for one.
 func (s *membership) checkReplicas() {
-	set := s.cfg.Replicas
-	if set == 0 || s.role == api.RoleGateway || s.role == api.RoleAll && s.cluster.localNode.Alone() {
+	set := s.proc.cfg.Replicas
+	if set == 0 || s.proc.role == api.RoleGateway || s.proc.role == api.RoleAll && s.cluster.localNode.Alone() {
 		return // a weir up that is alone applies it
 	}
-	s.closing.run("check of replicas", func(ctx context.Context) {
+	s.proc.closing.run("check of replicas", func(ctx context.Context) {
 		if kept := awaitReplicas(ctx, rpc.NewClusterClient(s.cluster.client)); kept != 0 && kept != set {
-			s.event("warning", "settings.ineffective", fmt.Sprintf("replicas: %d has no effect: this cluster was begun with %d, "+
+			s.proc.event("warning", "settings.ineffective", fmt.Sprintf("replicas: %d has no effect: this cluster was begun with %d, "+
 				"and keeps that number; remove the setting, or write replicas: %[2]d", set, kept))
 		}
 	})

@@ -52,10 +52,10 @@ func TestReservationsAreKept(t *testing.T) {
 			t.Errorf("%s writes: %v, want %v", host, err, want)
 		}
 	}
-	if err := s.DeleteVolume(t.Context(), "v", true); err != nil {
+	if err := s.volumes.DeleteVolume(t.Context(), "v", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20, BlockSize: 512}); err != nil {
+	if _, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20, BlockSize: 512}); err != nil {
 		t.Fatal(err)
 	}
 	two, err := login(t, s, initiator.Options{Name: hostTwo})
@@ -105,8 +105,8 @@ func TestReservationAndRulesMoveWithTheVolume(t *testing.T) {
 		t.Fatal(err)
 	}
 	reserve(t, one)
-	before := s.Status().Volumes[0]
-	moved, err := s.MoveVolume(t.Context(), "v", api.VolumeMove{Group: api.DefaultGroup}, quiet)
+	before := s.overview.Status().Volumes[0]
+	moved, err := s.mover.MoveVolume(t.Context(), "v", api.VolumeMove{Group: api.DefaultGroup}, quiet)
 	if err != nil || moved.Volume.ID != before.ID || !reflect.DeepEqual(moved.Volume.Attach, before.Attach) {
 		t.Fatalf("%+v, before %+v: %v", moved.Volume, before, err)
 	}

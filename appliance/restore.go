@@ -26,20 +26,20 @@ const restoreRetry = 2 * time.Second
 // restorer replaces the folder of a closed group by one that it fills from the cluster. Its state is the folders and the group's record,
 // so the next one goes on wherever one was cut off: fill NAME.restoring, put NAME aside, rename, note it.
 type restorer struct {
-	*groupHome
+	home   *groupHome
 	proc   *process
 	report func(what string, p *api.Progress)
 }
 
 // restoreIfDecided carries out a restore that the record of a closed group asks for. It is called before the group is opened.
 func restoreIfDecided(ctx context.Context, home *groupHome, report func(what string, p *api.Progress)) error {
-	return (&restorer{groupHome: home, proc: home.proc, report: report}).run(ctx)
+	return (&restorer{home: home, proc: home.proc, report: report}).run(ctx)
 }
 
 // run carries out an operator's decision to restore, before the group is opened. It tries until ctx ends
 // while trying again may help; when it can not help, the group stays as it was and an event says why.
 func (r *restorer) run(ctx context.Context) error {
-	f := r.record.get()
+	f := r.home.record.get()
 	if f.Act != actRestore {
 		return nil
 	}
@@ -56,20 +56,20 @@ func (r *restorer) run(ctx context.Context) error {
 		done, err := r.restore(ctx)
 		switch {
 		case err == nil:
-			r.event("info", "group.restored", fmt.Sprintf("group %s %s", r.name, done))
+			r.home.event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.name, done))
 			r.report("", nil)
 			return nil
 		case ctx.Err() != nil:
-			return fmt.Errorf("restoring group %s: %w", r.name, err)
+			return fmt.Errorf("restoring group %s: %w", r.home.name, err)
 		case hopeless(err):
-			if there, serr := exists(r.folder()); serr != nil || !there { // going on would make an empty group
-				return errors.Join(fmt.Errorf("restoring group %s: %w", r.name, err), serr)
+			if there, serr := exists(r.home.folder()); serr != nil || !there { // going on would make an empty group
+				return errors.Join(fmt.Errorf("restoring group %s: %w", r.home.name, err), serr)
 			}
-			_ = os.RemoveAll(r.restoringFolder()) // what stays takes room until the next restore
-			r.event("error", "group.restore_failed", fmt.Sprintf("group %s was not restored and is what it was: %v", r.name, err))
-			return r.record.change(func(f *groupFile) { f.Act, f.From, f.Disks = actNone, ident.GroupID{}, nil })
+			_ = os.RemoveAll(r.home.restoringFolder()) // what stays takes room until the next restore
+			r.home.event("error", "group.restore_failed", fmt.Sprintf("group %s was not restored and is what it was: %v", r.home.name, err))
+			return r.home.record.change(func(f *groupFile) { f.Act, f.From, f.Disks = actNone, ident.GroupID{}, nil })
 		}
-		r.event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.name, err))
+		r.home.event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.home.name, err))
 		_ = backoff.Sleep(ctx, restoreRetry) // the loop looks at ctx
 	}
 }
@@ -91,12 +91,12 @@ func hopeless(err error) bool {
 // restore fills a new folder, puts the group's own aside as a branch, and the new one in its place. It says for people what
 // was done.
 func (r *restorer) restore(ctx context.Context) (done string, err error) {
-	f := r.record.get()
-	dir := r.restoringFolder()
+	f := r.home.record.get()
+	dir := r.home.restoringFolder()
 	if err := emptied(dir, f); err != nil {
 		return "", err
 	}
-	client, hangUp, err := r.cluster.dial(&r.traffic)
+	client, hangUp, err := r.home.cluster.dial(&r.home.traffic)
 	if err != nil {
 		return "", err
 	}
@@ -104,9 +104,9 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	remote := replicate.NewRemote(client)
 	opt := replicate.RestoreOptions{
 		Group: f.From, Provider: remote, Content: remote,
-		Gateway: r.gatewayID, GatewayName: r.certName, Cluster: f.Cluster, Dir: dir, Intercept: r.pathOptions(),
+		Gateway: r.home.shared.gatewayID, GatewayName: r.proc.certName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.pathOptions(),
 		Report: func(step string, done, total int64) {
-			step = "restoring group " + r.name + ": " + step
+			step = "restoring group " + r.home.name + ": " + step
 			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})
 		},
 	}
@@ -117,7 +117,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		}
 		done = fmt.Sprintf("goes on with the content of its disks; how it differs from point %s is sent next", point)
 	} else {
-		old := intercept.OpenOldContent(vfs.OS{}, r.folder())
+		old := intercept.OpenOldContent(vfs.OS{}, r.home.folder())
 		defer old.Close()
 		opt.Near = old.ReadAt
 		filled, err := replicate.Restore(ctx, opt)
@@ -146,12 +146,12 @@ func emptied(dir string, f groupFile) error {
 
 // useFilled puts a folder in place that was filled while the group was still open.
 func (r *restorer) useFilled() (done bool, err error) {
-	f := r.record.get()
+	f := r.home.record.get()
 	if f.Filled == "" {
 		return false, nil
 	}
-	if filled, err := intercept.GroupIn(r.restoringFolder()); err != nil || filled != f.From {
-		return false, r.record.change(func(f *groupFile) { f.Filled = "" })
+	if filled, err := intercept.GroupIn(r.home.restoringFolder()); err != nil || filled != f.From {
+		return false, r.home.record.change(func(f *groupFile) { f.Filled = "" })
 	}
 	if err := r.putAside(); err != nil {
 		return false, err
@@ -159,17 +159,17 @@ func (r *restorer) useFilled() (done bool, err error) {
 	if err := r.putInPlace(); err != nil {
 		return false, err
 	}
-	r.event("info", "group.restored", fmt.Sprintf("group %s %s", r.name, f.Filled))
+	r.home.event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.name, f.Filled))
 	return true, nil
 }
 
 // putInPlace makes the folder that was filled the group's.
 func (r *restorer) putInPlace() error {
-	dir := r.restoringFolder()
-	if err := durable.Rename(dir, r.folder()); err != nil {
+	dir := r.home.restoringFolder()
+	if err := durable.Rename(dir, r.home.folder()); err != nil {
 		return err
 	}
-	return r.record.change(func(f *groupFile) {
+	return r.home.record.change(func(f *groupFile) {
 		f.Act, f.ReadOnly, f.Filled, f.Failback = actRestored, nil, "", nil
 		if len(f.Disks) > 0 {
 			f.Act = actOverwrite
@@ -180,39 +180,39 @@ func (r *restorer) putInPlace() error {
 // finishRestore goes on where a restore was cut off after it had put the group's folder aside: what was filled is
 // complete then. Without it a restore that fails from then on would leave no group at all.
 func (r *restorer) finishRestore() (done bool, err error) {
-	there, err := exists(r.folder())
+	there, err := exists(r.home.folder())
 	if err != nil || there {
 		return false, err
 	}
-	filled, err := intercept.GroupIn(r.restoringFolder())
-	if err != nil || filled != r.record.get().From {
+	filled, err := intercept.GroupIn(r.home.restoringFolder())
+	if err != nil || filled != r.home.record.get().From {
 		return false, nil // there never was a group
 	}
 	if err := r.putInPlace(); err != nil {
 		return false, err
 	}
-	r.event("info", "group.restored", fmt.Sprintf("group %s was filled; an earlier process was cut off before it was put in place", r.name))
+	r.home.event("info", "group.restored", fmt.Sprintf("group %s was filled; an earlier process was cut off before it was put in place", r.home.name))
 	return true, nil
 }
 
 // putAside renames the group's folder, if there is one, so that what was never committed of it is kept. Its new name is
 // recorded before, so that no crash leaves it unknown.
 func (r *restorer) putAside() error {
-	there, err := exists(r.folder())
+	there, err := exists(r.home.folder())
 	if err != nil || !there {
 		return err
 	}
 	now := time.Now().UTC()
-	b := branch{Name: branchName(r.name, now), At: now}
-	if r := r.record.get().ReadOnly; r != nil {
+	b := branch{Name: branchName(r.home.name, now), At: now}
+	if r := r.home.record.get().ReadOnly; r != nil {
 		b.Reason = r.Reason
 	}
-	if b.Group, err = intercept.GroupIn(r.folder()); err != nil {
-		r.log.Warn("the group that is put aside can not be read", "reason", err)
+	if b.Group, err = intercept.GroupIn(r.home.folder()); err != nil {
+		r.proc.log.Warn("the group that is put aside can not be read", "reason", err)
 	}
-	err = r.record.change(func(f *groupFile) { f.Branches = append(slices.Clone(f.Branches), b) })
+	err = r.home.record.change(func(f *groupFile) { f.Branches = append(slices.Clone(f.Branches), b) })
 	if err != nil {
 		return err
 	}
-	return durable.Rename(r.folder(), r.groupFolder(b.Name))
+	return durable.Rename(r.home.folder(), r.home.shared.groupFolder(b.Name))
 }

@@ -34,14 +34,14 @@ func TestRestoreCutOff(t *testing.T) {
 	if err := g.record.change(func(f *groupFile) { f.Act, f.From = actRestore, filled.ID() }); err != nil {
 		t.Fatal(err)
 	}
-	r := &restorer{groupHome: g, proc: g.proc}
+	r := &restorer{home: g, proc: g.proc}
 	if done, err := r.finishRestore(); done || err != nil {
 		t.Fatalf("with the group in its place: %v, %v", done, err)
 	}
 	if err := r.putAside(); err != nil {
 		t.Fatal(err)
 	}
-	next := mainHome(t, g.cfg.Data) // what the next process finds
+	next := mainHome(t, g.proc.cfg.Data) // what the next process finds
 	if err := restoreIfDecided(t.Context(), next, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestHeldWritesEndAtStop(t *testing.T) {
 	if err := shared.open(); err != nil {
 		t.Fatal(err)
 	}
-	g, err := recoverGroup(newEntry(shared, api.DefaultGroup, time.Now()).groupHome, time.Now())
+	g, err := recoverGroup(newEntry(shared, api.DefaultGroup, time.Now()).home, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,10 +101,10 @@ func TestWithdrawnWhileRunning(t *testing.T) {
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
 	g := s.main()
-	if _, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
+	if _, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	_, end, err := g.gate.Begin(t.Context(), gate.Op{Kind: gate.Cutover})
@@ -112,7 +112,7 @@ func TestWithdrawnWhileRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer end()
-	_, err = s.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: g.path.ID().String()})
+	_, err = s.gateway.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: g.path.ID().String()})
 	if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "cutover") {
 		t.Errorf("while a cutover runs: %v", err)
 	}
@@ -150,7 +150,7 @@ func TestRestoreOnUsedDisk(t *testing.T) {
 	defer used.Close()
 	for path, want := range map[string]error{disk: api.ErrConflict, disk + ".none": api.ErrInvalid} {
 		a := api.GroupAct{Act: api.ActRestore, From: s.main().path.ID().String(), Disks: map[string]string{"v": path}}
-		if _, err := s.DecideGroup(t.Context(), api.DefaultGroup, a); !errors.Is(err, want) {
+		if _, err := s.gateway.DecideGroup(t.Context(), api.DefaultGroup, a); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", path, err, want)
 		}
 	}
@@ -168,7 +168,7 @@ func TestRestoreOverUsedVolumes(t *testing.T) {
 	defer stop(t, s)
 	host := dial(t, s, "v")
 	defer func() { _ = host.Close() }()
-	_, err := s.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: "gw1/main"})
+	_, err := s.gateway.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: "gw1/main"})
 	if !errors.Is(err, api.ErrConflict) {
 		t.Errorf("restore over a volume in use: %v, want %v", err, api.ErrConflict)
 	}
@@ -186,16 +186,16 @@ func mainHome(t *testing.T, dir string) *groupHome {
 	if err := shared.open(); err != nil {
 		t.Fatal(err)
 	}
-	return newEntry(shared, api.DefaultGroup, time.Now()).groupHome
+	return newEntry(shared, api.DefaultGroup, time.Now()).home
 }
 
 // createPath creates a write path with one volume in the named directory below DATA/groups.
 func createPath(t *testing.T, home *groupHome, dir, volume string) *intercept.Group {
 	t.Helper()
-	if err := os.MkdirAll(home.groupFolder(""), 0o700); err != nil {
+	if err := os.MkdirAll(home.shared.groupFolder(""), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	path, err := intercept.Create(home.groupFolder(dir), home.pathOptions())
+	path, err := intercept.Create(home.shared.groupFolder(dir), home.pathOptions())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,14 +12,14 @@ import (
 
 // policies reads and sets what the cluster keeps of a group: retention, quota, lock. The cluster has all its state.
 type policies struct {
-	*process
+	proc    *process
 	cluster *cluster
 	groups  *groupSet
 }
 
 // newPolicies returns the service for retention, quotas and locks.
 func newPolicies(p *process, c *cluster, groups *groupSet) *policies {
-	return &policies{process: p, cluster: c, groups: groups}
+	return &policies{proc: p, cluster: c, groups: groups}
 }
 
 // Retention implements admin.Retention.
@@ -48,7 +48,7 @@ func (s *policies) SetRetention(ctx context.Context, group string, in api.Retent
 		if _, err := rpc.NewPointsClient(s.cluster.client).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule}); err != nil {
 			return plan, clusterError(err)
 		}
-		s.eventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %+v; %d points go", name, r, len(plan.Drops)+plan.Unlisted))
+		s.proc.eventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %+v; %d points go", name, r, len(plan.Drops)+plan.Unlisted))
 		return plan, nil
 	})
 }
@@ -81,7 +81,7 @@ func (s *policies) retentionPlan(ctx context.Context, id ident.GroupID, name str
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout/2)
 	defer cancel()
 	if out.Drops, err = s.describeDrops(ctx, id, name, numbers); err != nil { // a rule that helps a busy provider must not wait for it
-		s.log.Warn("the points that a retention rule drops are not listed", "err", err)
+		s.proc.log.Warn("the points that a retention rule drops are not listed", "err", err)
 		out.Unlisted = all - len(out.Drops)
 	}
 	return out, nil

@@ -33,7 +33,7 @@ func (s *reverts) Revert(ctx context.Context, group string, in api.RevertRequest
 		return api.Revert{}, err
 	}
 	x := reverting{named, report}
-	if g, v, err := s.groups.lookUp(in.Volume); err == nil && named.had(v.ID().String()) { // it may have moved on
+	if g, v, err := s.groups.lookUp(in.Volume); err == nil && named.home.had(v.ID().String()) { // it may have moved on
 		x.g = g
 	}
 	if err := x.g.following(); err != nil {
@@ -59,7 +59,7 @@ func (s *reverts) Revert(ctx context.Context, group string, in api.RevertRequest
 	defer release()
 
 	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.remote, Report: report, KeepPresent: x.keepPresent,
-		Elsewhere: func(volume string) error { return s.groups.free(volume, x.g.groupHome) },
+		Elsewhere: func(volume string) error { return s.groups.free(volume, x.g.home) },
 		Making: func(create func() error) error {
 			defer s.groups.beginChange()()
 			defer x.g.noteVolumes()
@@ -85,7 +85,7 @@ func (s *reverts) revertPoint(ctx context.Context, g *group, in api.RevertReques
 	}
 	var newest foundPoint
 	for _, former := range s.groups.serving() {
-		if former == g || !former.had(v.ID().String()) {
+		if former == g || !former.home.had(v.ID().String()) {
 			continue
 		}
 		old, err := reverting{g: former}.choose(ctx, in)
@@ -134,7 +134,7 @@ func (x reverting) choose(ctx context.Context, in api.RevertRequest) (*rpc.Point
 // newestBy returns the newest point that is not after t.
 func (x reverting) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, error) {
 	text := func(u time.Time) string { return u.In(t.Location()).Format("2006-01-02 15:04:05 -0700") }
-	if now := x.g.clock.Now(); t.Truncate(time.Second).After(now) {
+	if now := x.g.proc.clock.Now(); t.Truncate(time.Second).After(now) {
 		return nil, api.Advise(fmt.Errorf("%w: %s lies ahead: it is %s", api.ErrInvalid, text(t), text(now)), `for another day say so: "yesterday 14:00"`)
 	}
 	var oldest *rpc.PointInfo
@@ -159,7 +159,7 @@ func (x reverting) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, e
 
 // pin keeps a point until release is called, and returns when the provider can read it.
 func (x reverting) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Kept, release func(), err error) {
-	if release, err = x.g.pins.keep(ctx, "a revert", p.GetPoint()); err != nil {
+	if release, err = x.g.shared.pins.keep(ctx, "a revert", p.GetPoint()); err != nil {
 		return kept, nil, err
 	}
 	if kept, err = x.readable(ctx, p); err != nil {
@@ -188,7 +188,7 @@ func (x reverting) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Ke
 // keepPresent is revert.Request.KeepPresent.
 func (x reverting) keepPresent(ctx context.Context) (name string, kept replicate.Kept, err error) {
 
-	for at := x.g.clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
+	for at := x.g.proc.clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
 		name = at.Format("before-revert-20060102-150405")
 		_, err = x.find(ctx, name)
 	}

@@ -47,7 +47,7 @@ func newRevertSite(t *testing.T) *revertSite {
 	for _, point := range []string{"old", "new"} {
 		put(t, s.System, "a", revertContent("a", point), 0)
 		put(t, s.System, "b", revertContent("b", point), 0)
-		if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, point); err != nil {
+		if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, point); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -64,7 +64,7 @@ func revertContent(volume, point string) []byte {
 
 func (s *revertSite) revert(in api.RevertRequest) api.Revert {
 	s.t.Helper()
-	out, err := s.Revert(s.t.Context(), api.DefaultGroup, in, func(api.Progress) {})
+	out, err := s.reverts.Revert(s.t.Context(), api.DefaultGroup, in, func(api.Progress) {})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -79,13 +79,13 @@ func (s *revertSite) shows(a, b string) {
 			s.t.Errorf("volume %s is not that of point %s", volume, point)
 		}
 	}
-	if _, err := s.Wait(s.t.Context(), "a", func(api.Progress) {}); err != nil {
+	if _, err := s.verifier.Wait(s.t.Context(), "a", func(api.Progress) {}); err != nil {
 		s.t.Fatal(err)
 	}
 	if disk, err := os.ReadFile(filepath.Join(s.dir, "a.img")); !bytes.HasPrefix(disk, revertContent("a", a)) {
 		s.t.Errorf("the standby disk is not that of point %s: %v", a, err)
 	}
-	if left, _ := filepath.Glob(filepath.Join(s.groupFolder(api.DefaultGroup), "revert-patch-*")); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(s.shared.groupFolder(api.DefaultGroup), "revert-patch-*")); len(left) > 0 {
 		s.t.Errorf("%v is left", left)
 	}
 }
@@ -93,7 +93,7 @@ func (s *revertSite) shows(a, b string) {
 // noMixture checks that each point since "new" has all of its state, or all of that of "old".
 func (s *revertSite) noMixture() {
 	s.t.Helper()
-	points, err := s.Snapshots(s.t.Context(), api.DefaultGroup)
+	points, err := s.points.Snapshots(s.t.Context(), api.DefaultGroup)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func revertUntilKilled(t *testing.T, order string) {
 	if _, err := fmt.Sscanf(order, "%q %q %d", &dir, &step, &percent); err != nil {
 		t.Fatal(err)
 	}
-	_, err := startRevertSite(t, dir).Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+	_, err := startRevertSite(t, dir).reverts.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == step && 100*p.Done >= percent*p.Total {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 			select {}
@@ -166,19 +166,19 @@ func TestRevertIsKilled(t *testing.T) {
 func TestRevertStopsHalfWay(t *testing.T) {
 	s := newRevertSite(t)
 	s.killAt(revert.StepWrite, 60)
-	patches, _ := filepath.Glob(filepath.Join(s.groupFolder(api.DefaultGroup), "revert-patch-*"))
+	patches, _ := filepath.Glob(filepath.Join(s.shared.groupFolder(api.DefaultGroup), "revert-patch-*"))
 	if len(patches) != 1 || os.Truncate(patches[0], 100) != nil {
 		t.Fatalf("patches: %v", patches)
 	}
 	*s = *startRevertSite(t, s.dir)
-	testenv.Until(t, "health that tells", func() bool { return strings.Contains(s.Health().Reason, "half way") })
+	testenv.Until(t, "health that tells", func() bool { return strings.Contains(s.overview.Health().Reason, "half way") })
 	if _, err := client.Dial(s.Addresses().NBD, "b"); err == nil || !strings.Contains(err.Error(), "being reverted") {
 		t.Fatalf("a host attaches a volume that is half written: %v", err)
 	}
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "mixture"); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "mixture"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a point of it: %v", err)
 	}
-	advice := s.Health().Action
+	advice := s.overview.Health().Action
 	s.revert(api.RevertRequest{Volume: "a", Point: advice[strings.LastIndex(advice, "@")+1:]})
 	s.shows("new", "new")
 	s.noMixture()
@@ -195,18 +195,18 @@ func TestRevertChooses(t *testing.T) {
 		{Point: "none"}: api.ErrNotFound, {Point: "old", Volume: "c"}: api.ErrNotFound,
 		{Time: old.Time.Add(-time.Hour)}: api.ErrNotFound, {Time: old.Time.Add(time.Hour)}: api.ErrInvalid,
 	} {
-		if _, err := s.Revert(t.Context(), api.DefaultGroup, in, func(api.Progress) {}); !errors.Is(err, want) {
+		if _, err := s.reverts.Revert(t.Context(), api.DefaultGroup, in, func(api.Progress) {}); !errors.Is(err, want) {
 			t.Errorf("%+v: %v, want %v", in, err, want)
 		}
 	}
-	if _, err := s.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{Handover: true}); err != nil {
+	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{Handover: true}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := s.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+	_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == revert.StepFetch {
-			if _, err := s.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
+			if _, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
 				t.Errorf("a cutover during a revert: %v", err)
 			}
 			cancel()
@@ -221,16 +221,16 @@ func TestRevertChooses(t *testing.T) {
 // TestRevertInModeSync: hosts of other volumes are made to wait only on request, and lose nothing that they write meanwhile.
 func TestRevertInModeSync(t *testing.T) {
 	s := newRevertSite(t)
-	if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
+	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
 	host, flushed := dial(t, s.System, "b"), make(chan error, 1)
 	in := api.RevertRequest{Volume: "a", Point: "old"}
-	if _, err := s.Revert(t.Context(), api.DefaultGroup, in, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.reverts.Revert(t.Context(), api.DefaultGroup, in, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
 		t.Fatalf("without yes: %v", err)
 	}
 	in.Yes = true
-	_, err := s.Revert(t.Context(), api.DefaultGroup, in, func(p api.Progress) {
+	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, in, func(p api.Progress) {
 		if p.What == revert.StepWrite && p.Done == 0 {
 			go func() { flushed <- errors.Join(host.WriteAt(revertContent("b", "third"), 0, true), host.Close()) }()
 		}
@@ -248,7 +248,7 @@ func TestRevertInModeSync(t *testing.T) {
 // with its access rules.
 func TestRevertGrownAndDeleted(t *testing.T) {
 	s := newRevertSite(t)
-	if _, err := s.ResizeVolume(t.Context(), "b", 2*revertBytes); err != nil {
+	if _, err := s.volumes.ResizeVolume(t.Context(), "b", 2*revertBytes); err != nil {
 		t.Fatal(err)
 	}
 	put(t, s.System, "b", bytes.Repeat([]byte{1}, 1<<16), revertBytes-512)
@@ -258,13 +258,13 @@ func TestRevertGrownAndDeleted(t *testing.T) {
 		t.Error("no zeroes behind the old end")
 	}
 	v, _ := s.main().volume("b")
-	_, err := s.gateway.access.Set(t.Context(), v.ID().UUID, "b", access.Rules{ReadOnly: true})
-	if err := errors.Join(err, s.DeleteVolume(t.Context(), "b", true)); err != nil {
+	_, err := s.shared.access.Set(t.Context(), v.ID().UUID, "b", access.Rules{ReadOnly: true})
+	if err := errors.Join(err, s.volumes.DeleteVolume(t.Context(), "b", true)); err != nil {
 		t.Fatal(err)
 	}
 	s.revert(api.RevertRequest{Volume: "b", Point: "new"})
 	s.shows("new", "new")
-	if v, _ = s.main().volume("b"); !s.gateway.access.Rules(v.ID().UUID).ReadOnly {
+	if v, _ = s.main().volume("b"); !s.shared.access.Rules(v.ID().UUID).ReadOnly {
 		t.Error("it has come back without its rules")
 	}
 }
@@ -272,7 +272,7 @@ func TestRevertGrownAndDeleted(t *testing.T) {
 // TestRevertOfDeletedFails: a deleted volume is not there during the fetch, so neither a failure nor a crash in it leaves an empty one.
 func TestRevertOfDeletedFails(t *testing.T) {
 	s := newRevertSite(t)
-	if err := s.DeleteVolume(t.Context(), "b", true); err != nil {
+	if err := s.volumes.DeleteVolume(t.Context(), "b", true); err != nil {
 		t.Fatal(err)
 	}
 	absent := func(when string) {
@@ -282,7 +282,7 @@ func TestRevertOfDeletedFails(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := s.Revert(ctx, api.DefaultGroup, api.RevertRequest{Volume: "b", Point: "old"}, func(p api.Progress) {
+	_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Volume: "b", Point: "old"}, func(p api.Progress) {
 		if p.What == revert.StepFetch {
 			absent("during")
 			cancel()
@@ -297,12 +297,12 @@ func TestRevertOfDeletedFails(t *testing.T) {
 // TestRevertFindsNameTaken: when one deleted volume can not be made anew, none is, and the volume that has its name stays.
 func TestRevertFindsNameTaken(t *testing.T) {
 	s := newRevertSite(t)
-	if err := errors.Join(s.DeleteVolume(t.Context(), "a", true), s.DeleteVolume(t.Context(), "b", true)); err != nil {
+	if err := errors.Join(s.volumes.DeleteVolume(t.Context(), "a", true), s.volumes.DeleteVolume(t.Context(), "b", true)); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == revert.StepFetch {
-			_, _ = s.CreateVolume(t.Context(), api.VolumeCreate{Name: "b", Size: 1 << 20}) // succeeds once
+			_, _ = s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "b", Size: 1 << 20}) // succeeds once
 		}
 	})
 	if left := s.main().path.Volumes(); err == nil || len(left) != 1 || left[0].Size() != 1<<20 {
@@ -313,11 +313,11 @@ func TestRevertFindsNameTaken(t *testing.T) {
 // TestRevertMindsLateHost: in mode sync, a host that attaches during the fetch is not made to wait either.
 func TestRevertMindsLateHost(t *testing.T) {
 	s := newRevertSite(t)
-	if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
+	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
 	var host *client.Client
-	_, err := s.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Volume: "a", Point: "old"}, func(p api.Progress) {
+	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Volume: "a", Point: "old"}, func(p api.Progress) {
 		if p.What == revert.StepFetch && host == nil {
 			host = dial(t, s.System, "b")
 		}

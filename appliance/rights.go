@@ -26,14 +26,14 @@ func (c clusterRights) Certificates(ctx context.Context) (api.CertificateList, e
 }
 
 func (c clusterRights) Revoke(ctx context.Context, in api.Revocation) (api.CertificateList, error) {
-	if c.s.role == api.RoleAll && in.Name == localGateway {
+	if c.s.proc.role == api.RoleAll && in.Name == localGateway {
 		return api.CertificateList{}, fmt.Errorf("%w: gateway %s is this process", api.ErrConflict, in.Name)
 	}
 	r, err := operate(ctx, c.s, removalTimeout, func(ctx context.Context, cl *rpc.Client) (*rpc.KeysReply, error) {
 		return rpc.NewRightsClient(cl).Revoke(ctx, &rpc.RevokeRequest{Name: in.Name, Role: in.Role})
 	})
 	if err == nil {
-		c.s.event("warning", "certificate.revoked", "the certificates of "+in.Name+" were revoked")
+		c.s.proc.event("warning", "certificate.revoked", "the certificates of "+in.Name+" were revoked")
 	}
 	return describeKeys(r), err
 }

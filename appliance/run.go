@@ -48,7 +48,7 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 		case <-ctx.Done():
 			log.Info("shutting down", "reason", context.Cause(ctx))
 			s.selfReport.markStopped()
-		case failed = <-s.failures():
+		case failed = <-s.proc.failures():
 			log.Warn("shutting down", "reason", failed)
 		}
 		anew := errors.Is(failed, errAnew) && ctx.Err() == nil && !activated
@@ -82,7 +82,7 @@ func watchdog(log *slog.Logger) (end func()) {
 
 // sameAddresses is the configuration with the addresses at which the system really listened.
 func (s *System) sameAddresses() config.Config {
-	cfg, at := s.cfg, s.Addresses()
+	cfg, at := s.proc.cfg, s.Addresses()
 	for _, a := range []struct {
 		to   *string
 		real string
@@ -97,7 +97,7 @@ func (s *System) sameAddresses() config.Config {
 // notify tells the service manager how things are.
 func (s *System) notify(state string) {
 	if err := systemd.Notify(state); err != nil {
-		s.log.Warn("the service manager could not be told", "state", state, "error", err)
+		s.proc.log.Warn("the service manager could not be told", "state", state, "error", err)
 	}
 }
 

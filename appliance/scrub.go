@@ -15,7 +15,7 @@ const scrubTimeout = 7 * 24 * time.Hour
 // scrubber has the nodes read what they store, and mends from the gateway's volumes what no replica can. It owns the watch that
 // follows their own scrubs, for all groups at once.
 type scrubber struct {
-	*process
+	proc    *process
 	cluster *cluster
 	groups  *groupSet
 	alerts  scrubAlerts
@@ -29,7 +29,7 @@ type scrubAlerts interface {
 
 // newScrubber returns a Scrubber that reports unrepaired damage to alerts.
 func newScrubber(p *process, c *cluster, groups *groupSet, alerts scrubAlerts) *scrubber {
-	return &scrubber{process: p, cluster: c, groups: groups, alerts: alerts}
+	return &scrubber{proc: p, cluster: c, groups: groups, alerts: alerts}
 }
 
 // Scrub implements admin.Scrubber. Each damage is an event too.
@@ -76,13 +76,13 @@ const scrubEventsMax = 20
 
 func (s *scrubber) scrubEvents(n api.ScrubNode) {
 	if n.Error != "" {
-		s.event("error", "scrub.failed", fmt.Sprintf("node %s was not scrubbed: %s", n.Node, n.Error))
+		s.proc.event("error", "scrub.failed", fmt.Sprintf("node %s was not scrubbed: %s", n.Node, n.Error))
 	}
 	if n.Repaired > 0 {
-		s.event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes were damaged and are repaired from another replica", n.Node, n.Repaired))
+		s.proc.event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes were damaged and are repaired from another replica", n.Node, n.Repaired))
 	}
 	if n.Mended > 0 {
-		s.event("warning", "scrub.mended", fmt.Sprintf("node %s: %d bytes were damaged, no other replica had them, and they are stored anew from the gateway's own content", n.Node, n.Mended))
+		s.proc.event("warning", "scrub.mended", fmt.Sprintf("node %s: %d bytes were damaged, no other replica had them, and they are stored anew from the gateway's own content", n.Node, n.Mended))
 	}
 	if n.Error == "" && len(n.Damages) == 0 {
 		s.alerts.differs("node "+n.Node, "")
@@ -91,13 +91,13 @@ func (s *scrubber) scrubEvents(n api.ScrubNode) {
 	}
 	for i, d := range n.Damages {
 		if i == scrubEventsMax {
-			s.event("error", "scrub.damage", fmt.Sprintf("node %s: %d more ranges are damaged", n.Node, len(n.Damages)-i+int(n.Omitted)))
+			s.proc.event("error", "scrub.damage", fmt.Sprintf("node %s: %d more ranges are damaged", n.Node, len(n.Damages)-i+int(n.Omitted)))
 			return
 		}
-		s.event("error", "scrub.damage", fmt.Sprintf("node %s can not read %d bytes at %d of volume %s at %d points: %s", n.Node, d.Range.Len,
+		s.proc.event("error", "scrub.damage", fmt.Sprintf("node %s can not read %d bytes at %d of volume %s at %d points: %s", n.Node, d.Range.Len,
 			d.Range.Off, d.Volume, len(d.Points), d.Error))
 	}
 	if n.Error == "" && len(n.Damages) == 0 {
-		s.event("info", "scrub.sound", fmt.Sprintf("node %s: %d packs of %d bytes are sound", n.Node, n.Packs, n.Bytes))
+		s.proc.event("info", "scrub.sound", fmt.Sprintf("node %s: %d packs of %d bytes are sound", n.Node, n.Packs, n.Bytes))
 	}
 }

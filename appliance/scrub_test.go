@@ -17,7 +17,7 @@ func scrubStored(t *testing.T, s *System) api.ScrubResult {
 	var r api.ScrubResult
 	testenv.Until(t, "a pack is stored", func() bool {
 		var err error
-		if r, err = s.Scrub(t.Context(), 1<<30, quiet); err != nil {
+		if r, err = s.scrubber.Scrub(t.Context(), 1<<30, quiet); err != nil {
 			t.Fatal(err)
 		}
 		return len(r.Nodes) > 0 && r.Nodes[0].Packs > 0
@@ -31,7 +31,7 @@ func TestScrub(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	put(t, s, "v", bytes.Repeat([]byte("content "), 8192), 0)
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	r := scrubStored(t, s)
@@ -59,7 +59,7 @@ func TestScrub(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
 	put(t, s, "v", bytes.Repeat([]byte("another "), 8192), 0) // nobody has the content any more that could be mended
-	r, err = s.Scrub(t.Context(), 0, quiet)
+	r, err = s.scrubber.Scrub(t.Context(), 0, quiet)
 	if err != nil || r.Sound || len(r.Nodes) != 1 || len(r.Nodes[0].Damages) == 0 {
 		t.Fatalf("scrub of damaged packs: %+v, %v", r, err)
 	}

@@ -40,22 +40,22 @@ const (
 
 // start begins to follow the scrubs of the nodes.
 func (s *scrubber) start() {
-	if s.cfg.Replication {
+	if s.proc.cfg.Replication {
 		s.watch = &scrubWatch{s: s, dealt: map[string]dealt{}}
-		s.closing.every("scrubs of the nodes", scrubbedEvery, s.watch.look)
+		s.proc.closing.every("scrubs of the nodes", scrubbedEvery, s.watch.look)
 	}
 }
 
 // look asks once. Nodes that do not know the question have found nothing.
 func (w *scrubWatch) look(ctx context.Context) {
-	if w.s.up() != nil {
+	if w.s.proc.up() != nil {
 		return // it could not deal with what it learns
 	}
 	ask, cancel := context.WithTimeout(ctx, scrubbedTimeout)
 	defer cancel()
 	r, err := rpc.NewPointsClient(w.s.cluster.client).Scrubbed(ask, &rpc.ScrubbedRequest{Everywhere: true})
 	if err != nil {
-		w.s.log.Debug("what scrubs have found is not known", "err", err)
+		w.s.proc.log.Debug("what scrubs have found is not known", "err", err)
 		return
 	}
 	for _, n := range r.GetNodes() {

@@ -34,7 +34,7 @@ func (r *selfReport) request() *rpc.StatusRequest {
 		} else {
 			l.Moved = g.moved()
 			if p := g.path.Pending(); !p.Oldest().IsZero() {
-				l.LagMs = max(g.clock.Now().Sub(p.Oldest()).Milliseconds(), 1)
+				l.LagMs = max(g.proc.clock.Now().Sub(p.Oldest()).Milliseconds(), 1)
 			}
 		}
 		switch {

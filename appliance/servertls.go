@@ -40,18 +40,18 @@ type fileStamp struct {
 
 // openNBDTLS reads the certificates that are configured. Without any, Weir makes one for names.
 func (s *frontends) openNBDTLS(names []string) (*serverTLS, error) {
-	d := &serverTLS{what: "NBD server", cert: s.cfg.NBDTLSCert, key: s.cfg.NBDTLSKey, clients: s.cfg.NBDTLSClients}
+	d := &serverTLS{what: "NBD server", cert: s.proc.cfg.NBDTLSCert, key: s.proc.cfg.NBDTLSKey, clients: s.proc.cfg.NBDTLSClients}
 	d.failed = func(err error) {
-		s.event("warning", "nbd.tls", "the NBD server goes on with the certificates that it has: "+err.Error())
+		s.proc.event("warning", "nbd.tls", "the NBD server goes on with the certificates that it has: "+err.Error())
 	}
 	if d.cert == "" {
-		dir := filepath.Join(s.cfg.Data, "nbd-tls")
+		dir := filepath.Join(s.proc.cfg.Data, "nbd-tls")
 		w, err := certs.OpenNBD(dir, names, time.Now())
 		if err != nil {
 			return nil, err
 		}
 		d.cert, d.key = certs.WebFiles(dir)
-		s.log.Info("the NBD server has a certificate of its own making", "file", d.cert, "certificate sha256", w.Fingerprint)
+		s.proc.log.Info("the NBD server has a certificate of its own making", "file", d.cert, "certificate sha256", w.Fingerprint)
 	}
 	return d, d.open()
 }

@@ -16,7 +16,7 @@ import (
 
 // Sessions implements admin.Overview.
 func (s *frontends) Sessions() []api.Session {
-	if err := s.up(); err != nil {
+	if err := s.proc.up(); err != nil {
 		return nil
 	}
 	at := make(map[uint64]*api.Session)

@@ -16,7 +16,7 @@ import (
 
 // warnAboutSettings logs each setting that does not have its intended effect. Such settings do not stop the start, so that one
 // configuration file can serve all roles and an upgrade never leaves hosts without their volumes.
-func (s *process) warnAboutSettings() {
+func warnAboutSettings(s *process) {
 	command := string(s.role)
 	if s.role == api.RoleAll {
 		command = "up"

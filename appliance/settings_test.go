@@ -33,11 +33,11 @@ func TestIneffectiveSettingsStopNoUpgrade(t *testing.T) {
 		want []string
 	}{{bad, all}, {good, nil}, {bad, all}} {
 		s := start(t, api.RoleAll, step.cfg)
-		if name := s.Status().Node; name != "office" {
+		if name := s.overview.Status().Node; name != "office" {
 			t.Errorf("it is called %q", name)
 		}
 		var warnings []string
-		for _, e := range s.journal.Since(0) {
+		for _, e := range s.proc.journal.Since(0) {
 			if e.Kind == "settings.ineffective" && e.Level == "warning" {
 				warnings = append(warnings, e.Text)
 			}

@@ -45,7 +45,7 @@ func TestCommandsFollowContent(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i > 0 {
-			if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, []string{"", "one", "two"}[i]); err != nil {
+			if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, []string{"", "one", "two"}[i]); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -55,22 +55,22 @@ func TestCommandsFollowContent(t *testing.T) {
 		do   func() error
 	}{
 		{"verify", func() error {
-			r, err := s.Verify(t.Context(), "v", quiet)
+			r, err := s.verifier.Verify(t.Context(), "v", quiet)
 			if err == nil && !r.Equal {
 				t.Errorf("verify: %+v", r)
 			}
 			return err
 		}},
 		{"diff", func() error {
-			r, err := s.Diff(t.Context(), "v", "one", "two", 10, quiet)
+			r, err := s.inspector.Diff(t.Context(), "v", "one", "two", 10, quiet)
 			if err == nil && r.Changed != 512 {
 				t.Errorf("diff: %+v", r)
 			}
 			return err
 		}},
-		{"explain", func() error { _, err := s.Explain(t.Context(), "v", 3<<40, 4096); return err }},
-		{"explain all", func() error { _, err := s.Explain(t.Context(), "v@two", 0, 0); return err }},
-		{"list", func() error { _, err := s.Snapshots(t.Context(), api.DefaultGroup); return err }},
+		{"explain", func() error { _, err := s.inspector.Explain(t.Context(), "v", 3<<40, 4096); return err }},
+		{"explain all", func() error { _, err := s.inspector.Explain(t.Context(), "v@two", 0, 0); return err }},
+		{"list", func() error { _, err := s.points.Snapshots(t.Context(), api.DefaultGroup); return err }},
 	} {
 		calls, bytes := n.calls.Load(), n.bytes.Load()
 		if err := x.do(); err != nil {

@@ -13,7 +13,7 @@ import (
 
 // points lists, makes, names and deletes the points of any group. The cluster has all its state.
 type points struct {
-	*process
+	proc     *process
 	cluster  *cluster
 	groups   *groupSet
 	pins     *pins
@@ -22,7 +22,7 @@ type points struct {
 
 // newPoints returns a Catalog. Before it deletes a point, it has reader release the pins of finished exports.
 func newPoints(p *process, c *cluster, groups *groupSet, pins *pins, reader *pointReader) *points {
-	return &points{process: p, cluster: c, groups: groups, pins: pins, readings: &reader.readings}
+	return &points{proc: p, cluster: c, groups: groups, pins: pins, readings: &reader.readings}
 }
 
 // Snapshots implements admin.Snapshots.
@@ -57,7 +57,7 @@ func (s *points) SnapshotsBefore(ctx context.Context, group string, before uint6
 		return nil, false, err
 	}
 	r, err := pointsBefore(ctx, c.calls, id, before, limit, false)
-	if s.hasGateway() && errors.Is(err, rpc.ErrUnknown) {
+	if s.proc.hasGateway() && errors.Is(err, rpc.ErrUnknown) {
 		return []api.Snapshot{}, false, nil // the first term of the group has not begun yet
 	}
 	if err != nil {
@@ -165,7 +165,7 @@ func (s *points) drop(ctx context.Context, p groupPoint, point string) error {
 	if err := dropPoint(ctx, s.cluster.calls, p.PointInfo); err != nil {
 		return clusterError(err)
 	}
-	s.publish(api.Event{Level: "info", Kind: "snapshot.deleted", Group: p.group, Text: fmt.Sprintf("point %s at %d was deleted", point, p.GetPoint().GetEnd())})
+	s.proc.publish(api.Event{Level: "info", Kind: "snapshot.deleted", Group: p.group, Text: fmt.Sprintf("point %s at %d was deleted", point, p.GetPoint().GetEnd())})
 	return nil
 }
 

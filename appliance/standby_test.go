@@ -25,7 +25,7 @@ func standby(t *testing.T) (s *System, id, place string) {
 	s = start(t, api.RoleAll, c)
 	t.Cleanup(func() { stop(t, s) })
 	put(t, s, "v", bytes.Repeat([]byte("content "), 8192), 0)
-	r, err := s.Wait(t.Context(), "v", quiet)
+	r, err := s.verifier.Wait(t.Context(), "v", quiet)
 	if err != nil || len(r.Disks) != 1 {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -52,10 +52,10 @@ func TestDiskInDoubtIsNotDetached(t *testing.T) {
 	if err := os.Remove(place); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.DetachDisk(t.Context(), id, false); !errors.Is(err, api.ErrConflict) {
+	if err := s.standbyDisks.DetachDisk(t.Context(), id, false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a disk whose file is gone is detached as if it held its point: %v", err)
 	}
-	if err := s.DetachDisk(t.Context(), id, true); err != nil {
+	if err := s.standbyDisks.DetachDisk(t.Context(), id, true); err != nil {
 		t.Error(err)
 	}
 }
@@ -70,13 +70,13 @@ func TestChangedDiskIsNotHandedOver(t *testing.T) {
 	if err := c.Drain(t.Context(), disks); !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrDiffers) {
 		t.Errorf("a cutover takes a disk that was written to: %v", err)
 	}
-	if r, err := s.RepairDisk(t.Context(), id, quiet); err != nil || r.After == nil || !r.After.Equal {
+	if r, err := s.standbyDisks.RepairDisk(t.Context(), id, quiet); err != nil || r.After == nil || !r.After.Equal {
 		t.Fatalf("repair: %+v, %v", r, err)
 	}
 	if err := c.Drain(t.Context(), disks); err != nil {
 		t.Error(err)
 	}
-	if err := s.DetachDisk(t.Context(), id, false); err != nil {
+	if err := s.standbyDisks.DetachDisk(t.Context(), id, false); err != nil {
 		t.Error(err)
 	}
 }
@@ -92,11 +92,11 @@ func TestPlaceThatCanNotBeUsed(t *testing.T) {
 	}
 	defer f.Close()
 	for place, why := range map[string]string{filepath.Join(dir, "no", "such", "disk"): "no such file", dir: "directory", used: disk.ErrBusy.Error()} {
-		if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place, Policy: "overwrite"}); err == nil || !strings.Contains(err.Error(), why) {
+		if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place, Policy: "overwrite"}); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("%s: %+v, %v", place, d, err)
 		}
 	}
-	if list, err := s.Disks(t.Context()); err != nil || len(list) != 1 {
+	if list, err := s.standbyDisks.Disks(t.Context()); err != nil || len(list) != 1 {
 		t.Errorf("%+v, %v", list, err)
 	}
 }
@@ -104,7 +104,7 @@ func TestPlaceThatCanNotBeUsed(t *testing.T) {
 // TestDiskWhileNothingIsCommitted: a disk can be added while nothing new reaches the provider, as on a line that is busy for days.
 func TestDiskWhileNothingIsCommitted(t *testing.T) {
 	s, _, _ := standby(t)
-	if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
+	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
 		t.Fatal(err)
 	}
 	noise := make([]byte, 1<<20)                    // a quarter of a minute's worth
@@ -115,7 +115,7 @@ func TestDiskWhileNothingIsCommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	place := filepath.Join(t.TempDir(), "second")
-	if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil || d.Place != place {
+	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil || d.Place != place {
 		t.Errorf("%+v, %v", d, err)
 	}
 	if s.main().path.Ledger().Committed.End >= end {
@@ -131,10 +131,10 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 	}
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
-	if _, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
+	if _, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: image}); !errors.Is(err, api.ErrInvalid) {
+	if _, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: image}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("added: %v", err)
 	}
 	a := addMissingDisks(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
@@ -144,7 +144,7 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 	if err := a.close(); err != nil {
 		t.Error(err)
 	}
-	if list, err := s.Disks(t.Context()); err != nil || len(list) != 0 {
+	if list, err := s.standbyDisks.Disks(t.Context()); err != nil || len(list) != 0 {
 		t.Errorf("%+v, %v", list, err)
 	}
 }

@@ -39,18 +39,18 @@ func TestFailoverOfARevokedGateway(t *testing.T) {
 	gc.Providers, gc.Volumes = []string{p.Addresses().Provider}, []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	g := start(t, api.RoleGateway, gc)
 	defer stop(t, g)
-	if _, err := g.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := g.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := rpc.NewRightsClient(p.cluster.client).Revoke(t.Context(), &rpc.RevokeRequest{Name: "g1"}); err != nil {
 		t.Fatal(err)
 	}
 	testenv.Until(t, "the gateway is not awaited", func() bool {
-		st := p.Status()
+		st := p.overview.Status()
 		return len(st.Groups) == 1 && st.Groups[0].Gateway.Text() == "gateway g1 was revoked" && !st.Groups[0].Awaited() && st.Health.State == api.HealthOK
 	})
 	in := api.FailoverRequest{Group: "g1/main", Disks: map[string]string{"v": filepath.Join(t.TempDir(), "v.img")}}
-	if f, err := p.Failover(t.Context(), in, quiet); err != nil || f.State != api.FailoverDone {
+	if f, err := p.failovers.Failover(t.Context(), in, quiet); err != nil || f.State != api.FailoverDone {
 		t.Errorf("failover: %+v, %v", f, err)
 	}
 }
@@ -58,7 +58,7 @@ func TestFailoverOfARevokedGateway(t *testing.T) {
 func TestChangedReplicasAreTold(t *testing.T) {
 	c, _ := siteConfigs(t)
 	p := start(t, api.RoleProvider, c)
-	if err := p.raft.WaitReady(t.Context()); err != nil {
+	if err := p.clusterNode.raft.WaitReady(t.Context()); err != nil {
 		t.Error(err)
 	}
 	stop(t, p)
@@ -66,7 +66,7 @@ func TestChangedReplicasAreTold(t *testing.T) {
 	p = start(t, api.RoleProvider, c)
 	defer stop(t, p)
 	testenv.Until(t, "a warning", func() bool {
-		return slices.ContainsFunc(p.journal.Since(0), func(e api.Event) bool {
+		return slices.ContainsFunc(p.proc.journal.Since(0), func(e api.Event) bool {
 			return strings.HasPrefix(e.Text, "replicas: 2 has no effect: this cluster was begun with 3,")
 		})
 	})

@@ -14,7 +14,7 @@ import (
 
 // overview describes the whole from what the other parts know already. It has no state, and waits for nobody.
 type overview struct {
-	*process
+	proc    *process
 	cluster *cluster
 	groups  *groupSet
 
@@ -31,33 +31,33 @@ type attachedHosts interface {
 
 // newMonitor returns the two halves of the monitor: alerts are evaluated on the status, and the status lists the firing alerts.
 func newMonitor(p *process, c *cluster, groups *groupSet, hosts attachedHosts, version string) (*overview, *alerting) {
-	o := &overview{process: p, cluster: c, groups: groups, hosts: hosts, version: version}
-	o.alerts = &alerting{process: p, groups: groups, overview: o, hosts: hosts}
+	o := &overview{proc: p, cluster: c, groups: groups, hosts: hosts, version: version}
+	o.alerts = &alerting{proc: p, groups: groups, overview: o, hosts: hosts}
 	return o, o.alerts
 }
 
 // Health implements admin.Overview.
 func (s *overview) Health() api.Health {
-	switch p := s.phase(); {
+	switch p := s.proc.phase(); {
 	case p == api.HealthStarting:
-		what, progress := s.opening()
+		what, progress := s.proc.opening()
 		return api.Health{State: p, Reason: what, Progress: progress}
 	case p == api.HealthStopping:
 		return api.Health{State: p, Reason: "shutting down"}
 	}
-	if s.hasGateway() {
+	if s.proc.hasGateway() {
 		if h := s.groups.health(); h.State != api.HealthOK {
 			return h
 		}
 	}
 	if s.cluster.localNode != nil && s.cluster.localNode.Removed() {
-		return nodehealth.Removed(s.role, s.cluster.localNode.Name())
+		return nodehealth.Removed(s.proc.role, s.cluster.localNode.Name())
 	}
 	if h := bucketHealth(s.cluster.localNode); h.State != api.HealthOK {
 		return h
 	}
-	if !s.hasGateway() {
-		if h := contactHealth(s.cluster, s.clock.Now()); h.State != api.HealthOK {
+	if !s.proc.hasGateway() {
+		if h := contactHealth(s.cluster, s.proc.clock.Now()); h.State != api.HealthOK {
 			return h
 		}
 	}
@@ -67,13 +67,13 @@ func (s *overview) Health() api.Health {
 // Status implements admin.Overview.
 func (s *overview) Status() api.Status {
 	st := api.Status{
-		Version: s.version, Role: s.role, Node: s.shownName(), Started: s.started, Now: s.clock.Now(), Data: s.cfg.Data,
-		Health: s.Health(), Addresses: s.Addresses(), Alerts: s.alerts.firing(),
+		Version: s.version, Role: s.proc.role, Node: s.proc.shownName(), Started: s.proc.started, Now: s.proc.clock.Now(), Data: s.proc.cfg.Data,
+		Health: s.Health(), Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(),
 	}
-	if s.up() != nil {
+	if s.proc.up() != nil {
 		return st
 	}
-	st.Store = describeStore(s.cluster.localNode, s.cfg.Data)
+	st.Store = describeStore(s.cluster.localNode, s.proc.cfg.Data)
 	seen, disks, _ := s.cluster.latest()
 	if seen != nil {
 		c := describeCluster(seen)
@@ -81,7 +81,7 @@ func (s *overview) Status() api.Status {
 	}
 	st.Outage, st.Disks = s.cluster.outage(), describeDisks(disks, seen)
 	switch {
-	case s.hasGateway():
+	case s.proc.hasGateway():
 		entries := s.groups.all()
 		st.Groups = slices.Grow(st.Groups, len(entries))
 		for _, entry := range entries {

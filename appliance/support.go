@@ -17,7 +17,7 @@ import (
 // SupportBundle implements admin.Supporter.
 func (s *overview) SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error {
 	now := time.Now()
-	conf, err := yaml.Marshal(support.Redact(s.cfg))
+	conf, err := yaml.Marshal(support.Redact(s.proc.cfg))
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (s *overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 		add(support.JSON("status.json", api.Filled(s.Status()))),
 		add(support.JSON("sessions.json", s.hosts.Sessions())),
 		add(support.JSON("alerts.json", api.Filled(s.alerts.Alerts()))),
-		add(support.JSON("doctor.json", doctor.Examine(ctx, doctor.Options{Config: s.cfg}))),
+		add(support.JSON("doctor.json", doctor.Examine(ctx, doctor.Options{Config: s.proc.cfg}))),
 		add(support.Goroutines()),
 	)
 	if err != nil {

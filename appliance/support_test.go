@@ -28,13 +28,13 @@ func TestSupportBundle(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	rule(t, s, api.Access{Users: []api.AccessUser{{Name: "alice", Secret: chap}}})
-	s.event("info", "test", "disk NBD://alice:p@"+user+"@host/x and token "+s.adminPort.token+" and Authorization: Bearer "+argument)
+	s.proc.event("info", "test", "disk NBD://alice:p@"+user+"@host/x and token "+s.adminPort.token+" and Authorization: Bearer "+argument)
 	c.Encryption.Command = []string{"/usr/bin/vault", argument} // not of the running system, which would call it
 	if shown := fmt.Sprint(support.Redact(c).Encryption.Command); strings.Contains(shown, argument) {
 		t.Errorf("the key's command is shown as %s", shown)
 	}
 	var b bytes.Buffer
-	if err := s.SupportBundle(t.Context(), &b, []byte("metrics\n"), []byte(eventTexts(s))); err != nil {
+	if err := s.overview.SupportBundle(t.Context(), &b, []byte("metrics\n"), []byte(eventTexts(s))); err != nil {
 		t.Fatal(err)
 	}
 	files := unpackBundle(t, b.Bytes())
@@ -65,7 +65,7 @@ func TestSupportBundle(t *testing.T) {
 
 func eventTexts(s *System) string {
 	var out []string
-	for _, e := range s.journal.Since(0) {
+	for _, e := range s.proc.journal.Since(0) {
 		out = append(out, e.Text)
 	}
 	return strings.Join(out, "\n")

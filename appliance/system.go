@@ -19,38 +19,38 @@ import (
 
 // System is one running role: it starts the parts and ends them. Safe for concurrent use; Close is called once.
 type System struct {
-	*process
+	proc *process
 
-	adminPort *adminPort
-	*clusterNode
-	cluster    *cluster
-	renewals   *renewals
-	groups     *groupSet
-	selfReport *selfReport
-	shared     *common
+	adminPort   *adminPort
+	clusterNode *clusterNode
+	cluster     *cluster
+	renewals    *renewals
+	groups      *groupSet
+	selfReport  *selfReport
+	shared      *common
 
 	// The services of the admin API. They exist in every role, also before the start; one that does not apply to the role refuses its calls.
-	*overview
-	*alerting
-	*frontends
-	*gateway
-	*groupControl
-	*volumes
-	*points
-	*policies
-	*pointReader
-	*inspector
-	*verifier
-	*standbyDisks
-	*scrubber
-	*clones
-	*pins
-	*membership
-	*mover
-	*migrations
-	*failbackService
-	*failovers
-	*reverts
+	overview        *overview
+	alerting        *alerting
+	frontends       *frontends
+	gateway         *gateway
+	groupControl    *groupControl
+	volumes         *volumes
+	points          *points
+	policies        *policies
+	pointReader     *pointReader
+	inspector       *inspector
+	verifier        *verifier
+	standbyDisks    *standbyDisks
+	scrubber        *scrubber
+	clones          *clones
+	pins            *pins
+	membership      *membership
+	mover           *mover
+	migrations      *migrations
+	failbackService *failbackService
+	failovers       *failovers
+	reverts         *reverts
 }
 
 // backgroundWorkers is how many locked threads pack, compress and scrub beside the frontends. They are locked to threads
@@ -105,20 +105,20 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 
 // start starts the parts in the order of the package comment.
 func (s *System) start(ctx context.Context) error {
-	lock, err := lockFolder(s.cfg.Data)
+	lock, err := lockFolder(s.proc.cfg.Data)
 	if err != nil {
 		return err
 	}
-	s.closing.add("data folder", lock.Close)
-	if err := s.takeSockets(); err != nil {
+	s.proc.closing.add("data folder", lock.Close)
+	if err := s.proc.takeSockets(); err != nil {
 		return err
 	}
-	for i, d := range s.cfg.Disks {
+	for i, d := range s.proc.cfg.Disks {
 		if err := s.standbyDisks.checkPlace(d); err != nil {
-			return s.cfg.At(fmt.Sprint("disks.", i), err)
+			return s.proc.cfg.At(fmt.Sprint("disks.", i), err)
 		}
 	}
-	dropUnusableListen(s.process)
+	dropUnusableListen(s.proc)
 	node, gateway, err := s.certificates()
 	if err != nil {
 		return err
@@ -126,15 +126,15 @@ func (s *System) start(ctx context.Context) error {
 	if err := s.renewals.start(ctx, node, gateway); err != nil {
 		return err
 	}
-	if err := s.adminPort.start(s.backend()); err != nil {
+	if err := s.adminPort.start(s.API()); err != nil {
 		return err
 	}
-	if s.role != api.RoleGateway {
+	if s.proc.role != api.RoleGateway {
 		if err := s.clusterNode.start(ctx, node, newNodeClones(s.clones, newNodeAccess(s.frontends), node.Identity.Name), s.adminPort.audit); err != nil {
 			return err
 		}
 	}
-	if s.role == api.RoleProvider {
+	if s.proc.role == api.RoleProvider {
 		gateway = node // a node looks at its cluster as itself
 	}
 	if err := s.cluster.start(gateway, s.clusterNode.raft, s.selfReport); err != nil {
@@ -146,8 +146,8 @@ func (s *System) start(ctx context.Context) error {
 	if err := s.clones.start(); err != nil {
 		return err
 	}
-	s.closing.add("points that are read", s.pointReader.close)
-	if s.hasGateway() {
+	s.proc.closing.add("points that are read", s.pointReader.close)
+	if s.proc.hasGateway() {
 		if err := s.gateway.start(ctx); err != nil {
 			return err
 		}
@@ -161,39 +161,39 @@ func (s *System) start(ctx context.Context) error {
 
 // certificates loads what the role needs; role all makes its own.
 func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
-	dir := CertsDir(s.cfg)
-	if s.role == api.RoleAll {
-		s.certName = localGateway
-		return ownCertificates(dir, s.clock.Now())
+	dir := CertsDir(s.proc.cfg)
+	if s.proc.role == api.RoleAll {
+		s.proc.certName = localGateway
+		return ownCertificates(dir, s.proc.clock.Now())
 	}
 	l, err := certs.Open(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.clock.Shifted() {
-		l.At(s.clock.Now)
+	if s.proc.clock.Shifted() {
+		l.At(s.proc.clock.Now)
 	}
-	if s.cfg.Name != "" && s.cfg.Name != l.Identity.Name {
-		return nil, nil, s.cfg.At("name", fmt.Errorf("%w: --name is %q and the certificate in %s is of %q", api.ErrInvalid, s.cfg.Name, dir, l.Identity.Name))
+	if s.proc.cfg.Name != "" && s.proc.cfg.Name != l.Identity.Name {
+		return nil, nil, s.proc.cfg.At("name", fmt.Errorf("%w: --name is %q and the certificate in %s is of %q", api.ErrInvalid, s.proc.cfg.Name, dir, l.Identity.Name))
 	}
 	want := certs.Node
-	if s.role == api.RoleGateway {
+	if s.proc.role == api.RoleGateway {
 		want = certs.Gateway
 	}
 	if l.Identity.Role != want {
 		return nil, nil, fmt.Errorf("%w: the certificate in %s is of a %s, want a %s", api.ErrInvalid, dir, l.Identity.Role, want)
 	}
-	s.certName = l.Identity.Name
+	s.proc.certName = l.Identity.Name
 	return l, l, nil
 }
 
 // open opens the frontends, says so, and leaves the run files.
 func (s *System) open() error {
-	if s.hasGateway() {
+	if s.proc.hasGateway() {
 		if err := s.frontends.startForVolumes(s.shared); err != nil {
 			return err
 		}
-		s.closing.add("what hosts wait for", s.gateway.release)
+		s.proc.closing.add("what hosts wait for", s.gateway.release)
 	} else if err := s.frontends.startForClones(); err != nil {
 		return err
 	}
@@ -201,23 +201,23 @@ func (s *System) open() error {
 	if err != nil {
 		return err
 	}
-	s.setPhase(api.HealthOK)
-	s.closing.add("run files", func() error {
-		s.setPhase(api.HealthStopping)
+	s.proc.setPhase(api.HealthOK)
+	s.proc.closing.add("run files", func() error {
+		s.proc.setPhase(api.HealthStopping)
 		run.Withdraw()
 		return nil
 	})
-	s.event("info", "system.ready", fmt.Sprintf("the %s is ready", s.role.Words()))
+	s.proc.event("info", "system.ready", fmt.Sprintf("the %s is ready", s.proc.role.Words()))
 	return nil
 }
 
 // Close ends all parts in the reverse order of their start.
 func (s *System) Close() error {
-	if s.up() == nil { // after a start that failed, calls stay out: some parts were never opened
-		s.setPhase(api.HealthStopping)
+	if s.proc.up() == nil { // after a start that failed, calls stay out: some parts were never opened
+		s.proc.setPhase(api.HealthStopping)
 	}
-	return s.closing.close()
+	return s.proc.closing.close()
 }
 
 // Addresses returns the addresses at which the system listens.
-func (s *System) Addresses() api.Addresses { return s.process.Addresses() }
+func (s *System) Addresses() api.Addresses { return s.proc.Addresses() }

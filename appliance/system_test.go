@@ -73,26 +73,26 @@ func TestWhole(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 8 << 20, BlockSize: 512}}
 	c.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: disk}}
 	s := start(t, api.RoleAll, c)
-	if h := s.Health(); h.State != api.HealthOK && h.State != api.HealthDegraded {
+	if h := s.overview.Health(); h.State != api.HealthOK && h.State != api.HealthDegraded {
 		t.Errorf("health after the start: %+v", h)
 	}
 	first := bytes.Repeat([]byte("first..."), 512)
 	second := bytes.Repeat([]byte("second.."), 512)
 	writeAndCheck(t, s, first, disk)
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
 	writeAndCheck(t, s, second, disk)
 	checkPoint(t, s, first)
-	read := s.Status().Volumes[0].Host.ReadBytes
-	if v, err := s.Verify(t.Context(), "", quiet); err != nil || !v.Equal || len(v.Disks) != 1 || len(v.Disks[0].Want) != 32 || v.Disks[0].Got != v.Disks[0].Want {
+	read := s.overview.Status().Volumes[0].Host.ReadBytes
+	if v, err := s.verifier.Verify(t.Context(), "", quiet); err != nil || !v.Equal || len(v.Disks) != 1 || len(v.Disks[0].Want) != 32 || v.Disks[0].Got != v.Disks[0].Want {
 		t.Errorf("verify: %+v, %v", v, err)
 	}
-	if e, err := s.Explain(t.Context(), "v", 0, 0); err != nil || len(e.Epochs) == 0 || len(e.Chunks) == 0 || e.Changes == nil {
+	if e, err := s.inspector.Explain(t.Context(), "v", 0, 0); err != nil || len(e.Epochs) == 0 || len(e.Chunks) == 0 || e.Changes == nil {
 		t.Errorf("explain: %+v, %v", e, err)
 	}
 	explainPoint(t, s, int64(len(first)))
-	if now := s.Status().Volumes[0].Host.ReadBytes; now != read {
+	if now := s.overview.Status().Volumes[0].Host.ReadBytes; now != read {
 		t.Errorf("%d bytes that Weir read for itself count as read by hosts", now-read)
 	}
 	stop(t, s)
@@ -100,7 +100,7 @@ func TestWhole(t *testing.T) {
 	defer stop(t, s)
 	readBack(t, s, second)
 	checkPoint(t, s, first)
-	if w, err := s.Wait(t.Context(), "v", quiet); err != nil || len(w.Disks) != 1 {
+	if w, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil || len(w.Disks) != 1 {
 		t.Errorf("wait after a restart: %+v, %v", w, err)
 	}
 }
@@ -108,13 +108,13 @@ func TestWhole(t *testing.T) {
 // explainPoint asks what the points changed around the n bytes that were written at 4096 before the named one.
 func explainPoint(t *testing.T, s *System, n int64) {
 	t.Helper()
-	list, err := s.Snapshots(t.Context(), api.DefaultGroup)
+	list, err := s.points.Snapshots(t.Context(), api.DefaultGroup)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var changed, zeroes int64
 	for _, p := range list {
-		e, err := s.Explain(t.Context(), "v@"+strconv.FormatUint(p.Point.End, 10), 0, 1<<20)
+		e, err := s.inspector.Explain(t.Context(), "v@"+strconv.FormatUint(p.Point.End, 10), 0, 1<<20)
 		if err != nil || e.Volume != "v" || e.Changes == nil || e.Changes.Point != p.Point || e.Changes.Omitted != 0 {
 			t.Fatalf("explain point at %d: %+v, %v", p.Point.End, e, err)
 		}
@@ -139,10 +139,10 @@ func explainPoint(t *testing.T, s *System, n int64) {
 	if changed != 2*n || zeroes != 0 {
 		t.Errorf("points changed %d bytes and made %d ranges zero, written was %d twice", changed, zeroes, n)
 	}
-	if _, err := s.Explain(t.Context(), "v@never", 0, 0); !errors.Is(err, api.ErrNotFound) {
+	if _, err := s.inspector.Explain(t.Context(), "v@never", 0, 0); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("point that is not there: %v", err)
 	}
-	if _, err := s.Explain(t.Context(), "v@one", 8<<20, 1); !errors.Is(err, api.ErrInvalid) {
+	if _, err := s.inspector.Explain(t.Context(), "v@one", 8<<20, 1); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("behind the end: %v", err)
 	}
 }
@@ -163,7 +163,7 @@ func writeAndCheck(t *testing.T, s *System, p []byte, disk string) {
 	if err := errors.Join(i.ReadAt(got, 4096), i.Logout()); err != nil || !bytes.Equal(got, p) {
 		t.Errorf("iSCSI reads something else: %v", err)
 	}
-	w, err := s.Wait(t.Context(), "v", quiet)
+	w, err := s.verifier.Wait(t.Context(), "v", quiet)
 	if err != nil || len(w.Disks) != 1 {
 		t.Fatalf("wait: %+v, %v", w, err)
 	}
@@ -229,24 +229,24 @@ func TestRolesApart(t *testing.T) {
 	g := start(t, api.RoleGateway, gc)
 	defer stop(t, g)
 	disk := filepath.Join(t.TempDir(), "v.img")
-	if d, err := g.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: disk}); err != nil || d.Node != "n1" {
+	if d, err := g.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: disk}); err != nil || d.Node != "n1" {
 		t.Fatalf("add disk: %+v, %v", d, err)
 	}
-	if _, err := g.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: "relative"}); !errors.Is(err, api.ErrInvalid) {
+	if _, err := g.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: "relative"}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("relative path at another machine: %v, want invalid", err)
 	}
-	if w, err := g.Wait(t.Context(), "v", quiet); err != nil || len(w.Disks) != 1 {
+	if w, err := g.verifier.Wait(t.Context(), "v", quiet); err != nil || len(w.Disks) != 1 {
 		t.Errorf("wait: %+v, %v", w, err)
 	}
-	if _, err := p.CreateVolume(t.Context(), api.VolumeCreate{Name: "w", Size: 1 << 20}); !errors.Is(err, api.ErrUnsupported) {
+	if _, err := p.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "w", Size: 1 << 20}); !errors.Is(err, api.ErrUnsupported) {
 		t.Errorf("volume at a provider: %v, want unsupported", err)
 	}
-	list, err := p.Snapshots(t.Context(), api.DefaultGroup)
+	list, err := p.points.Snapshots(t.Context(), api.DefaultGroup)
 	if err != nil || len(list) == 0 {
 		t.Fatalf("points at the provider: %v, %v", list, err)
 	}
 	cloneAtProvider(t, p, pointText(list[0]))
-	if cl, err := p.Cluster(t.Context()); err != nil || cl.Leader != "n1" || len(cl.Nodes) != 1 {
+	if cl, err := p.membership.Cluster(t.Context()); err != nil || cl.Leader != "n1" || len(cl.Nodes) != 1 {
 		t.Errorf("cluster: %+v, %v", cl, err)
 	}
 }
@@ -274,17 +274,17 @@ func TestFrontendsOpenWithoutProvider(t *testing.T) {
 		t.Error(err)
 	}
 	readBack(t, s, p)
-	if h := s.Health(); h.State != api.HealthDegraded || h.Action == "" {
+	if h := s.overview.Health(); h.State != api.HealthDegraded || h.Action == "" {
 		t.Errorf("health without a provider: %+v, want degraded with advice", h)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	if _, err := s.Wait(ctx, "v", quiet); !errors.Is(err, api.ErrTimeout) {
+	if _, err := s.verifier.Wait(ctx, "v", quiet); !errors.Is(err, api.ErrTimeout) {
 		t.Errorf("wait without a provider: %v, want timeout", err)
 	}
 	soon, cancelSoon := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancelSoon()
-	if _, err := s.Verify(soon, "", quiet); !errors.Is(err, api.ErrUnavailable) {
+	if _, err := s.verifier.Verify(soon, "", quiet); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("verify without a provider: %v, want unavailable", err)
 	}
 }
@@ -295,10 +295,10 @@ func TestReplicationOff(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if g := s.Status().Groups[0]; g.Replication != "off" {
+	if g := s.overview.Status().Groups[0]; g.Replication != "off" {
 		t.Errorf("replication is %q", g.Replication)
 	}
-	if _, err := s.Wait(t.Context(), "v", quiet); !errors.Is(err, api.ErrUnavailable) {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("wait: %v, want unavailable", err)
 	}
 }

@@ -59,10 +59,10 @@ func TestNoTwoTargetsOfOneName(t *testing.T) {
 		defer stop(t, s)
 		for again := range 2 {
 			if again > 0 {
-				if err := s.DeleteVolume(t.Context(), "web_1", true); err != nil {
+				if err := s.volumes.DeleteVolume(t.Context(), "web_1", true); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "web_1", Size: 1 << 20}); err != nil {
+				if _, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "web_1", Size: 1 << 20}); err != nil {
 					t.Fatal(err)
 				}
 				if _, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, last, initiator.Options{}); err == nil {
@@ -75,7 +75,7 @@ func TestNoTwoTargetsOfOneName(t *testing.T) {
 			}
 			last = list[0]
 			names[last], units[unitNameOf(t, s, last)] = true, true
-			if v := s.Status().Volumes[0]; !strings.HasSuffix(v.Attach.ISCSI, "/"+last+"/0") {
+			if v := s.overview.Status().Volumes[0]; !strings.HasSuffix(v.Attach.ISCSI, "/"+last+"/0") {
 				t.Errorf("attach by %q; discovery tells %s", v.Attach.ISCSI, last)
 			}
 			for _, plain := range []string{"web_1", "web:1", "WEB_1"} {
@@ -100,7 +100,7 @@ func TestOldVolumesKeepTheirNames(t *testing.T) {
 	if n := unitNameOf(t, s, iscsi.IQN("v")); n != "iqn.2026-11.io.weir:v,L,0x0000000000000000" {
 		t.Errorf("the unit is %s now", n)
 	}
-	own := iscsi.IQN("v:" + strings.ReplaceAll(s.Status().Volumes[0].ID, "-", "")[:16])
+	own := iscsi.IQN("v:" + strings.ReplaceAll(s.overview.Status().Volumes[0].ID, "-", "")[:16])
 	if n := unitNameOf(t, s, own); n != "iqn.2026-11.io.weir:v,L,0x0000000000000000" {
 		t.Errorf("by the name with the ID the unit is %s", n)
 	}
@@ -113,7 +113,7 @@ func TestOldVolumesKeepTheirNames(t *testing.T) {
 func TestMachinesOfOneName(t *testing.T) {
 	s := oneVolumeSystem(t)
 	told := func() (n int) {
-		for _, e := range s.journal.Since(0) {
+		for _, e := range s.proc.journal.Since(0) {
 			if e.Kind == "initiator.shared" {
 				n++
 			}
@@ -122,7 +122,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attempt := func(from, alias string) iscsi.Attempt {
 		t.Helper()
-		_, info, err := s.volumeTargets().Target(iscsi.IQN("v"))
+		_, info, err := s.frontends.volumeTargets().Target(iscsi.IQN("v"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attach := func(a iscsi.Attempt) iscsi.Attachment {
 		t.Helper()
-		p, err := s.attachISCSI(a)
+		p, err := s.frontends.attachISCSI(a)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,7 +154,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	if told() != 2 {
 		t.Error("nobody is told of two machines that end each other's sessions")
 	}
-	if seen := s.frontends.twins(s.journal.Since(0)[0].Time); len(seen) != 2 {
+	if seen := s.frontends.twins(s.proc.journal.Since(0)[0].Time); len(seen) != 2 {
 		t.Errorf("the alert has %v", seen)
 	}
 	var refused *initiator.LoginError

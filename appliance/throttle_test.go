@@ -17,16 +17,16 @@ import (
 func TestChangeGroup(t *testing.T) {
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
-	if s.Status().Groups[0].Rates.Throttle {
+	if s.overview.Status().Groups[0].Rates.Throttle {
 		t.Error("the throttle is on from the start")
 	}
 	for _, on := range []bool{true, false} {
-		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &on})
-		if err != nil || g.Rates.Throttle != on || s.Status().Groups[0].Rates.Throttle != on {
+		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &on})
+		if err != nil || g.Rates.Throttle != on || s.overview.Status().Groups[0].Rates.Throttle != on {
 			t.Errorf("switch %v: %+v, %v", on, g.Rates, err)
 		}
 	}
-	if _, err := s.ChangeGroup(t.Context(), "other", api.GroupChange{}); !errors.Is(err, api.ErrNotFound) {
+	if _, err := s.groupControl.ChangeGroup(t.Context(), "other", api.GroupChange{}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("another group: %v", err)
 	}
 }
@@ -36,11 +36,11 @@ func TestThrottleIsKept(t *testing.T) {
 	c := testConfig(t)
 	for round, want := range []bool{false, true, false} {
 		s := start(t, api.RoleAll, c)
-		if got := s.Status().Groups[0].Rates.Throttle; got != want {
+		if got := s.overview.Status().Groups[0].Rates.Throttle; got != want {
 			t.Errorf("start %d: throttle %v, want %v", round, got, want)
 		}
 		next := !want
-		if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &next}); err != nil {
+		if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &next}); err != nil {
 			t.Error(err)
 		}
 		stop(t, s)

@@ -45,10 +45,10 @@ func TestTopFiles(t *testing.T) {
 	if err := conn.WriteAt(image, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Wait(ctx, "v", func(api.Progress) {}); err != nil {
+	if _, err := s.verifier.Wait(ctx, "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
-	top, err := s.TopFiles(ctx, "v", 3)
+	top, err := s.inspector.TopFiles(ctx, "v", 3)
 	if err != nil || len(top.Files) != 3 || top.Omitted == 0 || len(top.Elsewhere) == 0 || top.Forgotten != 0 {
 		t.Fatalf("%+v, %v", top, err)
 	}

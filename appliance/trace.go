@@ -17,14 +17,14 @@ func (s *inspector) RecordTrace(ctx context.Context, limit time.Duration, bytes 
 	if err := s.groups.up(); err != nil {
 		return out, err
 	}
-	if !s.cfg.Replication {
+	if !s.proc.cfg.Replication {
 		return out, api.Advise(fmt.Errorf("%w: nothing is packaged with replication off", api.ErrConflict), "start with --replication on")
 	}
 	if !s.tracing.TryLock() {
 		return out, fmt.Errorf("%w: a trace is being recorded already", api.ErrConflict)
 	}
 	defer s.tracing.Unlock()
-	dir := filepath.Join(s.cfg.Data, "traces")
+	dir := filepath.Join(s.proc.cfg.Data, "traces")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return out, fmt.Errorf("trace: %w", err)
 	}

@@ -61,7 +61,7 @@ func (t *twins) note(g *admission, p *access.Session, session uint64, other stri
 	t.seen[key] = x
 	t.mu.Unlock()
 	if g.refusals.first("twins " + key) {
-		g.event("warning", "initiator.shared", x.text+"; give each an initiator name of its own")
+		g.proc.event("warning", "initiator.shared", x.text+"; give each an initiator name of its own")
 	}
 }
 

@@ -171,7 +171,7 @@ func (m *volumeMove) arrived() error {
 	defer m.groups.beginChange()()
 	m.to.noteVolumes()
 	m.from.noteVolumes()
-	chosen := m.to.file.get()
+	chosen := m.to.shared.file.get()
 	m.to.shipper.SetSensitivity(chosen.sensitivities())
 	return m.to.applyWrites()
 }

@@ -28,7 +28,7 @@ func (g *group) noteVolumes() {
 	}
 	before, most := g.record.get().Volumes, len(now)+goneMax
 	for _, v := range before {
-		if !seen[v.ID] && (len(now) < most || g.access.Rules(v.ID).Revision > 0) {
+		if !seen[v.ID] && (len(now) < most || g.shared.access.Rules(v.ID).Revision > 0) {
 			now, seen[v.ID] = append(now, notedVolume{v.ID, v.Name, true}), true
 		}
 	}
@@ -36,13 +36,13 @@ func (g *group) noteVolumes() {
 		return
 	}
 	if err := g.record.change(func(f *groupFile) { f.Volumes = now }); err != nil {
-		g.log.Warn("the volumes of a group are not noted in its record", "group", g.name, "error", err)
+		g.proc.log.Warn("the volumes of a group are not noted in its record", "group", g.name, "error", err)
 	}
 }
 
 // noteRuled gives the only group of a folder without notes all volumes that have access rules: its points may have them.
 func (g *groupHome) noteRuled() {
-	ruled := g.access.Volumes()
+	ruled := g.shared.access.Volumes()
 	if len(ruled) == 0 || g.record.get().Volumes != nil {
 		return
 	}
@@ -52,7 +52,7 @@ func (g *groupHome) noteRuled() {
 		}
 	})
 	if err != nil {
-		g.log.Warn("the volumes of a group are not noted in its record", "group", g.name, "error", err)
+		g.proc.log.Warn("the volumes of a group are not noted in its record", "group", g.name, "error", err)
 	}
 }
 

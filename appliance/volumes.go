@@ -17,13 +17,13 @@ import (
 // volumes makes, imports, grows and deletes volumes in any group, and keeps what is chosen for each. It changes them under
 // groupSet.changes, so that a name is given once.
 type volumes struct {
-	*process
+	proc   *process
 	groups *groupSet
 }
 
 // newVolumes returns the service for the volumes of all groups in a set.
 func newVolumes(p *process, groups *groupSet) *volumes {
-	return &volumes{process: p, groups: groups}
+	return &volumes{proc: p, groups: groups}
 }
 
 // CreateVolume implements admin.Volumes.
@@ -39,7 +39,7 @@ func (s *volumes) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	if err := config.CheckVolumeName(in.Name); err != nil {
 		return api.Volume{}, api.At("name", fmt.Errorf("%w: %w", api.ErrInvalid, err))
 	}
-	if err := s.checkImage(in.Adopt); err != nil {
+	if err := s.proc.checkImage(in.Adopt); err != nil {
 		return api.Volume{}, err
 	}
 	if err := s.groups.free(in.Name, nil); err != nil {

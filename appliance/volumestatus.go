@@ -17,7 +17,7 @@ func (g *group) describer() func(*intercept.Volume) api.Volume {
 	if g.shipper != nil {
 		sent = g.shipper.Status()
 	}
-	states, addresses := g.path.Ledger().States, g.Addresses()
+	states, addresses := g.path.Ledger().States, g.proc.Addresses()
 	return func(v *intercept.Volume) api.Volume {
 		out := describeVolume(v)
 		out.Group, out.GroupID = g.name, g.path.ID().String()

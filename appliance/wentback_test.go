@@ -56,7 +56,7 @@ func (c putBack) run(t *testing.T) {
 	wait := func() api.Point {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		w, err := g.Wait(ctx, "v", quiet)
+		w, err := g.verifier.Wait(ctx, "v", quiet)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func (c putBack) run(t *testing.T) {
 		t.Errorf("the wait names %+v, though the provider has lost %+v", now, lost)
 	}
 	put(t, g, "v", bytes.Repeat([]byte{8}, 4096), 4096)
-	if v, err := g.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
+	if v, err := g.verifier.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
 		t.Errorf("verify: %+v, %v", v, err)
 	}
 }

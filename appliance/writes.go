@@ -11,7 +11,7 @@ import (
 
 // applyWrites gives volumes that have a choice of their own what was chosen. All others are opened as it is configured.
 func (g *group) applyWrites() error {
-	kept := g.file.get().Writes
+	kept := g.shared.file.get().Writes
 	for _, v := range g.path.Volumes() {
 		if own, ok := kept[v.ID().UUID]; ok {
 			if err := v.SetCached(own == config.WritesCached); err != nil {
@@ -52,7 +52,7 @@ func (s *volumes) SetWrites(_ context.Context, volume string, w api.Writes) (api
 	if err != nil {
 		return w, err
 	}
-	if err := g.file.change(func(f *gatewayFile) { f.Writes = with(f.Writes, v.ID().UUID, own) }); err != nil {
+	if err := g.shared.file.change(func(f *gatewayFile) { f.Writes = with(f.Writes, v.ID().UUID, own) }); err != nil {
 		return w, err
 	}
 	if err := v.SetCached(own == config.WritesCached); err != nil {

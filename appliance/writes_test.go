@@ -11,7 +11,7 @@ import (
 
 func writesAre(t *testing.T, s *System, volume, want string) {
 	t.Helper()
-	if w, err := s.Writes(t.Context(), volume); err != nil || w.Writes != want {
+	if w, err := s.volumes.Writes(t.Context(), volume); err != nil || w.Writes != want {
 		t.Errorf("writes to %s: %+v, %v; want %s", volume, w, err, want)
 	}
 }
@@ -23,10 +23,10 @@ func TestWritesAreChosen(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}, {Name: "w", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	writesAre(t, s, "v", api.WritesStable)
-	if _, err := s.SetWrites(t.Context(), "v", api.Writes{Writes: "soon"}); !errors.Is(err, api.ErrInvalid) {
+	if _, err := s.volumes.SetWrites(t.Context(), "v", api.Writes{Writes: "soon"}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("an unknown choice: %v", err)
 	}
-	if _, err := s.SetWrites(t.Context(), "v", api.Writes{Writes: api.WritesCached}); err != nil {
+	if _, err := s.volumes.SetWrites(t.Context(), "v", api.Writes{Writes: api.WritesCached}); err != nil {
 		t.Fatal(err)
 	}
 	i, err := login(t, s, initiator.Options{Name: hostOne})
@@ -50,10 +50,10 @@ func TestWritesAreChosen(t *testing.T) {
 	if _, err := i.Command([]byte{0x1a, 0x08, 0x08, 0, byte(len(page)), 0}, nil, page); err != nil || page[4+2]&0x04 != 0 {
 		t.Errorf("the write cache that an initiator has switched off: %v, % x", err, page)
 	}
-	if err := s.DeleteVolume(t.Context(), "v", true); err != nil {
+	if err := s.volumes.DeleteVolume(t.Context(), "v", true); err != nil {
 		t.Fatal(err)
 	}
-	if f := s.gateway.file.get(); len(f.Writes)+len(f.Modes) > 0 {
+	if f := s.shared.file.get(); len(f.Writes)+len(f.Modes) > 0 {
 		t.Errorf("left of a deleted volume: %v, %s", f.Writes, f.Modes)
 	}
 	stop(t, s)
