@@ -51,7 +51,7 @@ func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	g, err := s.groups.find("shop")
 	ok(nil, err)
 	ok(s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
-		if g.gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil && deletable(g) == nil {
+		if g.gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil {
 			t.Error("a group can be deleted while it is reverted")
 		}
 	})))

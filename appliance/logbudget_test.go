@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"bytes"
 	"errors"
 	"path/filepath"
 	"testing"
@@ -27,7 +28,7 @@ func TestShortLivesKeepTheLogBudget(t *testing.T) {
 			t.Fatal(err)
 		}
 		awaitLogBudget(t.Context(), g)
-		if err := errors.Join(g.Volumes()[0].WriteAt(oldContent(1), 0, false), g.Close()); err != nil {
+		if err := errors.Join(g.Volumes()[0].WriteAt(bytes.Repeat([]byte{1, 2, 3, 4}, 16<<10), 0, false), g.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
