@@ -56,7 +56,7 @@ func TestSecondWriter(t *testing.T) {
 		t.Fatal("an iSCSI writer was let in beside an NBD writer")
 	}
 	refused := false
-	for _, e := range s.proc.journal.Since(0) {
+	for _, e := range s.proc.Journal.Since(0) {
 		refused = refused || e.Kind == "access.refused" && strings.Contains(e.Text, "weir session drop 1")
 	}
 	if !refused {
@@ -230,7 +230,7 @@ func TestListeners(t *testing.T) {
 	_ = conn.Close()
 	other := c
 	other.Data = t.TempDir()
-	if x, err := Start(t.Context(), api.RoleAll, other, s.proc.log); !errors.Is(err, api.ErrConflict) {
+	if x, err := Start(t.Context(), api.RoleAll, other, s.proc.Log); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a socket in use was taken over: %v", err)
 		if err == nil {
 			_ = x.Close()

@@ -34,17 +34,17 @@ func TestAlertsOfASystem(t *testing.T) {
 	defer stop(t, s)
 	testenv.Until(t, "the cluster has answered", func() bool { return s.overview.Health().State == api.HealthOK })
 	now := time.Now()
-	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerting.look(now)
-	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.proc.certName {
+	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
+	s.alerting.Look(now)
+	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.proc.CertName {
 		t.Errorf("%+v", m)
 	}
 	if l := s.alerting.Alerts(); len(l.Items) != 1 || l.Items[0].State != "firing" || len(l.Rules) == 0 || len(l.Receivers) != 1 {
 		t.Errorf("%+v", l)
 	}
-	s.alerting.verified(api.VerifyVolume{Volume: "v", Equal: true})
-	s.alerting.look(now.Add(time.Second))
-	s.alerting.look(now.Add(2 * alerts.ClearFor))
+	s.alerting.Verified(api.VerifyVolume{Volume: "v", Equal: true})
+	s.alerting.Look(now.Add(time.Second))
+	s.alerting.Look(now.Add(2 * alerts.ClearFor))
 	if m := <-got; m.Status != alerts.StatusResolved {
 		t.Errorf("%+v", m)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -41,19 +42,19 @@ func TestMessagesOverRestart(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	away.Store(true)
 	s := start(t, api.RoleAll, c)
-	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerting.look(time.Now())
+	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
+	s.alerting.Look(time.Now())
 	<-tried
 	stop(t, s)
 
 	away.Store(false)
 	s = start(t, api.RoleAll, c)
-	testenv.Until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerting.sender.Waiting()) == 0 })
+	testenv.Until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerting.Sender.Waiting()) == 0 })
 	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring {
 		t.Errorf("told after the restart: %+v", m)
 	}
 	stop(t, s)
-	if kept, err := os.ReadFile(filepath.Join(c.Data, adminFolder, "alerts.json")); err != nil || strings.Contains(string(kept), "waiting") {
+	if kept, err := os.ReadFile(filepath.Join(c.Data, daemon.AdminFolder, "alerts.json")); err != nil || strings.Contains(string(kept), "waiting") {
 		t.Errorf("what was sent still waits: %s, %v", kept, err)
 	}
 }
@@ -67,15 +68,15 @@ func TestAlertsOverRestart(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	s := start(t, api.RoleAll, c)
 	now := time.Now()
-	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerting.look(now)
+	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
+	s.alerting.Look(now)
 	if _, err := s.alerting.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: alerts.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)
 
 	s = start(t, api.RoleAll, c)
-	s.alerting.look(now.Add(2 * alerts.ClearFor))
+	s.alerting.Look(now.Add(2 * alerts.ClearFor))
 	l := s.alerting.Alerts()
 	if len(l.Items) != 1 || l.Items[0].State != "firing" || !l.Items[0].Since.Equal(now) || l.Items[0].SilencedUntil.IsZero() ||
 		len(l.Silences) != 1 || l.Silences[0].By != "ann" {
@@ -86,7 +87,7 @@ func TestAlertsOverRestart(t *testing.T) {
 	}
 	stop(t, s)
 
-	file := filepath.Join(c.Data, adminFolder, "alerts.json")
+	file := filepath.Join(c.Data, daemon.AdminFolder, "alerts.json")
 	if err := os.WriteFile(file, []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +100,7 @@ func TestAlertsOverRestart(t *testing.T) {
 		t.Errorf("put aside: %q, %v", b, err)
 	}
 	told := false
-	for _, e := range s.proc.journal.Since(0) {
+	for _, e := range s.proc.Journal.Since(0) {
 		told = told || e.Kind == "alert.forgotten" && strings.Contains(e.Text, file)
 	}
 	if !told {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/backup"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
 // TestBackupMakesTheSame: a system that begins with the backup of another is the same one to others, by its certificate.
@@ -16,7 +17,7 @@ func TestBackupMakesTheSame(t *testing.T) {
 	c := testConfig(t)
 	certificate := func() []byte {
 		t.Helper()
-		b, err := os.ReadFile(filepath.Join(CertsDir(c), "gateway", "node.crt"))
+		b, err := os.ReadFile(filepath.Join(daemon.CertsDir(c), "gateway", "node.crt"))
 		if err != nil {
 			t.Fatal(err)
 		}

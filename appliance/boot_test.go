@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 )
 
 // After the machine went down under a gateway, and only then, operators hear which volumes may miss answered writes.
@@ -17,7 +18,7 @@ func TestLostMemoryIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	told := func() (text string) {
-		for _, e := range s.proc.journal.Since(0) {
+		for _, e := range s.proc.Journal.Since(0) {
 			if e.Kind == "volume.lost" {
 				text = e.Text
 			}
@@ -30,11 +31,11 @@ func TestLostMemoryIsTold(t *testing.T) {
 		t.Errorf("after an orderly restart: %s", text)
 	}
 	stop(t, s)
-	f, err := openGatewayFile(c.Data)
+	f, err := group.OpenGatewayFile(c.Data)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := f.change(func(f *gatewayFile) { f.Boot = "another run of the machine, which did not end in order" }); err != nil {
+	if err := f.Change(func(f *group.GatewayFile) { f.Boot = "another run of the machine, which did not end in order" }); err != nil {
 		t.Fatal(err)
 	}
 	s = start(t, api.RoleAll, c)

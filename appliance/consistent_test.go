@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 )
 
 // TestOneRestAtATime: while the applications are at rest for one point no other one freezes, and above all none thaws them.
@@ -29,7 +30,7 @@ func TestOneRestAtATime(t *testing.T) {
 		}
 	}
 	note := "#!/bin/sh\necho $WEIR_HOOK $WEIR_POINT >> " + log + "\n"
-	for name, text := range map[string]string{hookFreeze: note + "echo > " + begun + "\ncat " + goOn + "\n", hookThaw: note} {
+	for name, text := range map[string]string{group.HookFreeze: note + "echo > " + begun + "\ncat " + goOn + "\n", group.HookThaw: note} {
 		if err := os.WriteFile(filepath.Join(hooks, name), []byte(text), 0o700); err != nil {
 			t.Fatal(err)
 		}

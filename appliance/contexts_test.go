@@ -14,7 +14,7 @@ import (
 // flagsOf asks a context for the status of every block of 4 KiB of [0, size).
 func flagsOf(t *testing.T, s *System, export, name string, size int64) []uint32 {
 	t.Helper()
-	_, info, err := s.frontends.volumeExports().Export(export)
+	_, info, err := s.frontends.VolumeExports().Export(export)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestDirtyContext(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: size, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	v, err := s.main().path.Volume("v")
+	v, err := s.main().Path.Volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestDirtyContext(t *testing.T) {
 			}
 		}
 		check("in the log")
-		if _, err := s.main().path.Seal(t.Context(), ""); err != nil {
+		if _, err := s.main().Path.Seal(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
 		check("sealed")
@@ -103,7 +103,7 @@ func TestDirtyContext(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"weir:dirty:never", "weir:dirty:", "weir:", "weir:other", "weir:dirty:one:two"} {
-		_, info, _ := s.frontends.volumeExports().Export("v")
+		_, info, _ := s.frontends.VolumeExports().Export("v")
 		if _, ok := info.Contexts.Context(name); ok {
 			t.Errorf("there is a context %s", name)
 		}
@@ -139,7 +139,7 @@ func TestClassContext(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	v, err := s.main().path.Volume("v")
+	v, err := s.main().Path.Volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/migrate"
 )
 
@@ -26,7 +28,7 @@ func TestCutoverComparesStates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c := newCutover(s.main(), &migrate.Migration{}, quiet)
+	c := migration.NewCutover(s.main(), &migrate.Migration{}, quiet)
 	if err := c.Verify(t.Context(), nil, "second"); err != nil {
 		t.Error(err)
 	}
@@ -44,12 +46,12 @@ func TestHostsWaitForLittle(t *testing.T) {
 	conf.Limit = "128Mbit"
 	s := start(t, api.RoleAll, conf)
 	defer stop(t, s)
-	group := s.main().path
+	group := s.main().Path
 	noise := make([]byte, 1<<20)
 	seed := rand.NewChaCha8([32]byte{1})
 	write := func(off int64) error { // other bytes each time
 		_, _ = seed.Read(noise) // never fails
-		v, err := s.main().volume("v")
+		v, err := s.main().Volume("v")
 		if err != nil {
 			return err
 		}
@@ -99,13 +101,13 @@ func TestHostsWaitForLittle(t *testing.T) {
 
 // TestFailedResumeIsTold: a cutover that could not give the source back to its applications does not say that it goes on.
 func TestFailedResumeIsTold(t *testing.T) {
-	s, _, _ := standby(t)
+	s, _, _ := withStandbyDisk(t)
 	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
-	hook(t, s.proc.cfg.Data, hookQuiesce, "exit 1")
+	hook(t, s.proc.Config.Data, group.HookQuiesce, "exit 1")
 	for script, want := range map[string]string{"exit 0": "the source goes on", "exit 1": "may still be at rest"} {
-		hook(t, s.proc.cfg.Data, hookResume, script)
+		hook(t, s.proc.Config.Data, group.HookResume, script)
 		_, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, quiet)
 		if err == nil || !strings.Contains(api.ProblemOf(err).Action, want) {
 			t.Errorf("resume does %q: %v, want advice with %q", script, err, want)
@@ -115,7 +117,7 @@ func TestFailedResumeIsTold(t *testing.T) {
 
 // A cutover must not fence the source while the destination lacks a volume that was added after the migration started.
 func TestCutoverCoversAllVolumes(t *testing.T) {
-	s, _, _ := standby(t)
+	s, _, _ := withStandbyDisk(t)
 	ctx := t.Context()
 	if _, err := s.migrations.StartMigration(ctx, api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
@@ -157,7 +159,7 @@ func TestHandoverNeedsFirstSync(t *testing.T) {
 	if _, err := s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
 		t.Fatal(err)
 	}
-	handover := newCutover(s.main(), &migrate.Migration{Handover: true}, quiet)
+	handover := migration.NewCutover(s.main(), &migrate.Migration{Handover: true}, quiet)
 	if _, err := handover.Commit(ctx, nil); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("the last commit of a handover during the first sync: %v", err)
 	}

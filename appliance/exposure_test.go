@@ -22,10 +22,10 @@ func TestOpenVolumesAreTold(t *testing.T) {
 	if _, err := s.frontends.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
 		t.Fatal(err)
 	}
-	s.proc.listensAt(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
-	s.frontends.tellExposed()
+	s.proc.ListensAt(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
+	s.frontends.TellExposed()
 	for where, text := range map[string]string{
-		"events": fmt.Sprint(s.proc.journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
+		"events": fmt.Sprint(s.proc.Journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
 		"pages": volumePage(t, s, "open") + volumePage(t, s, "ruled"),
 	} {
 		if !strings.Contains(text, "everybody who reaches 0.0.0.0:10809 may read and write volume open") || strings.Count(text, "may read and write volume") != 1 ||
@@ -41,7 +41,7 @@ func volumePage(t *testing.T, s *System, volume string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header.Set("Authorization", "Bearer "+s.adminPort.token)
+	r.Header.Set("Authorization", "Bearer "+s.adminPort.Token)
 	r.Close = true
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
@@ -69,7 +69,7 @@ func TestHugeVolumesAreRefusedPlainly(t *testing.T) {
 			}
 		}
 	}
-	if err := s.main().path.Err(); err != nil {
+	if err := s.main().Path.Err(); err != nil {
 		t.Error(err)
 	}
 }

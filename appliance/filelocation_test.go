@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
 // TestPlaces: no disk in the data folder, no relative path of an unknown folder, and one name for one file.
@@ -57,7 +58,7 @@ func TestStartErrors(t *testing.T) {
 	}
 	defer l.Close()
 	locked := testConfig(t)
-	lock, err := lockFolder(locked.Data)
+	lock, err := daemon.LockFolder(locked.Data)
 	if err != nil {
 		t.Fatal(err)
 	}

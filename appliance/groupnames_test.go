@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -48,17 +49,17 @@ func TestRevertLeavesANameThatWasTaken(t *testing.T) {
 func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	s, ctx, ok, conflict := withDeletedVolume(t), t.Context(), ending(t, nil), ending(t, api.ErrConflict)
 	defer func() { stop(t, s) }()
-	g, err := s.groups.find("shop")
+	g, err := s.groups.Find("shop")
 	ok(nil, err)
 	ok(s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
-		if g.gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil {
+		if g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil {
 			t.Error("a group can be deleted while it is reverted")
 		}
 	})))
 	hasBlock(t, s, "web", 1)
 	stop(t, s)
-	ok(nil, os.WriteFile(filepath.Join(g.home.folder(), "checkpoint"), []byte("junk"), 0o600))
-	s = start(t, api.RoleAll, s.proc.cfg)
+	ok(nil, os.WriteFile(filepath.Join(g.Home.Folder(), "checkpoint"), []byte("junk"), 0o600))
+	s = start(t, api.RoleAll, s.proc.Config)
 	conflict(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
 }
 
@@ -90,13 +91,13 @@ func second(_ any, err error) error { return err }
 func TestPurgeSparesWhatIsFetched(t *testing.T) {
 	s, ctx, ok := withDeletedVolume(t), t.Context(), ending(t, nil)
 	defer stop(t, s)
-	id := s.groups.named("shop").current().id
+	id := s.groups.Named("shop").Current().ID
 	ok(nil, s.gateway.DeleteGroup(ctx, "shop"))
-	record := s.groups.named(api.DefaultGroup).record
-	for _, fetching := range []func(*groupFile){func(f *groupFile) { f.From = id }, func(f *groupFile) { f.Failback = &id }} {
-		ok(nil, record.change(fetching))
+	record := s.groups.Named(api.DefaultGroup).Record
+	for _, fetching := range []func(*group.Record){func(f *group.Record) { f.From = id }, func(f *group.Record) { f.Failback = &id }} {
+		ok(nil, record.Change(fetching))
 		ending(t, api.ErrConflict)(s.membership.PurgeGroup(ctx, id.String(), true))
-		ok(nil, record.change(func(f *groupFile) { f.From, f.Failback = ident.GroupID{}, nil }))
+		ok(nil, record.Change(func(f *group.Record) { f.From, f.Failback = ident.GroupID{}, nil }))
 	}
 	ok(s.membership.PurgeGroup(ctx, id.String(), true))
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/backup"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -46,7 +48,7 @@ func hasBlock(t *testing.T, s *System, export string, b byte) {
 }
 
 func shownGroup(s *System, name string) api.Group {
-	g, _ := s.groups.named(name).describe()
+	g, _ := s.groups.Named(name).Describe()
 	return g
 }
 
@@ -61,7 +63,7 @@ func awaitDecided(t *testing.T, s *System, name string) {
 // bystander writes to a volume over one connection until end is called, which fails the test if it has noticed anything.
 func bystander(t *testing.T, s *System, group, volume string) (end func()) {
 	host, before := dial(t, s, volume), shownGroup(s, group)
-	var writing closing
+	var writing daemon.Closers
 	var last byte
 	write := func(context.Context) {
 		last++
@@ -69,11 +71,11 @@ func bystander(t *testing.T, s *System, group, volume string) (end func()) {
 			t.Errorf("a write to %s: %v", volume, err)
 		}
 	}
-	writing.every("writes", 20*time.Millisecond, write)
+	writing.Every("writes", 20*time.Millisecond, write)
 	return func() {
 		t.Helper()
 		ok := ending(t, nil)
-		ok(nil, writing.close())
+		ok(nil, writing.Close())
 		write(t.Context())
 		ok(nil, host.Close())
 		ok(s.points.CreateSnapshot(t.Context(), group, "afterwards"))
@@ -123,12 +125,12 @@ func TestGroupsKeepTheirOwn(t *testing.T) {
 	const usual = "async false 0 100 800Mbit true 300 0 false"
 	for name, want := range map[string]string{"shop": "sync true 7 300 8Mbit false 7 1 true", "mail": usual, "main": usual} {
 		g := shownGroup(s, name)
-		rule, _ := s.alerting.lagRule(name)
+		rule, _ := s.alerting.LagRule(name)
 		kept, err := s.policies.Retention(ctx, name)
 		ok(nil, err)
 		quota, err := s.policies.Quota(ctx, name)
 		ok(nil, err)
-		got := fmt.Sprintln(g.Mode.Mode, g.Rates.Throttle, g.ObjectiveSeconds, g.Weight, g.Limit.InForce, s.groups.named(name).home.traffic.Common.Load() != nil,
+		got := fmt.Sprintln(g.Mode.Mode, g.Rates.Throttle, g.ObjectiveSeconds, g.Weight, g.Limit.InForce, s.groups.Named(name).Home.Traffic.Common.Load() != nil,
 			rule.Limit, quota.Bytes, kept.Retention.Last == 7)
 		if got != want+"\n" {
 			t.Errorf("group %s: %swant %s", name, got, want)
@@ -145,7 +147,7 @@ func TestDecisionsDisturbNoOtherGroup(t *testing.T) {
 	for i, act := range []string{api.ActTakeover, api.ActOverwrite, api.ActRestore} {
 		put(t, s, "web", blockOf(byte(i+1)), 0)
 		host := dial(t, s, "web")
-		old, v, err := s.groups.volume("web")
+		old, v, err := s.groups.Volume("web")
 		ok(nil, err)
 		for _, name := range []string{"shop", "main"} {
 			ok(s.migrations.StartMigration(ctx, name, api.MigrationStart{Handover: true}))
@@ -161,7 +163,7 @@ func TestDecisionsDisturbNoOtherGroup(t *testing.T) {
 		}
 		_ = host.Close()
 		hasBlock(t, s, "web", byte(i+1))
-		if _, err := old.committed(ctx, math.MaxUint64, quiet); err == nil || v.WriteAt(blockOf(9), 0, false) == nil {
+		if _, err := old.Committed(ctx, math.MaxUint64, quiet); err == nil || v.WriteAt(blockOf(9), 0, false) == nil {
 			t.Error("a late call to the closed group succeeds")
 		}
 	}
@@ -223,10 +225,10 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 	}
 	ok(nil, s.volumes.DeleteVolume(ctx, "web", true))
 	hasBlock(t, s, "web@noon", 1)
-	old, err := s.groups.find("shop")
+	old, err := s.groups.Find("shop")
 	ok(nil, errors.Join(err, s.gateway.DeleteGroup(ctx, "shop")))
-	ending(t, api.ErrNotFound)(nil, old.changeWeight(5))
-	if _, err := old.makePoint(ctx, "late", old.path.Seal); err == nil {
+	ending(t, api.ErrNotFound)(nil, old.ChangeWeight(5))
+	if _, err := old.MakePoint(ctx, "late", old.Path.Seal); err == nil {
 		t.Error("a point of a deleted group was made")
 	}
 
@@ -244,11 +246,11 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 	}
 	s = start(t, api.RoleAll, c)
 	left, _ := filepath.Glob(filepath.Join(c.Data, "groups", "*", "checkpoint"))
-	if len(s.groups.all()) != 2 || s.groups.named("new").current().group == nil || len(left) != 3 || !strings.Contains(left[2], "shop.branch-") {
-		t.Errorf("%d groups, and the folders %v; want main, new, and shop's put aside", len(s.groups.all()), left)
+	if len(s.groups.All()) != 2 || s.groups.Named("new").Current().Group == nil || len(left) != 3 || !strings.Contains(left[2], "shop.branch-") {
+		t.Errorf("%d groups, and the folders %v; want main, new, and shop's put aside", len(s.groups.All()), left)
 	}
-	for i := len(s.groups.all()); i < config.GroupsMax; i++ {
-		s.groups.addLocked(newEntry(s.shared, fmt.Sprint("g", i), time.Now()))
+	for i := len(s.groups.All()); i < config.GroupsMax; i++ {
+		s.groups.AddLocked(group.NewEntry(s.shared, fmt.Sprint("g", i), time.Now()))
 	}
 	conflict(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "onemore"}))
 }
@@ -258,9 +260,9 @@ func TestNameStaysWithItsVolume(t *testing.T) {
 	c, ok := withGroups(testConfig(t)), ending(t, nil)
 	s := start(t, api.RoleAll, c)
 	put(t, s, "web", blockOf(1), 0)
-	mail, err := s.groups.find("mail")
+	mail, err := s.groups.Find("mail")
 	ok(nil, err)
-	ok(mail.path.CreateVolume(intercept.VolumeSpec{Name: "web", Size: 1 << 20}))
+	ok(mail.Path.CreateVolume(intercept.VolumeSpec{Name: "web", Size: 1 << 20}))
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)

@@ -134,7 +134,7 @@ func issued(t *testing.T, nodes ...string) string {
 // lagUntil writes until the group is behind for a reason.
 func lagUntil(t *testing.T, s *System, want string) api.Lag {
 	t.Helper()
-	v, err := s.main().volume("v")
+	v, err := s.main().Volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}

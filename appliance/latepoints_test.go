@@ -41,7 +41,7 @@ func TestLatePoint(t *testing.T) {
 	}
 	told := func(kind, name string) func() bool {
 		return func() bool {
-			for _, e := range s.proc.journal.Since(0) {
+			for _, e := range s.proc.Journal.Since(0) {
 				if e.Kind == kind && strings.Contains(e.Text, "point "+name+" ") {
 					return true
 				}
@@ -73,7 +73,7 @@ func TestLatePoint(t *testing.T) {
 	testenv.Until(t, "the group is at its quota", func() bool { return quota(1 << 19) })
 	write(2 << 20)
 	giveUp("second")
-	s.main().path.Fence(errors.New("the test's reason"))
+	s.main().Path.Fence(errors.New("the test's reason"))
 	testenv.Until(t, "an event says that the point is not made", told("snapshot.failed", "second"))
 	if err := d.Close(); err != nil {
 		t.Error(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -35,11 +36,11 @@ func TestGroupMode(t *testing.T) {
 		if err := d.WriteAt([]byte{byte(i), 511: 1}, 4096, false); err != nil {
 			t.Fatal(err)
 		}
-		end := s.main().path.Pending().ActiveBytes
+		end := s.main().Path.Pending().ActiveBytes
 		if err := d.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		if p := s.main().path.Pending(); end == 0 || p.ActiveBytes != 0 || p.Epochs != 0 {
+		if p := s.main().Path.Pending(); end == 0 || p.ActiveBytes != 0 || p.Epochs != 0 {
 			t.Errorf("a flush was answered while %+v waits", p)
 		}
 	}
@@ -50,7 +51,7 @@ func TestGroupMode(t *testing.T) {
 		t.Errorf("after a restart: %+v", m)
 	}
 	// Without its provider the gateway ends all the same, and the flush that waits fails.
-	if err := s.clusterNode.raft.Close(); err != nil {
+	if err := s.clusterNode.Raft.Close(); err != nil {
 		t.Fatal(err)
 	}
 	d = dial(t, s, "v")
@@ -59,7 +60,7 @@ func TestGroupMode(t *testing.T) {
 	}
 	flushed := make(chan error, 1)
 	go func() { flushed <- d.Flush() }()
-	testenv.Until(t, "the flush waits", func() bool { return s.main().mode().Waiting > 0 })
+	testenv.Until(t, "the flush waits", func() bool { return s.main().Mode().Waiting > 0 })
 	stop(t, s)
 	if err := <-flushed; err == nil {
 		t.Error("a flush that was never committed was answered well")
@@ -99,11 +100,11 @@ func benchFlush(b *testing.B, mode string) {
 // A gateway that is started without replication says that mode sync, which was set before, does not hold.
 func TestSyncWithoutReplication(t *testing.T) {
 	c := testConfig(t)
-	file, err := openGatewayFile(c.Data)
+	file, err := group.OpenGatewayFile(c.Data)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := file.change(func(f *gatewayFile) { f.Sync = &syncMode{On: true} }); err != nil {
+	if err := file.Change(func(f *group.GatewayFile) { f.Sync = &group.SyncMode{On: true} }); err != nil {
 		t.Fatal(err)
 	}
 	c.Replication = false

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -21,7 +22,7 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	}
 	quiet := func() {
 		t.Helper()
-		s.alerting.look(time.Now())
+		s.alerting.Look(time.Now())
 		testenv.Until(t, "a cluster that answers", func() bool { return s.overview.Status().Cluster != nil })
 		st := s.overview.Status()
 		if g := st.Groups[0]; !g.Moved || st.Health.State != api.HealthOK || len(st.Alerts) > 0 {
@@ -33,13 +34,13 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
 	quiet()
-	if err := s.main().missing.wait(t.Context(), "v", func(api.Progress) {}); err != nil {
+	if err := s.main().Missing.Wait(t.Context(), "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
 	if disks, err := s.standbyDisks.Disks(t.Context()); err != nil || len(disks) > 0 {
 		t.Errorf("the disk that the server runs on follows again: %+v, %v", disks, err)
 	}
-	if err := s.main().decidable(api.GroupAct{Act: api.ActTakeover}); err != nil {
+	if err := s.main().Decidable(api.GroupAct{Act: api.ActTakeover}); err != nil {
 		t.Errorf("taking it back is refused: %v", err)
 	}
 }
@@ -69,7 +70,7 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 	started := make(chan bool, 1)
 	hook := func(text string) {
 		t.Helper()
-		path := s.main().hooks.path(hookStart)
+		path := s.main().Hooks.Path(group.HookStart)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}

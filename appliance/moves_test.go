@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/tests/testenv"
@@ -77,8 +78,8 @@ func (m *moving) isIn(group string) {
 	m.ok(m.verifier.Wait(m.t.Context(), "web", quiet))
 	m.shows("web", m.content)
 	onDisk, _ := os.ReadFile(m.disk)
-	if g, _, _ := m.groups.volume("web"); g.name != group || !bytes.Equal(onDisk, m.content) {
-		m.t.Fatalf("web is in %s, want %s; or its standby disk differs", g.name, group)
+	if g, _, _ := m.groups.Volume("web"); g.Name != group || !bytes.Equal(onDisk, m.content) {
+		m.t.Fatalf("web is in %s, want %s; or its standby disk differs", g.Name, group)
 	}
 }
 
@@ -96,10 +97,10 @@ func (m *moving) move(ctx context.Context, group, step string, at func()) (api.V
 func (m *moving) cutOff(group, step string) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	defer cancel()
-	g, _ := m.groups.find(group)
+	g, _ := m.groups.Find(group)
 	_, err := m.move(ctx, group, step, func() {
-		go g.gate.Close() // it waits for this move
-		testenv.Until(m.t, "the gate is closed", func() bool { return errors.Is(g.gate.Check(gate.Op{}), api.ErrUnavailable) })
+		go g.Gate.Close() // it waits for this move
+		testenv.Until(m.t, "the gate is closed", func() bool { return errors.Is(g.Gate.Check(gate.Op{}), api.ErrUnavailable) })
 		cancel()
 	})
 	if err == nil {
@@ -113,7 +114,7 @@ func TestMoveVolume(t *testing.T) {
 	m, ctx := startMoving(t), t.Context()
 	m.ok(m.points.CreateSnapshot(ctx, "main", "noon"))
 	noon := bytes.Clone(m.content)
-	shop, _ := m.groups.find("shop")
+	shop, _ := m.groups.Find("shop")
 	m.ok(m.move(ctx, "shop", "copying", func() {
 		m.write(8192)
 		m.refused(m.move(ctx, "shop", "", nil))
@@ -125,7 +126,7 @@ func TestMoveVolume(t *testing.T) {
 			t.Errorf("a point of the new group during the copy: %+v, %v", p.Volumes, err)
 		}
 	}))
-	if sent := shop.home.traffic.Sent.Load(); int(sent) > len(m.content)/8 {
+	if sent := shop.Home.Traffic.Sent.Load(); int(sent) > len(m.content)/8 {
 		t.Errorf("%d bytes have crossed the link for %d that the provider had", sent, len(m.content))
 	}
 	m.isIn("shop")
@@ -163,7 +164,7 @@ func TestMoveIsCutOff(t *testing.T) {
 	m.cutOff("shop", "committing")
 	m.ok(nil, os.RemoveAll(filepath.Join(m.config.Data, "groups", "shop")))
 	m.System = start(t, api.RoleAll, m.config)
-	if _, _, err := m.groups.volume("web"); !errors.Is(err, api.ErrUnavailable) {
+	if _, _, err := m.groups.Volume("web"); !errors.Is(err, api.ErrUnavailable) {
 		t.Fatalf("a volume whose group is lost: %v", err)
 	}
 	m.refused(m.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "web", Size: 1 << 20}))
@@ -175,12 +176,12 @@ func TestMoveIsCutOff(t *testing.T) {
 // The new group is restored from a point that has the unfinished copy, and the move is made again.
 func TestRestoreDuringMove(t *testing.T) {
 	m, ctx := startMoving(t), t.Context()
-	shop, _ := m.groups.find("shop")
-	_, web, _ := m.groups.volume("web")
-	_, err := web.MoveTo(ctx, shop.path, intercept.MoveOptions{Report: func(copied, _ int64) {
+	shop, _ := m.groups.Find("shop")
+	_, web, _ := m.groups.Volume("web")
+	_, err := web.MoveTo(ctx, shop.Path, intercept.MoveOptions{Report: func(copied, _ int64) {
 		if copied > 0 {
-			m.ok(shop.sealedPoint(ctx))
-			shop.path.Fence(errors.New("its disk is lost"))
+			m.ok(shop.SealedPoint(ctx))
+			shop.Path.Fence(errors.New("its disk is lost"))
 		}
 	}})
 	if err == nil {
@@ -194,8 +195,8 @@ func TestRestoreDuringMove(t *testing.T) {
 		return err == nil
 	})
 	testenv.Until(t, "the restored group", func() bool {
-		g, err := m.groups.find("shop")
-		return err == nil && g.following() == nil && g.gate.Check(gate.Op{Kind: gate.Move}) == nil
+		g, err := m.groups.Find("shop")
+		return err == nil && g.Following() == nil && g.Gate.Check(gate.Op{Kind: gate.Move}) == nil
 	})
 	m.ok(m.move(ctx, "shop", "", nil))
 	m.isIn("shop")
@@ -230,9 +231,9 @@ func TestMoment(t *testing.T) {
 
 	noon, log := api.MomentCreate{Name: "noon", Groups: both, Consistent: true}, filepath.Join(t.TempDir(), "hooks")
 	m.refused(m.points.CreateMoment(ctx, noon))
-	for _, g := range m.groups.serving() {
-		for _, hook := range []string{hookFreeze, hookThaw} {
-			path, script := g.hooks.path(hook), "#!/bin/sh\necho "+hook+"-"+g.name+" >>"+log+"\n"
+	for _, g := range m.groups.Serving() {
+		for _, hook := range []string{group.HookFreeze, group.HookThaw} {
+			path, script := g.Hooks.Path(hook), "#!/bin/sh\necho "+hook+"-"+g.Name+" >>"+log+"\n"
 			m.ok(nil, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(script), 0o700)))
 		}
 	}
@@ -286,16 +287,16 @@ func BenchmarkMove(b *testing.B) {
 		slowest <- most
 	}()
 	for groups := []string{"shop", "main"}; b.Loop(); slices.Reverse(groups) {
-		to, _ := s.groups.find(groups[0])
-		before := to.home.traffic.Sent.Load()
-		moved, err1 := s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: to.name}, quiet)
+		to, _ := s.groups.Find(groups[0])
+		before := to.Home.Traffic.Sent.Load()
+		moved, err1 := s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: to.Name}, quiet)
 		moment, err2 := s.points.CreateMoment(ctx, api.MomentCreate{Name: fmt.Sprint("m", before), Groups: groups})
 		if err := errors.Join(err1, err2); err != nil {
 			b.Error(err)
 		}
 		b.ReportMetric(moved.Held*1000, "held-ms")
 		b.ReportMetric(moment.Held*1000, "moment-ms")
-		b.ReportMetric(float64(to.home.traffic.Sent.Load()-before)/(1<<20), "link-MiB")
+		b.ReportMetric(float64(to.Home.Traffic.Sent.Load()-before)/(1<<20), "link-MiB")
 	}
 	cancel()
 	b.ReportMetric((<-slowest).Seconds()*1000, "slowest-write-ms")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -36,10 +37,10 @@ func await(t *testing.T, path string) {
 // owesNothing waits until all applications are given back.
 func owesNothing(t *testing.T, s *System) {
 	t.Helper()
-	if err := s.main().hooks.quiesce(t.Context()); err != nil { // there is no such hook, but it waits for the pending ones
+	if err := s.main().Hooks.Quiesce(t.Context()); err != nil { // there is no such hook, but it waits for the pending ones
 		t.Fatal(err)
 	}
-	if owed := s.main().record.get().Owed; len(owed) > 0 {
+	if owed := s.main().Record.Get().Owed; len(owed) > 0 {
 		t.Errorf("hooks %v are owed", owed)
 	}
 }
@@ -50,7 +51,7 @@ func TestThawOwed(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
 	frozen, thawed := filepath.Join(t.TempDir(), "frozen"), filepath.Join(t.TempDir(), "thawed")
-	hook(t, c.Data, hookFreeze, "touch "+frozen)
+	hook(t, c.Data, group.HookFreeze, "touch "+frozen)
 	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("without a hook that thaws: %v", err)
 	}
@@ -58,13 +59,13 @@ func TestThawOwed(t *testing.T) {
 		t.Error("it was frozen without a hook that thaws")
 	}
 
-	hook(t, c.Data, hookThaw, "exit 1")
+	hook(t, c.Data, group.HookThaw, "exit 1")
 	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); err == nil {
 		t.Error("a thaw that fails is no error")
 	}
 	await(t, frozen)
 	stop(t, s)
-	hook(t, c.Data, hookThaw, "touch "+thawed)
+	hook(t, c.Data, group.HookThaw, "touch "+thawed)
 	s = start(t, api.RoleAll, c)
 	await(t, thawed)
 	owesNothing(t, s)
@@ -73,7 +74,7 @@ func TestThawOwed(t *testing.T) {
 	}
 	owesNothing(t, s)
 
-	err := s.main().whileFrozen(t.Context(), "other", func() error {
+	err := s.main().WhileFrozen(t.Context(), "other", func() error {
 		_, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "three")
 		return err
 	})
@@ -91,8 +92,8 @@ func TestFreezeGivenUp(t *testing.T) {
 	defer stop(t, s)
 	dir := t.TempDir()
 	lock, begun, thawed := filepath.Join(dir, "lock"), filepath.Join(dir, "begun"), filepath.Join(dir, "thawed")
-	hook(t, c.Data, hookFreeze, "exec 9>"+lock+"; flock 9; touch "+begun+"; sleep 600; true")
-	hook(t, c.Data, hookThaw, "touch "+thawed)
+	hook(t, c.Data, group.HookFreeze, "exec 9>"+lock+"; flock 9; touch "+begun+"; sleep 600; true")
+	hook(t, c.Data, group.HookThaw, "touch "+thawed)
 	ctx, cancel := context.WithCancel(t.Context())
 	made := make(chan error, 1)
 	go func() {
@@ -126,32 +127,9 @@ func TestCutOffResumes(t *testing.T) {
 	}
 	stop(t, s)
 	resumed := filepath.Join(t.TempDir(), "resumed")
-	hook(t, c.Data, hookResume, "touch "+resumed)
+	hook(t, c.Data, group.HookResume, "touch "+resumed)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
 	await(t, resumed)
 	owesNothing(t, s)
-}
-
-// TestReturnedWaits: the hook of a group that has come back does not run while the group belongs to another gateway.
-func TestReturnedWaits(t *testing.T) {
-	g := unstartedGroup(t)
-	ran := filepath.Join(t.TempDir(), "ran")
-	path := g.hooks.path(hookReturned)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("#!/bin/sh\ntouch "+ran+"\n"), 0o700)); err != nil {
-		t.Fatal(err)
-	}
-	if err := g.hooks.owe(hookReturned); err != nil {
-		t.Fatal(err)
-	}
-	g.parted.set(errors.New("another gateway has it"))
-	g.hooks.returned(t.Context())
-	if _, err := os.Stat(ran); !errors.Is(err, os.ErrNotExist) || len(g.record.get().Owed) != 1 {
-		t.Errorf("it ran: %v, owed are %v", err, g.record.get().Owed)
-	}
-	g.parted.set(nil)
-	g.hooks.returned(t.Context())
-	if _, err := os.Stat(ran); err != nil || len(g.record.get().Owed) != 0 {
-		t.Errorf("it did not run: %v, owed are %v", err, g.record.get().Owed)
-	}
 }

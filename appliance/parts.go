@@ -2,34 +2,55 @@ package appliance
 
 import (
 	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/appliance/internal/adminport"
+	"github.com/weirstor/weir/appliance/internal/clones"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/frontend"
+	"github.com/weirstor/weir/appliance/internal/gateway"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/inspect"
+	"github.com/weirstor/weir/appliance/internal/membership"
+	"github.com/weirstor/weir/appliance/internal/monitor"
+	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/internal/ops/failover"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/appliance/internal/ops/move"
+	"github.com/weirstor/weir/appliance/internal/ops/restore"
+	"github.com/weirstor/weir/appliance/internal/ops/revert"
+	"github.com/weirstor/weir/appliance/internal/points"
+	"github.com/weirstor/weir/appliance/internal/scrub"
+	"github.com/weirstor/weir/appliance/internal/standby"
+	"github.com/weirstor/weir/appliance/internal/verify"
+	"github.com/weirstor/weir/appliance/internal/volumes"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
 // backend adapts the services to admin.Backend: each call of the API goes to the service that has the method.
 // No service holds it.
 type backend struct {
-	*overview
-	*alerting
-	*frontends
-	*gateway
-	*groupControl
-	*volumes
-	*points
-	*policies
-	*pointReader
-	*inspector
-	*verifier
-	*standbyDisks
-	*scrubber
-	*clones
-	*pins
-	*membership
-	*mover
-	*migrations
-	*failbackService
-	*failovers
-	*reverts
-	*clusterNode
+	*monitor.Overview
+	*monitor.Alerter
+	*frontend.Servers
+	*gateway.Gateway
+	*gateway.Settings
+	*volumes.Service
+	*points.Catalog
+	*points.Policies
+	*points.Reader
+	*inspect.Inspector
+	*verify.Verifier
+	*standby.DiskManager
+	*scrub.Scrubber
+	*clones.CloneManager
+	*cluster.Pinner
+	*membership.Membership
+	*move.Mover
+	*migration.Migrator
+	*restore.FailbackService
+	*failover.Coordinator
+	*revert.RevertService
+	*node.Node
 }
 
 // API returns the calls of the admin API, for programs that run the system in their own process.
@@ -39,39 +60,39 @@ func (s *System) API() admin.Backend {
 }
 
 // newSystem connects the components. It opens and starts nothing.
-func newSystem(p *process, l lasting) *System {
-	c := newCluster(p)
-	groups := newGroupSet(p, c)
+func newSystem(p *daemon.Process, l lasting) *System {
+	c := cluster.New(p)
+	groups := group.NewSet(p, c)
 	s := &System{proc: p, cluster: c, groups: groups}
-	s.adminPort = newAdminPort(p, l.token, l.browsers)
-	s.clusterNode = newClusterNode(p)
-	s.renewals = newRenewals(p)
-	s.selfReport = newSelfReport(groups)
+	s.adminPort = adminport.New(p, l.token, l.browsers)
+	s.clusterNode = node.New(p)
+	s.renewals = cluster.NewRenewer(p)
+	s.selfReport = group.NewSelfReport(groups)
 
-	s.pins = newPins(p, c, func(pin ident.UUID) bool { return s.clones.needs(pin) })
-	s.clones = newClones(p, c, groups, s.pins)
-	s.frontends = newFrontends(p, groups, s.clones)
-	s.clones.setHosts(s.frontends)
-	s.shared = newCommon(p, c, s.pins, s.renewals, s.frontends.dropSessions, s.clones.cloned)
-	s.gateway = newGateway(groups, s.shared)
-	s.groupControl = newGroupControl(groups)
-	s.volumes = newVolumes(p, groups)
+	s.pins = cluster.NewPinner(p, c, func(pin ident.UUID) bool { return s.clones.Needs(pin) })
+	s.clones = clones.New(p, c, groups, s.pins)
+	s.frontends = frontend.New(p, groups, s.clones)
+	s.clones.SetHosts(s.frontends)
+	s.shared = group.NewShared(p, c, s.pins, s.renewals, s.frontends.DropSessions, s.clones.Cloned)
+	s.gateway = gateway.New(groups, s.shared)
+	s.groupControl = gateway.NewSettings(groups)
+	s.volumes = volumes.New(p, groups)
 
-	s.pointReader = newPointReader(p, c, groups, s.pins)
-	s.points = newPoints(p, c, groups, s.pins, s.pointReader)
-	s.policies = newPolicies(p, c, groups)
-	s.inspector = newInspector(p, c, groups, s.pins)
-	s.standbyDisks = newStandbyDisks(p, c, groups)
-	s.membership = newMembership(p, c, groups)
+	s.pointReader = points.NewReader(p, c, groups, s.pins)
+	s.points = points.NewCatalog(p, c, groups, s.pins, s.pointReader)
+	s.policies = points.NewPolicies(p, c, groups)
+	s.inspector = inspect.New(p, c, groups, s.pins)
+	s.standbyDisks = standby.New(p, c, groups)
+	s.membership = membership.New(p, c, groups)
 
-	s.mover = newMover(groups)
-	s.migrations = newMigrations(groups)
-	s.failbackService = newFailbackService(groups)
-	s.failovers = newFailovers(p, c)
-	s.reverts = newReverts(groups)
+	s.mover = move.New(groups)
+	s.migrations = migration.New(groups)
+	s.failbackService = restore.NewFailbackService(groups)
+	s.failovers = failover.New(p, c)
+	s.reverts = revert.New(groups)
 
-	s.overview, s.alerting = newMonitor(p, c, groups, s.frontends, Version())
-	s.verifier = newVerifier(c, groups, s.alerting)
-	s.scrubber = newScrubber(p, c, groups, s.alerting)
+	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
+	s.verifier = verify.New(c, groups, s.alerting)
+	s.scrubber = scrub.New(p, c, groups, s.alerting)
 	return s
 }

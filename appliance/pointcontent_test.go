@@ -40,7 +40,7 @@ func TestReadingLetsGo(t *testing.T) {
 
 		pins(1)
 	}
-	if err := s.pointReader.close(); err != nil {
+	if err := s.pointReader.Close(); err != nil {
 		t.Error(err)
 	}
 	pins(0)

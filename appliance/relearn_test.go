@@ -31,11 +31,11 @@ func TestCopyAfterRestart(t *testing.T) {
 		if _, err := s.verifier.Wait(ctx, "v", func(api.Progress) {}); err != nil {
 			t.Fatal(err)
 		}
-		v, err := s.main().volume("v")
+		v, err := s.main().Volume("v")
 		if err != nil {
 			t.Fatal(err)
 		}
-		spent, rest := s.main().shipper.Spent(v.ID())
+		spent, rest := s.main().Shipper.Spent(v.ID())
 		for _, x := range spent {
 			wire += x.Wire
 		}

@@ -1,17 +1,11 @@
 package appliance
 
 import (
-	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
-	"time"
 
-	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/alerts"
-	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/target/iscsi"
 )
 
@@ -41,23 +35,5 @@ func TestReleasedDiskAdd(t *testing.T) {
 	}
 	if _, err := s.standbyDisks.AddDisk(t.Context(), add); err != nil {
 		t.Errorf("after creating the directory: %v", err)
-	}
-}
-
-// The status, from which the metrics are made, has the name under which 0.1.0 reports a failed disk.
-func TestStatusHasAlertAlias(t *testing.T) {
-	p := &process{cfg: config.Default(), log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}
-	p.cfg.Data = t.TempDir()
-	_, a := newMonitor(p, nil, newGroupSet(p, nil), nil, "")
-	if err := a.start(); err != nil {
-		t.Fatal(err)
-	}
-	defer p.closing.close()
-	a.mu.Lock()
-	a.mu.engine.Step(time.Now(), []alerts.Observation{{Rule: alerts.RuleDiskFailed, Subject: "/d", Value: 1}})
-	a.mu.Unlock()
-	list := a.firing()
-	if !slices.ContainsFunc(list, func(a api.Alert) bool { return a.Rule == "disk_failed" && a.Alias == "disk_conflict" }) {
-		t.Errorf("alerts: %+v", list)
 	}
 }

@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"bytes"
 	"reflect"
 	"testing"
 
@@ -64,33 +63,6 @@ func TestReservationsAreKept(t *testing.T) {
 	}
 	if err := two.WriteAt(block, 0, false); err != nil {
 		t.Errorf("the reservation of a deleted volume holds for another of its name: %v", err)
-	}
-}
-
-func TestReservationStore(t *testing.T) {
-	r, err := openReservations(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	id := [16]byte{1}
-	if b, err := r.Load(id); b != nil || err != nil {
-		t.Errorf("nothing was saved: %q, %v", b, err)
-	}
-	for _, want := range []string{"one", "another", ""} {
-		if err := r.Save(id, []byte(want)); err != nil {
-			t.Fatal(err)
-		}
-		if b, err := r.Load(id); err != nil || !bytes.Equal(b, []byte(want)) {
-			t.Errorf("%q, %v; want %q", b, err, want)
-		}
-	}
-	for range 2 {
-		if err := r.Save(id, nil); err != nil {
-			t.Error(err)
-		}
-	}
-	if b, err := r.Load(id); b != nil || err != nil {
-		t.Errorf("removed: %q, %v", b, err)
 	}
 }
 

@@ -85,7 +85,7 @@ func (s *revertSite) shows(a, b string) {
 	if disk, err := os.ReadFile(filepath.Join(s.dir, "a.img")); !bytes.HasPrefix(disk, revertContent("a", a)) {
 		s.t.Errorf("the standby disk is not that of point %s: %v", a, err)
 	}
-	if left, _ := filepath.Glob(filepath.Join(s.shared.groupFolder(api.DefaultGroup), "revert-patch-*")); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(s.shared.GroupFolder(api.DefaultGroup), "revert-patch-*")); len(left) > 0 {
 		s.t.Errorf("%v is left", left)
 	}
 }
@@ -155,7 +155,7 @@ func TestRevertIsKilled(t *testing.T) {
 		t.Logf("killed at %d %% of %s", c.percent, c.step)
 		s.killAt(c.step, c.percent)
 		*s = *startRevertSite(t, s.dir)
-		testenv.Until(t, "a revert that has ended", func() bool { return !s.main().reverter.Busy() })
+		testenv.Until(t, "a revert that has ended", func() bool { return !s.main().Reverter.Busy() })
 		s.shows(c.want, c.want)
 		s.revert(api.RevertRequest{Point: "new"})
 	}
@@ -166,7 +166,7 @@ func TestRevertIsKilled(t *testing.T) {
 func TestRevertStopsHalfWay(t *testing.T) {
 	s := newRevertSite(t)
 	s.killAt(revert.StepWrite, 60)
-	patches, _ := filepath.Glob(filepath.Join(s.shared.groupFolder(api.DefaultGroup), "revert-patch-*"))
+	patches, _ := filepath.Glob(filepath.Join(s.shared.GroupFolder(api.DefaultGroup), "revert-patch-*"))
 	if len(patches) != 1 || os.Truncate(patches[0], 100) != nil {
 		t.Fatalf("patches: %v", patches)
 	}
@@ -257,14 +257,14 @@ func TestRevertGrownAndDeleted(t *testing.T) {
 	if !bytes.Equal(get(t, s.System, "b", revertBytes-512, 1<<16), make([]byte, 1<<16)) {
 		t.Error("no zeroes behind the old end")
 	}
-	v, _ := s.main().volume("b")
-	_, err := s.shared.access.Set(t.Context(), v.ID().UUID, "b", access.Rules{ReadOnly: true})
+	v, _ := s.main().Volume("b")
+	_, err := s.shared.Access.Set(t.Context(), v.ID().UUID, "b", access.Rules{ReadOnly: true})
 	if err := errors.Join(err, s.volumes.DeleteVolume(t.Context(), "b", true)); err != nil {
 		t.Fatal(err)
 	}
 	s.revert(api.RevertRequest{Volume: "b", Point: "new"})
 	s.shows("new", "new")
-	if v, _ = s.main().volume("b"); !s.shared.access.Rules(v.ID().UUID).ReadOnly {
+	if v, _ = s.main().Volume("b"); !s.shared.Access.Rules(v.ID().UUID).ReadOnly {
 		t.Error("it has come back without its rules")
 	}
 }
@@ -276,7 +276,7 @@ func TestRevertOfDeletedFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	absent := func(when string) {
-		if _, err := s.main().volume("b"); err == nil {
+		if _, err := s.main().Volume("b"); err == nil {
 			t.Errorf("the volume is there %s the fetch", when)
 		}
 	}
@@ -305,7 +305,7 @@ func TestRevertFindsNameTaken(t *testing.T) {
 			_, _ = s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "b", Size: 1 << 20}) // succeeds once
 		}
 	})
-	if left := s.main().path.Volumes(); err == nil || len(left) != 1 || left[0].Size() != 1<<20 {
+	if left := s.main().Path.Volumes(); err == nil || len(left) != 1 || left[0].Size() != 1<<20 {
 		t.Errorf("%d volumes are left: %v", len(left), err)
 	}
 }

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/systemd"
 )
-
-// errAnew ends a role that is to be started anew at the same addresses.
-var errAnew = errors.New("the role starts anew")
 
 // Ready is what a person wants to know of a role that has started.
 type Ready struct {
@@ -24,7 +24,7 @@ type Ready struct {
 
 // Ready says where the system is; valid once it has started.
 func (s *System) Ready() Ready {
-	return Ready{Addresses: s.Addresses(), Setup: s.adminPort.setup, Fingerprint: s.adminPort.fingerprint()}
+	return Ready{Addresses: s.Addresses(), Setup: s.adminPort.Setup, Fingerprint: s.adminPort.Fingerprint()}
 }
 
 // Run starts a role, calls ready when its frontends are open, and ends it in order when ctx ends, or when
@@ -47,11 +47,11 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 		select {
 		case <-ctx.Done():
 			log.Info("shutting down", "reason", context.Cause(ctx))
-			s.selfReport.markStopped()
-		case failed = <-s.proc.failures():
+			s.selfReport.MarkStopped()
+		case failed = <-s.proc.Failures():
 			log.Warn("shutting down", "reason", failed)
 		}
-		anew := errors.Is(failed, errAnew) && ctx.Err() == nil && !activated
+		anew := errors.Is(failed, daemon.ErrRestart) && ctx.Err() == nil && !activated
 		if !anew {
 			s.notify(systemd.Stopping)
 		}
@@ -82,7 +82,7 @@ func watchdog(log *slog.Logger) (end func()) {
 
 // sameAddresses is the configuration with the addresses at which the system really listened.
 func (s *System) sameAddresses() config.Config {
-	cfg, at := s.proc.cfg, s.Addresses()
+	cfg, at := s.proc.Config, s.Addresses()
 	for _, a := range []struct {
 		to   *string
 		real string
@@ -97,7 +97,7 @@ func (s *System) sameAddresses() config.Config {
 // notify tells the service manager how things are.
 func (s *System) notify(state string) {
 	if err := systemd.Notify(state); err != nil {
-		s.proc.log.Warn("the service manager could not be told", "state", state, "error", err)
+		s.proc.Log.Warn("the service manager could not be told", "state", state, "error", err)
 	}
 }
 
@@ -118,4 +118,21 @@ func check(role api.Role, cfg *config.Config) error {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	return nil
+}
+
+// learnt fills in where the cluster is, as joining or the last run has noted it, when nothing else was said.
+// A gateway in the folder of weir up goes on with the certificate that it had there.
+func learnt(role api.Role, cfg *config.Config) error {
+	if dir := daemon.CertsDir(*cfg); role == api.RoleGateway && daemon.MadeByUp(dir) {
+		cfg.Certs = filepath.Join(dir, daemon.LocalGateway)
+	}
+	if role != api.RoleGateway || len(cfg.Providers) > 0 {
+		return nil
+	}
+	members, err := certs.Members(daemon.CertsDir(*cfg))
+	if len(members) == 0 && err == nil && cfg.Data != "" {
+		members, err = certs.Members(cfg.Data)
+	}
+	cfg.Providers = members
+	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/node"
 )
 
 // Settings that 0.1.0 accepted produce warnings and do not stop the start, with a new data directory or a used one.
@@ -24,7 +25,7 @@ func TestIneffectiveSettingsStopNoUpgrade(t *testing.T) {
 	if err := bad.ReadFile(file); err != nil {
 		t.Fatal(err)
 	}
-	if told := advertised(bad); told == "" || config.Wildcard(told) {
+	if told := node.Advertised(bad); told == "" || config.Wildcard(told) {
 		t.Errorf("the node advertises %q", told)
 	}
 	all := []string{"line 1: listen", "line 2: serve_nbd has no effect", "line 3: replicas is -1", "line 4: alerts: the limit of capacity"}
@@ -37,7 +38,7 @@ func TestIneffectiveSettingsStopNoUpgrade(t *testing.T) {
 			t.Errorf("it is called %q", name)
 		}
 		var warnings []string
-		for _, e := range s.proc.journal.Since(0) {
+		for _, e := range s.proc.Journal.Since(0) {
 			if e.Kind == "settings.ineffective" && e.Level == "warning" {
 				warnings = append(warnings, e.Text)
 			}

@@ -34,8 +34,8 @@ func TestCommandsFollowContent(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 8 << 40, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	n := &counted{ClientConnInterface: s.cluster.client}
-	s.cluster.calls = rpc.NewProviderClient(n)
+	n := &counted{ClientConnInterface: s.cluster.Conn}
+	s.cluster.Calls = rpc.NewProviderClient(n)
 	d := dial(t, s, "v")
 	defer d.Close()
 	block := make([]byte, 4096)

@@ -11,12 +11,15 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// standby starts a system whose volume v has a standby disk with content, and returns the disk and its file.
-func standby(t *testing.T) (s *System, id, place string) {
+// withStandbyDisk starts a system whose volume v has a standby disk with content, and returns the disk and its file.
+func withStandbyDisk(t *testing.T) (s *System, id, place string) {
 	t.Helper()
 	c := testConfig(t)
 	place = filepath.Join(t.TempDir(), "disk.img")
@@ -48,7 +51,7 @@ func writeBeside(t *testing.T, place string) {
 // TestDiskInDoubtIsNotDetached: only by force. A file that is gone stays in doubt; one that was written to is in conflict soon after,
 // and may be detached then.
 func TestDiskInDoubtIsNotDetached(t *testing.T) {
-	s, id, place := standby(t)
+	s, id, place := withStandbyDisk(t)
 	if err := os.Remove(place); err != nil {
 		t.Fatal(err)
 	}
@@ -63,9 +66,9 @@ func TestDiskInDoubtIsNotDetached(t *testing.T) {
 // TestChangedDiskIsNotHandedOver: somebody has written to a standby disk where the source does not write. A cutover does not
 // give it away as the volume's content; repaired, it goes.
 func TestChangedDiskIsNotHandedOver(t *testing.T) {
-	s, id, place := standby(t)
+	s, id, place := withStandbyDisk(t)
 	writeBeside(t, place)
-	c := newCutover(s.main(), &migrate.Migration{}, quiet)
+	c := migration.NewCutover(s.main(), &migrate.Migration{}, quiet)
 	disks := []migrate.Disk{{ID: id, Volume: "v", Kind: "raw", Place: place}}
 	if err := c.Drain(t.Context(), disks); !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrDiffers) {
 		t.Errorf("a cutover takes a disk that was written to: %v", err)
@@ -83,7 +86,7 @@ func TestChangedDiskIsNotHandedOver(t *testing.T) {
 
 // TestPlaceThatCanNotBeUsed: a disk that its node can not open is refused, with the reason, and is not on the list afterwards.
 func TestPlaceThatCanNotBeUsed(t *testing.T) {
-	s, _, _ := standby(t)
+	s, _, _ := withStandbyDisk(t)
 	dir := t.TempDir()
 	used := filepath.Join(dir, "used")
 	f, err := os.Create(used)
@@ -103,14 +106,14 @@ func TestPlaceThatCanNotBeUsed(t *testing.T) {
 
 // TestDiskWhileNothingIsCommitted: a disk can be added while nothing new reaches the provider, as on a line that is busy for days.
 func TestDiskWhileNothingIsCommitted(t *testing.T) {
-	s, _, _ := standby(t)
+	s, _, _ := withStandbyDisk(t)
 	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
 		t.Fatal(err)
 	}
 	noise := make([]byte, 1<<20)                    // a quarter of a minute's worth
 	_, _ = rand.NewChaCha8([32]byte{7}).Read(noise) // never fails
 	put(t, s, "v", noise, 0)
-	end, err := s.main().path.Seal(t.Context(), "")
+	end, err := s.main().Path.Seal(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +121,7 @@ func TestDiskWhileNothingIsCommitted(t *testing.T) {
 	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil || d.Place != place {
 		t.Errorf("%+v, %v", d, err)
 	}
-	if s.main().path.Ledger().Committed.End >= end {
+	if s.main().Path.Ledger().Committed.End >= end {
 		t.Error("it was added when the line was free again")
 	}
 }
@@ -137,11 +140,11 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 	if _, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: image}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("added: %v", err)
 	}
-	a := addMissingDisks(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
-	if err := a.wait(t.Context(), "v", quiet); err != nil {
+	a := group.AddMissingDisks(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
+	if err := a.Wait(t.Context(), "v", quiet); err != nil {
 		t.Error(err)
 	}
-	if err := a.close(); err != nil {
+	if err := a.Close(); err != nil {
 		t.Error(err)
 	}
 	if list, err := s.standbyDisks.Disks(t.Context()); err != nil || len(list) != 0 {
@@ -155,7 +158,7 @@ func TestDiskURIs(t *testing.T) {
 		"nbd+unix:///x": false, "http://host/x": false, "/a/file": false,
 	} {
 		d := config.Disk{Volume: "v", Kind: "nbd", Place: place}
-		if err := checkDisk(&d, true); (err == nil) != good {
+		if err := daemon.CheckDisk(&d, true); (err == nil) != good {
 			t.Errorf("%s: %v", place, err)
 		}
 	}

@@ -42,7 +42,7 @@ func TestFailoverOfARevokedGateway(t *testing.T) {
 	if _, err := g.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := rpc.NewRightsClient(p.cluster.client).Revoke(t.Context(), &rpc.RevokeRequest{Name: "g1"}); err != nil {
+	if _, err := rpc.NewRightsClient(p.cluster.Conn).Revoke(t.Context(), &rpc.RevokeRequest{Name: "g1"}); err != nil {
 		t.Fatal(err)
 	}
 	testenv.Until(t, "the gateway is not awaited", func() bool {
@@ -58,7 +58,7 @@ func TestFailoverOfARevokedGateway(t *testing.T) {
 func TestChangedReplicasAreTold(t *testing.T) {
 	c, _ := siteConfigs(t)
 	p := start(t, api.RoleProvider, c)
-	if err := p.clusterNode.raft.WaitReady(t.Context()); err != nil {
+	if err := p.clusterNode.Raft.WaitReady(t.Context()); err != nil {
 		t.Error(err)
 	}
 	stop(t, p)
@@ -66,7 +66,7 @@ func TestChangedReplicasAreTold(t *testing.T) {
 	p = start(t, api.RoleProvider, c)
 	defer stop(t, p)
 	testenv.Until(t, "a warning", func() bool {
-		return slices.ContainsFunc(p.proc.journal.Since(0), func(e api.Event) bool {
+		return slices.ContainsFunc(p.proc.Journal.Since(0), func(e api.Event) bool {
 			return strings.HasPrefix(e.Text, "replicas: 2 has no effect: this cluster was begun with 3,")
 		})
 	})

@@ -28,7 +28,7 @@ func TestSupportBundle(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	rule(t, s, api.Access{Users: []api.AccessUser{{Name: "alice", Secret: chap}}})
-	s.proc.event("info", "test", "disk NBD://alice:p@"+user+"@host/x and token "+s.adminPort.token+" and Authorization: Bearer "+argument)
+	s.proc.Event("info", "test", "disk NBD://alice:p@"+user+"@host/x and token "+s.adminPort.Token+" and Authorization: Bearer "+argument)
 	c.Encryption.Command = []string{"/usr/bin/vault", argument} // not of the running system, which would call it
 	if shown := fmt.Sprint(support.Redact(c).Encryption.Command); strings.Contains(shown, argument) {
 		t.Errorf("the key's command is shown as %s", shown)
@@ -44,7 +44,7 @@ func TestSupportBundle(t *testing.T) {
 			t.Errorf("%s is not in it", name)
 		}
 	}
-	secrets := []string{chap, hook, user, argument, s.adminPort.token}
+	secrets := []string{chap, hook, user, argument, s.adminPort.Token}
 	for path, content := range privateFiles(t, c.Data) {
 		if len(content) >= 16 {
 			secrets = append(secrets, content)
@@ -65,7 +65,7 @@ func TestSupportBundle(t *testing.T) {
 
 func eventTexts(s *System) string {
 	var out []string
-	for _, e := range s.proc.journal.Since(0) {
+	for _, e := range s.proc.Journal.Since(0) {
 		out = append(out, e.Text)
 	}
 	return strings.Join(out, "\n")

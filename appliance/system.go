@@ -13,44 +13,65 @@ import (
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/adminport"
+	"github.com/weirstor/weir/appliance/internal/clones"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/frontend"
+	"github.com/weirstor/weir/appliance/internal/gateway"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/inspect"
+	"github.com/weirstor/weir/appliance/internal/membership"
+	"github.com/weirstor/weir/appliance/internal/monitor"
+	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/internal/ops/failover"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/appliance/internal/ops/move"
+	"github.com/weirstor/weir/appliance/internal/ops/restore"
+	"github.com/weirstor/weir/appliance/internal/ops/revert"
+	"github.com/weirstor/weir/appliance/internal/points"
+	"github.com/weirstor/weir/appliance/internal/scrub"
+	"github.com/weirstor/weir/appliance/internal/standby"
+	"github.com/weirstor/weir/appliance/internal/verify"
+	"github.com/weirstor/weir/appliance/internal/volumes"
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/replicate"
 )
 
 // System is one running role: it starts the parts and ends them. Safe for concurrent use; Close is called once.
 type System struct {
-	proc *process
+	proc *daemon.Process
 
-	adminPort   *adminPort
-	clusterNode *clusterNode
-	cluster     *cluster
-	renewals    *renewals
-	groups      *groupSet
-	selfReport  *selfReport
-	shared      *common
+	adminPort   *adminport.Port
+	clusterNode *node.Node
+	cluster     *cluster.Client
+	renewals    *cluster.Renewer
+	groups      *group.Set
+	selfReport  *group.SelfReport
+	shared      *group.Shared
 
 	// The services of the admin API. They exist in every role, also before the start; one that does not apply to the role refuses its calls.
-	overview        *overview
-	alerting        *alerting
-	frontends       *frontends
-	gateway         *gateway
-	groupControl    *groupControl
-	volumes         *volumes
-	points          *points
-	policies        *policies
-	pointReader     *pointReader
-	inspector       *inspector
-	verifier        *verifier
-	standbyDisks    *standbyDisks
-	scrubber        *scrubber
-	clones          *clones
-	pins            *pins
-	membership      *membership
-	mover           *mover
-	migrations      *migrations
-	failbackService *failbackService
-	failovers       *failovers
-	reverts         *reverts
+	overview        *monitor.Overview
+	alerting        *monitor.Alerter
+	frontends       *frontend.Servers
+	gateway         *gateway.Gateway
+	groupControl    *gateway.Settings
+	volumes         *volumes.Service
+	points          *points.Catalog
+	policies        *points.Policies
+	pointReader     *points.Reader
+	inspector       *inspect.Inspector
+	verifier        *verify.Verifier
+	standbyDisks    *standby.DiskManager
+	scrubber        *scrub.Scrubber
+	clones          *clones.CloneManager
+	pins            *cluster.Pinner
+	membership      *membership.Membership
+	mover           *move.Mover
+	migrations      *migration.Migrator
+	failbackService *restore.FailbackService
+	failovers       *failover.Coordinator
+	reverts         *revert.RevertService
 }
 
 // backgroundWorkers is how many locked threads pack, compress and scrub beside the frontends. They are locked to threads
@@ -87,13 +108,14 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err != nil {
 		return nil, err
 	}
-	p, err := newProcess(role, cfg, log, clock, l.journal)
+	p, err := daemon.NewProcess(role, cfg, log, clock, l.journal)
 	if err != nil {
 		return nil, err
 	}
+	warnAboutSettings(p)
 	if l.ownsProcess {
-		p.memory.limitRuntime()
-		log.Info("memory is bounded", "memory", config.Size(p.memory.total))
+		p.Memory.LimitRuntime()
+		log.Info("memory is bounded", "memory", config.Size(p.Memory.Total))
 	}
 
 	s := newSystem(p, l)
@@ -105,55 +127,55 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 
 // start starts the parts in the order of the package comment.
 func (s *System) start(ctx context.Context) error {
-	lock, err := lockFolder(s.proc.cfg.Data)
+	lock, err := daemon.LockFolder(s.proc.Config.Data)
 	if err != nil {
 		return err
 	}
-	s.proc.closing.add("data folder", lock.Close)
-	if err := s.proc.takeSockets(); err != nil {
+	s.proc.Closing.Add("data folder", lock.Close)
+	if err := s.proc.TakeSockets(); err != nil {
 		return err
 	}
-	for i, d := range s.proc.cfg.Disks {
-		if err := s.standbyDisks.checkPlace(d); err != nil {
-			return s.proc.cfg.At(fmt.Sprint("disks.", i), err)
+	for i, d := range s.proc.Config.Disks {
+		if err := s.standbyDisks.CheckPlace(d); err != nil {
+			return s.proc.Config.At(fmt.Sprint("disks.", i), err)
 		}
 	}
-	dropUnusableListen(s.proc)
+	node.DropUnusableListen(s.proc)
 	node, gateway, err := s.certificates()
 	if err != nil {
 		return err
 	}
-	if err := s.renewals.start(ctx, node, gateway); err != nil {
+	if err := s.renewals.Start(ctx, node, gateway); err != nil {
 		return err
 	}
-	if err := s.adminPort.start(s.API()); err != nil {
+	if err := s.adminPort.Start(s.API()); err != nil {
 		return err
 	}
-	if s.proc.role != api.RoleGateway {
-		if err := s.clusterNode.start(ctx, node, newNodeClones(s.clones, newNodeAccess(s.frontends), node.Identity.Name), s.adminPort.audit); err != nil {
+	if s.proc.Role != api.RoleGateway {
+		if err := s.clusterNode.Start(ctx, node, clones.NewNodeService(s.clones, frontend.NewNodeAccess(s.frontends), node.Identity.Name), s.adminPort.Audit); err != nil {
 			return err
 		}
 	}
-	if s.proc.role == api.RoleProvider {
+	if s.proc.Role == api.RoleProvider {
 		gateway = node // a node looks at its cluster as itself
 	}
-	if err := s.cluster.start(gateway, s.clusterNode.raft, s.selfReport); err != nil {
+	if err := s.cluster.Start(gateway, s.clusterNode.Raft, s.selfReport); err != nil {
 		return err
 	}
-	s.cluster.onLook(s.policies.tellQuotas())
-	s.renewals.keep(s.cluster.client, s.groups.applyModes)
-	s.membership.checkReplicas()
-	if err := s.clones.start(); err != nil {
+	s.cluster.OnLook(s.policies.TellQuotas())
+	s.renewals.Keep(s.cluster.Conn, s.groups.ApplyModes)
+	s.membership.CheckReplicas()
+	if err := s.clones.Start(); err != nil {
 		return err
 	}
-	s.proc.closing.add("points that are read", s.pointReader.close)
-	if s.proc.hasGateway() {
-		if err := s.gateway.start(ctx); err != nil {
+	s.proc.Closing.Add("points that are read", s.pointReader.Close)
+	if s.proc.HasGateway() {
+		if err := s.gateway.Start(ctx); err != nil {
 			return err
 		}
-		s.scrubber.start()
+		s.scrubber.Start()
 	}
-	if err := s.alerting.start(); err != nil {
+	if err := s.alerting.Start(); err != nil {
 		return err
 	}
 	return s.open()
@@ -161,62 +183,62 @@ func (s *System) start(ctx context.Context) error {
 
 // certificates loads what the role needs; role all makes its own.
 func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
-	dir := CertsDir(s.proc.cfg)
-	if s.proc.role == api.RoleAll {
-		s.proc.certName = localGateway
-		return ownCertificates(dir, s.proc.clock.Now())
+	dir := daemon.CertsDir(s.proc.Config)
+	if s.proc.Role == api.RoleAll {
+		s.proc.CertName = daemon.LocalGateway
+		return daemon.OwnCertificates(dir, s.proc.Clock.Now())
 	}
 	l, err := certs.Open(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.proc.clock.Shifted() {
-		l.At(s.proc.clock.Now)
+	if s.proc.Clock.Shifted() {
+		l.At(s.proc.Clock.Now)
 	}
-	if s.proc.cfg.Name != "" && s.proc.cfg.Name != l.Identity.Name {
-		return nil, nil, s.proc.cfg.At("name", fmt.Errorf("%w: --name is %q and the certificate in %s is of %q", api.ErrInvalid, s.proc.cfg.Name, dir, l.Identity.Name))
+	if s.proc.Config.Name != "" && s.proc.Config.Name != l.Identity.Name {
+		return nil, nil, s.proc.Config.At("name", fmt.Errorf("%w: --name is %q and the certificate in %s is of %q", api.ErrInvalid, s.proc.Config.Name, dir, l.Identity.Name))
 	}
 	want := certs.Node
-	if s.proc.role == api.RoleGateway {
+	if s.proc.Role == api.RoleGateway {
 		want = certs.Gateway
 	}
 	if l.Identity.Role != want {
 		return nil, nil, fmt.Errorf("%w: the certificate in %s is of a %s, want a %s", api.ErrInvalid, dir, l.Identity.Role, want)
 	}
-	s.proc.certName = l.Identity.Name
+	s.proc.CertName = l.Identity.Name
 	return l, l, nil
 }
 
 // open opens the frontends, says so, and leaves the run files.
 func (s *System) open() error {
-	if s.proc.hasGateway() {
-		if err := s.frontends.startForVolumes(s.shared); err != nil {
+	if s.proc.HasGateway() {
+		if err := s.frontends.StartForVolumes(s.shared); err != nil {
 			return err
 		}
-		s.proc.closing.add("what hosts wait for", s.gateway.release)
-	} else if err := s.frontends.startForClones(); err != nil {
+		s.proc.Closing.Add("what hosts wait for", s.gateway.Release)
+	} else if err := s.frontends.StartForClones(); err != nil {
 		return err
 	}
-	run, err := s.adminPort.announce()
+	run, err := s.adminPort.Announce()
 	if err != nil {
 		return err
 	}
-	s.proc.setPhase(api.HealthOK)
-	s.proc.closing.add("run files", func() error {
-		s.proc.setPhase(api.HealthStopping)
+	s.proc.SetPhase(api.HealthOK)
+	s.proc.Closing.Add("run files", func() error {
+		s.proc.SetPhase(api.HealthStopping)
 		run.Withdraw()
 		return nil
 	})
-	s.proc.event("info", "system.ready", fmt.Sprintf("the %s is ready", s.proc.role.Words()))
+	s.proc.Event("info", "system.ready", fmt.Sprintf("the %s is ready", s.proc.Role.Words()))
 	return nil
 }
 
 // Close ends all parts in the reverse order of their start.
 func (s *System) Close() error {
-	if s.proc.up() == nil { // after a start that failed, calls stay out: some parts were never opened
-		s.proc.setPhase(api.HealthStopping)
+	if s.proc.Up() == nil { // after a start that failed, calls stay out: some parts were never opened
+		s.proc.SetPhase(api.HealthStopping)
 	}
-	return s.proc.closing.close()
+	return s.proc.Closing.Close()
 }
 
 // Addresses returns the addresses at which the system listens.

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
 	"github.com/weirstor/weir/target/nbd/client"
@@ -62,7 +63,7 @@ func dial(t testing.TB, s *System, export string) *client.Client {
 }
 
 // main returns the group that every gateway has.
-func (s *System) main() *group { return s.groups.named(api.DefaultGroup).current().group }
+func (s *System) main() *group.Group { return s.groups.Named(api.DefaultGroup).Current().Group }
 
 func quiet(api.Progress) {}
 

@@ -113,7 +113,7 @@ func TestOldVolumesKeepTheirNames(t *testing.T) {
 func TestMachinesOfOneName(t *testing.T) {
 	s := oneVolumeSystem(t)
 	told := func() (n int) {
-		for _, e := range s.proc.journal.Since(0) {
+		for _, e := range s.proc.Journal.Since(0) {
 			if e.Kind == "initiator.shared" {
 				n++
 			}
@@ -122,7 +122,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attempt := func(from, alias string) iscsi.Attempt {
 		t.Helper()
-		_, info, err := s.frontends.volumeTargets().Target(iscsi.IQN("v"))
+		_, info, err := s.frontends.VolumeTargets().Target(iscsi.IQN("v"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attach := func(a iscsi.Attempt) iscsi.Attachment {
 		t.Helper()
-		p, err := s.frontends.attachISCSI(a)
+		p, err := s.frontends.AttachISCSI(a)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,7 +154,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	if told() != 2 {
 		t.Error("nobody is told of two machines that end each other's sessions")
 	}
-	if seen := s.frontends.twins(s.proc.journal.Since(0)[0].Time); len(seen) != 2 {
+	if seen := s.frontends.Twins(s.proc.Journal.Since(0)[0].Time); len(seen) != 2 {
 		t.Errorf("the alert has %v", seen)
 	}
 	var refused *initiator.LoginError

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
 )
 
 // The throttle is off at the start and can be switched while the system runs.
@@ -68,7 +69,7 @@ func TestWaitErrorSaysWhy(t *testing.T) {
 	ctx, cancel := context.WithTimeoutCause(t.Context(), time.Nanosecond, fmt.Errorf("%w: not done after 5s", api.ErrTimeout))
 	defer cancel()
 	<-ctx.Done()
-	if got := waitError(ctx, "no session").Error(); got != "timed out: not done after 5s: no session" {
+	if got := apierr.Timeout(ctx, "no session").Error(); got != "timed out: not done after 5s: no session" {
 		t.Error(got)
 	}
 }

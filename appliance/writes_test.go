@@ -53,7 +53,7 @@ func TestWritesAreChosen(t *testing.T) {
 	if err := s.volumes.DeleteVolume(t.Context(), "v", true); err != nil {
 		t.Fatal(err)
 	}
-	if f := s.shared.file.get(); len(f.Writes)+len(f.Modes) > 0 {
+	if f := s.shared.File.Get(); len(f.Writes)+len(f.Modes) > 0 {
 		t.Errorf("left of a deleted volume: %v, %s", f.Writes, f.Modes)
 	}
 	stop(t, s)

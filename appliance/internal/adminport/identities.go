@@ -1,0 +1,64 @@
+package adminport
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/auth/sso"
+	weblogin "github.com/weirstor/weir/admin/login"
+)
+
+// identitiesTimeout bounds one question to a provider of identities.
+const identitiesTimeout = 15 * time.Second
+
+// identities returns the provider of identities that is configured; nil without.
+func (s *Port) identities() (weblogin.SSO, error) {
+	o := s.proc.Config.OIDC
+	if o == nil {
+		return nil, nil
+	}
+	secret := ""
+	if o.ClientSecretFile != "" {
+		b, err := os.ReadFile(o.ClientSecretFile)
+		if err != nil {
+			return nil, fmt.Errorf("%w: secret for the provider of identities: %w", api.ErrInvalid, err)
+		}
+		secret = strings.TrimSpace(string(b))
+	}
+	conf := &tls.Config{MinVersion: tls.VersionTLS12}
+	if o.CA != "" {
+		b, err := os.ReadFile(o.CA)
+		if err != nil {
+			return nil, fmt.Errorf("%w: authority of the provider of identities: %w", api.ErrInvalid, err)
+		}
+		conf.RootCAs = x509.NewCertPool()
+		if !conf.RootCAs.AppendCertsFromPEM(b) {
+			return nil, fmt.Errorf("%w: authority of the provider of identities: no certificate in %s", api.ErrInvalid, o.CA)
+		}
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, IdleConnTimeout: 30 * time.Second, ForceAttemptHTTP2: true}
+	s.proc.Closing.Add("provider of identities", func() error {
+		transport.CloseIdleConnections()
+		return nil
+	})
+	roles := make(map[auth.Role][]string)
+	for r, groups := range o.Roles {
+		roles[auth.Role(r)] = groups
+	}
+	p, err := sso.New(sso.Options{
+		Name: o.Name, Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: secret, RedirectURL: o.RedirectURL, Scopes: o.Scopes,
+		NameClaim: o.NameClaim, GroupsClaim: o.GroupsClaim, Roles: roles,
+		HTTP: &http.Client{Transport: transport, Timeout: identitiesTimeout},
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	return p, nil
+}

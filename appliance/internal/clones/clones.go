@@ -1,0 +1,319 @@
+package clones
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// CloneManager makes, fills and deletes the points that this machine serves as disks. It owns their set.
+type CloneManager struct {
+	proc    *daemon.Process
+	cluster *cluster.Client
+	groups  *group.Set
+	pins    *cluster.Pinner
+	hosts   Hosts
+	set     *clone.Set
+	fills   *fills
+}
+
+// Hosts is the view that the manager has of the frontends.
+type Hosts interface {
+	AttachedTo(export string) string
+	TellExposed()
+}
+
+// SetHosts connects the frontends, which are created after the manager because they serve its clones. Call it before Start.
+func (s *CloneManager) SetHosts(hosts Hosts) { s.hosts = hosts }
+
+// ReadOnly reports whether the export VOLUME@NAME accepts no writes from anybody: it is a point, or a read-only clone.
+func (s *CloneManager) ReadOnly(export string) bool {
+	volume, of, isPoint := strings.Cut(export, "@")
+	if c := s.set.Find(of); isPoint && c != nil && c.Device(volume) != nil {
+		return c.Spec().ReadOnly
+	}
+	return isPoint
+}
+
+// New returns a manager that has no clones until Start.
+func New(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cluster.Pinner) *CloneManager {
+	return &CloneManager{proc: p, cluster: c, groups: groups, pins: pins, fills: newFills()}
+}
+
+// Start opens the clones of this machine. They are served as soon as the frontends open; the cluster may come later.
+func (s *CloneManager) Start() error {
+	set, err := clone.Open(clone.Options{
+		Dir: filepath.Join(s.proc.Config.Data, "clones"), Pins: s.pins.AtCluster(), Base: s.basePoint,
+		Cached: s.proc.Config.Writes == config.WritesCached,
+		Now:    s.proc.Clock.Now, Logger: s.proc.Log.With("room", "clones"),
+	})
+	if err != nil {
+		return err
+	}
+	s.set = set
+	s.proc.Closing.Add("clones", set.Close)
+	s.proc.Closing.Add("filling of clones", s.fills.close)
+	return nil
+}
+
+// basePoint reads a volume at a point for a clone.
+func (s *CloneManager) basePoint(p ident.Point, v clone.Volume) clone.Base {
+	d := pointdev.New(s.cluster.Calls, v.Name+" at "+p.String(), rpc.FromPoint(p), v.ID, v.Size, v.BlockSize)
+	d.WatchPhase(s.proc.Phase)
+	return d
+}
+
+// CloneDevice returns the device that is served as VOLUME@NAME for a clone called name, nil if there is none.
+func (s *CloneManager) CloneDevice(volume, name string) (target.Device, error) {
+	c := s.set.Find(name)
+	if c == nil {
+		return nil, nil
+	}
+	if len(c.Spec().Volumes) > 0 && !slices.ContainsFunc(c.Spec().Volumes, func(v clone.Volume) bool { return v.Name == volume }) {
+		return nil, nil // another group may have a point of that name
+	}
+	if err := c.Err(); err != nil {
+		return nil, err
+	}
+	if d := c.Device(volume); d != nil {
+		return d, nil
+	}
+	return nil, fmt.Errorf("%w: volume %q in clone %s", api.ErrNotFound, volume, name)
+}
+
+// CloneDevices lists what is served of clones.
+func (s *CloneManager) CloneDevices() []*clone.Device {
+	var out []*clone.Device
+	for _, c := range s.set.List() {
+		out = append(out, c.Devices()...)
+	}
+	return out
+}
+
+// Cloned reports whether a clone of a group, or of a volume that has come from another, has a name. None of the group's points may have it then.
+func (s *CloneManager) Cloned(path *intercept.Group, name string) bool {
+	c := s.set.Find(name)
+	return c != nil && (c.Spec().Point.Group == path.ID() ||
+		slices.ContainsFunc(c.Spec().Volumes, func(v clone.Volume) bool { return group.VolumeIn(path, v.Name) != nil }))
+}
+
+// hidesNoPoint refuses a clone that is called like a point of its group, or of a group that has one of its volumes now.
+func (s *CloneManager) hidesNoPoint(ctx context.Context, spec clone.Spec) error {
+	if spec.Name == "" {
+		return nil
+	}
+	groups := map[ident.GroupID]string{}
+	for _, v := range spec.Volumes {
+		if g, _, err := s.groups.LookUp(v.Name); err == nil {
+			groups[g.Path.ID()] = "group " + g.Name
+		}
+	}
+	groups[spec.Point.Group] = "the group"
+	for id, which := range groups {
+		p, err := cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], spec.Name)
+		if err == nil && p.GetName() == spec.Name {
+			return api.Advise(fmt.Errorf("%w: a point of %s is called %q", api.ErrConflict, which, spec.Name), "give the clone another name")
+		}
+		if err != nil && !errors.Is(err, api.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *CloneManager) Needs(pin ident.UUID) bool { return s.set.Needs(pin) }
+
+func (s *CloneManager) clonesUp() (*clone.Set, error) {
+	if err := s.proc.Up(); err != nil {
+		return nil, err
+	}
+	return s.set, nil
+}
+
+// Clones implements admin.Clones.
+func (s *CloneManager) Clones(context.Context) ([]api.Clone, error) {
+	set, err := s.clonesUp()
+	if err != nil {
+		return nil, err
+	}
+	var out []api.Clone
+	for _, c := range set.List() {
+		out = append(out, s.describeClone(c))
+	}
+	return out, nil
+}
+
+func (s *CloneManager) describeClone(c *clone.Clone) api.Clone {
+	spec := c.Spec()
+	out := api.Clone{ID: spec.ID.String(), Name: spec.Name, Group: spec.Group, Point: describe.Point(spec.Point), PointName: spec.PointName,
+		ReadOnly: spec.ReadOnly, Created: spec.Created, OwnBytes: c.OwnBytes(), Filled: c.Filled()}
+	if err := c.Err(); err != nil {
+		out.Error = err.Error()
+	}
+	for _, d := range c.Devices() {
+		v := d.Spec()
+		out.Volumes = append(out.Volumes, api.CloneVolume{Volume: v.Name, Export: d.Name(), Size: v.Size, BlockSize: v.BlockSize,
+			OwnBytes: d.OwnBytes(), Place: v.Place, Attach: targetname.Attach(s.proc.Addresses(), d.Name(), d.Spec().ID.UUID)})
+	}
+	return out
+}
+
+// CreateClone implements admin.Clones.
+func (s *CloneManager) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone, error) {
+	set, err := s.clonesUp()
+	if err != nil {
+		return api.Clone{}, err
+	}
+	started := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	id, group, err := s.groups.ID(ctx, in.Group)
+	if err != nil {
+		return api.Clone{}, err
+	}
+	info, err := cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], in.Point)
+	if err != nil {
+		return api.Clone{}, err
+	}
+	spec, err := s.cloneSpec(group, info, in)
+	if err == nil {
+		err = s.hidesNoPoint(ctx, spec)
+	}
+	if err != nil {
+		return api.Clone{}, err
+	}
+	c, err := set.Create(ctx, spec)
+	if err != nil {
+		return api.Clone{}, apierr.FromCluster(err)
+	}
+	s.proc.Event("info", "clone.created", fmt.Sprintf("clone %s of point %s at %d is served after %d ms", c.Spec().Name, in.Point,
+		info.GetPoint().GetEnd(), time.Since(started).Milliseconds()))
+	if !s.proc.HasGateway() {
+		s.hosts.TellExposed()
+	}
+	return s.describeClone(c), nil
+}
+
+// cloneSpec describes the clone that is asked for.
+func (s *CloneManager) cloneSpec(group string, info *rpc.PointInfo, in api.CloneCreate) (clone.Spec, error) {
+	p, err := rpc.ToPoint(info.GetPoint())
+	if err != nil {
+		return clone.Spec{}, err
+	}
+	spec := clone.Spec{Name: in.Name, Group: group, Point: p, PointName: info.GetName(), ReadOnly: !in.Writable}
+	left := slices.Clone(in.Volumes)
+	for _, v := range info.GetVolumes() {
+		at := slices.Index(left, v.GetName())
+		if len(in.Volumes) > 0 && at < 0 {
+			continue
+		}
+		if at >= 0 {
+			left = slices.Delete(left, at, at+1)
+		}
+		if v.GetPartial() {
+			return clone.Spec{}, fmt.Errorf("%w: the first sync of volume %q was not complete at that point", api.ErrConflict, v.GetName())
+		}
+		id, err := rpc.ToUUID(v.GetVolume())
+		if err != nil {
+			return clone.Spec{}, err
+		}
+		place, err := s.clonePlace(in.Places[v.GetName()])
+		if err != nil {
+			return clone.Spec{}, err
+		}
+		spec.Volumes = append(spec.Volumes, clone.Volume{ID: ident.VolumeID{UUID: id}, Name: v.GetName(), Size: v.GetSize(),
+			BlockSize: int(v.GetBlockSize()), Place: place})
+	}
+	if len(left) > 0 {
+		return clone.Spec{}, fmt.Errorf("%w: volume %q in point %q", api.ErrNotFound, left[0], in.Point)
+	}
+	for name := range in.Places {
+		if !slices.ContainsFunc(spec.Volumes, func(v clone.Volume) bool { return v.Name == name }) {
+			return clone.Spec{}, fmt.Errorf("%w: a place is given for volume %q, which is not served", api.ErrInvalid, name)
+		}
+	}
+	return spec, nil
+}
+
+// clonePlace checks where a volume's content shall go.
+func (s *CloneManager) clonePlace(place string) (string, error) {
+	if place == "" {
+		return "", nil
+	}
+	if !filepath.IsAbs(place) {
+		return "", api.Advise(fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, place),
+			"give the whole path, as the machine of the daemon sees it")
+	}
+	places, err := s.proc.Config.Places()
+	if err = errors.Join(err, disk.CheckName(place), places.AllowPath(filepath.Clean(place))); err != nil {
+		return "", fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	place = daemon.Resolved(filepath.Clean(place))
+	return place, s.proc.OutsideData(config.Disk{Kind: "raw", Place: place})
+}
+
+// DeleteClone implements admin.Clones.
+func (s *CloneManager) DeleteClone(_ context.Context, name string, force bool) error {
+	set, err := s.clonesUp()
+	if err != nil {
+		return err
+	}
+	c := set.Find(name)
+	if c == nil {
+		return fmt.Errorf("%w: clone %q", api.ErrNotFound, name)
+	}
+	for _, d := range c.Devices() {
+		if who := s.hosts.AttachedTo(d.Name()); who != "" && !force {
+			return api.Advise(fmt.Errorf("%w: clone %s is attached by %s", api.ErrConflict, d.Name(), who), "detach it there first, or force it")
+		}
+		if place := d.Spec().Place; place != "" && d.OwnBytes() > 0 && !d.Filled() && !force {
+			return api.Advise(fmt.Errorf("%w: %s holds what was written to %s, but not all of its content", api.ErrConflict, place, d.Name()),
+				"complete it first: weir clone fill %s; or force it: what was written is lost", name)
+		}
+	}
+	if err := set.Delete(name); err != nil {
+		return apierr.FromCluster(err)
+	}
+	s.proc.Event("info", "clone.deleted", "clone "+name+" is not served any more")
+	return nil
+}
+
+// FillClone implements admin.Clones.
+func (s *CloneManager) FillClone(ctx context.Context, name string, report func(api.Progress)) (api.Clone, error) {
+	set, err := s.clonesUp()
+	if err != nil {
+		return api.Clone{}, err
+	}
+	err = set.Fill(ctx, name, func(volume string, bytes, size int64) {
+		report(api.Progress{What: "filling " + volume, Done: bytes, Total: size, Unit: "bytes"})
+	})
+	if err != nil {
+		return api.Clone{}, apierr.FromCluster(err)
+	}
+	c := set.Find(name)
+	if c == nil {
+		return api.Clone{}, fmt.Errorf("%w: clone %q was deleted when it had just been filled", api.ErrNotFound, name)
+	}
+	s.proc.Event("info", "clone.filled", "clone "+name+" holds everything itself")
+	return s.describeClone(c), nil
+}

@@ -1,0 +1,173 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// Reached returns when the node of a disk that was just added has reached it. One that it can not use is taken off the list again.
+func (c *Client) Reached(ctx context.Context, id string, group ident.GroupID) error {
+	u, err := ident.ParseUUID(id)
+	if err != nil {
+		return fmt.Errorf("disk %q: %w", id, err)
+	}
+	waits, cancel := context.WithTimeout(ctx, reachMax)
+	defer cancel()
+	for {
+		r, err := c.Calls.Disks(waits, &rpc.DisksRequest{Group: group.UUID[:]})
+		i := slices.IndexFunc(r.GetDisks(), func(d *rpc.DiskStatus) bool { return string(d.GetDisk().GetId()) == string(u[:]) })
+		switch {
+		case err != nil || i < 0:
+		case r.GetDisks()[i].GetState() == "failed" && !r.GetDisks()[i].GetOpened():
+			_, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: true})
+			return errors.Join(fmt.Errorf("%w: the disk was not added: %s", api.ErrUnavailable, r.GetDisks()[i].GetError()), apierr.FromCluster(err))
+		case r.GetDisks()[i].GetOpened() || r.GetDisks()[i].GetState() != "new":
+			return nil
+		}
+		if backoff.Sleep(waits, reachPoll) != nil {
+			return ctx.Err() // a busy node reaches it later, and its state says how that went
+		}
+	}
+}
+
+const (
+	reachMax  = 5 * time.Second // that a disk may take to answer before it counts as added
+	reachPoll = 20 * time.Millisecond
+)
+
+// CompareDisk returns api.ErrDiffers for a disk that does not hold its point.
+func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, report func(api.Progress)) error {
+	id, err := ident.ParseUUID(d.ID)
+	if err != nil {
+		return fmt.Errorf("disk %q: %w", d.ID, err)
+	}
+	report(api.Progress{What: "comparing disk " + d.Place, Unit: "bytes"})
+	r, err := calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:], UnlessKnown: true})
+	switch {
+	case errors.Is(err, rpc.ErrBadRequest): // it is between two points
+		return nil
+	case err != nil:
+		return fmt.Errorf("comparing disk %s: %w", d.Place, apierr.FromCluster(err))
+	case r.GetKnown() || len(r.GetDifferences()) == 0:
+		return nil
+	}
+	first := r.GetDifferences()[0]
+	return api.Advise(fmt.Errorf("%w: disk %s of volume %s does not hold its point in %d ranges, the first of %d bytes at %d: somebody else has written to it",
+		api.ErrDiffers, d.Place, d.Volume, len(r.GetDifferences()), first.GetLength(), first.GetOffset()),
+		"weir disk repair %s writes the point there again, and saves what the disk holds", d.ID)
+}
+
+// Promote detaches a disk. Of one that an earlier attempt has detached it asks again whether its node has heard of it.
+func Promote(ctx context.Context, c *Client, d migrate.Disk) error {
+	id, err := ident.ParseUUID(d.ID)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, LongTimeout)
+	defer cancel()
+	r, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: id[:], Was: &rpc.Disk{Node: d.Node, Place: d.Place}})
+	return c.Detached(d.Place, r, err)
+}
+
+// OwnDisks keeps the disks of some volumes.
+func OwnDisks(all []api.Disk, volumes []*intercept.Volume) []api.Disk {
+	own := make(map[string]bool)
+	for _, v := range volumes {
+		own[v.ID().String()] = true
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(d api.Disk) bool { return !own[d.VolumeID] })
+}
+
+// Disks asks for the disks of a group; nil: of all.
+func (c *Client) Disks(ctx context.Context, group []byte) ([]api.Disk, error) {
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{Only: group})
+	if err != nil {
+		return nil, apierr.FromCluster(err)
+	}
+	r, err := c.Calls.Disks(ctx, &rpc.DisksRequest{Group: group})
+	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group before its first term has none
+		return nil, apierr.FromCluster(err)
+	}
+	return describe.Disks(r.GetDisks(), st), nil
+}
+
+func (c *Client) VerifyDisk(ctx context.Context, d api.Disk, report func(api.Progress)) (api.DiskReport, error) {
+	id, err := ident.ParseUUID(d.ID)
+	if err != nil {
+		return api.DiskReport{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	report(api.Progress{What: "reading disk " + d.Place, Unit: "bytes"})
+	r, err := c.Calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:]})
+	if err != nil {
+		return api.DiskReport{}, apierr.FromCluster(err)
+	}
+	return describe.DiskReport(d, r), nil
+}
+
+// Detached tells what became of a disk that was removed.
+func (c *Client) Detached(name string, r *rpc.RemoveDiskReply, err error) error {
+	if err != nil {
+		return apierr.FromCluster(err)
+	}
+	if still := r.GetStill(); still != "" {
+		c.proc.Event("warning", "disk.detached", "disk "+name+" was detached; "+still)
+		return api.Advise(fmt.Errorf("%w: disk %s was detached, but %s", api.ErrUnavailable, name, still),
+			"bring the node back; or, if it is off for good, remove it from the cluster: weir cluster remove")
+	}
+	c.proc.Event("info", "disk.detached", "disk "+name+" does not follow any more")
+	return nil
+}
+
+const AddDiskTimeout = 30 * time.Second
+
+// Refusing returns why a disk will not follow without an operator: it was changed by somebody else, or it has been out of
+// reach since failing, which refusing keeps, for longer than diskGrace.
+func Refusing(disks []api.Disk, failing *time.Time, now time.Time) error {
+	failed := slices.IndexFunc(disks, func(d api.Disk) bool { return d.State == "failed" })
+	switch conflict := slices.IndexFunc(disks, func(d api.Disk) bool { return d.State == "conflict" }); {
+	case conflict >= 0:
+		d := disks[conflict]
+		return api.Advise(fmt.Errorf("%w: disk %s of volume %s: %s", api.ErrConflict, d.Place, d.Volume, d.Error),
+			"%s", d.WayOut())
+	case failed < 0:
+		*failing = time.Time{}
+	case failing.IsZero():
+		*failing = now
+	case now.Sub(*failing) > diskGrace:
+		d := disks[failed]
+		return api.Advise(fmt.Errorf("%w: the write is committed, but disk %s at node %s does not follow: %s", api.ErrUnavailable, d.Place, d.Node, d.Error),
+			"bring the node or the disk back, or weir disk detach %s", d.ID)
+	}
+	return nil
+}
+
+// WaitsFor says which disk does not show the point or a later one yet, and what it does; "" when all show it.
+func WaitsFor(disks []api.Disk, point ident.Point) string {
+	for _, d := range disks {
+		if d.State == "clean" && d.Point.Timeline == point.Timeline.String() && d.Point.End >= uint64(point.End) {
+			continue
+		}
+		text := fmt.Sprintf("disk %s at node %s is %s, at point %d", d.Place, d.Node, d.State, d.Point.End)
+		if d.Error != "" {
+			text += ": " + d.Error
+		}
+		return text
+	}
+	return ""
+}
+
+const diskGrace = 15 * time.Second // that a disk may be out of reach before waiting for it is given up

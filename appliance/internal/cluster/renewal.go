@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// UncertifiedWait is how long a flush in mode sync waits at a gateway whose certificate is not valid: time for a renewal.
+const UncertifiedWait = 10 * time.Second
+
+// Renewer keeps the certificates of a role from ending.
+type Renewer struct {
+	proc *daemon.Process
+	list []*certs.Loaded
+}
+
+// NewRenewer returns a Renewer without certificates; Start adds them.
+func NewRenewer(p *daemon.Process) *Renewer {
+	return &Renewer{proc: p}
+}
+
+// Start comes before anything uses the certificates. A node can do nothing without a valid one, so it tries to renew one
+// that has ended, and else does not start. A gateway has hosts to serve, and starts.
+func (r *Renewer) Start(ctx context.Context, node, gateway *certs.Loaded) error {
+	s := r.proc
+	r.list = slices.Compact([]*certs.Loaded{gateway, node})
+	for _, l := range r.list {
+		l.FollowRenewals()
+	}
+	if s.Role == api.RoleProvider && r.Invalid() != nil {
+		members, _ := certs.Members(daemon.CertsDir(s.Config)) // the start of the node tells why they can not be read
+		if s.Config.Join != "" {
+			members = append(members, s.Config.Join)
+		}
+		r.renewer(node, func() []string { return members }, func() {}).Renew(ctx)
+		return r.Invalid()
+	}
+	if err := r.Invalid(); err != nil {
+		s.Event("error", "certificate.invalid", "hosts are served, and replication is off: "+err.Error())
+	}
+	return nil
+}
+
+// Invalid says why the cluster would not take this machine's certificate now.
+func (r *Renewer) Invalid() error {
+	if len(r.list) == 0 {
+		return nil
+	}
+	return r.list[0].Valid(r.proc.Clock.Now())
+}
+
+// Keep renews in the background until the system closes.
+func (r *Renewer) Keep(client *rpc.Client, renewed func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	for _, l := range r.list {
+		wg.Go(func() { r.renewer(l, client.Addresses, func() { r.whenUp(ctx, renewed) }).Keep(ctx) })
+	}
+	r.proc.Closing.Add("renewal of certificates", func() error {
+		cancel()
+		wg.Wait()
+		return nil
+	})
+}
+
+// whenUp waits for the start to finish, and calls f unless the system is stopping.
+func (r *Renewer) whenUp(ctx context.Context, f func()) {
+	for r.proc.Phase() == api.HealthStarting && ctx.Err() == nil {
+		time.Sleep(daemon.HookPoll)
+	}
+	if r.proc.Phase() == api.HealthOK {
+		f()
+	}
+}
+
+func (r *Renewer) renewer(l *certs.Loaded, nodes func() []string, after func()) *certs.Renewer {
+	s, dir := r.proc, daemon.CertsDir(r.proc.Config)
+	if daemon.MadeByUp(dir) {
+		dir = filepath.Join(dir, "ca")
+	}
+	what := fmt.Sprintf("the certificate of %s %s", l.Identity.Role, l.Identity.Name)
+	return &certs.Renewer{Loaded: l, AuthorityDir: dir, Now: s.Clock.Now,
+		Ask: func(ctx context.Context, conf *tls.Config) ([]byte, error) { return enroll.Renew(ctx, conf, nodes()) },
+		Tell: func(end time.Time, err error) {
+			if err != nil {
+				s.Event("warning", "certificate.not_renewed", fmt.Sprintf("renewing %s, which is valid until %s: %v", what, end.Format(time.DateOnly), err))
+			} else {
+				s.Event("info", "certificate.renewed", fmt.Sprintf("%s was renewed until %s", what, end.Format(time.DateOnly)))
+			}
+			after()
+		}}
+}
+
+// Health tells of a certificate that keeps a gateway from its cluster. All that would be said of connections follows from it.
+func (r *Renewer) Health(c *Client) api.Health {
+	_, _, refused := c.Latest()
+	if err := r.Invalid(); err != nil && refused != nil {
+		return api.Health{State: api.HealthDegraded, Reason: "replication is off: " + err.Error(),
+			Action: "replication goes on by itself once the certificate is valid; a cluster node that has the authority's key renews it when it is reached"}
+	}
+	if errors.Is(refused, rpc.ErrRevoked) && r.proc.Role == api.RoleGateway {
+		return api.Health{State: api.HealthDegraded, Reason: "replication is off: " + refused.Error(),
+			Action: fmt.Sprintf("to let it in again: at a provider, weir cluster token --role gateway --name %s; here, move %s away and start with --name %[1]s --token TOKEN",
+				r.proc.CertName, daemon.CertsDir(r.proc.Config))}
+	}
+	return api.Health{State: api.HealthOK}
+}

@@ -1,0 +1,38 @@
+package daemon
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// TestAuthorityInPart: a first start that was cut off while it made the authority is made good by the next one. Later, a file of the
+// authority that is missing is named, and the other one stays.
+func TestAuthorityInPart(t *testing.T) {
+	dir := t.TempDir()
+	key, cert := filepath.Join(dir, "ca", "ca.key"), filepath.Join(dir, "ca", "ca.crt")
+	if _, _, err := OwnCertificates(dir, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.Remove(cert), os.RemoveAll(filepath.Join(dir, "node")), os.RemoveAll(filepath.Join(dir, "gateway"))); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := OwnCertificates(dir, time.Now()); err != nil {
+		t.Fatalf("after a first start that was cut off: %v", err)
+	}
+	before, err := os.ReadFile(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(cert); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := OwnCertificates(dir, time.Now()); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("without the certificate: %v", err)
+	}
+	if after, err := os.ReadFile(key); err != nil || string(after) != string(before) {
+		t.Errorf("the key was changed: %v", err)
+	}
+}

@@ -1,0 +1,222 @@
+package describe
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/nodehealth"
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+func Cluster(st *rpc.StatusReply) api.Cluster {
+	c := api.Cluster{ID: UUID(st.GetCluster()), Leader: st.GetLeader(), Applied: st.GetAppliedIndex(), Faults: nodehealth.Faults(st)}
+	for _, n := range st.GetNodes() {
+		c.Nodes = append(c.Nodes, api.Node{
+			Name: n.GetName(), ID: n.GetId(), Address: n.GetAddress(), Voter: n.GetVoter(), Leader: n.GetLeader(),
+			Reachable: n.GetReachable(), Packs: n.GetPacks(), PackBytes: n.GetPackBytes(), Error: plainError(n.GetError()),
+			DiskBytes: n.GetDiskBytes(), FreeBytes: n.GetFreeBytes(),
+		})
+	}
+	return c
+}
+
+// plainError is what an error of a connection between nodes says beside how gRPC wraps it.
+func plainError(text string) string {
+	if i := strings.LastIndex(text, "desc = "); i >= 0 {
+		text = strings.Trim(text[i+len("desc = "):], `"`)
+	}
+	return strings.TrimPrefix(text, "transport: Error while dialing: ")
+}
+
+func UUID(b []byte) string {
+	u, err := rpc.ToUUID(b)
+	if err != nil {
+		return ""
+	}
+	return u.String()
+}
+
+// RPCPoint turns a point of a call into one of the API; the zero point for what can not be read.
+func RPCPoint(m *rpc.Point) api.Point {
+	p, err := rpc.ToPoint(m)
+	if err != nil {
+		return api.Point{}
+	}
+	return Point(p)
+}
+
+func Point(p ident.Point) api.Point {
+	if p.IsZero() {
+		return api.Point{}
+	}
+	return api.Point{Timeline: p.Timeline.String(), End: uint64(p.End), Digest: p.Digest.String()}
+}
+
+func DiskReport(d api.Disk, r *rpc.VerifyDiskReply) api.DiskReport {
+	out := api.DiskReport{Disk: d, Point: RPCPoint(r.GetPoint()), Checked: int64(r.GetBlocks()) * 4096,
+		Differ: Ranges(r.GetDifferences()), Want: fmt.Sprintf("%x", r.GetStateHashWant()), Got: fmt.Sprintf("%x", r.GetStateHashGot())}
+	out.Equal = len(out.Differ) == 0 && out.Want == out.Got
+	return out
+}
+
+// Disks turns the disks of a look into those of the API; one is behind when its group's head is not its point.
+func Disks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
+	heads := make(map[string]api.Point)
+	for _, g := range st.GetGroups() {
+		heads[string(g.GetGroup())] = RPCPoint(g.GetHead())
+	}
+	out := make([]api.Disk, 0, len(disks))
+	for _, d := range disks {
+		disk := Disk(d)
+		head := heads[string(d.GetDisk().GetGroup())]
+		disk.Behind = head != api.Point{} && head != disk.Point
+		out = append(out, disk)
+	}
+	return out
+}
+
+func Disk(d *rpc.DiskStatus) api.Disk {
+	spec := d.GetDisk()
+	out := api.Disk{
+		ID: UUID(spec.GetId()), Volume: spec.GetVolumeName(), VolumeID: UUID(spec.GetVolume()), Kind: spec.GetKind(),
+		GroupID: UUID(spec.GetGroup()), Place: spec.GetPlace(), Node: spec.GetNode(), Policy: spec.GetPolicy(),
+		State: d.GetState(), Point: RPCPoint(d.GetPoint()), Error: d.GetError(), Applied: d.GetAppliedBytes(),
+		Change: d.GetChangeBytes(), Changed: d.GetChangedBytes(), Took: float64(d.GetLastChangeMs()) / 1000,
+	}
+	if at := d.GetComparedTime(); at != 0 {
+		out.Compared = time.Unix(0, at)
+	}
+	out.Conflict = Ranges(d.GetConflicts())
+	return out
+}
+
+func Ranges(list []*rpc.Extent) []api.Range {
+	var out []api.Range
+	for _, e := range list {
+		out = append(out, api.Range{Off: e.GetOffset(), Len: e.GetLength()})
+	}
+	return out
+}
+
+// GroupName is how commands name a group of the cluster.
+func GroupName(g *rpc.GroupStatus) string { return g.GetGatewayName() + "/" + g.GetName() }
+
+// FailedOver reports whether a group was failed over, and no gateway has taken it since.
+func FailedOver(g *rpc.GroupStatus) bool {
+	id, err := rpc.ToUUID(g.GetGroup())
+	holder := chain.FailedOver(ident.GroupID{UUID: id})
+	return err == nil && bytes.Equal(g.GetGateway(), holder[:])
+}
+
+// Elsewhere is what a provider knows of servers that have left their gateway; nil while a gateway holds the group.
+func Elsewhere(g *rpc.GroupStatus) *api.Elsewhere {
+	if !FailedOver(g) && g.GetContact().GetState() != string(contact.Moved) {
+		return nil
+	}
+	return &api.Elsewhere{From: GroupName(g), FailedOver: FailedOver(g)}
+}
+
+// Kept says how far the points of a group reach; nil where the provider does not tell.
+func Kept(g *rpc.GroupStatus) *api.Kept {
+	k := g.GetKept()
+	if k == nil {
+		return nil
+	}
+	out := &api.Kept{LockDays: k.GetLockDays(), LockedPoints: k.GetLockedPoints(), GrowthBytes: int64(k.GetGrowth())}
+	if k.GetOldest() != 0 {
+		out.Oldest = time.Unix(0, k.GetOldest())
+	}
+	if len(g.GetVolumes()) == 0 {
+		return out
+	}
+	command := "weir snapshot retention " + g.GetVolumes()[0].GetName()
+	switch {
+	case k.GetOldDefault():
+		out.Note = fmt.Sprintf("only the newest %d points are kept; a week of them may take %s more: %s --default",
+			g.GetKeepLast(), humanize.IBytes(2*g.GetHeldBytes()), command)
+	case k.GetAdopted() && time.Since(out.Oldest) < 7*24*time.Hour:
+		out.Note = fmt.Sprintf("since the update a week of points is kept; to go back: %s --keep-last %d", command, raftstore.DefaultKeepLast)
+	}
+	return out
+}
+
+func Quota(g *rpc.GroupStatus) *api.Quota {
+	q := &api.Quota{Group: g.GetName(), Bytes: int64(min(g.GetQuotaBytes(), math.MaxInt64)), Held: int64(min(g.GetHeldBytes(), math.MaxInt64))}
+	q.Full = q.Bytes > 0 && q.Held >= q.Bytes
+	return q
+}
+
+func Snapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
+	out := api.Snapshot{Group: group, GroupID: UUID(p.GetPoint().GetGroup()), Name: p.GetName(), Point: RPCPoint(p.GetPoint()), Number: p.GetNumber(),
+		Verified: p.GetVerified(), PackBytes: p.GetPackBytes(), KeptBy: "rule"}
+	if p.GetTime() != 0 {
+		out.Time = time.Unix(0, p.GetTime())
+	}
+	if left := p.GetLockedSeconds(); left > 0 {
+		out.LockedUntil = time.Now().Add(time.Duration(left) * time.Second).Truncate(time.Minute)
+	}
+	switch {
+	case out.Name != "":
+		out.KeptBy = "name"
+	case head:
+		out.KeptBy = "head"
+	}
+	for _, v := range p.GetVolumes() {
+		out.Volumes = append(out.Volumes, api.SnapshotVolume{Name: v.GetName(), ID: UUID(v.GetVolume()), Size: v.GetSize(),
+			State: fmt.Sprintf("%x", v.GetStateHash())})
+	}
+	return out
+}
+
+// Counts lists the counts of a point; in which encodings its changes travelled is not kept.
+func Counts(counts codec.ClassCounts) []api.ChunkCount {
+	var out []api.ChunkCount
+	for i, n := range counts {
+		if n.Chunks > 0 {
+			out = append(out, api.ChunkCount{Class: classify.Class(i).String(), Encoding: "all",
+				Chunks: n.Chunks, Bytes: n.HostBytes, WireBytes: n.WireBytes})
+		}
+	}
+	return out
+}
+
+func ClassCounts(m *rpc.VolumeState) codec.ClassCounts {
+	var out codec.ClassCounts
+	for i, n := range m.GetClasses() {
+		if i < len(out) {
+			out[i] = codec.ClassCount{Chunks: n.GetChunks(), HostBytes: n.GetHostBytes(), WireBytes: n.GetWireBytes(), ShareBytes: n.GetShareBytes()}
+		}
+	}
+	return out
+}
+
+// Groups returns groups and volumes as a provider knows them.
+func Groups(st *rpc.StatusReply, now time.Time) (groups []api.Group, volumes []api.Volume) {
+	for _, g := range st.GetGroups() {
+		out := api.Group{Name: g.GetName(), ID: UUID(g.GetGroup()), Replication: "on", Committed: RPCPoint(g.GetHead()),
+			Error: g.GetIngestError(), Quota: Quota(g), Kept: Kept(g)}
+		out.Timeline, out.Elsewhere = out.Committed.Timeline, Elsewhere(g)
+		describeContact(&out, g, now)
+		for _, v := range g.GetVolumes() {
+			out.Volumes = append(out.Volumes, v.GetName())
+			volumes = append(volumes, api.Volume{
+				Name: v.GetName(), ID: UUID(v.GetVolume()), Group: g.GetName(), GroupID: out.ID, Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
+				State: fmt.Sprintf("%x", v.GetStateHash()), Chunks: Counts(ClassCounts(v)),
+			})
+		}
+		groups = append(groups, out)
+	}
+	return groups, volumes
+}

@@ -1,0 +1,155 @@
+package frontend
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/appliance/internal/clones"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/target/iscsi"
+	"github.com/weirstor/weir/target/nbd"
+)
+
+// admission lets hosts in by the access rules, at the servers of a gateway or of a cluster node.
+type admission struct {
+	proc     *daemon.Process
+	clones   *clones.CloneManager
+	twins    twins
+	table    *access.Table
+	refusals refusals
+}
+
+// nbdClient describes a client of the NBD server.
+func nbdClient(p nbd.Peer) access.Client {
+	c := access.Client{Protocol: access.NBD, Addr: addressOf(p.Addr), Process: p.Process, Remote: p.String()}
+	if p.TLS != nil && len(p.TLS.VerifiedChains) > 0 {
+		c.TLS = certificateNames(p.TLS.VerifiedChains[0][0])
+	}
+	return c
+}
+
+// certificateNames are the names that access rules can let in, without repetition.
+func certificateNames(c *x509.Certificate) []string {
+	var names []string
+	add := func(s string) {
+		if s == "" {
+			return
+		}
+		for _, n := range names {
+			if n == s {
+				return
+			}
+		}
+		names = append(names, s)
+	}
+	add(c.Subject.CommonName)
+	for _, n := range c.DNSNames {
+		add(n)
+	}
+	for _, a := range c.IPAddresses {
+		add(a.String())
+	}
+	for _, u := range c.URIs {
+		add(u.String())
+	}
+	if len(names) == 0 {
+		add("serial " + c.SerialNumber.String())
+	}
+	return names
+}
+
+// iscsiClient describes an initiator.
+func iscsiClient(a iscsi.Attempt) access.Client {
+	m := a.Machine
+	return access.Client{Protocol: access.ISCSI, Addr: addressOf(m.Peer), Remote: m.Peer.String(), Initiator: a.Initiator, Machine: m.Alias, User: a.User}
+}
+
+func addressOf(a net.Addr) netip.Addr {
+	if t, ok := a.(*net.TCPAddr); ok {
+		return t.AddrPort().Addr().Unmap()
+	}
+	return netip.Addr{}
+}
+
+// authorize is asked by the NBD server before an export is shown.
+func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
+	ro, err := g.table.Check(e.Owner, e.Name, nbdClient(p))
+	return nbd.Access{ReadOnly: ro}, g.refused("nbd", e.Name, nbdClient(p), err)
+}
+
+// attachNBD is asked by the NBD server before the first request.
+func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
+	c := nbdClient(a.Peer)
+	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
+	if err != nil {
+		return nil, g.refused("nbd", a.Export.Name, c, err)
+	}
+	if p.Reader != a.Access.ReadOnly { // the rules have changed since the export was shown
+		p.Detach()
+		return nil, nbd.Refuse("the access rules of volume %s have just changed: try again", a.Export.Name)
+	}
+	return p, nil
+}
+
+// AttachISCSI is asked by the iSCSI target before a session begins.
+func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
+	g := s.admission
+	name := a.Target.Alias
+	c := iscsiClient(a)
+	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.clones.ReadOnly(name), func(error) { a.Cut() })
+	var r *access.Refusal
+	if errors.As(err, &r) && r.Busy {
+		return nil, fmt.Errorf("%w: %w", iscsi.ErrBusy, g.refused("iscsi", name, c, err))
+	}
+	if err != nil {
+		return nil, g.refused("iscsi", name, c, err)
+	}
+	if g.proc.HasGateway() {
+		g.twins.look(g, p, a.Replaced)
+	}
+	return p, nil
+}
+
+// refused tells operators of a client that was refused, and gives the client its reason.
+func (g *admission) refused(frontend, volume string, c access.Client, err error) error {
+	var r *access.Refusal
+	if !errors.As(err, &r) {
+		return err
+	}
+	if g.refusals.first(frontend + volume + c.String() + r.Text) {
+		g.proc.Event("warning", "access.refused", c.String()+" was refused: "+r.Text)
+	}
+	return nbd.Refuse("%s", r.Text)
+}
+
+// DropSession implements admin.Access.
+func (s *Servers) DropSession(ctx context.Context, id string) error {
+	if err := s.proc.Up(); err != nil {
+		return err
+	}
+	g := s.admission
+	n, err := parseSession(id)
+	if err != nil {
+		return err
+	}
+	var who string
+	for _, p := range g.table.Sessions() {
+		if p.ID == n {
+			who = p.Client.String() + " at volume " + p.Name
+		}
+	}
+	there, err := g.table.Drop(ctx, n, errors.New("an operator has ended the session"))
+	if !there {
+		return api.Advise(noSession(id), "see: weir session list")
+	}
+	if err == nil {
+		s.proc.Event("warning", "session.dropped", "session "+id+" was ended by an operator: "+who)
+	}
+	return err
+}

@@ -1,0 +1,207 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/appliance/internal/ops/move"
+	"github.com/weirstor/weir/appliance/internal/ops/restore"
+	"github.com/weirstor/weir/intercept"
+)
+
+// Gateway opens, makes, deletes and closes groups, and owns what they share. It alone changes the set, and the states of its entries.
+type Gateway struct {
+	shared  *group.Shared
+	proc    *daemon.Process
+	cluster *cluster.Client
+	groups  *group.Set
+
+	life     context.Context // ends when the gateway stops
+	endLife  context.CancelFunc
+	entering sync.Mutex     // from the look at life until working counts
+	working  sync.WaitGroup // on entries in state opening
+}
+
+// New returns a gateway that has no groups until Start, and makes it the owner of the groups that use shared.
+func New(groups *group.Set, shared *group.Shared) *Gateway {
+	gw := &Gateway{shared: shared, proc: shared.Proc, cluster: shared.Cluster, groups: groups}
+	shared.Owner = gw
+	return gw
+}
+
+// Start opens the groups. One that can not be opened keeps no other from its hosts; without any the start fails.
+func (gw *Gateway) Start(ctx context.Context) error {
+	if err := gw.shared.Open(); err != nil {
+		return err
+	}
+	lostMemory, err := gw.shared.NoteBoot()
+	if err != nil {
+		return err
+	}
+	gw.life, gw.endLife = context.WithCancel(context.Background())
+	gw.proc.Closing.Add("groups", gw.close)
+	if err := gw.loadEntries(); err != nil {
+		return err
+	}
+	var now, later []*group.Entry
+	for _, entry := range gw.groups.All() {
+		if f := entry.Record.Get(); f.Act == group.ActRestore && f.Deleted == nil && len(gw.groups.All()) > 1 { // which takes hours, or waits for the cluster
+			later = append(later, entry)
+		} else if entry.Current().Err == nil {
+			now = append(now, entry)
+		}
+	}
+	if err := gw.open(ctx, now...); err != nil && (len(gw.groups.Serving())+len(later) == 0 || ctx.Err() != nil) {
+		return err
+	}
+	for _, entry := range later {
+		gw.working.Go(func() { _ = gw.open(gw.life, entry) }) // the entry tells of a failure
+	}
+	if lostMemory {
+		gw.each((*group.Group).TellLost)
+	}
+	gw.cluster.OnLook(func() { gw.each(migration.UpdateForecast) })
+	gw.proc.Closing.Every("limits of the link", group.LimitTick, func(context.Context) { gw.each((*group.Group).ApplyLimitSchedule) })
+	gw.proc.Closing.Every("sending of access rules", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.AccessSender.Spread(ctx) }) })
+	gw.proc.Closing.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
+	return gw.knownVolumes()
+}
+
+func (gw *Gateway) each(f func(*group.Group)) {
+	for _, g := range gw.groups.Serving() {
+		f(g)
+	}
+}
+
+// open takes entries from state opening to serving or failed. All are recovered before the first starts, so that it is known where
+// each volume is before one is made.
+func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
+	groups, errs := make([]*group.Group, len(entries)), make([]error, len(entries))
+	daemon.InParallel(len(entries), func(i int) {
+		entry := entries[i]
+		if errs[i] = restore.RestoreIfDecided(ctx, entry.Home, entry.Report); errs[i] == nil {
+			groups[i], errs[i] = group.Recover(entry.Home, entry.Current().Opened)
+		}
+	})
+	gw.recoverMoves(groups)
+	gw.makeConfiguredVolumes(groups, errs)
+	daemon.InParallel(len(entries), func(i int) {
+		g := groups[i]
+		if errs[i] == nil {
+			g.Gate.Watch(func() []gate.Op { return gw.groups.UnfinishedMoves(g) })
+			errs[i] = g.Start(ctx, migration.Resume, restore.ResumeFailback)
+		}
+		if errs[i] == nil {
+			entries[i].Serve(g)
+			return
+		}
+		if g != nil {
+			errs[i] = errors.Join(errs[i], g.Close())
+		}
+		entries[i].SetFailed(errs[i])
+		errs[i] = fmt.Errorf("group %s: %w", entries[i].Name, errs[i])
+	})
+	return errors.Join(errs...)
+}
+
+// enter counts work on an entry until working.Done; false when the gateway stops.
+func (gw *Gateway) enter() bool {
+	gw.entering.Lock()
+	defer gw.entering.Unlock()
+	if gw.life.Err() != nil {
+		return false
+	}
+	gw.working.Add(1)
+	return true
+}
+
+// Reopen has a group closed and opened again, which carries out what its record says. From its return no call finds g.
+func (gw *Gateway) Reopen(g *group.Group) {
+	entry := gw.groups.Named(g.Name)
+	for gw.life.Err() == nil {
+		st := entry.Current()
+		if st.Err != nil || !st.Opened.Equal(g.Opened) {
+			return
+		}
+		if st.Group == g && gw.proc.Up() == nil {
+			defer gw.groups.BeginChange()()
+			gw.reopenLocked(entry, st)
+			return
+		}
+		time.Sleep(daemon.HookPoll) // a failback that goes on after a restart may be through before the start is
+	}
+}
+
+// reopenLocked does nothing if the entry has left the state was, or the gateway stops: the next opening reads the record anyway.
+func (gw *Gateway) reopenLocked(entry *group.Entry, was *group.EntryState) {
+	if !gw.enter() {
+		return
+	}
+	if !entry.Begin(was, "the group is opened anew") {
+		gw.working.Done()
+		return
+	}
+	go func() {
+		defer gw.working.Done()
+		if g := was.Group; g != nil {
+			if err := g.Stop("is opened anew with its group"); err != nil {
+				g.Event("warning", "group.closed", fmt.Sprintf("group %s was not closed in order, and its log is recovered: %v", g.Name, err))
+			}
+		}
+		_ = gw.open(gw.life, entry) // the entry tells of a failure
+	}()
+}
+
+func (gw *Gateway) Serves(group string) bool {
+	_, err := gw.groups.Find(group)
+	return err == nil
+}
+
+func (gw *Gateway) VolumeAt(d config.Disk) string { return gw.groups.VolumeAt(d) }
+
+// finish returns when no entry changes its state any more, and end was called for each group that serves.
+func (gw *Gateway) finish(end func(*group.Group) error) error {
+	gw.entering.Lock()
+	gw.endLife()
+	gw.entering.Unlock()
+	gw.working.Wait()
+	groups := gw.groups.Serving()
+	errs := make([]error, len(groups))
+	daemon.InParallel(len(groups), func(i int) {
+		if err := end(groups[i]); err != nil {
+			errs[i] = fmt.Errorf("group %s: %w", groups[i].Name, err)
+		}
+	})
+	return errors.Join(errs...)
+}
+
+// Release comes before the frontends close, which would wait for their hosts.
+func (gw *Gateway) Release() error { return gw.finish((*group.Group).Release) }
+
+func (gw *Gateway) close() error { return gw.finish((*group.Group).Close) }
+
+// recoverMoves decides where the volumes are that were moving when groups were last open. groups has nil for those that did not open.
+func (gw *Gateway) recoverMoves(groups []*group.Group) {
+	var paths []*intercept.Group
+	for _, g := range groups {
+		if g != nil {
+			paths = append(paths, g.Path)
+		}
+	}
+	stayed, err := intercept.RecoverMoves(paths)
+	for _, name := range stayed {
+		gw.proc.Event("warning", "volume.not_moved", fmt.Sprintf("the move of volume %s was cut off and is undone: give weir volume move again", name))
+	}
+	if err != nil {
+		gw.proc.Event("error", "volume.not_moved", fmt.Sprintf("a move that was cut off waits for the next start: %v", err))
+	}
+}

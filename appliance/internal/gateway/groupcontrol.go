@@ -1,0 +1,85 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/group"
+)
+
+// Settings passes what an operator asks of a group on to that group: settings, migration, failback, revert. It has no state.
+type Settings struct {
+	groups *group.Set
+}
+
+// NewSettings returns the service for the groups in a set.
+func NewSettings(groups *group.Set) *Settings {
+	return &Settings{groups: groups}
+}
+
+// ChangeGroup implements admin.Groups. What it changes holds over restarts.
+func (s *Settings) ChangeGroup(_ context.Context, groupName string, change api.GroupChange) (api.Group, error) {
+	g, err := s.groups.Find(groupName)
+	if err != nil {
+		return api.Group{}, err
+	}
+	if change.Throttle != nil && g.Path.Throttle() != *change.Throttle {
+		if err := g.Record.Change(func(f *group.Record) { f.Throttle = *change.Throttle }); err != nil {
+			return api.Group{}, err
+		}
+		g.Path.SetThrottle(*change.Throttle)
+		g.Event("info", "group.throttle", fmt.Sprintf("slowing hosts down while the group lags: %v", *change.Throttle))
+	}
+	if change.Weight != nil {
+		if err := g.ChangeWeight(*change.Weight); err != nil {
+			return api.Group{}, err
+		}
+	}
+	if change.Limit != nil {
+		if err := g.ChangeLimit(change.Limit); err != nil {
+			return api.Group{}, err
+		}
+	}
+	if change.Objective != nil {
+		if err := g.ChangeObjective(*change.Objective); err != nil {
+			return api.Group{}, err
+		}
+	}
+	return g.Summary(), nil
+}
+
+// ExplainLag implements admin.LagExplainer.
+func (s *Settings) ExplainLag(_ context.Context, group string) (api.Lag, error) {
+	g, err := s.groups.Find(group)
+	if err != nil {
+		return api.Lag{}, err
+	}
+	return g.ExplainLag(), nil
+}
+
+// SetGroupMode implements admin.Groups.
+func (s *Settings) SetGroupMode(_ context.Context, groupName string, m api.GroupMode) (api.GroupMode, error) {
+	g, err := s.groups.Find(groupName)
+	if err != nil {
+		return m, err
+	}
+	after := time.Duration(m.DegradeAfter * float64(time.Second))
+	switch {
+	case m.Mode != api.ModeAsync && m.Mode != api.ModeSync:
+		return m, fmt.Errorf("%w: mode %q is neither async nor sync", api.ErrInvalid, m.Mode)
+	case m.DegradeAfter < 0 || m.DegradeAfter > group.DegradeMax.Seconds() || m.Mode == api.ModeAsync && after != 0:
+		return m, fmt.Errorf("%w: degrading after %g s in mode %s: 0 to %v in mode sync, nothing in mode async", api.ErrInvalid,
+			m.DegradeAfter, m.Mode, group.DegradeMax)
+	case m.Mode == api.ModeSync && g.Shipper == nil:
+		return m, api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
+	}
+	kept := &group.SyncMode{On: m.Mode == api.ModeSync, DegradeAfter: after}
+	if err := g.Record.Change(func(f *group.Record) { f.Sync = kept }); err != nil {
+		return m, err
+	}
+	g.ApplyMode()
+	g.Event("info", "group.mode", fmt.Sprintf("group %s is in mode %s", g.Name, m.Mode))
+	return g.Mode(), nil
+}

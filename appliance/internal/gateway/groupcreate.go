@@ -1,0 +1,106 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+)
+
+// loadEntries fills the set with main, the groups that have a record, and the configured ones. A folder without a record is no group: it
+// may be somebody's copy of one.
+func (gw *Gateway) loadEntries() error {
+	defer gw.groups.BeginChange()()
+	main := group.NewEntry(gw.shared, api.DefaultGroup, gw.proc.Started)
+	gw.groups.AddLocked(main)
+	files, err := os.ReadDir(filepath.Join(gw.proc.Config.Data, group.RecordsFolder))
+	if errors.Is(err, os.ErrNotExist) {
+		main.Home.NoteRuled()
+	} else if err != nil {
+		return fmt.Errorf("records of the groups: %w", err)
+	}
+	for _, f := range files {
+		name, ok := strings.CutSuffix(f.Name(), ".json")
+		if !ok || name == api.DefaultGroup || config.CheckGroupName(name) != nil {
+			continue
+		}
+		entry := group.NewEntry(gw.shared, name, gw.proc.Started)
+		gw.groups.AddLocked(entry)
+		if entry.Record.Get().Deleted != nil {
+			_ = gw.eraseLocked(entry) // the entry tells of a failure
+		}
+	}
+	for _, name := range gw.proc.Config.GroupNames() {
+		if gw.groups.Named(name) == nil {
+			if _, err := gw.createLocked(api.GroupCreate{Name: name}); err != nil {
+				return fmt.Errorf("group %s: %w", name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// CreateGroup implements admin.Groups.
+func (gw *Gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group, error) {
+	if err := gw.groups.Up(); err != nil {
+		return api.Group{}, err
+	}
+	if err := config.CheckGroupName(in.Name); err != nil {
+		return api.Group{}, api.At("name", fmt.Errorf("%w: %w", api.ErrInvalid, err))
+	}
+	if err := group.CheckWeight(cmp.Or(in.Weight, api.WeightDefault)); err != nil {
+		return api.Group{}, err
+	}
+	if !gw.enter() {
+		return api.Group{}, apierr.ErrStopping
+	}
+	defer gw.working.Done()
+	endChange := gw.groups.BeginChange()
+	entry, err := gw.createLocked(in)
+	endChange()
+	if err != nil {
+		return api.Group{}, err
+	}
+	if err := gw.open(gw.life, entry); err != nil {
+		return api.Group{}, api.Advise(err, "remove the cause; then weir group delete %s, and create it again", in.Name)
+	}
+	out, _ := entry.Describe()
+	return out, nil
+}
+
+// createLocked writes the record of a new group, and returns its entry in state opening.
+func (gw *Gateway) createLocked(in api.GroupCreate) (*group.Entry, error) {
+	if gw.groups.Named(in.Name) != nil {
+		return nil, api.At("name", fmt.Errorf("%w: group %q exists", api.ErrConflict, in.Name))
+	}
+	if len(gw.groups.All()) >= config.GroupsMax {
+		return nil, api.Advise(fmt.Errorf("%w: a gateway has at most %d groups", api.ErrConflict, config.GroupsMax), "delete one, or use another gateway")
+	}
+	entry := group.NewEntry(gw.shared, in.Name, time.Now())
+	if there, err := daemon.Exists(entry.Home.Folder()); err != nil {
+		return nil, err
+	} else if there {
+		return nil, api.Advise(fmt.Errorf("%w: %s is there, without the record of a group", api.ErrConflict, entry.Home.Folder()),
+			"move it away; or, if it is this group's, write {} into %s and restart the gateway", entry.Home.RecordPath())
+	}
+	if err := gw.shared.MakeFolder(filepath.Dir(entry.Home.RecordPath())); err != nil {
+		return nil, err
+	}
+	// With the cluster of main it sends nothing to another one that the gateway is pointed at by mistake.
+	if err := entry.Record.Change(func(f *group.Record) { *f = group.Record{Weight: in.Weight, Cluster: gw.shared.File.Get().Cluster} }); err != nil {
+		return nil, err
+	}
+	gw.groups.AddLocked(entry)
+	entry.Home.Event("info", "group.created", "group "+in.Name+" was made")
+	return entry, nil
+}

@@ -1,0 +1,146 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/durable"
+)
+
+// DeleteGroup implements admin.Groups. It destroys no content: points stay at the provider, and the folder of a group whose volumes
+// can not be deleted, because it is read-only or damaged, is put aside.
+func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
+	entry, err := gw.groups.Entry(name)
+	if err != nil {
+		return err
+	}
+	if entry.Name == api.DefaultGroup {
+		return fmt.Errorf("%w: group %s takes the volumes for which no group is named, and stays", api.ErrConflict, entry.Name)
+	}
+	defer entry.BeginDecision()()
+	was := entry.Current()
+	if _, err := entry.Serving(); err != nil && (was.Err == nil || entry.Unreadable) {
+		return err
+	}
+	if g := was.Group; g != nil {
+		if err := lastCommit(g, ctx); err != nil {
+			return err
+		}
+	}
+	if !gw.enter() {
+		return apierr.ErrStopping
+	}
+	defer gw.working.Done()
+	if err := gw.noteDeletion(entry, was); err != nil {
+		return err
+	}
+	if g := was.Group; g != nil {
+		if err := g.Stop("is being deleted with its group"); err != nil {
+			gw.proc.Log.Warn("a group that is deleted was not closed in order", "group", g.Name, "error", err)
+		}
+	}
+	defer gw.groups.BeginChange()()
+	return gw.eraseLocked(entry)
+}
+
+// deletable says why the group is still needed.
+func deletable(g *group.Group) error {
+	volumes := g.Path.Volumes()
+	if len(volumes) > 0 && g.Parted.Get() == nil {
+		return api.Advise(fmt.Errorf("%w: group %s has volumes, such as %s", api.ErrConflict, g.Name, volumes[0].Name()), "delete them, or move them to another group")
+	}
+	for _, v := range volumes {
+		if g.Unattached(v.ID().UUID, v.Name()) != nil {
+			return api.Advise(fmt.Errorf("%w: volume %s of group %s is attached", api.ErrConflict, v.Name(), g.Name), "detach it; weir session list says where")
+		}
+	}
+	return nil
+}
+
+// lastCommit returns when the cluster has all points of a group that can be deleted, and knows that its volumes are gone.
+func lastCommit(g *group.Group, ctx context.Context) error {
+	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), deletable(g)); err != nil || g.Shipper == nil || g.Stuck() != nil || len(g.Record.Get().Volumes) == 0 {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*cluster.ElectionGrace)
+	defer cancel()
+	if _, err := g.SealedPoint(ctx); err != nil {
+		return api.Advise(fmt.Errorf("group %s is not deleted before its last changes are committed: %w", g.Name, err), "try again when it has no lag")
+	}
+	return nil
+}
+
+// noteDeletion is the point of no return.
+func (gw *Gateway) noteDeletion(entry *group.Entry, was *group.EntryState) error {
+	defer gw.groups.BeginChange()()
+	if entry.Current() != was {
+		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.Name)
+	}
+	d := &group.Deletion{Aside: group.BranchName(entry.Name, time.Now())}
+	if g := was.Group; g != nil {
+		_, end, err := g.Gate.Begin(gw.life, gate.Op{Kind: gate.DeleteGroup})
+		if err != nil {
+			return err
+		}
+		defer end()
+		if err := deletable(g); err != nil {
+			return err
+		}
+		if len(g.Path.Volumes()) == 0 {
+			d.Aside = ""
+		}
+	}
+	if entry.Record.Get().Deleted == nil {
+		if err := entry.Record.Change(func(f *group.Record) { f.Deleted = d }); err != nil {
+			return err
+		}
+	}
+	entry.Begin(was, "")
+	return nil
+}
+
+// eraseLocked removes a closed group whose deletion is noted.
+func (gw *Gateway) eraseLocked(entry *group.Entry) error {
+	entry.Record.Refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.Name)) // a late call must not bring it back
+	text, gone := "group "+entry.Name+" was deleted", []string{entry.Home.RestoringFolder(), entry.Home.MigrationFolder(), entry.Home.RecordPath()}
+	var err error
+	if aside := entry.Record.Get().Deleted.Aside; aside == "" {
+		gone = slices.Insert(gone, 0, entry.Home.Folder())
+	} else {
+		text += "; the content of its volumes is kept in " + gw.shared.GroupFolder(aside) + " until you remove that"
+		err = unlessMissing(durable.Rename(entry.Home.Folder(), gw.shared.GroupFolder(aside)))
+	}
+	for _, path := range gone {
+		if err == nil {
+			err = errors.Join(os.RemoveAll(path), unlessMissing(durable.SyncFolder(filepath.Dir(path))))
+		}
+	}
+	if err != nil {
+		entry.SetFailed(fmt.Errorf("its deletion is not finished: %w", err))
+		return err
+	}
+	gw.groups.RemoveLocked(entry)
+	if slices.Contains(gw.proc.Config.GroupNames(), entry.Name) {
+		text += "; the configuration names it, so a start makes it anew"
+	}
+	entry.Home.Event("info", "group.deleted", text)
+	return nil
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
+}

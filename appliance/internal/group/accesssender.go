@@ -1,0 +1,179 @@
+package group
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+const (
+	accessAgain = 10 * time.Minute // until a node gets the same rules again: its folder may have been put back unseen
+	accessRetry = 10 * time.Second // until one that has not taken them does
+)
+
+// accessSender keeps the cluster's nodes supplied with the access rules of a group's volumes. A node needs them for its clones,
+// most of all when the gateway is gone. They do not go through Raft, whose log would keep each secret that there ever was.
+type accessSender struct {
+	g     *Group
+	aside atomic.Uint64 // sendings outside the rounds
+
+	mu   sync.Mutex            // locked through a round, so that older rules do not overtake newer ones
+	sent map[string]sentAccess // by ID of the node
+}
+
+// sentAccess is the latest attempt at one node.
+type sentAccess struct {
+	version uint64
+	next    time.Time // when it is repeated
+	failed  bool
+}
+
+// current returns the rules of the volumes that points of the group may have, and a number that changes when they are to be sent.
+func (r *accessSender) current() (volumes []access.Volume, version uint64) {
+	present := make(map[ident.UUID]bool)
+	for _, v := range r.g.Path.Volumes() {
+		id := v.ID().UUID
+		present[id] = true
+		volumes = append(volumes, access.Volume{ID: id, Name: v.Name(), Rules: r.g.Shared.Access.Rules(id)})
+	}
+	for _, v := range r.g.Record.Get().Volumes {
+		if present[v.ID] {
+			continue
+		}
+		if rules := r.g.Shared.Access.Rules(v.ID); rules.Revision > 0 {
+			volumes = append(volumes, access.Volume{ID: v.ID, Name: v.Name, Rules: rules})
+		}
+	}
+	h := fnv.New64a()
+	for _, v := range volumes {
+		h.Write(binary.BigEndian.AppendUint64(v.ID[:], v.Rules.Revision))
+	}
+	return volumes, h.Sum64() + r.aside.Load()
+}
+
+// nodes returns those that answer; none unless the cluster knows the group as this gateway's.
+func (r *accessSender) nodes() []*rpc.NodeStatus {
+	st, _, err := r.g.Cluster.Latest()
+	g, _, _ := r.g.Cluster.LatestOf(r.g.Path.ID())
+	alone := r.g.Proc.Role == api.RoleAll && len(st.GetNodes()) == 1
+	if err != nil || alone || g.GetGatewayName() != r.g.Proc.CertName {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(st.GetNodes()), func(n *rpc.NodeStatus) bool { return !n.GetReachable() })
+}
+
+// Spread sends the rules to each node that answers and may lack them. What a node was sent is forgotten while it is away.
+func (r *accessSender) Spread(ctx context.Context) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	nodes := r.nodes()
+	if len(nodes) == 0 {
+		r.sent = nil
+		return
+	}
+	volumes, version := r.current()
+	sent := make([]sentAccess, len(nodes))
+	var sending sync.WaitGroup
+	for i, n := range nodes {
+		if sent[i] = r.sent[n.GetId()]; len(volumes) == 0 || sent[i].version == version && time.Now().Before(sent[i].next) {
+			continue
+		}
+		sending.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+			defer cancel()
+			_, err := r.send(ctx, n.GetName(), volumes)
+			if err == nil {
+				sent[i] = sentAccess{version, time.Now().Add(accessAgain), false}
+				return
+			}
+			if !sent[i].failed && anyAccessRules(volumes) {
+				r.g.Proc.Log.Warn("a node has not taken the access rules for its clones yet", "node", n.GetName(), "error", err)
+			}
+			sent[i] = sentAccess{version, time.Now().Add(accessRetry), true}
+		})
+	}
+	sending.Wait()
+	if r.sent == nil {
+		r.sent = make(map[string]sentAccess)
+	}
+	clear(r.sent)
+	for i, n := range nodes {
+		r.sent[n.GetId()] = sent[i]
+	}
+}
+
+func anyAccessRules(volumes []access.Volume) bool {
+	return slices.ContainsFunc(volumes, func(v access.Volume) bool { return v.Rules.Revision > 0 })
+}
+
+// send gives a node the rules, and returns the volumes that it could serve to nobody.
+func (r *accessSender) send(ctx context.Context, node string, volumes []access.Volume) (shut []string, err error) {
+	group, gateway := r.g.Path.ID(), r.g.Shared.GatewayID
+	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:]}
+	for _, v := range volumes {
+		q.Volumes = append(q.Volumes, accessToWire(v))
+	}
+	reply, err := rpc.NewClonesClient(r.g.Cluster.Conn).SetAccess(ctx, q)
+	return reply.GetShut(), err
+}
+
+// Prepare makes sure that the node of an instant cutover has the rules, and can let somebody in by them.
+func (r *accessSender) Prepare(ctx context.Context, node string) error {
+	var volumes []access.Volume
+	for _, v := range r.g.Path.Volumes() {
+		volumes = append(volumes, access.Volume{ID: v.ID().UUID, Name: v.Name(), Rules: r.g.Shared.Access.Rules(v.ID().UUID)})
+	}
+	if !anyAccessRules(volumes) {
+		return nil
+	}
+	// Writes may be waiting, so this does not wait for a round. It may cross one, which the next round puts right.
+	shut, err := r.send(ctx, node, volumes)
+	r.aside.Add(1)
+	switch {
+	case status.Code(err) == codes.Unimplemented:
+		r.g.Event("warning", "access.open", fmt.Sprintf("node %s may serve the volumes to everybody who reaches it: "+
+			"access rules hold for clones once all nodes are upgraded", node))
+		return nil
+	case len(shut) > 0:
+		return api.Advise(fmt.Errorf("%w: by its access rules no host could attach volume %s at node %s", api.ErrConflict, strings.Join(shut, ", "), node),
+			"start the node with --serve-iscsi for rules of initiators and users, with --serve-nbd, --nbd-tls and --nbd-tls-clients for those "+
+				"of certificates; or change them: weir volume access set %s", shut[0])
+	}
+	return apierr.FromCluster(err)
+}
+
+// accessToWire puts a volume's rules into a message, secrets included.
+func accessToWire(v access.Volume) *rpc.VolumeAccess {
+	entries := func(list []access.Entry) (out []*rpc.AccessEntry) {
+		for _, e := range list {
+			out = append(out, &rpc.AccessEntry{Name: e.Name, ReadOnly: e.ReadOnly})
+		}
+		return out
+	}
+	r := v.Rules
+	m := &rpc.VolumeAccess{Volume: v.ID[:], Name: v.Name, Revision: r.Revision, ReadOnly: r.ReadOnly, Sharing: r.Sharing,
+		Hosts: entries(r.Hosts), Initiators: entries(r.Initiators), Tls: entries(r.TLS)}
+	for _, u := range r.Users {
+		m.Users = append(m.Users, &rpc.AccessEntry{Name: u.Name, ReadOnly: u.ReadOnly, Secret: string(u.Secret)})
+	}
+	if u := r.Mutual; u != nil {
+		m.Mutual = &rpc.AccessEntry{Name: u.Name, Secret: string(u.Secret)}
+	}
+	return m
+}

@@ -1,0 +1,255 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// Group is one consistency group from its opening to its close: its write path, and what carries that to the provider. Its entry owns
+// it. It calls what is common and knows no other group. Its fields are set before it serves; each part guards its own state.
+type Group struct {
+	Home *Home
+
+	// Shortcuts to fields of the home:
+	Proc    *daemon.Process
+	Cluster *cluster.Client
+	Shared  *Shared
+	Name    string
+	Record  *Stored[Record]
+
+	Opened  time.Time
+	closing daemon.Closers
+
+	Path     *intercept.Group
+	Parted   parted
+	Gate     *gate.Gate
+	Hooks    *hooks
+	limiter  *limiter
+	Reverter *revert.Reverter
+
+	Missing      *missingDisks
+	AccessSender *accessSender
+	late         *latePoints
+
+	operations  []Operation
+	cutoverDone atomic.Bool
+
+	// Nil with replication off:
+	Shipper   *replicate.Shipper
+	client    *rpc.Client
+	Remote    *replicate.Remote // the shipper's provider
+	comparing *comparing        // for an overwrite
+
+	making struct {
+		sync.Mutex
+		names map[string]bool // of points that are on their way to the cluster
+	}
+}
+
+func newGroup(home *Home, opened time.Time) *Group {
+	g := &Group{Home: home, Proc: home.Proc, Cluster: home.Cluster, Shared: home.Shared, Name: home.Name, Record: home.Record, Opened: opened}
+	g.Hooks, g.AccessSender, g.Gate = &hooks{home: home, proc: home.Proc, parted: &g.Parted}, &accessSender{g: g}, gate.New(home.Name)
+	return g
+}
+
+// Event publishes an event about this group.
+func (g *Group) Event(level, kind, text string) { g.Home.Event(level, kind, text) }
+
+// Close closes everything that the group has started, without waiting for hosts.
+func (g *Group) Close() error { return g.closing.Close() }
+
+// ApplyLimitSchedule applies the bandwidth limit that the group's schedule has for the current time.
+func (g *Group) ApplyLimitSchedule() { g.limiter.step(time.Now()) }
+
+// Recover opens the write path of a group. Nothing is shipped or fenced before start.
+func Recover(home *Home, opened time.Time) (_ *Group, err error) {
+	g := newGroup(home, opened)
+	if g.Path, err = home.OpenPath(); err != nil {
+		return nil, err
+	}
+	g.closing.Add("write path", g.closeGroup)
+
+	return g, nil
+}
+
+// Start makes a recovered group ready for hosts, and begins to ship.
+// Each function in resume attaches an operation, and continues what an earlier process left of it.
+func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err error) {
+	if err := g.ApplyWrites(); err != nil {
+		return err
+	}
+	g.Path.SetReplication(bool(g.Proc.Config.Replication))
+	g.ApplyMode()
+	g.Path.SetThrottle(g.Record.Get().Throttle)
+	if err := startLimiter(g); err != nil {
+		return err
+	}
+	if g.Reverter, err = revert.Open(revert.Options{Dir: g.Home.Folder(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
+		return err
+	}
+	g.closing.Add("revert", g.Reverter.Close)
+	awaitLogBudget(ctx, g.Path)
+	if g.Proc.Config.Replication {
+		g.fenceIfReadOnly()
+		if err := g.startShipper(); err != nil {
+			return err
+		}
+	}
+	g.Gate.Watch(g.unfinished)
+	for _, attach := range resume {
+		if err := attach(g); err != nil {
+			return err
+		}
+	}
+	g.late = newLatePoints()
+	g.closing.Add("points on their way", g.late.close)
+	g.Missing = AddMissingDisks(g, g.Proc.Config.Disks)
+	g.closing.Add("adding of disks", g.Missing.Close)
+	g.Hooks.startOwed(&g.closing)
+	g.closing.Add("running operations", func() error {
+		g.Gate.Close()
+		return nil
+	})
+	return nil
+}
+
+// Release fails what hosts wait for, a commit or a cutover, so that their sessions can end.
+func (g *Group) Release() error {
+	g.Path.ReleaseSync()
+	g.Gate.Close()
+	var errs []error
+	for _, op := range g.operations {
+		errs = append(errs, op.Stop())
+	}
+	return errors.Join(errs...)
+}
+
+// Stop ends the sessions of a group that no host finds any more, and closes it.
+func (g *Group) Stop(why string) error {
+	released, volumes := g.Release(), g.Path.Volumes()
+	for _, v := range volumes {
+		for { // the files stay open for as long as a request is with them
+			reopen, err := g.Shared.DropSessions(context.Background(), v, why)
+			if err == nil {
+				defer reopen()
+				break
+			}
+			g.Proc.Log.Warn("a group waits for its hosts before it closes", "group", g.Name, "error", err)
+		}
+	}
+	err := errors.Join(released, g.closing.Close())
+	for _, v := range volumes {
+		g.Shared.Access.Unreserve(v.ID().UUID) // by a revert that has stopped; the next opening reserves what it still needs
+	}
+	g.Home.Traffic.Sent.Store(0) // compared with what hosts wrote, which is counted from the opening
+	g.Home.Traffic.Received.Store(0)
+	return err
+}
+
+// startShipper runs the shipper until its end; one that ends by itself is an event, not the end of the role: hosts
+// still read, and a fenced or broken group refuses writes by itself.
+func (g *Group) startShipper() error {
+	client, hangUp, err := g.Cluster.Dial(&g.Home.Traffic)
+	if err != nil {
+		return err
+	}
+	g.client = client
+	g.closing.Add("connection to the provider", hangUp)
+	packaging, chosen := g.Shared.codec, g.Shared.File.Get()
+	packaging.Logger = g.Proc.Log.With("room", "codec", "group", g.Name)
+	file, remote := g.Record.Get(), replicate.NewRemote(g.client)
+	remote.Now = g.Proc.Clock.Now
+	g.Remote = remote
+	g.comparing = &comparing{Content: remote, at: make(map[ident.VolumeID]int64)}
+	g.Shipper = replicate.NewShipper(replicate.Options{
+		Group: g.Path, GroupName: g.Name, Provider: remote, Content: g.comparing,
+		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
+		OnCluster: func(c ident.ClusterID) error {
+			return g.Record.Change(func(f *Record) { f.Cluster = c })
+		},
+		Act: g.act(file), Holder: file.holder(g.Shared.GatewayID), OnAct: g.actDone,
+		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.keepTerm, OnWentBack: g.clusterWentBack,
+		Pool: g.Shared.shippers, Weight: g.Home.weight(), Limited: g.Home.Traffic.Limited,
+		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Carried,
+		Logger: g.Proc.Log.With("room", "replicate", "group", g.Name),
+	})
+	g.Shipper.SetSensitivity(chosen.Sensitivities())
+	g.closing.Run("shipper", func(ctx context.Context) {
+		if err := g.Shipper.Run(ctx); err != nil {
+			g.shipperEnded(err)
+		}
+	})
+	return nil
+}
+
+// Volume returns a volume by name or UUID.
+func (g *Group) Volume(name string) (*intercept.Volume, error) {
+	if v := VolumeIn(g.Path, name); v != nil {
+		return v, nil
+	}
+	return nil, NoVolume(name)
+}
+
+func VolumeIn(path *intercept.Group, name string) *intercept.Volume {
+	for _, v := range path.Volumes() {
+		if v.Name() == name || isUUID(name, v.ID().UUID) {
+			return v
+		}
+	}
+	return nil
+}
+
+func isUUID(text string, id ident.UUID) bool { return len(text) >= 2*len(id) && text == id.String() }
+
+func NoVolume(name string) error { return fmt.Errorf("%w: volume %q", api.ErrNotFound, name) }
+
+// closeGroup closes the group. That it was fenced is known.
+func (g *Group) closeGroup() error {
+	if err := g.Path.Close(); !errors.Is(err, target.ErrFenced) {
+		return err
+	}
+	return nil
+}
+
+// Unattached refuses while clients are attached to a volume.
+func (g *Group) Unattached(id ident.UUID, name string) error {
+	var errs []error
+	for _, p := range g.Shared.Access.Sessions() {
+		if p.Volume == id && p.Name == name {
+			errs = append(errs, fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, name, p.Client, p.ID))
+		}
+	}
+	if len(errs) == 0 {
+		return nil
+	}
+	return api.Advise(errors.Join(errs...), "detach it there first, or add --drop-sessions")
+}
+
+// ApplyWrites gives volumes that have a choice of their own what was chosen. All others are opened as it is configured.
+func (g *Group) ApplyWrites() error {
+	kept := g.Shared.File.Get().Writes
+	for _, v := range g.Path.Volumes() {
+		if own, ok := kept[v.ID().UUID]; ok {
+			if err := v.SetCached(own == config.WritesCached); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

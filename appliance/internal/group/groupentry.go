@@ -1,0 +1,155 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+)
+
+// Entry is a group's entry in the set, and guards its state:
+//
+//	opening -> serving   it was recovered and started
+//	opening -> failed    it could not be; the others go on
+//	serving -> opening   a decision or a failback, which the next opening carries out; or its deletion
+//	failed  -> opening   a restore, or its deletion
+//
+// Who has put it into state opening owns the group's files until it leaves that state.
+type Entry struct {
+	Home       *Home
+	Name       string          // same as in the home
+	Record     *Stored[Record] // likewise
+	Unreadable bool            // its record: nothing is known of it, and it stays failed
+	deciding   sync.Mutex      // one decision or deletion at a time
+	state      atomic.Pointer[EntryState]
+}
+
+// EntryState is replaced, never changed.
+type EntryState struct {
+	Group *Group // serving
+	Err   error  // failed
+
+	ID       ident.GroupID // zero: not known
+	Opened   time.Time     // when the latest opening began
+	what     string        // is being done for it
+	progress *api.Progress
+}
+
+// Current returns the entry's state. Comparing two results shows whether the state has changed in between.
+func (s *Entry) Current() *EntryState { return s.state.Load() }
+
+// BeginDecision waits until no other decision about the group, or deletion of it, is being made. The caller must call end.
+func (s *Entry) BeginDecision() (end func()) {
+	s.deciding.Lock()
+	return s.deciding.Unlock
+}
+
+// Begin enters state opening from was; false if the entry has left that.
+func (s *Entry) Begin(was *EntryState, what string) bool {
+	return s.state.CompareAndSwap(was, &EntryState{ID: was.ID, Opened: time.Now(), what: what})
+}
+
+// Report says how far an opening is.
+func (s *Entry) Report(what string, p *api.Progress) {
+	st := *s.state.Load()
+	st.what, st.progress = what, p
+	s.state.Store(&st)
+	s.Home.Proc.SetOpening(what, p)
+}
+
+func (s *Entry) Serve(g *Group) {
+	s.state.Store(&EntryState{Group: g, ID: g.Path.ID(), Opened: g.Opened})
+}
+
+func (s *Entry) SetFailed(err error) {
+	was := s.state.Load()
+	s.state.Store(&EntryState{Err: err, ID: was.ID, Opened: was.Opened})
+	if !errors.Is(err, context.Canceled) {
+		s.Home.Event("error", "group.failed", fmt.Sprintf("group %s is not served: %v", s.Name, err))
+	}
+}
+
+// Serving returns the group, or why there is none.
+func (s *Entry) Serving() (*Group, error) {
+	switch st := s.state.Load(); {
+	case st.Group != nil:
+		return st.Group, nil
+	case st.Err != nil:
+		return nil, api.Advise(fmt.Errorf("%w: group %s could not be opened: %v", api.ErrUnavailable, s.Name, st.Err), "%s", s.health(st).Action)
+	}
+	return nil, api.Advise(fmt.Errorf("%w: group %s is being opened", api.ErrUnavailable, s.Name), "weir group show %s says how far it is", s.Name)
+}
+
+func (s *Entry) health(st *EntryState) api.Health {
+	switch {
+	case st.Group != nil:
+		return st.Group.status().health()
+	case st.Err == nil:
+		return api.Health{State: api.HealthStarting, Reason: cmp.Or(st.what, "it is being opened"), Progress: st.progress}
+	}
+	action := "remove the cause and restart the gateway; or fetch what the cluster has, which keeps the present folder aside: weir group restore " + s.Name
+	if s.Unreadable {
+		action = fmt.Sprintf("bring %s back from a backup, or write {} into it, which forgets the group's settings; then restart the gateway", s.Home.RecordPath())
+	}
+	return api.Health{State: api.HealthFailed, Reason: "it could not be opened: " + st.Err.Error(), Action: action}
+}
+
+// Describe returns what is known of the group, and of the volumes that it serves.
+func (s *Entry) Describe() (out api.Group, volumes []api.Volume) {
+	st := s.state.Load()
+	if g := st.Group; g != nil {
+		described := g.describer()
+		for _, v := range g.Path.Volumes() {
+			volumes = append(volumes, described(v))
+		}
+		return g.Summary(), volumes
+	}
+	f := s.Record.Get()
+	out = api.Group{Name: s.Name, ID: st.ID.String(), Opened: st.Opened, Weight: s.Home.weight(), Health: s.health(st), Replication: "on", LagUnknown: true,
+		Mode: api.GroupMode{Mode: api.ModeAsync}, Branches: s.Home.Branches(), Deciding: string(f.Act), DecidingProgress: st.progress}
+	if f.Sync != nil && f.Sync.On {
+		out.Mode.Mode = api.ModeSync
+	}
+	for _, v := range f.Volumes {
+		if !v.Gone {
+			out.Volumes = append(out.Volumes, v.Name)
+		}
+	}
+	if st.Err != nil {
+		out.Replication, out.Error = replicationWord(replicate.Stopped), out.Health.Reason
+		if !s.Unreadable {
+			out.Choices = []string{api.ActRestore}
+		}
+	}
+	return out, nil
+}
+
+// NewEntry reads the record of a group, if it has one. The entry is in state opening, or failed.
+func NewEntry(shared *Shared, name string, now time.Time) *Entry {
+	home := &Home{Shared: shared, Proc: shared.Proc, Cluster: shared.Cluster, Name: name, configured: shared.Proc.Config.Group(name)}
+	var err error
+	if name == api.DefaultGroup {
+		home.Record = mainRecord(shared.File)
+	} else {
+		home.Record, err = readRecord[Record](home.RecordPath())
+	}
+	entry := &Entry{Home: home, Name: name, Record: home.Record}
+	st := &EntryState{Opened: now}
+	if last := entry.Record.Get().Granted; last != nil {
+		st.ID = last.Group
+	}
+	entry.state.Store(st)
+	if entry.Unreadable = err != nil && !errors.Is(err, os.ErrNotExist); entry.Unreadable {
+		entry.Record.Refuse(err)
+		entry.SetFailed(err)
+	}
+	return entry
+}

@@ -1,0 +1,103 @@
+package group
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Home is what a group has also while it is closed: name, record, settings, and where its files lie.
+type Home struct {
+	Shared     *Shared
+	Proc       *daemon.Process
+	Cluster    *cluster.Client
+	Name       string
+	Record     *Stored[Record]
+	configured config.Group
+	Traffic    rpc.Traffic // of its connections to the cluster
+}
+
+// Event tells operators of something that concerns this group.
+func (g *Home) Event(level, kind, text string) { g.Proc.EventsOf(g.Name)(level, kind, text) }
+
+func (g *Home) Folder() string { return g.Shared.GroupFolder(g.Name) }
+
+// RestoringFolder is the one that a restore or a failback fills.
+func (g *Home) RestoringFolder() string { return g.Folder() + ".restoring" }
+
+func (g *Home) RecordPath() string {
+	return filepath.Join(g.Proc.Config.Data, RecordsFolder, g.Name+".json")
+}
+
+func (g *Home) MigrationFolder() string {
+	if g.Name == api.DefaultGroup {
+		return g.Proc.Config.Data
+	}
+	return filepath.Join(g.Proc.Config.Data, "migrations", g.Name)
+}
+
+func (g *Home) weight() int {
+	return cmp.Or(g.Record.Get().Weight, g.configured.Weight, api.WeightDefault)
+}
+
+// Objective is the recovery point objective in force: the one that was set, or else the configured one; 0 is none.
+func (g *Home) Objective() time.Duration {
+	if o := g.Record.Get().Objective; o != nil {
+		return *o
+	}
+	return time.Duration(cmp.Or(g.configured.RPO, g.Proc.Config.RPO))
+}
+
+func (g *Home) epoch() time.Duration {
+	return time.Duration(cmp.Or(g.configured.Epoch, g.Proc.Config.Epoch))
+}
+
+func (g *Home) configuredLimit() keptLimit {
+	return keptLimit{cmp.Or(g.configured.Limit, g.Proc.Config.Limit), g.Proc.Config.LimitZone, g.configured.Limit == ""}
+}
+
+// volumesLeave is what volumes leave free beside the reserve of a provider on the same disk, bytes.
+const volumesLeave = 32 << 20
+
+func (g *Home) PathOptions() intercept.Options {
+	var leave int64
+	if g.Proc.Role == api.RoleAll { // its store, on the same disk, goes on when volumes have filled it: what hosts discard makes room there too
+		leave = raftstore.Reserve(g.Proc.Config.Data, daemon.PackReserve) + volumesLeave
+	}
+	return intercept.Options{
+		LeaveBytes: leave,
+		Pool:       g.Shared.logs, Weight: g.weight(), EpochInterval: g.epoch(), EpochBytes: int64(g.Proc.Config.EpochBytes),
+		Logger: g.Proc.Log.With("room", "intercept", "group", g.Name), OnDegraded: g.degraded, Now: g.Proc.Clock.Now,
+		Cached: func(ident.VolumeID) bool { return g.Proc.Config.Writes == config.WritesCached },
+	}
+}
+
+// OpenPath opens the group's folder, or makes it at the first start.
+func (g *Home) OpenPath() (*intercept.Group, error) {
+	dir, opt := g.Folder(), g.PathOptions()
+	there, err := daemon.Exists(filepath.Join(dir, "checkpoint"))
+	if err != nil {
+		return nil, err
+	}
+	var path *intercept.Group
+	if there {
+		path, err = intercept.Open(dir, opt)
+	} else if err = g.Shared.MakeFolder(filepath.Dir(dir)); err == nil {
+		path, err = intercept.Create(dir, opt)
+	}
+	if errors.As(err, new(*intercept.DamageError)) {
+		err = api.Advise(err, "bring back what is missing or damaged; or move the folder %s away and start again: weir group restore then "+
+			"fetches what the cluster holds, and what was not committed is in the folder alone", dir)
+	}
+	return path, err
+}

@@ -1,0 +1,368 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Set finds groups and volumes by the names that people and hosts give. The gateway adds to it and removes from it; at a provider
+// it is empty.
+type Set struct {
+	Proc    *daemon.Process
+	Cluster *cluster.Client
+	changes sync.Mutex               // one change of volumes, or of the set, at a time: a name is given once
+	lists   sync.RWMutex             // locked while a volume passes from one group to another, which who looks for it would miss
+	entries atomic.Pointer[[]*Entry] // sorted by name; replaced, never changed
+}
+
+// NewSet returns an empty set.
+func NewSet(p *daemon.Process, c *cluster.Client) *Set {
+	return &Set{Proc: p, Cluster: c}
+}
+
+// BeginChange waits until no other change of the set or of its volumes is in progress, so that a name that is found to be free stays
+// free. The caller must call end. Methods whose names end in Locked may only be called in between.
+func (s *Set) BeginChange() (end func()) {
+	s.changes.Lock()
+	return s.changes.Unlock
+}
+
+// MoveVolume moves v to another group. Lookups by name find it in one of the two groups throughout.
+func (s *Set) MoveVolume(ctx context.Context, v *intercept.Volume, to *Group, report func(copied, left int64)) (intercept.Moved, error) {
+	return v.MoveTo(ctx, to.Path, intercept.MoveOptions{Lists: &s.lists, Report: report})
+}
+
+// Up says why there are no groups to ask.
+func (s *Set) Up() error {
+	if !s.Proc.HasGateway() {
+		return api.Advise(fmt.Errorf("%w: this is a provider", api.ErrUnsupported), "ask the gateway")
+	}
+	return s.Proc.Up()
+}
+
+func (s *Set) All() []*Entry {
+	if list := s.entries.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+func (s *Set) AddLocked(entry *Entry) {
+	list := append(slices.Clone(s.All()), entry)
+	slices.SortFunc(list, func(a, b *Entry) int { return strings.Compare(a.Name, b.Name) })
+	s.entries.Store(&list)
+}
+
+func (s *Set) RemoveLocked(entry *Entry) {
+	list := slices.DeleteFunc(slices.Clone(s.All()), func(x *Entry) bool { return x == entry })
+	s.entries.Store(&list)
+}
+
+func (s *Set) Serving() (out []*Group) {
+	for _, entry := range s.All() {
+		if g := entry.Current().Group; g != nil {
+			out = append(out, g)
+		}
+	}
+	return out
+}
+
+func (s *Set) ByID() map[ident.UUID]*Group {
+	out := make(map[ident.UUID]*Group)
+	for _, g := range s.Serving() {
+		out[g.Path.ID().UUID] = g
+	}
+	return out
+}
+
+// Named returns the entry with a name or UUID; nil: there is none.
+func (s *Set) Named(name string) *Entry {
+	for _, entry := range s.All() {
+		if id := entry.Current().ID; entry.Name == name || !id.IsZero() && isUUID(name, id.UUID) {
+			return entry
+		}
+	}
+	return nil
+}
+
+// Fetches reports whether a restore or a failback is to bring the cluster's group with a UUID.
+func (s *Set) Fetches(id string) bool {
+	return slices.ContainsFunc(s.All(), func(entry *Entry) bool {
+		f := entry.Record.Get()
+		return isUUID(id, f.From.UUID) || f.Failback != nil && isUUID(id, f.Failback.UUID)
+	})
+}
+
+// Entry is named for a call from outside.
+func (s *Set) Entry(name string) (*Entry, error) {
+	if err := s.Up(); err != nil {
+		return nil, err
+	}
+	if entry := s.Named(name); entry != nil {
+		return entry, nil
+	}
+	return nil, fmt.Errorf("%w: group %q", api.ErrNotFound, name)
+}
+
+// Find returns a group that serves, by name or UUID.
+func (s *Set) Find(name string) (*Group, error) {
+	entry, err := s.Entry(name)
+	if err != nil {
+		return nil, err
+	}
+	return entry.Serving()
+}
+
+// ID finds a group by name or UUID: the gateway's own, or, on a provider, any.
+func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error) {
+	if s.Proc.HasGateway() {
+		g, err := s.Find(name)
+		if err != nil {
+			return ident.GroupID{}, "", err
+		}
+		return g.Path.ID(), g.Name, nil
+	}
+	st, err := s.Cluster.Calls.Status(ctx, &rpc.StatusRequest{})
+	if err != nil {
+		return ident.GroupID{}, "", apierr.FromCluster(err)
+	}
+	var found []*rpc.GroupStatus
+	for _, g := range st.GetGroups() {
+		if describe.UUID(g.GetGroup()) == name { // before names, which any gateway chooses
+			found = []*rpc.GroupStatus{g}
+			break
+		}
+		if g.GetName() == name || describe.GroupName(g) == name {
+			found = append(found, g)
+		}
+	}
+	if len(found) == 0 {
+		return ident.GroupID{}, "", fmt.Errorf("%w: group %q", api.ErrNotFound, name)
+	}
+	if len(found) > 1 {
+		return ident.GroupID{}, "", errSeveral(name, found)
+	}
+	id, err := rpc.ToUUID(found[0].GetGroup())
+	return ident.GroupID{UUID: id}, found[0].GetName(), err
+}
+
+// errSeveral tells groups of one name apart. A group that was deleted and made again shares GATEWAY/NAME too with the one before it.
+func errSeveral(name string, found []*rpc.GroupStatus) error {
+	var told []string
+	for _, g := range found[:min(len(found), 4)] {
+		told = append(told, fmt.Sprintf("%s is %s, volumes: %d", describe.UUID(g.GetGroup()), describe.GroupName(g), len(g.GetVolumes())))
+	}
+	return api.Advise(fmt.Errorf("%w: %d groups are called %q", api.ErrConflict, len(found), name), "give GATEWAY/NAME, or the group's UUID: %s", strings.Join(told, "; "))
+}
+
+// Volumes returns all that are served.
+func (s *Set) Volumes() (out []*intercept.Volume) {
+	for _, g := range s.Serving() {
+		out = append(out, g.Path.Volumes()...)
+	}
+	return out
+}
+
+// Volume returns a volume, by name or UUID, and its group.
+func (s *Set) Volume(name string) (*Group, *intercept.Volume, error) {
+	if err := s.Up(); err != nil {
+		return nil, nil, err
+	}
+	return s.LookUp(name)
+}
+
+// LookUp is volume, also before the start is over. Folders that were put back by hand can bring a name twice: then no host gets either.
+func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error) {
+	s.lists.RLock()
+	defer s.lists.RUnlock()
+	err = NoVolume(name)
+	for _, entry := range s.All() {
+		g, closed := entry.Serving()
+		if closed != nil {
+			if entry.Home.Has(name) {
+				err = fmt.Errorf("volume %s: %w", name, closed)
+			}
+			continue
+		}
+		switch v := VolumeIn(g.Path, name); {
+		case v != nil && found != nil:
+			return nil, nil, api.Advise(fmt.Errorf("%w: groups %s and %s both have a volume %s", api.ErrConflict, in.Name, g.Name, name),
+				"delete one of them by its UUID, %s or %s", found.ID(), v.ID())
+		case v != nil:
+			in, found = g, v
+		}
+	}
+	if found == nil {
+		if c := s.LeftBy(name); c != nil {
+			err = c.stranded()
+		}
+		return nil, nil, err
+	}
+	return in, found, nil
+}
+
+// Free refuses the name of a volume that a group other than except has, or is about to get.
+func (s *Set) Free(name string, except *Home) error {
+	s.lists.RLock()
+	defer s.lists.RUnlock()
+	if c := s.LeftBy(name); except == nil && c != nil { // a group that is restored may bring it
+		return gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name}.Refusal(c.In.Name)
+	}
+	for _, entry := range s.All() {
+		switch g := entry.Current().Group; {
+		case entry.Home == except:
+		case g == nil && entry.Home.Has(name), g != nil && VolumeIn(g.Path, name) != nil:
+			return fmt.Errorf("%w: volume %q exists, in group %s", api.ErrConflict, name, entry.Name)
+		case g != nil:
+			if op, running := g.Gate.Running(name, gate.Import); running {
+				return op.Refusal(g.Name)
+			}
+		}
+	}
+	return s.Unreadable()
+}
+
+// Namesakes refuses a recovered group that brings a volume whose name another group had first; recovered are those that are opened with
+// it. A restore can not always know before: the cluster hides the volumes of a group from a gateway that has not taken it.
+func (s *Set) Namesakes(g *Group, recovered []*Group) error {
+	for _, v := range g.Path.Volumes() {
+		if g.Home.Has(v.Name()) {
+			continue
+		}
+		for _, entry := range s.All() {
+			other := entry.Current().Group
+			if i := slices.IndexFunc(recovered, func(o *Group) bool { return o != nil && o.Name == entry.Name }); i >= 0 {
+				other = recovered[i]
+			}
+			// The notes of a closed group may still have a volume that has moved here.
+			if entry.Home.Has(v.Name()) && (other == nil && !entry.Home.Has(v.ID().String()) || other != nil && VolumeIn(other.Path, v.Name()) != nil) {
+				return fmt.Errorf("%w: it has a volume %s, and so has group %s; a gateway has each name once", api.ErrConflict, v.Name(), entry.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// Unreadable says why it is not known which names are taken; nil if it is.
+func (s *Set) Unreadable() error {
+	for _, entry := range s.All() {
+		if entry.Unreadable {
+			_, err := entry.Serving()
+			return fmt.Errorf("the names of some volumes are not known: %w", err)
+		}
+	}
+	return nil
+}
+
+// PointDevice finds a volume at a point: in the group that has the volume, else in those that had it.
+func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) {
+	var asked []*Entry
+	for _, entry := range s.All() {
+		if g := entry.Current().Group; entry.Home.Has(volume) || g != nil && VolumeIn(g.Path, volume) != nil {
+			asked = slices.Insert(asked, 0, entry)
+		} else if entry.Home.Had(volume) {
+			asked = append(asked, entry)
+		}
+	}
+	if len(asked) == 0 { // it was deleted before notes were kept
+		asked = append(asked, s.Named(api.DefaultGroup))
+	}
+	for _, entry := range asked {
+		g, closed := entry.Serving()
+		if closed != nil {
+			return nil, closed
+		}
+		if d, err = g.PointDevice(volume, point); !errors.Is(err, api.ErrNotFound) {
+			break
+		}
+	}
+	return d, err
+}
+
+// Blame names the group of an error, where there are several.
+func (s *Set) Blame(group string, err error) error {
+	if len(s.All()) == 1 {
+		return err
+	}
+	return fmt.Errorf("group %s: %w", group, err)
+}
+
+// Health tells of the group that is worst off. The gateway has failed only when all groups with volumes have: who restarts a failed
+// gateway would take the others from their hosts.
+func (s *Set) Health() api.Health {
+	entries := s.All()
+	if len(entries) == 1 {
+		return entries[0].health(entries[0].Current())
+	}
+	worst, name, unwell, works := api.Health{State: api.HealthOK}, "", 0, false
+	for _, entry := range entries {
+		st := entry.Current()
+		h := entry.health(st)
+		works = works || h.State != api.HealthFailed && (st.Group == nil || len(st.Group.Path.Volumes()) > 0)
+		if h.State == api.HealthOK || h.State == api.HealthStarting && st.what == "" {
+			continue
+		}
+		if unwell++; unwell == 1 || h.State == api.HealthFailed && worst.State != api.HealthFailed {
+			worst, name = h, entry.Name
+		}
+	}
+	if unwell == 0 {
+		return worst
+	}
+	if unwell > 1 {
+		name += fmt.Sprintf(" (and %d more)", unwell-1)
+	}
+	if works || worst.State != api.HealthFailed {
+		worst.State = api.HealthDegraded
+	}
+	worst.Reason = "group " + name + ": " + worst.Reason
+	return worst
+}
+
+// VolumeAt is the volume whose own content a place of this machine is, as after the way back from a cutover; "" if there is none.
+func (s *Set) VolumeAt(d config.Disk) string {
+	if s.Proc.Role != api.RoleAll || d.Kind == "nbd" {
+		return ""
+	}
+	there, err := os.Stat(d.Place)
+	if err != nil {
+		return ""
+	}
+	for _, v := range s.Volumes() {
+		if own, err := os.Stat(v.Image()); err == nil && os.SameFile(own, there) {
+			return v.Name()
+		}
+	}
+	return ""
+}
+
+// PointDevice finds a point by name or end, and the volume in it by the name that it had there.
+func (g *Group) PointDevice(volume, point string) (*pointdev.Device, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), cluster.CallTimeout)
+	defer cancel()
+	calls := g.Cluster.Calls
+	id := g.Path.ID()
+	info, err := cluster.FindPoint(ctx, calls, id.UUID[:], point)
+	if err != nil {
+		return nil, err
+	}
+	return pointdev.At(calls, info, volume, point)
+}

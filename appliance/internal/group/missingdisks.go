@@ -1,0 +1,207 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+const addDiskRetry = time.Second
+
+// missingDisks adds the configured disks in the background, so that a provider that can not be reached keeps no frontend shut,
+// and tells who waits for a volume when all of them are there.
+type missingDisks struct {
+	g      *Group
+	cancel context.CancelFunc
+	joined chan struct{}
+
+	mu struct {
+		sync.Mutex
+		missing []config.Disk
+		last    error         // why the first of missing is not there
+		done    chan struct{} // closed when nothing is missing
+	}
+}
+
+func AddMissingDisks(g *Group, configured []config.Disk) *missingDisks {
+	ctx, cancel := context.WithCancel(context.Background())
+	a := &missingDisks{g: g, cancel: cancel, joined: make(chan struct{})}
+	for _, d := range configured {
+		if _, err := g.Volume(d.Volume); err == nil {
+			a.mu.missing = append(a.mu.missing, d)
+		}
+	}
+	a.mu.done = make(chan struct{})
+	if g.Shipper == nil {
+		a.mu.missing = nil
+	}
+	go a.run(ctx)
+	return a
+}
+
+func (a *missingDisks) Close() error {
+	a.cancel()
+	<-a.joined
+	return nil
+}
+
+// run tries the missing disks in order until all are there.
+func (a *missingDisks) run(ctx context.Context) {
+	defer close(a.joined)
+	for {
+		d, ok := a.first()
+		if !ok {
+			close(a.mu.done)
+			return
+		}
+		if a.g.Parted.Get() != nil {
+			a.g.Event("info", "disk.left_out", fmt.Sprintf("disk %s is not added while the group is read-only: a server may run on it", d.Place))
+			a.note(d, nil)
+			continue
+		}
+		if v := a.g.Shared.Owner.VolumeAt(d); v != "" {
+			a.g.Event("info", "disk.left_out", fmt.Sprintf("disk %s is volume %s itself by now, and does not follow", d.Place, v))
+			a.note(d, nil)
+			continue
+		}
+		err := daemon.CheckDisk(&d, a.g.Proc.Role == api.RoleAll)
+		if err == nil {
+			try, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
+			_, err = a.g.AddDisk(try, d)
+			cancel()
+		}
+		if a.note(d, err) {
+			continue
+		}
+		if backoff.Sleep(ctx, addDiskRetry) != nil {
+			return
+		}
+	}
+}
+
+func (a *missingDisks) first() (config.Disk, bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.mu.missing) == 0 {
+		return config.Disk{}, false
+	}
+	return a.mu.missing[0], true
+}
+
+// note records the outcome for the first missing disk; one that failed goes to the end of the queue.
+func (a *missingDisks) note(d config.Disk, err error) (ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	first := a.mu.missing[0]
+	a.mu.missing = a.mu.missing[1:]
+	if err == nil {
+		a.mu.last = nil
+		return true
+	}
+	a.mu.missing = append(a.mu.missing, first)
+	if a.mu.last == nil || a.mu.last.Error() != err.Error() {
+		a.g.Event("warning", "disk.waiting", fmt.Sprintf("disk %s of volume %s is not attached yet: %v", d.Place, d.Volume, err))
+	}
+	a.mu.last = err
+	return false
+}
+
+// Of reports whether a disk of the volume is missing.
+func (a *missingDisks) Of(volume string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(a.mu.missing, func(d config.Disk) bool { return d.Volume == volume })
+}
+
+// Wait returns when every configured disk of the volume is attached, and reports meanwhile why one is not.
+func (a *missingDisks) Wait(ctx context.Context, volume string, report func(api.Progress)) error {
+	if !a.Of(volume) {
+		return nil
+	}
+	tick := time.NewTicker(daemon.TellEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-a.mu.done:
+			return nil
+		case <-a.joined:
+			select {
+			case <-a.mu.done:
+				return nil
+			default:
+			}
+			return fmt.Errorf("%w: the system is stopping", api.ErrUnavailable)
+		case <-ctx.Done():
+			return fmt.Errorf("%w: configured disks are not attached: %w", api.ErrUnavailable, cmp.Or(a.lastError(), ctx.Err()))
+		case <-tick.C:
+			if err := a.lastError(); err != nil {
+				report(api.Progress{What: "configured disks are not attached: " + err.Error(), Unit: "disks"})
+			}
+		}
+	}
+}
+
+func (a *missingDisks) lastError() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.last
+}
+
+// AddDisk makes a disk follow a volume; one that does already is left as it is. It returns the disk's ID.
+func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
+	v, err := g.Volume(d.Volume)
+	if err != nil {
+		return "", err
+	}
+	calls := g.Cluster.Calls
+	volume, group := v.ID(), g.Path.ID()
+	r, err := calls.Disks(ctx, &rpc.DisksRequest{Group: group.UUID[:]})
+	if err != nil {
+		r = &rpc.DisksReply{} // a group that the cluster does not know yet has none
+	}
+	for _, have := range r.GetDisks() {
+		s := have.GetDisk()
+		if string(s.GetVolume()) == string(volume.UUID[:]) && s.GetKind() == d.Kind && s.GetPlace() == d.Place && (d.Node == "" || d.Node == s.GetNode()) {
+			return describe.UUID(s.GetId()), nil
+		}
+	}
+	q := &rpc.AddDiskRequest{Disk: &rpc.Disk{
+		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: v.Name(), Node: d.Node, Kind: d.Kind, Place: d.Place, Policy: d.Policy,
+	}}
+	added, err := calls.AddDisk(ctx, q)
+	if errors.Is(err, rpc.ErrUnknown) && g.Path.Ledger().Committed.IsZero() {
+		// The cluster knows a group from its first term on.
+		end, sealErr := g.Path.Seal(ctx, "")
+		if sealErr != nil {
+			return "", fmt.Errorf("sealing: %w", sealErr)
+		}
+		if _, err := g.Committed(ctx, end, func(api.Progress) {}); err != nil {
+			return "", err
+		}
+		added, err = calls.AddDisk(ctx, q)
+	}
+	if err != nil {
+		return "", apierr.FromCluster(err)
+	}
+	return describe.UUID(added.GetDisk().GetId()), nil
+}
+
+// Disks asks for those of the group's volumes.
+func (g *Group) Disks(ctx context.Context) ([]api.Disk, error) {
+	id := g.Path.ID()
+	all, err := g.Cluster.Disks(ctx, id.UUID[:])
+	return cluster.OwnDisks(all, g.Path.Volumes()), err
+}

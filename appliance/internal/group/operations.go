@@ -1,0 +1,82 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
+)
+
+// Operation is the state that a kind of long operation keeps for one open group, such as its migration.
+type Operation interface {
+	// Describe adds the operation's state to the group's status.
+	Describe(*api.Group)
+	// Stop ends the operation for this process, after the group's gate is closed. It may be called more than once.
+	Stop() error
+}
+
+// Attach adds an operation to a group that is being started.
+func (g *Group) Attach(name string, op Operation) {
+	g.operations = append(g.operations, op)
+	g.closing.Add(name, op.Stop)
+}
+
+// OperationOf returns the operation of type T, which must have been attached to g.
+func OperationOf[T Operation](g *Group) T {
+	for _, op := range g.operations {
+		if found, ok := op.(T); ok {
+			return found
+		}
+	}
+	panic(fmt.Sprintf("group %s has no operation of type %T", g.Name, *new(T)))
+}
+
+// unfinished reports to the gate the operations that the group's record and its reverter show to be in progress.
+func (g *Group) unfinished() (ops []gate.Op) {
+	f := g.Record.Get()
+	if f.Failback != nil {
+		ops = append(ops, gate.Op{Kind: gate.Failback})
+	}
+	if f.Act != ActNone {
+		ops = append(ops, gate.Op{Kind: gate.PendingDecision})
+	}
+	// A read-only group cannot finish a revert, and must remain deletable.
+	if g.Reverter.Busy() && g.Parted.Get() == nil {
+		ops = append(ops, gate.Op{Kind: gate.UnfinishedRevert})
+	}
+	return ops
+}
+
+// Following returns an error unless the group is writable and its writes are being replicated.
+func (g *Group) Following() error {
+	if g.Shipper == nil {
+		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
+	}
+	if err := g.Parted.Get(); err != nil {
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "%s", advicePart(g.Name, err))
+	}
+	return g.Stuck()
+}
+
+// CuttingOver reports whether a cutover is running.
+func (g *Group) CuttingOver() bool {
+	_, running := g.Gate.Running("", gate.Cutover)
+	return running
+}
+
+// SetCutoverDone records whether the group's latest migration has finished its cutover.
+func (g *Group) SetCutoverDone(done bool) { g.cutoverDone.Store(done) }
+
+// Moved reports whether the group was cut over and nothing has been decided since. A cutover that is still running after its point
+// of no return counts, because an instant cutover runs until its disks are filled. One that has stopped there needs an operator,
+// and does not count.
+func (g *Group) Moved() bool {
+	return errors.Is(g.Parted.Get(), ErrMoved) && (g.CuttingOver() || g.cutoverDone.Load())
+}
+
+// Destination returns the group that a volume is moving to, or "" if no move of it is running.
+func (g *Group) Destination(volume string) string {
+	op, _ := g.Gate.Running(volume, gate.Move, gate.FinishMove)
+	return op.Target
+}

@@ -1,0 +1,174 @@
+package group
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// leaves is content whose leaves can be had, as long as it answers.
+type leaves struct {
+	replicate.Content
+	err error
+}
+
+func (l *leaves) Leaves(context.Context, ident.Point, ident.VolumeID, uint64, int) ([]leaf.Leaf, error) {
+	return nil, l.err
+}
+
+// TestOverwriteTellsHowFar: an overwrite tells what of the volumes is compared, also when it begins anew, and then that it sends.
+func TestOverwriteTellsHowFar(t *testing.T) {
+	g := unstartedGroup(t)
+	var err error
+	if g.Path, err = g.Home.OpenPath(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := g.Path.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := g.Path.Close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	source := &leaves{}
+	g.comparing = &comparing{Content: source, at: make(map[ident.VolumeID]int64)}
+	if p := g.status().overwriting(); p != nil {
+		t.Errorf("without an overwrite: %+v", p)
+	}
+	if err := g.Record.Change(func(f *Record) { f.Act = ActOverwrite }); err != nil {
+		t.Fatal(err)
+	}
+	id := g.Path.Volumes()[0].ID()
+	for _, x := range []struct {
+		first uint64
+		count int
+		err   error
+		done  int64
+	}{{0, 64, nil, 256 << 10}, {64, 64, errors.New("no answer"), 256 << 10}, {64, 64, nil, 512 << 10}, {0, 64, nil, 256 << 10}} {
+		source.err = x.err
+		if _, err := g.comparing.Leaves(t.Context(), ident.Point{}, id, x.first, x.count); !errors.Is(err, x.err) {
+			t.Fatal(err)
+		}
+		if p := g.status().overwriting(); p == nil || p.Done != x.done || p.Total != 1<<20 {
+			t.Errorf("blocks %d to %d: %+v, want %d bytes done", x.first, x.first+uint64(x.count), p, x.done)
+		}
+	}
+	if _, err := g.comparing.Leaves(t.Context(), ident.Point{}, id, 128, 128); !errors.Is(err, source.err) {
+		t.Fatal(err)
+	}
+	if p := g.status().overwriting(); p == nil || p.Total != 0 {
+		t.Errorf("all is compared: %+v", p)
+	}
+}
+
+// servedOwner is a gateway that serves every group.
+type servedOwner struct{ Owner }
+
+func (servedOwner) Serves(string) bool { return true }
+
+// unstartedGroup returns group main in a new data directory, without a write path.
+func unstartedGroup(t *testing.T) *Group {
+	t.Helper()
+	c := config.Default()
+	c.Data, c.LogBudget = t.TempDir(), 256<<20
+	shared := &Shared{Proc: &daemon.Process{Config: c, Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, Owner: servedOwner{}}
+	if err := shared.Open(); err != nil {
+		t.Fatal(err)
+	}
+	return newGroup(NewEntry(shared, api.DefaultGroup, time.Now()).Home, time.Now())
+}
+
+func TestWaitTellsTheLastRefusal(t *testing.T) {
+	var said lastRefusal
+	silent := said.note(context.DeadlineExceeded)
+	want := silent + " (last error: refused by the cluster)"
+	for _, err := range []error{rpc.ErrDenied, context.DeadlineExceeded, context.Canceled} {
+		if got := said.note(err); got != want {
+			t.Errorf("after %v: %q, want %q", err, got, want)
+		}
+	}
+}
+
+func TestLimitFollowsSchedule(t *testing.T) {
+	const schedule = "08:00-18:00 mon-fri 20Mbit; else 50Mbit"
+	l := &limiter{g: unstartedGroup(t)}
+	if err := l.set(keptLimit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
+		t.Fatal(err)
+	}
+	noon := time.Date(2026, 11, 24, 11, 0, 0, 0, time.UTC) // a Tuesday
+	for _, tc := range []struct {
+		at   time.Time
+		want string
+	}{{noon, "20Mbit"}, {noon.Add(6 * time.Hour), "50Mbit"}, {noon.Add(24 * time.Hour), "20Mbit"}} {
+		l.step(tc.at)
+		if got := l.describe(); got.InForce != tc.want {
+			t.Errorf("at %s: %+v", tc.at, got)
+		}
+	}
+}
+
+// TestReturnedWaits: the hook of a group that has come back does not run while the group belongs to another gateway.
+func TestReturnedWaits(t *testing.T) {
+	g := unstartedGroup(t)
+	ran := filepath.Join(t.TempDir(), "ran")
+	path := g.Hooks.Path(HookReturned)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("#!/bin/sh\ntouch "+ran+"\n"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if err := g.Hooks.Owe(HookReturned); err != nil {
+		t.Fatal(err)
+	}
+	g.Parted.Set(errors.New("another gateway has it"))
+	g.Hooks.returned(t.Context())
+	if _, err := os.Stat(ran); !errors.Is(err, os.ErrNotExist) || len(g.Record.Get().Owed) != 1 {
+		t.Errorf("it ran: %v, owed are %v", err, g.Record.Get().Owed)
+	}
+	g.Parted.Set(nil)
+	g.Hooks.returned(t.Context())
+	if _, err := os.Stat(ran); err != nil || len(g.Record.Get().Owed) != 0 {
+		t.Errorf("it did not run: %v, owed are %v", err, g.Record.Get().Owed)
+	}
+}
+
+func TestReservationStore(t *testing.T) {
+	r, err := openReservations(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := [16]byte{1}
+	if b, err := r.Load(id); b != nil || err != nil {
+		t.Errorf("nothing was saved: %q, %v", b, err)
+	}
+	for _, want := range []string{"one", "another", ""} {
+		if err := r.Save(id, []byte(want)); err != nil {
+			t.Fatal(err)
+		}
+		if b, err := r.Load(id); err != nil || !bytes.Equal(b, []byte(want)) {
+			t.Errorf("%q, %v; want %q", b, err, want)
+		}
+	}
+	for range 2 {
+		if err := r.Save(id, nil); err != nil {
+			t.Error(err)
+		}
+	}
+	if b, err := r.Load(id); b != nil || err != nil {
+		t.Errorf("removed: %q, %v", b, err)
+	}
+}

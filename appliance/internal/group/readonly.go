@@ -1,0 +1,125 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// parted is why the group's history and the cluster's have parted; nil while they have not. Safe for concurrent use.
+type parted struct {
+	mu  sync.Mutex
+	err error
+}
+
+func (p *parted) Set(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.err = err
+}
+
+func (p *parted) Get() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.err
+}
+
+// readOnly is why a group is read-only, over restarts.
+type readOnly struct {
+	Kind   string `json:"kind"` // of partings
+	Reason string `json:"reason"`
+}
+
+// ErrMoved says that a group is read-only because it was cut over, as it was to be.
+var ErrMoved = errors.New("the group was cut over")
+
+// partings are the kinds of reasons that stay until something is decided, with the names that files have them under.
+// That the gateway asks the wrong cluster is none: it ends when it asks the right one.
+var partings = []struct {
+	kind string
+	err  error
+}{
+	{"moved", ErrMoved}, {"taken", rpc.ErrStaleTerm}, {"owned", rpc.ErrOwned}, {"history", rpc.ErrHistory}, {"fork", rpc.ErrFork}, {"other", rpc.ErrOtherGroup},
+}
+
+// ReadOnlyOf returns what to remember of err; nil: nothing.
+func ReadOnlyOf(err error) *readOnly {
+	for _, p := range partings {
+		if errors.Is(err, p.err) {
+			return &readOnly{Kind: p.kind, Reason: err.Error()}
+		}
+	}
+	return nil
+}
+
+// err is the reverse of readOnlyOf.
+func (r *readOnly) err() error {
+	for _, p := range partings {
+		if p.kind == r.Kind {
+			return &rememberedError{r.Reason, p.err}
+		}
+	}
+	return errors.New(r.Reason)
+}
+
+// rememberedError is a reason that an earlier process found.
+type rememberedError struct {
+	text string
+	kind error
+}
+
+func (e *rememberedError) Error() string { return e.text + " (found in an earlier run)" }
+
+func (e *rememberedError) Unwrap() error { return e.kind }
+
+// fenceIfReadOnly keeps a group read-only over a restart until something is decided.
+func (g *Group) fenceIfReadOnly() {
+	if f := g.Record.Get(); f.ReadOnly != nil && g.act(f) == replicate.None {
+		err := f.ReadOnly.err()
+		g.Parted.Set(err)
+		g.Path.Fence(err)
+		g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.Name, err, advicePart(g.Name, err)))
+	}
+}
+
+// shipperEnded tells of a shipper that has ended by itself. When the histories have parted the group stays read-only
+// until an operator decides, also after a restart; unless it is only that the gateway asks the wrong cluster.
+func (g *Group) shipperEnded(err error) {
+	if !errors.Is(g.Path.Err(), target.ErrFenced) {
+		g.Event("error", "replication.stopped", "replication has stopped: "+err.Error())
+		return
+	}
+	if known := g.Parted.Get(); known != nil { // since an earlier run, which has told of it
+		return
+	}
+	g.Parted.Set(err)
+	g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.Name, err, advicePart(g.Name, err)))
+	why := ReadOnlyOf(err)
+	if why == nil {
+		return
+	}
+	if err := g.Record.Change(func(f *Record) { f.Act, f.ReadOnly = ActNone, why }); err != nil {
+		g.Event("error", "group.read_only", "that the group is read-only could not be recorded: "+err.Error())
+	}
+}
+
+// advicePart says what can be decided about histories that have parted.
+func advicePart(group string, err error) string {
+	name := api.GroupArgument(group)
+	switch {
+	case errors.Is(err, ErrMoved):
+		return "if its cutover is not finished: weir migrate cutover; else " + api.MovedAction
+	case errors.Is(err, rpc.ErrForeign):
+		return "give the gateway the --providers of its own cluster; or, to move to this one: weir group overwrite" + name
+	case errors.Is(err, rpc.ErrOtherGroup):
+		return "this folder is new and the cluster holds the old content: weir group restore" + name + " fetches it, weir group overwrite" + name + " begins a new group beside it"
+	case errors.Is(err, rpc.ErrHistory), errors.Is(err, rpc.ErrFork):
+		return "decide which side is right: weir group restore" + name + " fills this gateway from the cluster, weir group overwrite" + name + " makes this gateway's content the next point"
+	}
+	return "if the other gateway is gone: weir group takeover" + name + " when nothing was written through it, weir group restore" + name + " to go on from its last point"
+}

@@ -1,0 +1,48 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// TestRefusedHealth: for each reason why a provider takes in no points there is something that can be done.
+func TestRefusedHealth(t *testing.T) {
+	if h := refusedHealth(nil); h != (api.Health{State: api.HealthOK}) {
+		t.Errorf("nothing is refused: %+v", h)
+	}
+	for err, do := range map[error]string{rpc.ErrFull: "make room", rpc.ErrQuota: "weir group quota", rpc.ErrNoQuorum: "start the provider nodes"} {
+		h := refusedHealth(fmt.Errorf("node p1: %w", err))
+		if h.State != api.HealthDegraded || !strings.Contains(h.Reason, err.Error()) || !strings.Contains(h.Action, do) {
+			t.Errorf("%v: %+v", err, h)
+		}
+	}
+}
+
+// TestHeldCalls: calls that are tried again for long say whether the cluster lacks a quorum or is not reached; an election is not worth a
+// word.
+func TestHeldCalls(t *testing.T) {
+	long, now := time.Now().Add(-time.Hour), time.Now()
+	for _, c := range []struct {
+		trouble rpc.Trouble
+		want    error
+	}{
+		{rpc.Trouble{}, nil},
+		{rpc.Trouble{Err: rpc.ErrNotLeader, Since: now, Quorum: true}, nil},
+		{rpc.Trouble{Err: rpc.ErrNotLeader, Since: long, Quorum: true}, rpc.ErrNoQuorum},
+		{rpc.Trouble{Err: errors.New("connection refused"), Since: long}, errUnreached},
+	} {
+		err := stalled(c.trouble)
+		if !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v, want %v", c.trouble, err, c.want)
+		}
+		if h := refusedHealth(err); (h.State == api.HealthOK) != (c.want == nil) || (h.Action == "") != (c.want == nil) {
+			t.Errorf("%+v: %+v", c.trouble, h)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package inspect
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/classify/origin"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// diffBlocks is how many leaves are compared, and how much content is read, at once: 1 MiB.
+const diffBlocks = 256
+
+// diffSector is the unit, in bytes, in which changes are counted.
+const diffSector = 512
+
+// Diff implements admin.Differ. Both points are read from the provider; what their leaves say is equal is not read.
+func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
+	if err := s.groups.Up(); err != nil {
+		return api.SnapshotDiff{}, err
+	}
+	old, err := s.groups.PointDevice(volume, from)
+	if err != nil {
+		return api.SnapshotDiff{}, err
+	}
+	if to == "" {
+		g, _, err := s.groups.Volume(volume)
+		if err != nil {
+			return api.SnapshotDiff{}, err
+		}
+		now, err := g.SealedPoint(ctx)
+		if err != nil {
+			return api.SnapshotDiff{}, err
+		}
+		if to, err = cluster.ByEnd(ctx, s.cluster.Calls, rpc.FromPoint(now)); err != nil {
+			return api.SnapshotDiff{}, err
+		}
+	}
+	new, err := s.groups.PointDevice(volume, to)
+	if err != nil {
+		return api.SnapshotDiff{}, err
+	}
+	if old.Volume != new.Volume {
+		return api.SnapshotDiff{}, fmt.Errorf("%w: %s and %s are two volumes that had the same name", api.ErrConflict, old.Name, new.Name)
+	}
+	release, err := s.pins.Keep(ctx, fmt.Sprintf("diff of %s and %s", old.Name, new.Name), old.Point, new.Point)
+	if err != nil {
+		return api.SnapshotDiff{}, err
+	}
+	defer release()
+	d := &differ{old: old, new: new, report: report}
+	return d.run(ctx, volume, limit)
+}
+
+// differ compares one volume at two points.
+type differ struct {
+	old, new *pointdev.Device
+	known    *classify.Map
+	report   func(api.Progress)
+	changed  []origin.ClassedRange
+}
+
+func (d *differ) run(ctx context.Context, volume string, limit int) (api.SnapshotDiff, error) {
+	out := api.SnapshotDiff{Volume: volume, From: describe.RPCPoint(d.old.Point), To: describe.RPCPoint(d.new.Point)}
+	was, now := pointdev.NewReadAhead(d.old), pointdev.NewReadAhead(d.new)
+	var err error
+	if d.known, err = classify.ReadMap(now, d.new.Size()); err != nil {
+		return out, fmt.Errorf("file system at %s: %w", d.new.Name, err)
+	}
+	if err := d.compare(ctx); err != nil {
+		return out, err
+	}
+	d.report(api.Progress{What: "reading directories", Unit: "bytes"})
+	before, after, err := origin.ReadChanged(ctx, origin.Moment{View: was, Size: d.old.Size()}, origin.Moment{View: now, Size: d.new.Size()}, d.changed)
+	if err != nil {
+		return out, fmt.Errorf("files at %s and %s: %w", d.old.Name, d.new.Name, err)
+	}
+	found, err := origin.Compare(ctx, before, after, d.changed)
+	if err != nil {
+		return out, err
+	}
+	out.FileSystem = cmp.Or(after.FileSystem(), before.FileSystem())
+	d.describe(&out, found, limit)
+	return out, nil
+}
+
+// compare finds the changed ranges and their classes.
+func (d *differ) compare(ctx context.Context) error {
+	old, new := make([]byte, diffBlocks*leaf.BlockSize), make([]byte, diffBlocks*leaf.BlockSize)
+	comparison := blockdiff.Comparison{Point: pointdev.Leaves(d.old), Other: pointdev.Leaves(d.new), BatchBlocks: diffLeaves,
+		Visit: func(first int64, a, b []leaf.Leaf) error {
+			for i := 0; i < len(a); i += diffBlocks {
+				end := min(i+diffBlocks, len(a))
+				if slices.Equal(a[i:end], b[i:end]) {
+					continue
+				}
+				off := (first + int64(i)) * leaf.BlockSize
+				if err := d.window(off, old, new[:min(int64(end-i)*leaf.BlockSize, d.new.Size()-off)]); err != nil {
+					return err
+				}
+			}
+			d.report(api.Progress{What: "comparing", Done: min((first+int64(len(a)))*leaf.BlockSize, d.new.Size()), Total: d.new.Size(), Unit: "bytes"})
+			return nil
+		}}
+	return blockdiff.DataRuns(leaf.Run{Count: uint64(blockdiff.Blocks(d.new.Size()))}, diffLeaves, func(r leaf.Run) error {
+		return comparison.Run(ctx, int64(r.First)*leaf.BlockSize, int64(r.End())*leaf.BlockSize)
+	}, d.old, d.new)
+}
+
+// diffLeaves is how many leaves one call asks for: 256 MiB of content.
+const diffLeaves = 1 << 16
+
+// window compares the content of one range; new has its length.
+func (d *differ) window(off int64, old, new []byte) error {
+	old = old[:len(new)]
+	clear(old)
+	if n := min(int64(len(old)), d.old.Size()-off); n > 0 {
+		if err := d.old.ReadAt(old[:n], off); err != nil {
+			return err
+		}
+	}
+	if err := d.new.ReadAt(new, off); err != nil {
+		return err
+	}
+	codec.Classes(old, new, off, d.known, func(at, n int64, class classify.Class) {
+		in := at - off
+		d.sectors(old[in:in+n], new[in:in+n], at, class)
+	})
+	return nil
+}
+
+// sectors notes which sectors of a range of one class differ: blocks of a file system may be smaller than a leaf.
+func (d *differ) sectors(old, new []byte, off int64, class classify.Class) {
+	for at := 0; at < len(new); at += diffSector {
+		end := min(at+diffSector, len(new))
+		if bytes.Equal(old[at:end], new[at:end]) {
+			continue
+		}
+		from, n := off+int64(at), int64(end-at)
+		if last := len(d.changed) - 1; last >= 0 && d.changed[last].Class == class && d.changed[last].Off+d.changed[last].Len == from {
+			d.changed[last].Len += n
+			continue
+		}
+		d.changed = append(d.changed, origin.ClassedRange{Off: from, Len: n, Class: class})
+	}
+}
+
+// describe fills the answer.
+func (d *differ) describe(out *api.SnapshotDiff, found *origin.Difference, limit int) {
+	var classes [classify.NumClasses]int64
+	for _, r := range d.changed {
+		classes[r.Class] += r.Len
+		out.Changed += r.Len
+	}
+	out.Classes = classBytes(classes)
+	out.Complete = found.Complete
+	for i, c := range found.Files {
+		if i == limit {
+			out.Omitted = len(found.Files) - limit
+			break
+		}
+		out.Files = append(out.Files, api.FileChange{Change: string(c.Change), Path: c.Path, OldPath: c.OldPath, Type: c.Type.String(),
+			Inode: c.Number, Size: c.Size, OldSize: c.OldSize, Bytes: c.Sum(), Classes: classBytes(c.Bytes)})
+	}
+	for kind, n := range found.Elsewhere {
+		if n > 0 {
+			out.Elsewhere = append(out.Elsewhere, api.RegionSize{Region: fs.Region(kind).String(), Bytes: n})
+		}
+	}
+}
+
+func classBytes(counts [classify.NumClasses]int64) []api.ClassBytes {
+	var out []api.ClassBytes
+	for class, n := range counts {
+		if n > 0 {
+			out = append(out, api.ClassBytes{Class: classify.Class(class).String(), Bytes: n})
+		}
+	}
+	return out
+}

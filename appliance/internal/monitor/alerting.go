@@ -1,0 +1,302 @@
+package monitor
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/alerts"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+)
+
+const (
+	alertsEvery = 5 * time.Second
+	filesEvery  = 10 * time.Minute // between two looks at certificates
+)
+
+// Alerter watches the system in a goroutine of its own, and tells receivers what is wrong. It guards alerts and silences.
+type Alerter struct {
+	proc     *daemon.Process
+	groups   *group.Set
+	overview *Overview
+	hosts    Hosts
+
+	rules  []alerts.Rule
+	Sender *alerts.Sender
+
+	histories map[counters]*alerts.History // of the goroutine, as are the next two
+	ends      map[string]time.Time         // of certificates
+	looked    time.Time                    // at them
+
+	saving sync.Mutex // before mu
+	mu     struct {
+		sync.Mutex
+		engine   *alerts.Engine
+		groupOf  func(*alerts.Alert) string // as of the latest look
+		mismatch map[string]string
+	}
+}
+
+// Start begins to watch.
+func (a *Alerter) Start() error {
+	rules, err := alerts.Rules(a.proc.Config.Alerts, time.Duration(a.proc.Config.RPO))
+	if err != nil {
+		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	a.rules = rules
+	a.Sender = alerts.NewSender(alerts.Receivers(a.proc.Config.Alerts), a.save, a.proc.Log.With("room", "alerts"))
+	a.mu.engine, a.mu.groupOf = alerts.NewEngine(rules), alerts.GroupsOf(&api.Status{})
+	if err := a.restore(); err != nil {
+		a.Sender.Close()
+		return err
+	}
+	a.proc.Closing.Add("sending of alerts", func() error {
+		a.Sender.Close()
+		return nil
+	})
+	a.proc.Closing.Every("alerts", alertsEvery, func(context.Context) {
+		if a.proc.Phase() == api.HealthOK {
+			a.Look(time.Now())
+		}
+	})
+	return nil
+}
+
+// Look observes everything once, and tells what changed.
+func (a *Alerter) Look(now time.Time) {
+	f := a.facts(now)
+	seen, groupOf := alerts.Look(f), alerts.GroupsOf(&f.Status)
+	a.mu.Lock()
+	a.mu.groupOf = groupOf
+	a.mu.engine.SetOwnRules(a.lagRules())
+	changes := a.mu.engine.Step(now, seen)
+	told := a.mu.engine.Tell(now, changes)
+	for _, m := range a.mu.engine.Messages(a.proc.ShownName(), now, told) { // with mu locked, so that what is saved has each either to be told or waiting
+		a.Sender.Send(m)
+	}
+	a.mu.Unlock()
+	if len(changes)+len(told) > 0 {
+		a.save()
+	}
+	for _, c := range changes {
+		level, kind := "info", "alert.resolved"
+		if c.Status == alerts.StatusFiring {
+			level, kind = c.Alert.Rule.Level, "alert.firing"
+		}
+		a.proc.Publish(api.Event{Level: level, Kind: kind, Text: c.Alert.Rule.Name + ": " + c.Alert.Text, Group: groupOf(&c.Alert)})
+	}
+}
+
+// LagRule is the rule by which the lag of a group is judged: each has its own objective.
+func (a *Alerter) LagRule(group string) (alerts.Rule, bool) {
+	entry := a.groups.Named(group)
+	if entry == nil {
+		return alerts.Rule{}, false
+	}
+	rules, _ := alerts.Rules(a.proc.Config.Alerts, entry.Home.Objective()) // the start has checked them
+	i := slices.IndexFunc(rules, func(r alerts.Rule) bool { return r.Name == alerts.RuleLag })
+	if i < 0 {
+		return alerts.Rule{}, false
+	}
+	return rules[i], true
+}
+
+// lagRules returns those that are not the configured one, by group.
+func (a *Alerter) lagRules() map[string]alerts.Rule {
+	out := make(map[string]alerts.Rule)
+	for _, entry := range a.groups.All() {
+		if entry.Home.Objective() != time.Duration(a.proc.Config.RPO) {
+			out[entry.Name], _ = a.LagRule(entry.Name)
+		}
+	}
+	return out
+}
+
+func (a *Alerter) facts(now time.Time) *alerts.Facts {
+	f := &alerts.Facts{Now: now, Status: a.overview.Status(), Lag: make(map[string]api.Lag), Space: make(map[string]alerts.Space),
+		Mismatch: make(map[string]string), Scrambled: make(map[string]alerts.Rise)}
+	if a.proc.HasGateway() {
+		for _, g := range a.groups.Serving() {
+			f.Lag[g.Name] = g.ExplainLag()
+		}
+		a.sample(f)
+		f.Twins = a.hosts.Twins(now)
+	}
+	if space, err := spaceOf(a.proc.Config.Data); err == nil {
+		f.Space[a.proc.Config.Data] = space
+	}
+	f.Certificates = a.certificates(now)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for k, v := range a.mu.mismatch {
+		f.Mismatch[k] = v
+	}
+	return f
+}
+
+// counters names those of a volume: they begin at zero when its group is opened, or becomes another.
+type counters struct {
+	volume, group string
+	opened        time.Time
+}
+
+// sample notes what each volume has come to.
+func (a *Alerter) sample(f *alerts.Facts) {
+	groups := make(map[string]*api.Group)
+	for i, g := range f.Status.Groups {
+		groups[g.Name] = &f.Status.Groups[i]
+	}
+	before := a.histories
+	a.histories = make(map[counters]*alerts.History, len(before))
+	for _, v := range f.Status.Volumes {
+		key := counters{v.ID, v.Group, groups[v.Group].Opened}
+		h := before[key]
+		if h == nil {
+			h = &alerts.History{}
+		}
+		a.histories[key] = h
+		x := alerts.Sample{At: f.Now, Point: groups[v.Group].Committed.End, Scrambled: v.Scrambled}
+		for _, c := range v.Chunks {
+			x.Changed += c.Bytes
+		}
+		f.Scrambled[v.Name] = h.Add(x)
+	}
+}
+
+// certificates tells when those of this process end.
+func (a *Alerter) certificates(now time.Time) map[string]time.Time {
+	if now.Sub(a.looked) < filesEvery && a.ends != nil {
+		return a.ends
+	}
+	a.looked, a.ends = now, make(map[string]time.Time)
+	dir := a.proc.Config.Certs
+	if dir == "" {
+		dir = filepath.Join(a.proc.Config.Data, "certs")
+	}
+	places := []string{dir, filepath.Join(dir, daemon.LocalGateway), filepath.Join(a.proc.Config.Data, "web"), filepath.Join(a.proc.Config.Data, "nbd-tls")}
+	if a.proc.Config.NBDTLSCert != "" {
+		places = append(places, a.proc.Config.NBDTLSCert)
+	}
+	for _, p := range places {
+		list, _ := certs.Show(p) // not every role has all of them
+		for _, i := range list {
+			a.ends[i.File] = i.NotAfter
+		}
+	}
+	return a.ends
+}
+
+func spaceOf(dir string) (alerts.Space, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return alerts.Space{}, err
+	}
+	unit := uint64(st.Bsize)
+	return alerts.Space{Used: (st.Blocks - st.Bavail) * unit, Size: st.Blocks * unit}, nil
+}
+
+// Differs notes that both sides differ in content, or with "" that they do not any more.
+func (a *Alerter) Differs(what, text string) {
+	if a.noteDifference(what, text) {
+		a.save()
+	}
+}
+
+func (a *Alerter) noteDifference(what, text string) (changed bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.mu.mismatch[what] == text {
+		return false
+	}
+	if text == "" {
+		delete(a.mu.mismatch, what)
+	} else {
+		a.mu.mismatch[what] = text
+	}
+	return true
+}
+
+// Verified takes what a verification found of a volume.
+func (a *Alerter) Verified(v api.VerifyVolume) {
+	if v.Equal {
+		a.Differs("volume "+v.Volume, "")
+		return
+	}
+	a.Differs("volume "+v.Volume, fmt.Sprintf("volume %s differs between gateway and provider in %d ranges %s", v.Volume, len(v.Differ), v.Error))
+}
+
+// Alerts implements admin.Alerter.
+func (a *Alerter) Alerts() api.Alerts {
+	out := a.list()
+	if a.proc.Up() == nil {
+		out.Health = a.overview.Health()
+	}
+	return out
+}
+
+// list is Alerts without the health.
+func (a *Alerter) list() (out api.Alerts) {
+	if a.proc.Up() != nil {
+		return out
+	}
+	now := time.Now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, x := range a.mu.engine.Alerts() {
+		state := alerts.StatusResolved
+		if x.Firing() {
+			state = alerts.StatusFiring
+		}
+		out.Items = append(out.Items, api.Alert{Rule: x.Rule.Name, Level: x.Rule.Level, Subject: x.Subject, State: state, Since: x.Since,
+			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.Text, Action: x.Action,
+			Alias: x.Rule.Alias, Group: a.mu.groupOf(&x), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
+	}
+	for _, x := range a.mu.engine.Silences(now) {
+		out.Silences = append(out.Silences, describeSilence(x))
+	}
+	for _, r := range a.rules {
+		if own, ok := a.LagRule(api.DefaultGroup); ok && r.Name == own.Name {
+			r = own
+		}
+		out.Rules = append(out.Rules, api.AlertRule{Name: r.Name, Level: r.Level, Limit: r.Limit, Unit: r.Unit, ForSeconds: r.For.Seconds(), About: r.About})
+	}
+	out.Receivers = describeOutcomes(a.Sender.Outcomes())
+	return out
+}
+
+// firing lists what is wrong now, without what was.
+func (a *Alerter) firing() (out []api.Alert) {
+	for _, x := range a.list().Items {
+		if x.State == alerts.StatusFiring {
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// TestAlerts implements admin.Alerter.
+func (a *Alerter) TestAlerts(ctx context.Context) (api.AlertTest, error) {
+	if err := a.proc.Up(); err != nil {
+		return api.AlertTest{}, err
+	}
+	return api.AlertTest{Receivers: describeOutcomes(a.Sender.Test(ctx, alerts.TestMessage(a.proc.ShownName(), time.Now())))}, nil
+}
+
+func describeOutcomes(of []alerts.Outcome) (out []api.AlertReceiver) {
+	for _, o := range of {
+		r := api.AlertReceiver{Name: o.Receiver}
+		if o.Err != nil {
+			r.Error = o.Err.Error()
+		}
+		out = append(out, r)
+	}
+	return out
+}

@@ -1,0 +1,115 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/alerts"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/intercept/durable"
+)
+
+const (
+	alertsFile      = "alerts.json" // below the admin folder; docs/format-admin.md
+	alertsFileBytes = 8 << 20
+	asideSuffix     = ".damaged"
+)
+
+// restore takes what was kept of alerts. What can not be read is put aside and told of: hosts shall not wait for it.
+func (a *Alerter) restore() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.mismatch = make(map[string]string)
+	dir := filepath.Join(a.proc.Config.Data, daemon.AdminFolder)
+	path := filepath.Join(dir, alertsFile)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("alerts: %w", err)
+	}
+	var s alerts.State
+	err := durable.ReadJSON(path, alertsFileBytes, &s)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = a.mu.engine.Restore(s)
+	}
+	if err != nil {
+		a.proc.Event("error", "alert.forgotten", fmt.Sprintf("which alerts fired before the start, and what is silenced, is not known (%v); the file is kept as %s",
+			err, path+asideSuffix))
+		return durable.Rename(path, path+asideSuffix)
+	}
+	for k, v := range s.Mismatch {
+		a.mu.mismatch[k] = v
+	}
+	a.Sender.Resume(s.Waiting)
+	return nil
+}
+
+// save keeps alerts, silences and messages that wait. A disk that does not take them is told of, and does not keep alerts from being sent.
+func (a *Alerter) save() {
+	if err := a.keep(); err != nil {
+		a.proc.Log.Error("alerts can not be kept over a restart", "room", "alerts", "error", err)
+	}
+}
+
+// keep makes what is now durable; the lock is not held meanwhile, for whoever asks how the system is.
+func (a *Alerter) keep() error {
+	a.saving.Lock()
+	defer a.saving.Unlock()
+	a.mu.Lock()
+	s := a.mu.engine.State()
+	s.Mismatch = maps.Clone(a.mu.mismatch)
+	s.Waiting = a.Sender.Waiting()
+	a.mu.Unlock()
+	return durable.ReplaceJSON(filepath.Join(a.proc.Config.Data, daemon.AdminFolder, alertsFile), s)
+}
+
+// SilenceAlerts implements admin.Alerter.
+func (a *Alerter) SilenceAlerts(_ context.Context, c api.SilenceCreate, by string) (api.Silence, error) {
+	if err := a.proc.Up(); err != nil {
+		return api.Silence{}, err
+	}
+	seconds := c.ForSeconds
+	if !(seconds >= 0 && seconds <= 10*alerts.SilenceMax.Seconds()) { // also what is no number
+		return api.Silence{}, fmt.Errorf("%w: for_seconds is %v", api.ErrInvalid, seconds)
+	}
+	now := time.Now()
+	a.mu.Lock()
+	x, err := a.mu.engine.Silence(alerts.Silence{Rule: c.Rule, Subject: c.Subject, Reason: c.Reason, By: by, Made: now,
+		Until: now.Add(time.Duration(seconds * float64(time.Second)))})
+	a.mu.Unlock()
+	if err != nil {
+		return api.Silence{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	if err := a.keep(); err != nil {
+		return api.Silence{}, errors.Join(fmt.Errorf("the silence can not be kept: %w", err), a.endSilence(x.ID))
+	}
+	return describeSilence(x), nil
+}
+
+// EndSilence implements admin.Alerter.
+func (a *Alerter) EndSilence(_ context.Context, id string) error {
+	if err := a.proc.Up(); err != nil {
+		return err
+	}
+	if err := a.endSilence(id); err != nil {
+		return fmt.Errorf("%w: %w", api.ErrNotFound, err)
+	}
+	return a.keep()
+}
+
+func (a *Alerter) endSilence(id string) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.engine.EndSilence(id)
+}
+
+func describeSilence(s alerts.Silence) api.Silence {
+	return api.Silence{ID: s.ID, Rule: s.Rule, Subject: s.Subject, Reason: s.Reason, By: s.By, Made: s.Made, Until: s.Until}
+}

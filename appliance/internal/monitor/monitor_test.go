@@ -1,0 +1,33 @@
+package monitor
+
+import (
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/alerts"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+)
+
+// The status, from which the metrics are made, has the name under which 0.1.0 reports a failed disk.
+func TestStatusHasAlertAlias(t *testing.T) {
+	p := &daemon.Process{Config: config.Default(), Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}
+	p.Config.Data = t.TempDir()
+	_, a := New(p, nil, group.NewSet(p, nil), nil, "")
+	if err := a.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer p.Closing.Close()
+	a.mu.Lock()
+	a.mu.engine.Step(time.Now(), []alerts.Observation{{Rule: alerts.RuleDiskFailed, Subject: "/d", Value: 1}})
+	a.mu.Unlock()
+	list := a.firing()
+	if !slices.ContainsFunc(list, func(a api.Alert) bool { return a.Rule == "disk_failed" && a.Alias == "disk_conflict" }) {
+		t.Errorf("alerts: %+v", list)
+	}
+}

@@ -1,0 +1,194 @@
+package monitor
+
+import (
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/nodehealth"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/bucket"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Overview describes the whole from what the other parts know already. It has no state, and waits for nobody.
+type Overview struct {
+	proc    *daemon.Process
+	cluster *cluster.Client
+	groups  *group.Set
+
+	alerts  *Alerter
+	hosts   Hosts
+	version string
+}
+
+// Hosts reports on the hosts that are attached to the frontends.
+type Hosts interface {
+	Sessions() []api.Session
+	Twins(now time.Time) map[string]string
+}
+
+// New returns the two halves of the monitor: alerts are evaluated on the status, and the status lists the firing alerts.
+func New(p *daemon.Process, c *cluster.Client, groups *group.Set, hosts Hosts, version string) (*Overview, *Alerter) {
+	o := &Overview{proc: p, cluster: c, groups: groups, hosts: hosts, version: version}
+	o.alerts = &Alerter{proc: p, groups: groups, overview: o, hosts: hosts}
+	return o, o.alerts
+}
+
+// Health implements admin.Overview.
+func (s *Overview) Health() api.Health {
+	switch p := s.proc.Phase(); {
+	case p == api.HealthStarting:
+		what, progress := s.proc.Opening()
+		return api.Health{State: p, Reason: what, Progress: progress}
+	case p == api.HealthStopping:
+		return api.Health{State: p, Reason: "shutting down"}
+	}
+	if s.proc.HasGateway() {
+		if h := s.groups.Health(); h.State != api.HealthOK {
+			return h
+		}
+	}
+	if s.cluster.LocalNode != nil && s.cluster.LocalNode.Removed() {
+		return nodehealth.Removed(s.proc.Role, s.cluster.LocalNode.Name())
+	}
+	if h := bucketHealth(s.cluster.LocalNode); h.State != api.HealthOK {
+		return h
+	}
+	if !s.proc.HasGateway() {
+		if h := contactHealth(s.cluster, s.proc.Clock.Now()); h.State != api.HealthOK {
+			return h
+		}
+	}
+	return s.cluster.Health()
+}
+
+// Status implements admin.Overview.
+func (s *Overview) Status() api.Status {
+	st := api.Status{
+		Version: s.version, Role: s.proc.Role, Node: s.proc.ShownName(), Started: s.proc.Started, Now: s.proc.Clock.Now(), Data: s.proc.Config.Data,
+		Health: s.Health(), Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(),
+	}
+	if s.proc.Up() != nil {
+		return st
+	}
+	st.Store = describeStore(s.cluster.LocalNode, s.proc.Config.Data)
+	seen, disks, _ := s.cluster.Latest()
+	if seen != nil {
+		c := describe.Cluster(seen)
+		st.Cluster = &c
+	}
+	st.Outage, st.Disks = s.cluster.Outage(), describe.Disks(disks, seen)
+	switch {
+	case s.proc.HasGateway():
+		entries := s.groups.All()
+		st.Groups = slices.Grow(st.Groups, len(entries))
+		for _, entry := range entries {
+			g, volumes := entry.Describe()
+			st.Groups, st.Volumes = append(st.Groups, g), append(st.Volumes, volumes...)
+		}
+		if len(st.Groups) == 1 { // programs that know one group see by these two how far a decision about it is
+			if st.Started = st.Groups[0].Opened; st.Groups[0].Health.State == api.HealthStarting {
+				st.Health = st.Groups[0].Health
+			}
+		}
+		st.Disks = cluster.OwnDisks(st.Disks, s.groups.Volumes())
+	case seen != nil:
+		st.Groups, st.Volumes = describe.Groups(seen, st.Now)
+	}
+	countStalled(st.Groups, disks)
+	return st
+}
+
+// describeBucket says what this process's provider node does with the bucket; nil if it has none.
+func describeBucket(n *raftstore.Node) *api.Bucket {
+	u := n.BucketUse()
+	if u == nil {
+		return nil
+	}
+	out := &api.Bucket{Address: u.Address, Objects: uint64(u.Objects), Bytes: uint64(u.Bytes), WaitingBytes: uint64(u.Waiting), UntoldGroups: uint64(u.Untold),
+		CacheBytes: uint64(u.CacheBytes), CacheHits: uint64(u.CacheHits), WrittenBytes: uint64(u.Written), ReadBytes: uint64(u.Read)}
+	for _, kind := range bucket.Calls {
+		c, ok := u.Calls[kind]
+		if !ok {
+			c.Latency = make([]uint64, len(bucket.LatencyBounds)+1)
+		}
+		out.Calls = append(out.Calls, api.BucketCall{Kind: kind, Count: c.Count, Errors: c.Errors, Seconds: c.Seconds,
+			Histogram: api.Histogram{Bounds: bucket.LatencyBounds, Counts: c.Latency}})
+	}
+	if u.BucketErr != nil {
+		out.Error = u.BucketErr.Error()
+	}
+	if !u.Since.IsZero() {
+		out.FailingSince = &u.Since
+	}
+	return out
+}
+
+// bucketHealth says whether this process's provider node can use its bucket.
+func bucketHealth(n *raftstore.Node) api.Health {
+	if n == nil {
+		return api.Health{State: api.HealthOK}
+	}
+	if err := n.BucketErr(); err != nil {
+		return api.Health{State: api.HealthDegraded, Reason: "the bucket of the store packs can not be used: " + err.Error(),
+			Action: raftstore.BucketAdvice(err)}
+	}
+	return api.Health{State: api.HealthOK}
+}
+
+// contactHealth tells of the first gateway that the cluster misses.
+func contactHealth(c *cluster.Client, now time.Time) api.Health {
+	if h := c.FaultHealth(api.FaultMajority); h.State != api.HealthOK {
+		return h // a failover needs one
+	}
+	seen, _, _ := c.Latest()
+	groups, _ := describe.Groups(seen, now)
+	for _, g := range groups {
+		if g.GatewayMissed() {
+			return api.Health{State: api.HealthDegraded, Reason: g.ContactText(), Action: g.FailoverAction()}
+		}
+	}
+	return api.Health{State: api.HealthOK}
+}
+
+// countStalled notes at each group how many of its disks do not follow: its lag says nothing of them.
+func countStalled(groups []api.Group, disks []*rpc.DiskStatus) {
+	stalled := make(map[string]int)
+	for _, d := range disks {
+		if d.GetState() == "failed" || d.GetState() == "conflict" {
+			stalled[describe.UUID(d.GetDisk().GetGroup())]++
+		}
+	}
+	for i := range groups {
+		groups[i].StalledDisks = stalled[groups[i].ID]
+	}
+}
+
+// describeStore says what the data folder of this process's provider node holds, and what room is left for it; nil if it
+// runs none.
+func describeStore(n *raftstore.Node, folder string) *api.Store {
+	if n == nil {
+		return nil
+	}
+	u := n.StoreUsage()
+	out := &api.Store{
+		WirePacks: uint64(u.WirePacks), WirePackBytes: uint64(u.WirePackBytes), LandingBytes: uint64(u.LandingBytes),
+		StorePacks: uint64(u.Packs), StorePackBytes: uint64(u.PackBytes),
+		LiveBytes: uint64(u.BlocksLive) * leaf.BlockSize, DeadBytes: uint64(u.BlocksTotal-u.BlocksLive) * leaf.BlockSize,
+		WrittenBytes: uint64(u.WrittenBytes), RewrittenBytes: uint64(u.RewrittenBytes),
+	}
+	out.Bucket = describeBucket(n)
+	var disk unix.Statfs_t
+	if err := unix.Statfs(folder, &disk); err == nil { // without it there is only no forecast
+		out.DiskBytes, out.FreeBytes = disk.Blocks*uint64(disk.Bsize), disk.Bavail*uint64(disk.Bsize)
+	}
+	return out
+}

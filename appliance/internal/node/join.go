@@ -1,0 +1,96 @@
+package node
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/enroll"
+)
+
+// Found makes folder dir that of the first node, called name, of a new cluster. The authority's key stays in it.
+func Found(dir, name string) (certs.Identity, error) {
+	id, err := certs.Found(dir, name, time.Now())
+	if errors.Is(err, os.ErrExist) {
+		return id, api.Advise(fmt.Errorf("%w: %s holds certificates already", api.ErrConflict, dir), "start it with weir provider --bootstrap, or give another folder")
+	}
+	return id, err
+}
+
+// Join enters a cluster: it makes a key in folder dir, shows the token to the cluster and keeps the certificate that it
+// gets. name may be empty: then it is the machine's. Called again after a failure it goes on with the same key.
+func Join(ctx context.Context, dir, token, name string) (certs.Identity, []string, error) {
+	t, err := enroll.Parse(token)
+	if err != nil {
+		return certs.Identity{}, nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	if name == "" {
+		if name, err = os.Hostname(); err != nil {
+			return certs.Identity{}, nil, err
+		}
+	}
+	key, err := certs.PrepareKey(dir)
+	if errors.Is(err, os.ErrExist) {
+		return certs.Identity{}, nil, api.Advise(fmt.Errorf("%w: %s holds a certificate already", api.ErrConflict, dir),
+			"this machine has joined; weir cert show %s says which cluster. To join another one give another folder", shell.Word(dir))
+	}
+	if err != nil {
+		return certs.Identity{}, nil, err
+	}
+	reply, err := enroll.Enroll(ctx, t, name, key)
+	if err != nil {
+		return certs.Identity{}, nil, joinError(err)
+	}
+	id, err := certs.Adopt(dir, certs.Enrolled{
+		Certificate: reply.Certificate, Authority: reply.Authority, Key: reply.Key, Members: reply.Addresses,
+	})
+	return id, reply.Addresses, err
+}
+
+// joinError gives an error of joining the meaning that commands know.
+func joinError(err error) error {
+	switch {
+	case errors.Is(err, enroll.ErrRefused):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnauthorized, err), "weir cluster token, at a provider, makes another token")
+	case errors.Is(err, enroll.ErrAuthority):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnauthorized, err), "the address belongs to another cluster, or somebody stands in between")
+	}
+	return fmt.Errorf("%w: no member of the cluster could be asked: %w", api.ErrUnavailable, err)
+}
+
+// enrollment gives a provider what it needs to admit others, and where it may join itself.
+func (s *Node) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
+	dir := daemon.CertsDir(s.proc.Config)
+	if s.proc.Role == api.RoleAll {
+		if !s.proc.Config.Listens() {
+			return nil
+		}
+		dir = filepath.Join(dir, "ca")
+	}
+	opt.AuthorityCertificate = l.Authority()
+	a, err := certs.OpenAuthority(dir)
+	switch {
+	case err == nil && a.Cluster == l.Identity.Cluster:
+		opt.Authority = a
+		opt.Renew = func(c *x509.Certificate) ([]byte, error) { return a.Renew(c, s.proc.Clock.Now()) }
+		opt.Issued = func() []*x509.Certificate { return certs.Issued(dir) }
+	case err == nil:
+		return fmt.Errorf("%w: %s holds the authority of cluster %s and the certificate of a node of %s", api.ErrInvalid, dir, a.Cluster, l.Identity.Cluster)
+	case !errors.Is(err, os.ErrNotExist):
+		return err
+	}
+	if opt.Bootstrap || len(opt.Join) > 0 {
+		return nil
+	}
+	opt.Join, err = certs.Members(dir)
+	return err
+}

@@ -1,0 +1,52 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+)
+
+// fullNode is a node whose writes wait until it is told what becomes of them.
+type fullNode chan error
+
+func (fullNode) Alone() bool { return true }
+
+// WaitReady ends as it would, without taking the time.
+func (fullNode) WaitReady(ctx context.Context) error {
+	if end, ok := ctx.Deadline(); !ok || time.Until(end) > ownNodePatience {
+		<-ctx.Done()
+	}
+	return context.DeadlineExceeded
+}
+
+func (n fullNode) ApplyReplicationFactor(ctx context.Context) error {
+	select {
+	case err := <-n:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// The start neither waits for a node on a full disk nor fails with it, and the replication factor is applied when there is room.
+func TestUpDoesNotWaitForReplicas(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	p, node := &daemon.Process{Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, make(fullNode)
+	defer p.Closing.Close()
+	if err := awaitOwnNode(ctx, p, node); err != nil {
+		t.Fatal(err)
+	}
+	for _, result := range []error{syscall.ENOSPC, nil} {
+		select {
+		case node <- result:
+		case <-ctx.Done():
+			t.Fatal("it has given up")
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// privateListen is where a node listens that only its own gateway calls.
+const privateListen = "127.0.0.1:0"
+
+// ownNodeOptions makes opt those of the provider node inside weir up. Without an address to listen at, only its own gateway finds it.
+func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
+	members, _ := certs.Members(cfg.Data) // none were noted unless it has listened
+	// Once others have joined, a node that has lost its folder must not found a second cluster.
+	if opt.Bootstrap = len(members) <= 1; !opt.Bootstrap {
+		opt.Join = members
+	}
+	if cfg.Listens() {
+		return nil
+	}
+	if !opt.Bootstrap {
+		return api.Advise(fmt.Errorf("%w: the provider in this folder is one node of a cluster (%s), and the others have to reach it", api.ErrInvalid,
+			strings.Join(members, ", ")), "give --listen HOST:PORT as before; if node %s was removed, start weir gateway on this folder", daemon.LocalNode)
+	}
+	opt.Listen, opt.Advertise, opt.ReplicationFactor = privateListen, "", 1
+	return nil
+}
+
+// DropUnusableListen lets a weir up that has worked alone go on so when it can not listen: nobody needs the address yet, and hosts need
+// their volumes. Its configuration may be of a version in which listen had no effect.
+func DropUnusableListen(s *daemon.Process) {
+	members, err := certs.Members(s.Config.Data)
+	used, _ := daemon.Exists(filepath.Join(s.Config.Data, "provider"))
+	if s.Role != api.RoleAll || !s.Config.Listens() || !used || err != nil || len(members) > 1 {
+		return
+	}
+	if err := tryListen(s.Config); err != nil {
+		s.Event("warning", "listen.failed", fmt.Sprintf("no other node can join: %v; correct or remove listen, and restart", err))
+		s.Config.Listen = privateListen
+	}
+}
+
+func tryListen(cfg config.Config) error {
+	if slices.Contains([]string{cfg.Admin, cfg.NBD, cfg.ISCSI}, cfg.Listen) {
+		return fmt.Errorf("listen %s is also the address of admin, nbd or iscsi", cfg.Listen)
+	}
+	l, err := net.Listen("tcp", cfg.Listen)
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+// ownNodePatience is how long hosts wait for the node inside weir up. On a full disk it may never get the lead before they make room.
+const ownNodePatience = 20 * time.Second
+
+// ownNode is the provider node inside weir up.
+type ownNode interface {
+	Alone() bool
+	WaitReady(context.Context) error
+	ApplyReplicationFactor(context.Context) error
+}
+
+// awaitOwnNode waits until the node inside weir up works, unless that depends on others: hosts need their volumes without those too.
+// Nor do they wait for the replication factor: even to compare it, the node must have written to its Raft log and replayed that.
+func awaitOwnNode(ctx context.Context, s *daemon.Process, node ownNode) error {
+	if !node.Alone() {
+		return nil
+	}
+	patience, stop := context.WithTimeout(ctx, ownNodePatience)
+	defer stop()
+	if err := node.WaitReady(patience); errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		s.Event("warning", "provider.waiting", "the provider in this process does not work yet, and hosts are served without it; "+
+			"if the disk of the data folder is full, make room there")
+	} else if err != nil {
+		return err
+	}
+	s.Closing.Run("replication factor", func(ctx context.Context) { applyReplicas(ctx, s, node) })
+	return nil
+}
+
+// applyReplicas tries until the node has the configured replication factor, and warns once.
+func applyReplicas(ctx context.Context, s *daemon.Process, node ownNode) {
+	for first := true; node.Alone(); first = false {
+		err := node.ApplyReplicationFactor(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if first {
+			s.Event("warning", "replicas.waiting", fmt.Sprintf("the setting replicas could not be applied; it is tried again until other nodes join: %v", err))
+		}
+		if backoff.Sleep(ctx, time.Second) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica"
+)
+
+// IndexRebuilt is what a rebuild of a snapshot index has found, for people.
+type IndexRebuilt struct {
+	Packs   int      `json:"packs"`
+	Bytes   int64    `json:"bytes"`
+	Points  int      `json:"points"`
+	Left    []string `json:"left_out,omitempty"`
+	Damaged []string `json:"damaged,omitempty"`
+	Kept    string   `json:"kept,omitempty"` // folder with the packs as they were; "": nothing was left out
+}
+
+// RebuildIndex makes the snapshot index of a provider whose daemon does not run anew from its store packs, and from what
+// its bucket tells.
+func RebuildIndex(ctx context.Context, cfg config.Config, log *slog.Logger, report func(api.Progress)) (IndexRebuilt, error) {
+	r, err := raftstore.RebuildIndex(ctx, filepath.Join(cfg.Data, "provider"), encryption(cfg.Encryption), bucketOf(cfg.S3), log, readingPacks(report))
+	if err != nil {
+		return IndexRebuilt{}, err
+	}
+	return describeRebuilt(cfg, r), nil
+}
+
+func readingPacks(report func(api.Progress)) func(done, of int64) {
+	return func(done, of int64) {
+		report(api.Progress{What: "reading store packs", Unit: "bytes", Done: done, Total: of})
+	}
+}
+
+func describeRebuilt(cfg config.Config, r index.Rebuilt) IndexRebuilt {
+	out := IndexRebuilt{Packs: r.Packs, Bytes: r.Bytes, Points: r.Points}
+	if r.Kept {
+		out.Kept = filepath.Join(cfg.Data, "provider", "replica", replica.StoreBefore)
+	}
+	for _, l := range r.Left {
+		out.Left = append(out.Left, l.Point.String()+": "+l.Err.Error())
+	}
+	for _, err := range r.Damaged {
+		out.Damaged = append(out.Damaged, err.Error())
+	}
+	return out
+}
+
+// wantedRebuild is a file in the provider's folder: its index is to be made anew at the next start.
+const wantedRebuild = "rebuild.wanted"
+
+// RebuildIndex implements admin.Scrubber.
+func (s *Node) RebuildIndex(context.Context) error {
+	if err := s.proc.Up(); err != nil {
+		return err
+	}
+	if s.Raft == nil {
+		return fmt.Errorf("%w: this process has no provider node", api.ErrUnsupported)
+	}
+	if err := durable.Replace(filepath.Join(s.proc.Config.Data, "provider", wantedRebuild), nil); err != nil {
+		return err
+	}
+	s.proc.Event("warning", "index.rebuild", "the provider starts anew, and makes its snapshot index anew from its packs")
+	s.proc.Fail(daemon.ErrRestart)
+	return nil
+}
+
+// rebuildWanted makes the index anew if RebuildIndex has asked for it. When that fails the old one stays, and the node starts with it.
+func (s *Node) rebuildWanted(ctx context.Context) error {
+	file := filepath.Join(s.proc.Config.Data, "provider", wantedRebuild)
+	if there, err := daemon.Exists(file); err != nil || !there {
+		return err
+	}
+	r, err := RebuildIndex(ctx, s.proc.Config, s.proc.Log, func(p api.Progress) { s.proc.SetOpening("the snapshot index is made anew", &p) })
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	s.proc.SetOpening("", nil)
+	if err != nil {
+		s.proc.Event("error", "index.rebuild", "the snapshot index stays as it was: "+err.Error())
+	} else {
+		s.proc.Event("info", "index.rebuilt", fmt.Sprintf("the snapshot index was made anew: %d points from %d store packs, %d left out", r.Points, r.Packs, len(r.Left)))
+	}
+	return os.Remove(file)
+}

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+)
+
+// Recovery says how a provider cluster is made again of what is left of it.
+type Recovery struct {
+	Cluster string // UUID, for a folder without certificates; "": it has them
+	Name    string // of the node, likewise
+	Aside   bool   // put aside what Raft still has
+}
+
+// Recovered is what was left of a provider cluster, for people.
+type Recovered struct {
+	IndexRebuilt
+	Cluster string           `json:"cluster"`
+	Groups  []RecoveredGroup `json:"groups"`
+}
+
+// RecoveredGroup is a group of a Recovered.
+type RecoveredGroup struct {
+	ID     string    `json:"id"`
+	Name   string    `json:"name,omitempty"` // "": nobody knows; its gateway does
+	Points int       `json:"points"`
+	Newest api.Point `json:"newest"`
+
+	KeepsAll bool   `json:"keeps_all,omitempty"` // no rule is known: every point stays until somebody sets one
+	LockDays uint32 `json:"lock_days,omitempty"` // its locked points have their full time again
+}
+
+// Recover makes a cluster of one node again whose agreement is lost, of the packs in its folder and of what its bucket tells. The daemon
+// must not run, and no other node of the cluster may come back.
+func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Logger, report func(api.Progress)) (Recovered, error) {
+	l, alone, err := recoveryCertificates(cfg, how)
+	if err != nil {
+		return Recovered{}, err
+	}
+	opt := raftstore.Options{Name: l.Identity.Name, DataDir: filepath.Join(cfg.Data, "provider"), Listen: cfg.Listen, Advertise: cfg.Advertise,
+		TLS: l.TLS(), Encryption: encryption(cfg.Encryption), Bucket: bucketOf(cfg.S3), ReplicationFactor: cfg.Replicas, KeepLast: cfg.KeepLast,
+		Logger: log}
+	if alone {
+		opt.Listen, opt.ReplicationFactor = "127.0.0.1:0", 1
+	}
+	r, err := raftstore.Recover(ctx, opt, how.Aside, readingPacks(report))
+	if errors.Is(err, raftstore.ErrRaftThere) {
+		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err),
+			"if the other nodes are lost for good, or points can not be had any more, add --force: it keeps all that this node holds; otherwise start the node")
+	} else if errors.Is(err, raftstore.ErrBucketNeeded) {
+		err = api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "give the node's settings by --config FILE, or --s3 URL; for a bucket that is lost, an empty one")
+	} else if errors.Is(err, raftstore.ErrOwnKeyRevoked) {
+		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err),
+			"make a new one by weir cert issue --ca DIR --out NEW --role node --name %s, where DIR has ca.key; copy its files into %s, and recover again",
+			opt.Name, daemon.CertsDir(cfg))
+	}
+	if err != nil {
+		return Recovered{}, err
+	}
+	out := Recovered{IndexRebuilt: describeRebuilt(cfg, r.Rebuilt), Cluster: l.Identity.Cluster.String()}
+	for _, g := range r.Groups {
+		out.Groups = append(out.Groups, RecoveredGroup{ID: g.ID.String(), Name: g.Name, Points: g.Points, Newest: describe.Point(g.Head), KeepsAll: g.KeepLast == 0, LockDays: g.LockDays})
+	}
+	return out, nil
+}
+
+// recoveryCertificates returns the certificate of the node; alone says that the folder is one of weir up. A folder without gets new ones
+// for the cluster that how names.
+func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alone bool, err error) {
+	dir, now := daemon.CertsDir(cfg), time.Now()
+	if there, err := daemon.Exists(filepath.Join(dir, "ca")); err != nil || there {
+		if err == nil {
+			l, _, err = daemon.OwnCertificates(dir, now)
+		}
+		return l, true, err
+	}
+	l, err = certs.Open(dir) // one of a backup may have ended: the node renews it when it starts
+	if how.Cluster == "" || !errors.Is(err, os.ErrNotExist) {
+		return l, false, err
+	}
+	id, err := ident.ParseUUID(how.Cluster)
+	if err != nil {
+		return nil, false, fmt.Errorf("%w: cluster: %w", api.ErrInvalid, err)
+	}
+	if _, err := certs.FoundAgain(ident.ClusterID{UUID: id}, dir, how.Name, now); err != nil {
+		return nil, false, err
+	}
+	l, err = certs.Load(dir, now)
+	return l, false, err
+}

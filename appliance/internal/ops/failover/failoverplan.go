@@ -1,0 +1,201 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// released is what a node remembers of a failover, in DATA/failovers/GROUP/released.json: the cluster forgets a disk that is detached.
+type released struct {
+	Term  uint64     `json:"term"` // of the fence: it counts for no other failover
+	Disks []api.Disk `json:"disks"`
+	Done  bool       `json:"done"` // their nodes have let go of them
+}
+
+const releasedBytesMax = 4 << 20
+
+// standbySite is one look of a provider at all that a failover depends on.
+type standbySite struct {
+	node, data string
+	now        time.Time
+	groups     []*rpc.GroupStatus // that have a point
+	disks      []api.Disk
+}
+
+func lookAtSite(ctx context.Context, s *daemon.Process, c *cluster.Client) (standbySite, error) {
+	site := standbySite{node: s.CertName, data: s.Config.Data, now: s.Clock.Now()}
+	if s.Role != api.RoleProvider {
+		return site, api.Advise(fmt.Errorf("%w: a failover is made at a provider node, for a gateway that is gone", api.ErrUnsupported),
+			"ask a provider; while the gateway runs, weir migrate moves its servers and loses nothing")
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	_, err := c.Up()
+	if err == nil {
+		err = awaitLeader(ctx, c.Calls)
+	}
+	if err != nil {
+		return site, err
+	}
+	if site.disks, err = c.Disks(ctx, nil); err != nil {
+		return site, err
+	}
+	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{})
+	site.groups = slices.DeleteFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return len(g.GetVolumes()) == 0 })
+	return site, apierr.FromCluster(err)
+}
+
+// awaitLeader waits out an election. Without a leader a node tells what it knows, which just after its start is nothing.
+func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
+	defer cancel()
+	for {
+		if st, err := calls.Status(ctx, &rpc.StatusRequest{}); err == nil && st.GetLeader() != "" {
+			return nil
+		}
+		if backoff.Sleep(ctx, daemon.TellEvery) != nil {
+			return api.Advise(fmt.Errorf("%w: the cluster has no leader, and a failover takes a majority of its nodes", api.ErrUnavailable),
+				"weir status says which are missing, and what to do if they are lost")
+		}
+	}
+}
+
+// Failovers implements admin.Failovers.
+func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
+	site, err := lookAtSite(ctx, s.proc, s.cluster)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]api.Failover, len(site.groups))
+	for i, g := range site.groups {
+		if out[i], err = site.plan(g, api.FailoverRequest{}); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortFunc(out, func(a, b api.Failover) int { return strings.Compare(a.Name+a.ID, b.Name+b.ID) })
+	return out, nil
+}
+
+// group finds a group by GATEWAY/GROUP or by UUID.
+func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
+	var found []*rpc.GroupStatus
+	var ids []string
+	for _, g := range s.groups {
+		if id := describe.UUID(g.GetGroup()); describe.GroupName(g) == name || id == name {
+			found, ids = append(found, g), append(ids, id+" with a point of "+time.Unix(0, g.GetHeadTime()).Format(time.RFC3339))
+		}
+	}
+	switch len(found) {
+	case 0:
+		return nil, api.Advise(fmt.Errorf("%w: the cluster holds no point of %q", api.ErrNotFound, name), "weir failover, without a name, lists the groups")
+	case 1:
+		return found[0], nil
+	}
+	return nil, api.Advise(fmt.Errorf("%w: %d groups are called %s", api.ErrConflict, len(found), name), "give the UUID: %s", strings.Join(ids, ", or "))
+}
+
+func (s standbySite) releasedPath(g *rpc.GroupStatus) string {
+	return filepath.Join(s.data, "failovers", describe.UUID(g.GetGroup()), "released.json")
+}
+
+// released returns what this node remembers of the group's present failover.
+func (s standbySite) released(g *rpc.GroupStatus) (rec released, err error) {
+	if !describe.FailedOver(g) {
+		return rec, nil
+	}
+	err = durable.ReadJSON(s.releasedPath(g), releasedBytesMax, &rec)
+	if errors.Is(err, os.ErrNotExist) || err == nil && rec.Term != g.GetTerm() {
+		return released{}, nil
+	}
+	return rec, err
+}
+
+// plan says where the failover of a group stands, and which disks it takes.
+func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failover, error) {
+	out := api.Failover{Name: describe.GroupName(g), ID: describe.UUID(g.GetGroup()), Gateway: g.GetGatewayName(), State: api.FailoverStandby,
+		Contact: cmp.Or(g.GetContact().GetState(), string(contact.Unknown)), Point: describe.RPCPoint(g.GetHead()), Disks: []api.Disk{}}
+	if t := g.GetHeadTime(); t != 0 {
+		out.Point.Time = time.Unix(0, t)
+		out.Age = max(s.now.Sub(out.Point.Time).Seconds(), 0)
+	}
+	rec, err := s.released(g)
+	switch {
+	case err != nil:
+		return out, err
+	case describe.FailedOver(g):
+		if out.State = api.FailoverFenced; rec.Done {
+			out.State = api.FailoverDone
+		}
+	case describe.Elsewhere(g) != nil:
+		out.State = api.FailoverMoved
+	}
+	// At the end of a move two groups have the volume, and one its disks.
+	s.disks = slices.DeleteFunc(slices.Clone(s.disks), func(d api.Disk) bool { return d.GroupID != out.ID })
+	for _, v := range g.GetVolumes() {
+		if d, ok := s.diskFor(v, in, rec); ok {
+			out.Disks = append(out.Disks, d)
+		} else {
+			out.Lacking = append(out.Lacking, v.GetName())
+		}
+	}
+	return out, nil
+}
+
+// diskFor chooses the disk of a volume: the one that is asked for, else one that was released already, else one of this node, else any.
+func (s standbySite) diskFor(v *rpc.VolumeState, in api.FailoverRequest, rec released) (api.Disk, bool) {
+	place := in.Disks[v.GetName()]
+	fits := func(d api.Disk) bool {
+		return d.VolumeID == describe.UUID(v.GetVolume()) && (place == "" || place == d.Place)
+	}
+	if i := slices.IndexFunc(rec.Disks, fits); i >= 0 && !s.follows(rec.Disks[i]) {
+		return rec.Disks[i], true
+	}
+	if v.GetPartial() || slices.Contains(in.Without, v.GetName()) || rec.Done && place == "" {
+		return api.Disk{}, false
+	}
+	var found api.Disk
+	for _, d := range s.disks {
+		if fits(d) && d.State != api.DiskConflict && d.State != "failed" && (found.ID == "" || d.Node == s.node && found.Node != s.node) {
+			found = d
+		}
+	}
+	return found, found.ID != ""
+}
+
+func (s standbySite) follows(d api.Disk) bool {
+	return slices.ContainsFunc(s.disks, func(x api.Disk) bool { return x.ID == d.ID })
+}
+
+// lack says why a volume has no disk, and what can be done.
+func (s standbySite) lack(v *rpc.VolumeState) error {
+	name := v.GetName()
+	if v.GetPartial() {
+		return api.Advise(fmt.Errorf("%w: the first sync of volume %s was not complete: only its gateway has all of it", api.ErrConflict, name),
+			"go on without it: --without %s", name)
+	}
+	why := ""
+	for _, d := range s.disks {
+		if d.VolumeID == describe.UUID(v.GetVolume()) {
+			why += fmt.Sprintf("; %s at %s is in state %s: %s", d.Place, d.Node, d.State, d.Error)
+		}
+	}
+	return api.Advise(fmt.Errorf("%w: volume %s has no standby disk that can be used%s", api.ErrConflict, name, strings.TrimSuffix(why, ": ")),
+		"have one written at this node: --disk %s=/path/to/new.img; or go on without it: --without %s", name, name)
+}

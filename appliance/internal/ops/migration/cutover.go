@@ -1,0 +1,322 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// cutover does the steps of a migration on a gateway.
+type cutover struct {
+	g      *group.Group
+	to     *migrate.Clone // of an instant cutover; nil for others
+	hands  bool           // the group over to another gateway
+	report func(api.Progress)
+}
+
+// NewCutover returns the steps of the cutover of migration m, which run on g and send their progress to report.
+func NewCutover(g *group.Group, m *migrate.Migration, report func(api.Progress)) migrate.System {
+	return &cutover{g: g, to: m.Clone, hands: m.Handover, report: report}
+}
+
+// When what waits for the provider is little enough for writes to wait for it.
+const (
+	drained     = time.Second      // that it takes to come over
+	drainGain   = 0.75             // of what the round before took; a round that takes longer is the last, for more gain nothing
+	drainMax    = 30 * time.Minute // that hosts are slowed down
+	drainPoints = 64               // newest points that are looked at for one that the provider has taken in
+)
+
+var errDrained = fmt.Errorf("hosts were slowed down for %s", drainMax)
+
+// Drain brings over what waits while hosts go on writing, in rounds: each brings what was written during the one before, as the
+// memory of a virtual machine is moved (pre-copy). Hosts that write faster than that comes over are slowed down meanwhile, up to
+// the end of the cutover or the hook that ends their work.
+//
+// Before that each disk is compared as a whole, unless its node knows that nobody else can have written to it: writes do not wait for it.
+func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
+	if err := c.compare(ctx, disks); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, drainMax, errDrained)
+	defer cancel()
+	c.g.Path.Hurry(c.g.Path.Pending().Epochs > 1) // one is always under way
+	for last := time.Duration(math.MaxInt64); ; {
+		began := time.Now()
+		if err := c.bring(ctx, disks); err != nil {
+			return late(ctx, err)
+		}
+		took := time.Since(began)
+		c.g.Proc.Log.Info("what waited has come over", "took", took)
+		if took <= drained || float64(took) > drainGain*float64(last) {
+			return c.covers(disks) // before the applications are stopped
+		}
+		last = took
+		c.g.Path.Hurry(true)
+	}
+}
+
+var errUncovered = errors.New("was added after the migration started, and has no destination in it")
+
+// covers returns an error unless the destination will have every volume of the group in full. Volumes may have been added since the
+// migration started, and a first sync may still be running.
+func (c *cutover) covers(disks []migrate.Disk) error {
+	volumes := c.g.Path.Volumes()
+	for _, v := range volumes {
+		onDisk := slices.ContainsFunc(disks, func(d migrate.Disk) bool { return d.Volume == v.Name() })
+		if !c.hands && !onDisk && (c.to == nil || c.to.Places[v.Name()] == "") {
+			return api.Advise(fmt.Errorf("%w: volume %s %w", api.ErrConflict, v.Name(), errUncovered),
+				"run weir migrate abort, give the volume a standby disk or a place, and run weir migrate start again")
+		}
+	}
+	return c.g.Complete(volumes...)
+}
+
+// bring returns when all that is written by now is where the cutover will want it: on the disks or, when there are none, taken in by
+// the provider.
+func (c *cutover) bring(ctx context.Context, disks []migrate.Disk) error {
+	end, err := c.g.Path.Seal(ctx, "")
+	if err != nil {
+		return fmt.Errorf("sealing: %w", err)
+	}
+	point, err := c.g.Committed(ctx, end, c.report)
+	if err != nil {
+		return err
+	}
+	if len(disks) == 0 {
+		return c.takenIn(ctx, point)
+	}
+	for _, v := range c.g.Path.Volumes() {
+		if _, err := c.g.Followed(ctx, point, v.ID(), c.report); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takenIn returns when the provider has verified the point or a later one.
+func (c *cutover) takenIn(ctx context.Context, point ident.Point) error {
+	for {
+		r, err := c.g.Cluster.Calls.Points(ctx, &rpc.PointsRequest{Group: point.Group.UUID[:], Limit: drainPoints})
+		if err != nil {
+			return apierr.FromCluster(err)
+		}
+		if slices.ContainsFunc(r.GetPoints(), func(p *rpc.PointInfo) bool { return p.GetVerified() && p.GetPoint().GetEnd() >= uint64(point.End) }) {
+			return nil
+		}
+		if backoff.Sleep(ctx, cluster.IngestPoll) != nil {
+			return apierr.Timeout(ctx, "the provider has not taken in what was committed")
+		}
+	}
+}
+
+func (c *cutover) Quiesce(ctx context.Context) error {
+	if there, err := daemon.Exists(c.g.Hooks.Path(group.HookQuiesce)); err != nil || there {
+		c.g.Path.Hurry(false) // what it has applications write is the last there is, and the sooner it is written the better
+	}
+	return c.g.Hooks.Quiesce(ctx)
+}
+
+func (c *cutover) Resume() error {
+	c.g.Path.Release()
+	return c.g.Hooks.Run(context.Background(), group.HookResume)
+}
+
+func (c *cutover) Hold(context.Context) error {
+	c.g.Path.Hold()
+	return c.g.Path.Err()
+}
+
+// Commit seals what the hold left as a named point and waits until it is committed and every disk shows it.
+func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, holdMax, errHeld)
+	defer cancel()
+	point, err := c.commit(ctx, disks)
+	return point, late(ctx, err)
+}
+
+// late says of an error whether it came of a limit that a step sets for those who wait, which is then the cause of ctx's end.
+func late(ctx context.Context, err error) error {
+	cause := context.Cause(ctx)
+	if err == nil || !errors.Is(cause, errHeld) && !errors.Is(cause, errDrained) {
+		return err
+	}
+	return api.Advise(fmt.Errorf("%w: %w", cause, err), "weir group lag says what holds it up; cut over when weir migrate status says that it takes less")
+}
+
+// holdMax is how long writes of the source wait for their last point: hosts give up disks that do not answer.
+const holdMax = 5 * time.Minute
+
+var errHeld = fmt.Errorf("writes have waited for %s", holdMax)
+
+func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, error) {
+	if err := c.covers(disks); err != nil { // the gate keeps volumes from being added from here on
+		return "", err
+	}
+	end, err := c.g.Path.Seal(ctx, time.Now().UTC().Format("cutover-20060102-150405"))
+	if err != nil {
+		return "", fmt.Errorf("sealing: %w", err)
+	}
+	point, err := c.g.Committed(ctx, end, c.report)
+	if err != nil {
+		return "", err
+	}
+	if point.End != end {
+		return "", fmt.Errorf("%w: the cluster is at %d beyond the point of the cutover, %d", api.ErrConflict, point.End, end)
+	}
+	if len(disks) == 0 {
+		return fmt.Sprint(end), nil
+	}
+	for _, v := range c.g.Path.Volumes() {
+		have, err := c.g.Followed(ctx, point, v.ID(), c.report)
+		if err != nil {
+			return "", err
+		}
+		if err := allShow(have, disks, v.Name(), point); err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprint(end), nil
+}
+
+// allShow reports a disk of the migration that does not show exactly the point.
+func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.Point) error {
+	for _, d := range disks {
+		if d.Volume != volume {
+			continue
+		}
+		i := slices.IndexFunc(have, func(h api.Disk) bool { return h.ID == d.ID })
+		if i < 0 {
+			return fmt.Errorf("%w: disk %s of volume %s does not follow any more", api.ErrConflict, d.Place, volume)
+		}
+		if h := have[i]; h.State != "clean" || h.Point.End != uint64(point.End) {
+			return fmt.Errorf("%w: disk %s of volume %s is %s at %d, not clean at %d", api.ErrConflict, d.Place, volume, h.State, h.Point.End, point.End)
+		}
+	}
+	return nil
+}
+
+// Verify compares the state hash that each side has computed from its own bytes, and looks once more whether the node of an
+// instant cutover can serve: it does so beyond the fence.
+func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) error {
+	id := c.g.Path.ID()
+	p, err := c.verifiedPoint(ctx, id, point)
+	if err != nil {
+		return err
+	}
+	ledger := c.g.Path.Ledger()
+	for _, v := range p.GetVolumes() {
+		u, err := rpc.ToUUID(v.GetVolume())
+		if err != nil {
+			return err
+		}
+		if want := ledger.States[ident.VolumeID{UUID: u}].Bytes(); string(want[:]) != string(v.GetStateHash()) {
+			return fmt.Errorf("%w: volume %s at point %s: the provider has state %x, the gateway %x", api.ErrDiffers, v.GetName(), point, v.GetStateHash(), want)
+		}
+	}
+	if c.to == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	_, err = Of(c.g).clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: c.to.Node, Point: p.GetPoint(), Name: c.to.Name, Places: c.to.Places,
+		Check: true})
+	if err != nil {
+		return apierr.FromCluster(err)
+	}
+	return c.g.AccessSender.Prepare(ctx, c.to.Node)
+}
+
+// Fence ends writing here first, then takes the group in the cluster, under the migration's own ID, so that no gateway
+// commits to it without an operator's takeover.
+func (c *cutover) Fence(ctx context.Context, id, point string) error {
+	why := fmt.Errorf("%w at point %s", group.ErrMoved, point)
+	c.g.Parted.Set(why)
+	c.g.Path.Fence(why)
+	if err := c.g.Record.Change(func(f *group.Record) { f.Act, f.ReadOnly = group.ActNone, group.ReadOnlyOf(why) }); err != nil {
+		return err
+	}
+	owner, err := ident.ParseUUID(id)
+	if err != nil {
+		return fmt.Errorf("migration %q: %w", id, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	head, err := c.pointOf(ctx, point)
+	if err != nil {
+		return err
+	}
+	file := c.g.Record.Get()
+	q := replicate.SessionRequest{Group: c.g.Path.ID(), GroupName: c.g.Name, Gateway: owner, GatewayName: c.g.Proc.CertName,
+		Cluster: file.Cluster, KnownHead: head, Takeover: true, Holder: c.g.Shared.GatewayID}
+	if c.hands {
+		q.Gateway = chain.Successor(head)
+	}
+	_, err = c.g.Remote.OpenSession(ctx, q)
+	if c.hands && errors.Is(err, rpc.ErrOwned) { // an earlier attempt has left it, and another gateway has it by now
+		return nil
+	}
+	return err
+}
+
+// pointOf is the point of the cutover as the cluster knows it: what this gateway knows to be committed may be older after a
+// crash.
+func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error) {
+	id := c.g.Path.ID()
+	p, err := cluster.FindPoint(ctx, c.g.Cluster.Calls, id.UUID[:], cluster.NewestAt(point))
+	if err != nil {
+		return ident.Point{}, err
+	}
+	return rpc.ToPoint(p.GetPoint())
+}
+
+// Promote makes the disks follow no more: each keeps the point that it shows. One that somebody has written to in the last moment stays
+// until an operator has decided.
+func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
+	have, err := c.g.Disks(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range have {
+		if d.State == api.DiskConflict && slices.ContainsFunc(disks, func(m migrate.Disk) bool { return m.ID == d.ID }) {
+			return api.Advise(fmt.Errorf("%w: disk %s: %s", api.ErrConflict, d.Place, d.Error), "%s", d.WayOut())
+		}
+	}
+	for _, d := range disks {
+		if err := cluster.Promote(ctx, c.g.Cluster, d); err != nil {
+			return fmt.Errorf("disk %s: %w", d.Place, err)
+		}
+	}
+	return nil
+}
+
+func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {
+	places, nbd, iscsi := []string{}, []string{}, []string{}
+	for _, d := range m.Disks {
+		places = append(places, group.HookLine(d.Volume, d.Place))
+	}
+	if to := m.Clone; to != nil {
+		for _, v := range slices.Sorted(maps.Keys(to.Places)) {
+			places, nbd, iscsi = append(places, group.HookLine(v, to.Places[v])), append(nbd, group.HookLine(v, to.NBD[v])), append(iscsi, group.HookLine(v, to.ISCSI[v]))
+		}
+	}
+	return c.g.Hooks.Run(ctx, group.HookStart, "WEIR_POINT="+m.Point, "WEIR_DISKS="+strings.Join(places, "\n"),
+		"WEIR_NBD="+strings.Join(nbd, "\n"), "WEIR_ISCSI="+strings.Join(iscsi, "\n"))
+}

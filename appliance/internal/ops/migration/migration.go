@@ -1,0 +1,419 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+// Migrator starts, shows, aborts and cuts over the migrations of a gateway's groups.
+type Migrator struct {
+	groups *group.Set
+}
+
+// New returns the service for the groups in a set.
+func New(groups *group.Set) *Migrator {
+	return &Migrator{groups: groups}
+}
+
+// migration is the state of a group's current or latest migration. It is safe for concurrent use.
+type migration struct {
+	g        *group.Group
+	store    migrate.Store
+	forecast *forecast
+
+	mu sync.Mutex
+	m  *migrate.Migration // nil if there never was one; replaced, never modified
+}
+
+// Of returns the migration state of a started group.
+func Of(g *group.Group) *migration { return group.OperationOf[*migration](g) }
+
+// Resume attaches the migration state to a group that is being started.
+func Resume(g *group.Group) error {
+	x, err := openMigration(g, g.Home.MigrationFolder())
+	if err != nil {
+		return err
+	}
+	g.SetCutoverDone(x.state() == migrate.Done)
+	g.Attach("migration", x)
+	g.Gate.Watch(x.unfinished)
+	return nil
+}
+
+// UpdateForecast adds the group's current progress to the estimate of its cutover time.
+func UpdateForecast(g *group.Group) { Of(g).forecast.look() }
+
+// unfinished reports an active migration to the gate.
+func (x *migration) unfinished() []gate.Op {
+	switch x.state() {
+	case migrate.Following, migrate.Cutting:
+		return []gate.Op{{Kind: gate.ActiveMigration}}
+	case migrate.Fenced:
+		return []gate.Op{{Kind: gate.StoppedCutover}, {Kind: gate.ActiveMigration}}
+	}
+	return nil
+}
+
+// Describe implements operation.
+func (x *migration) Describe(out *api.Group) {
+	if x.g.CuttingOver() {
+		out.Migration = string(migrate.Cutting)
+		return
+	}
+	out.Migration = string(x.state())
+}
+
+// Stop implements operation. A cutover that was interrupted after its point of no return may not have fenced the group yet.
+// stop fails the writes that it holds, because closing the frontends would wait for them.
+func (x *migration) Stop() error {
+	if m := x.current(); m != nil && m.State == migrate.Fenced {
+		x.g.Path.Fence(fmt.Errorf("the cutover of migration %s is beyond its point of no return", m.ID))
+	}
+	return nil
+}
+
+// begin starts a cutover. It returns a copy of the migration for the cutover to modify, and end, which publishes that copy.
+func (x *migration) begin(ctx context.Context) (_ context.Context, _ *migrate.Migration, end func(), err error) {
+	inactive := api.Advise(fmt.Errorf("%w: no migration is active", api.ErrConflict), "begin with: weir migrate start")
+	if !x.current().Active() {
+		return nil, nil, nil, inactive
+	}
+	ctx, leave, err := x.g.Gate.Begin(ctx, gate.Op{Kind: gate.Cutover})
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	m := *x.current()
+	if !m.Active() { // it has ended since the check above
+		leave()
+		return nil, nil, nil, inactive
+	}
+	if m.Clone != nil {
+		c := *m.Clone
+		m.Clone = &c
+	}
+	return ctx, &m, func() {
+		x.mu.Lock()
+		x.setLocked(&m)
+		x.mu.Unlock()
+		leave()
+	}, nil
+}
+
+func (x *migration) current() *migrate.Migration {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.m
+}
+
+func (x *migration) setLocked(m *migrate.Migration) {
+	x.m = m
+	x.g.SetCutoverDone(m.State == migrate.Done)
+}
+
+// state returns the state of the latest migration, or "" if there never was one.
+func (x *migration) state() migrate.State {
+	if m := x.current(); m != nil {
+		return m.State
+	}
+	return ""
+}
+
+// openMigration reads what an earlier process left. A cutover that was cut off before its point of no return is over, for
+// the writes that it held go on; beyond it the source stays fenced.
+func openMigration(g *group.Group, dir string) (*migration, error) {
+	x := &migration{g: g, store: migrate.NewStore(dir), forecast: newForecast(g)}
+	var err error
+	if x.m, err = x.store.Load(); err != nil || x.m == nil {
+		return x, err
+	}
+	switch x.m.State {
+	case migrate.Cutting:
+		there, err := daemon.Exists(g.Hooks.Path(group.HookResume))
+		if err == nil && there {
+			err = g.Hooks.Owe(group.HookResume)
+		}
+		if err != nil {
+			return x, err
+		}
+		x.m.State, x.m.Error = migrate.Following, "the process ended during the cutover; nothing was given away"
+		return x, x.store.Save(x.m)
+	case migrate.Fenced:
+		err := fmt.Errorf("%w: migration %s is beyond its point of no return, and not finished", group.ErrMoved, x.m.ID)
+		g.Parted.Set(err)
+		g.Path.Fence(err)
+		g.Event("error", "migration.fenced", fmt.Sprintf("group %s is read-only: %v; go on with: weir migrate cutover", x.g.Name, err))
+	}
+	return x, nil
+}
+
+// ID is the ID of the group's latest migration; empty when there never was one.
+func (x *migration) ID() string {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.m == nil {
+		return ""
+	}
+	return x.m.ID
+}
+
+// migrationUp returns the migration of a group.
+func (s *Migrator) migrationUp(group string) (*migration, error) {
+	g, err := s.groups.Find(group)
+	if err != nil {
+		return nil, err
+	}
+	return Of(g), nil
+}
+
+// Migration implements admin.Migrations.
+func (s *Migrator) Migration(ctx context.Context, group string) (api.Migration, error) {
+	x, err := s.migrationUp(group)
+	if err != nil {
+		return api.Migration{}, err
+	}
+	return x.show(ctx)
+}
+
+// StartMigration implements admin.Migrations.
+func (s *Migrator) StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error) {
+	x, err := s.migrationUp(group)
+	if err != nil {
+		return api.Migration{}, err
+	}
+	ctx, done, err := x.g.Gate.Begin(ctx, gate.Op{Kind: gate.StartMigration})
+	if err != nil {
+		return api.Migration{}, err
+	}
+	defer done()
+	m := &migrate.Migration{ID: ident.NewUUID().String(), State: migrate.Following, Started: time.Now()}
+	to := "a clone at "
+	switch {
+	case in.Instant && in.Handover:
+		err = fmt.Errorf("%w: a migration is either instant or a handover", api.ErrInvalid)
+	case in.Instant:
+		if m.Clone, err = x.checkInstant(ctx, in); err == nil {
+			m.Clone.Name = "cutover-" + m.ID[:8]
+			to += m.Clone.Node
+		}
+	case in.Handover:
+		m.Handover, to = true, "another gateway"
+		if err = x.g.Following(); err == nil && len(x.g.Path.Volumes()) == 0 {
+			err = fmt.Errorf("%w: the group has no volume", api.ErrConflict)
+		}
+	case in.Node != "" || len(in.Places) > 0:
+		err = fmt.Errorf("%w: node and places are those of an instant cutover", api.ErrInvalid)
+	default:
+		m.Disks, err = x.check(ctx)
+		to = fmt.Sprintf("%d disks", len(m.Disks))
+	}
+	if err != nil {
+		return api.Migration{}, err
+	}
+	if err := x.start(m); err != nil {
+		return api.Migration{}, err
+	}
+	x.g.Event("info", "migration.started", fmt.Sprintf("group %s moves to %s", x.g.Name, to))
+	return x.show(ctx)
+}
+
+func (x *migration) start(m *migrate.Migration) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+
+	if err := x.g.Shared.MakeFolder(x.g.Home.MigrationFolder()); err != nil {
+		return err
+	}
+	if err := x.store.Save(m); err != nil {
+		return err
+	}
+	x.setLocked(m)
+	return nil
+}
+
+// check returns the disks that the group moves to, if each volume has one and all can follow.
+func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
+	if err := x.g.Following(); err != nil {
+		return nil, err
+	}
+	all, err := x.g.Disks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out []migrate.Disk
+	for _, v := range x.g.Path.Volumes() {
+		n := len(out)
+		for _, d := range all {
+			if d.VolumeID != v.ID().String() {
+				continue
+			}
+			if d.State == "conflict" || d.State == "failed" {
+				return nil, api.Advise(fmt.Errorf("%w: disk %s of volume %s is in state %s: %s", api.ErrConflict, d.Place, d.Volume, d.State, d.Error),
+					"%s", cmp.Or(d.WayOut(), "look at its place and at the node that writes it"))
+			}
+			out = append(out, migrate.Disk{ID: d.ID, Volume: d.Volume, Kind: d.Kind, Place: d.Place, Node: d.Node})
+		}
+		if len(out) == n {
+			return nil, api.Advise(fmt.Errorf("%w: volume %s has no disk to move to", api.ErrConflict, v.Name()),
+				"give it one: weir disk add %s raw /path/to/disk.img", v.Name())
+		}
+	}
+	if len(out) == 0 {
+		return nil, fmt.Errorf("%w: the group has no volume", api.ErrConflict)
+	}
+	return out, nil
+}
+
+// AbortMigration implements admin.Migrations.
+func (s *Migrator) AbortMigration(ctx context.Context, group string) (api.Migration, error) {
+	x, err := s.migrationUp(group)
+	if err != nil {
+		return api.Migration{}, err
+	}
+	if err := x.abort(ctx); err != nil {
+		return api.Migration{}, err
+	}
+	x.g.Event("info", "migration.aborted", "the migration of group "+x.g.Name+" was aborted; the disks go on following")
+	out, err := x.show(ctx)
+	if err == nil && out.Clone != nil {
+		err = x.unserve(&migrate.Clone{Name: out.Clone.Name, Node: out.Clone.Node})
+	}
+	return out, err
+}
+
+func (x *migration) abort(ctx context.Context) error {
+	_, end, err := x.g.Gate.Begin(ctx, gate.Op{Kind: gate.AbortMigration})
+	if err != nil {
+		return err
+	}
+	defer end()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.m.Active() {
+		return fmt.Errorf("%w: no migration is active", api.ErrConflict)
+	}
+	m := *x.m
+	m.State, m.Ended = migrate.Aborted, time.Now()
+	if err := x.store.Save(&m); err != nil {
+		return err
+	}
+	x.setLocked(&m)
+	return nil
+}
+
+// TakenBack ends a migration that is beyond its point of no return, because an operator decided about the group: its
+// destination is given up, and the gateway may be written to again.
+func (x *migration) TakenBack(act string) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.m == nil || x.m.State != migrate.Fenced {
+		return nil
+	}
+	m := *x.m
+	m.State, m.Ended, m.Error = migrate.Aborted, time.Now(), "an operator decided to "+act+" the group beyond the point of no return"
+	if err := x.store.Save(&m); err != nil {
+		return err
+	}
+	x.setLocked(&m)
+	return nil
+}
+
+// Cutover implements admin.Migrations.
+func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
+	x, err := s.migrationUp(group)
+	if err != nil {
+		return api.Migration{}, err
+	}
+	run, m, end, err := x.begin(ctx)
+	if err != nil {
+		return api.Migration{}, err
+	}
+	x.g.Event("warning", "migration.cutover", "cutover of group "+x.g.Name+" has begun")
+	err = func() error {
+		defer end()
+		defer x.g.Path.Hurry(false)
+		return migrate.Cutover(run, NewCutover(x.g, m, report), x.store, m, func(step migrate.Step) {
+			report(api.Progress{What: string(step)})
+		})
+	}()
+	if err != nil {
+		x.g.Event("error", "migration.cutover", fmt.Sprintf("cutover of group %s: %v", x.g.Name, err))
+		return api.Migration{}, cutoverError(m, err)
+	}
+	x.g.Event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes began to wait", x.g.Name, m.Point, m.Downtime))
+	return x.show(ctx)
+}
+
+// cutoverError says where a failed cutover has left the group.
+func cutoverError(m *migrate.Migration, err error) error {
+	if m.State == migrate.Fenced {
+		return api.Advise(fmt.Errorf("cutover: %w", err), "the source is fenced; remove the cause and go on with: weir migrate cutover")
+	}
+	if action := api.ProblemOf(err).Action; errors.Is(err, errUncovered) && !errors.Is(err, migrate.ErrResume) {
+		return api.Advise(fmt.Errorf("cutover: %w", err), "the source is still in use; %s", action)
+	}
+	if errors.Is(err, migrate.ErrResume) {
+		return api.Advise(fmt.Errorf("cutover: %w", err),
+			"nothing was given away, but the source's applications may still be at rest: start them by hand; then remove the cause and try again")
+	}
+	return api.Advise(fmt.Errorf("cutover: %w", err), "nothing was given away and the source goes on; remove the cause and try again")
+}
+
+// show shows the migration and what a cutover would wait for.
+func (x *migration) show(ctx context.Context) (api.Migration, error) {
+	running, m := x.g.CuttingOver(), x.current()
+	if m == nil {
+		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "begin one with: weir migrate start")
+	}
+	out := api.Migration{ID: m.ID, Group: x.g.Name, State: string(m.State), Started: m.Started, Ended: m.Ended, Point: m.Point, Handover: m.Handover,
+		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting()}
+	if running {
+		out.State = string(migrate.Cutting)
+	}
+	for _, r := range m.Steps {
+		out.Steps = append(out.Steps, api.MigrationStep{Step: string(r.Step), Began: r.Began, Seconds: r.Seconds, Done: r.Done, Error: r.Error})
+	}
+	if m.Clone != nil {
+		out.Clone = x.describeClone(ctx, m.Clone)
+	}
+	now, err := x.g.Disks(ctx)
+	if err != nil && !errors.Is(err, api.ErrUnavailable) {
+		return out, err
+	}
+	for _, d := range m.Disks {
+		disk := api.MigrationDisk{ID: d.ID, Volume: d.Volume, Kind: d.Kind, Place: d.Place, Node: d.Node}
+		for _, n := range now {
+			if n.ID == d.ID {
+				disk.State, disk.Behind, disk.Point = n.State, n.Behind, n.Point
+			}
+		}
+		out.Disks = append(out.Disks, disk)
+	}
+	if e := x.g.Elsewhere(); e != nil && e.Holder == "" && x.g.Moved() && !m.Handover {
+		out.Protect = api.ProtectCommand(e.From, out)
+	}
+	if m.State == migrate.Following && !running && x.g.Shipper != nil {
+		out.Sync, out.Cutover = x.forecast.plans(m, out.Disks)
+	}
+	return out, nil
+}
+
+// waiting is what is not committed.
+func (x *migration) waiting() api.MigrationLag {
+	p := x.g.Path.Pending()
+	out := api.MigrationLag{Bytes: p.Bytes + p.ActiveBytes}
+	if oldest := p.Oldest(); !oldest.IsZero() {
+		out.Seconds = max(x.g.Proc.Clock.Now().Sub(oldest).Seconds(), 0)
+	}
+	return out
+}

@@ -1,0 +1,119 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+const finishTime = 30 * time.Second // of one attempt at a move for which nobody waits
+
+// Mover moves volumes between groups, and finishes the moves that a crash or an interrupt has cut off. It keeps no record: the groups'
+// volume tables say how far each has come.
+type Mover struct {
+	groups *group.Set
+}
+
+// New returns the service for the groups in a set.
+func New(groups *group.Set) *Mover {
+	return &Mover{groups: groups}
+}
+
+// MoveVolume implements admin.Mover.
+func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, report func(api.Progress)) (out api.VolumeMoved, err error) {
+	to, err := s.groups.Find(in.Group)
+	if err != nil {
+		return out, api.At("group", err)
+	}
+	if out.Warnings, err = s.takeBack(name, to); err != nil {
+		return out, err
+	}
+	from, v, err := s.awaitEarlier(ctx, name, report)
+	if err != nil {
+		return out, err
+	}
+	m := &volumeMove{groups: s.groups, id: v.ID(), name: v.Name(), from: from, to: to, report: report}
+	if from == to {
+		err = from.Gate.Check(gate.Op{Kind: gate.ChangeVolume, Subject: m.name}) // another move may be taking it away
+	} else {
+		err = m.run(ctx, gate.Move, func(ctx context.Context) error { return m.move(ctx, v, in.CopyImage, &out) })
+	}
+	if err != nil {
+		return out, err
+	}
+	out.Volume = to.Describe(v.Handle().Volume())
+	if out.Disks, err = m.followed(ctx); err != nil {
+		return out, fmt.Errorf("volume %s is in group %s, but the standby side has not followed: %w", m.name, to.Name, err)
+	}
+	return out, nil
+}
+
+// awaitEarlier finds a volume, after the end of an earlier move that has only to be finished.
+func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.Progress)) (*group.Group, *intercept.Volume, error) {
+	for told := false; ; told = true {
+		g, v, err := s.groups.Volume(name)
+		if err != nil || s.groups.LeftBy(name) == nil && g.Destination(v.Name()) != g.Name {
+			return g, v, err
+		}
+		if err := g.Following(); err != nil {
+			return nil, nil, err
+		}
+		if !told {
+			report(api.Progress{What: "finishing its earlier move"})
+		}
+		if backoff.Sleep(ctx, group.MovePoll) != nil {
+			return nil, nil, apierr.Timeout(ctx, "its earlier move is not finished")
+		}
+	}
+}
+
+// takeBack makes a volume again of what it left in a group, if it is certain that no other group has it.
+func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err error) {
+	defer s.groups.BeginChange()()
+	c := s.groups.LeftBy(name)
+	if _, v, _ := s.groups.LookUp(name); v != nil || c == nil || c.In != to {
+		return nil, nil
+	}
+	for _, entry := range s.groups.All() {
+		if _, err := entry.Serving(); err != nil {
+			return nil, fmt.Errorf("group %s may have volume %s: %w", entry.Name, c.Name, err)
+		}
+	}
+	if err := c.Show(); err != nil {
+		return nil, apierr.FromVolume(err)
+	}
+	to.NoteVolumes()
+	text := fmt.Sprintf("volume %s is back in group %s as it left: it lacks what was written to it since", c.Name, to.Name)
+	to.Event("warning", "volume.taken_back", text)
+	return []string{text}, to.ApplyWrites()
+}
+
+// FinishAll makes one attempt at each move whose volume has arrived and for which nobody waits.
+func (s *Mover) FinishAll(ctx context.Context) {
+	var finishing sync.WaitGroup
+	for _, c := range s.groups.Left() {
+		to, _, err := s.groups.LookUp(c.ID.String())
+		if err != nil || to == c.In || to.Following() != nil {
+			continue
+		}
+		m := &volumeMove{groups: s.groups, id: c.ID, name: c.Name, from: c.In, to: to, report: func(api.Progress) {}}
+		finishing.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, finishTime)
+			defer cancel()
+			if err := m.run(ctx, gate.FinishMove, m.finish); err != nil && !errors.Is(err, api.ErrConflict) {
+				to.Proc.Log.Warn("a move is not finished yet", "volume", c.Name, "group", to.Name, "error", err)
+				_ = backoff.Sleep(ctx, 5*time.Second)
+			}
+		})
+	}
+	finishing.Wait()
+}

@@ -1,0 +1,242 @@
+package move
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// volumeMove is one volume on its way between two groups.
+type volumeMove struct {
+	groups   *group.Set
+	id       ident.VolumeID
+	name     string
+	from, to *group.Group
+	report   func(api.Progress)
+}
+
+// run calls work as an operation of the given kind in both groups. Closing either group cancels it.
+func (m *volumeMove) run(ctx context.Context, kind gate.Kind, work func(context.Context) error) error {
+	ctx, end, err := m.begin(ctx, gate.Op{Kind: kind, Subject: m.name, Target: m.to.Name})
+	if err != nil {
+		return err
+	}
+	defer end()
+	return work(ctx)
+}
+
+func (m *volumeMove) begin(ctx context.Context, op gate.Op) (_ context.Context, end func(), err error) {
+	defer m.groups.BeginChange()()
+	if serving := m.groups.Serving(); !slices.Contains(serving, m.from) || !slices.Contains(serving, m.to) {
+		return nil, nil, fmt.Errorf("%w: group %s or %s has just been closed", api.ErrConflict, m.from.Name, m.to.Name)
+	}
+	ctx, endFrom, err := m.from.Gate.Begin(ctx, op)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, endTo, err := m.to.Gate.Begin(ctx, op)
+	if err != nil {
+		endFrom()
+		return nil, nil, err
+	}
+	return ctx, func() {
+		endFrom()
+		endTo()
+	}, nil
+}
+
+// move has all steps.
+func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bool, out *api.VolumeMoved) error {
+	err := m.check(ctx, v, copyImage)
+	var moved intercept.Moved
+	if err == nil {
+		moved, err = m.copy(ctx, v)
+	}
+	if err != nil {
+		return fmt.Errorf("moving volume %s: %w", m.name, err)
+	}
+	out.From, out.Copied, out.Held, out.Warnings = m.from.Name, moved.Copied, moved.Held.Seconds(), m.warnings(v)
+	m.from.Event("info", "volume.left", fmt.Sprintf("volume %s has moved to group %s; its points stay", m.name, m.to.Name))
+	m.to.Event("info", "volume.moved", fmt.Sprintf("volume %s has come from group %s; its writes waited %d ms", m.name, m.from.Name, moved.Held.Milliseconds()))
+	if err := cmp.Or(m.arrived(), m.finish(ctx)); err != nil {
+		return fmt.Errorf("volume %s is in group %s, and the rest of its move follows by itself: %w", m.name, m.to.Name, err)
+	}
+	return nil
+}
+
+func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage bool) error {
+	for _, g := range []*group.Group{m.from, m.to} {
+		if err := g.Following(); err != nil {
+			return fmt.Errorf("group %s: %w", g.Name, err)
+		}
+	}
+	if err := m.from.Complete(v); err != nil {
+		return err
+	}
+	if v.Image() != "" && !copyImage {
+		return api.Advise(fmt.Errorf("%w: it is the adopted image %s; a move copies it into the data folder, and the image gets no later writes",
+			api.ErrConflict, v.Image()), "accept that with --copy-image")
+	}
+	if m.from.Missing.Of(m.name) {
+		return api.Advise(fmt.Errorf("%w: a configured standby disk is not added yet", api.ErrConflict), "weir wait %s says why", m.name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	if err := m.moveDisks(ctx, true); err != nil {
+		return err
+	}
+	disks, err := m.from.DisksOf(ctx, m.id)
+	for _, d := range disks {
+		if d.State == api.DiskConflict || d.State == "failed" || d.Point.Timeline != m.from.Path.Timeline().String() {
+			return api.Advise(fmt.Errorf("%w: standby disk %s does not follow group %s at present", api.ErrConflict, d.Place, m.from.Name),
+				"weir wait %s waits for it, or says why", m.name)
+		}
+	}
+	if err == nil {
+		_, err = m.from.Cluster.Ask(ctx) // quotas and locks as they are now
+	}
+	return err
+}
+
+// copy returns when the write path has moved the volume.
+func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.Moved, error) {
+	for _, h := range m.to.Path.Hidden() {
+		if h.ID == m.id && !h.Left { // of an attempt that found no room to delete it
+			if err := h.Drop(); err != nil {
+				return intercept.Moved{}, err
+			}
+		}
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watching.Go(func() {
+		for backoff.Sleep(ctx, daemon.TellEvery) == nil {
+			if err := cmp.Or(m.from.Stuck(), m.to.Stuck(), m.fits(0)); err != nil {
+				cancel(err)
+			}
+		}
+	})
+	var told time.Time
+	moved, err := m.groups.MoveVolume(ctx, v, m.to, func(copied, left int64) {
+		if err := m.fits(left); err != nil && told.IsZero() {
+			cancel(err)
+		}
+		if time.Since(told) >= daemon.TellEvery {
+			told = time.Now()
+			m.report(api.Progress{What: "copying", Done: copied, Total: copied + left, Unit: "bytes"})
+		}
+	})
+	switch {
+	case err == nil:
+	case ctx.Err() != nil:
+		err = context.Cause(ctx)
+	case errors.Is(err, target.ErrNoSpace):
+		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "the data folder has the volume twice while it moves: make room there")
+	default:
+		err = apierr.FromVolume(err)
+	}
+	return moved, err
+}
+
+// fits refuses n more bytes that could fill the new group's quota, which would stop the points of its other volumes.
+func (m *volumeMove) fits(n int64) error {
+	seen, _, _ := m.to.Cluster.LatestOf(m.to.Path.ID())
+	if q := describe.Quota(seen); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
+		return api.Advise(fmt.Errorf("%w: the quota of group %s, %s, may have no room for it", api.ErrConflict, m.to.Name, config.Size(q.Bytes)),
+			"raise it above %d MiB with weir group quota", (q.Held+n)>>20+1)
+	}
+	return nil
+}
+
+// arrived gives the new group what was chosen for the volume.
+func (m *volumeMove) arrived() error {
+	defer m.groups.BeginChange()()
+	m.to.NoteVolumes()
+	m.from.NoteVolumes()
+	chosen := m.to.Shared.File.Get()
+	m.to.Shipper.SetSensitivity(chosen.Sensitivities())
+	return m.to.ApplyWrites()
+}
+
+// warnings names the protection that the volume has lost.
+func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
+	lockDays := func(g *group.Group) uint32 {
+		seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+		return seen.GetKept().GetLockDays()
+	}
+	if was, now := lockDays(m.from), lockDays(m.to); now < was {
+		list = append(list, fmt.Sprintf("its new points are locked for %d days, not %d", now, was))
+	}
+	if m.from.Path.SyncStatus().On && !m.to.Path.SyncStatus().On {
+		list = append(list, "its flushes wait for no commit any more: group "+m.to.Name+" is in mode async")
+	}
+	if v.Image() != "" {
+		list = append(list, v.Image()+" stays as it was at the move")
+	}
+	return list
+}
+
+// finish lets the old group forget the volume, once the new one has it in a point. Each step may be repeated.
+func (m *volumeMove) finish(ctx context.Context) error {
+	left := m.from.Left()
+	i := slices.IndexFunc(left, func(c group.LeftCopy) bool { return c.ID == m.id })
+	if i < 0 || group.VolumeIn(m.to.Path, m.id.String()) == nil {
+		return m.from.Path.Err()
+	}
+	m.report(api.Progress{What: "committing"})
+	if _, err := m.to.SealedPoint(ctx); err != nil {
+		return err
+	}
+	m.report(api.Progress{What: "handing over standby disks"})
+	if err := m.moveDisks(ctx, false); err != nil {
+		return err
+	}
+	if err := left[i].Drop(); err != nil {
+		return apierr.FromVolume(err)
+	}
+	_, err := m.from.SealedPoint(ctx)
+	return err
+}
+
+// moveDisks tells the cluster of the volume's new group; with check, it only asks whether the cluster knows of moves.
+func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
+	from, to := m.from.Path.ID(), m.to.Path.ID()
+	_, err := rpc.NewPointsClient(m.to.Cluster.Conn).MoveDisks(ctx,
+		&rpc.MoveDisksRequest{Volume: m.id.UUID[:], From: from.UUID[:], Group: to.UUID[:], Check: check})
+	if status.Code(err) == codes.Unimplemented || errors.Is(err, rpc.ErrTooOld) {
+		return api.Advise(fmt.Errorf("%w: a cluster node is too old for volumes that move", api.ErrConflict), "upgrade all nodes first")
+	}
+	return apierr.FromCluster(err)
+}
+
+// followed returns the volume's standby disks when they show a point of the new group.
+func (m *volumeMove) followed(ctx context.Context) ([]api.Disk, error) {
+	point, err := m.to.SealedPoint(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return m.to.Followed(ctx, point, m.id, m.report)
+}

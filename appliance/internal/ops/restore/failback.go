@@ -1,0 +1,455 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// FailbackService starts, shows and stops the failbacks of a gateway's groups.
+type FailbackService struct {
+	groups *group.Set
+}
+
+// NewFailbackService returns the service for the groups in a set.
+func NewFailbackService(groups *group.Set) *FailbackService {
+	return &FailbackService{groups: groups}
+}
+
+const (
+	failbackPoll  = 500 * time.Millisecond // between two looks at the group's newest point
+	failbackRound = 2 * time.Second        // at least, between the begins of two rounds
+)
+
+// What is said when the destination of a cutover writes where no gateway sees it.
+const (
+	nobodyHolds = "no gateway holds the group since it was cut over, or failed over: what the server writes on its disks is not in the cluster"
+	nobodyNext  = "have a gateway that reaches the disks go on with them, this one or another: weir group restore --from GATEWAY/NAME --disk VOLUME=PATH; " +
+		"or come back to how it was at the cutover: weir group takeover"
+)
+
+// failback brings the group back while another gateway goes on with it: it fills the folder that a restore would fill,
+// follows, and has the group opened anew with it once it was handed over. Safe for concurrent use.
+type failback struct {
+	g      *group.Group
+	pins   pinKeeper
+	from   ident.GroupID
+	cancel context.CancelFunc
+	joined chan struct{}
+	wake   chan struct{} // something is to be done at once
+
+	standby *replicate.Filling // of the goroutine
+	release func()             // the point that it holds may go; nil: it holds none
+	began   time.Time          // of the latest round
+
+	mu     sync.Mutex
+	holder ident.UUID // gateway, at the latest look
+	lost   bool       // an operator says that it is gone for good
+	st     api.Failback
+}
+
+// pinKeeper protects points from retention until release is called.
+type pinKeeper interface {
+	Keep(ctx context.Context, purpose string, points ...*rpc.Point) (release func(), err error)
+}
+
+// failbacks is a group's only failback. Safe for concurrent use.
+type failbacks struct {
+	mu      sync.Mutex
+	current *failback // nil: there was none
+	closed  bool
+}
+
+// ResumeFailback goes on with a failback that an earlier process has begun, if there is still something to bring back.
+func ResumeFailback(g *group.Group) error {
+	g.Attach("failback", &failbacks{})
+	from := g.Record.Get().Failback
+	if from == nil {
+		return nil
+	}
+	if g.Parted.Get() == nil { // something else was decided
+		return errors.Join(g.Record.Change(func(f *group.Record) { f.Failback = nil }), os.RemoveAll(g.Home.RestoringFolder()))
+	}
+	if g.Shipper == nil { // the next process may have one
+		return nil
+	}
+	_, err := failbacksOf(g).begin(g, *from)
+	return err
+}
+
+// begin starts the goroutine of a failback; the one that is running is returned as it is.
+func (x *failbacks) begin(g *group.Group, from ident.GroupID) (*failback, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.closed {
+		return nil, fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
+	}
+	if x.current != nil && x.current.state() != api.FailbackFailed {
+		return x.current, nil
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	f := &failback{g: g, pins: g.Shared.Pins, from: from, cancel: cancel, joined: make(chan struct{}), wake: make(chan struct{}, 1)}
+	f.st = api.Failback{Group: from.String(), State: api.FailbackFilling, Began: time.Now()}
+	x.current = f
+	go func() {
+		defer close(f.joined)
+		f.run(ctx)
+	}()
+	return f, nil
+}
+
+func (x *failbacks) get() *failback {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.current
+}
+
+func failbacksOf(g *group.Group) *failbacks { return group.OperationOf[*failbacks](g) }
+
+// forget drops a failback that was stopped.
+func (x *failbacks) forget() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.current = nil
+}
+
+// Describe implements operation.
+func (x *failbacks) Describe(out *api.Group) {
+	if f := x.get(); f != nil {
+		out.Failback = f.state()
+	}
+}
+
+// Stop ends a failback for this process; the next one goes on with it.
+func (x *failbacks) Stop() error {
+	x.mu.Lock()
+	x.closed = true
+	f := x.current
+	x.mu.Unlock()
+	if f != nil {
+		f.cancel()
+		<-f.joined
+	}
+	return nil
+}
+
+// StartFailback implements admin.Failbacks.
+func (s *FailbackService) StartFailback(ctx context.Context, groupName string, in api.FailbackStart) (api.Failback, error) {
+	g, err := s.groups.Find(groupName)
+	if err != nil {
+		return api.Failback{}, err
+	}
+	if f := failbacksOf(g).get(); f != nil && f.state() != api.FailbackFailed {
+		f.hurry(in.Lost)
+		return f.describe(), nil
+	}
+	if err := returnable(g); err != nil {
+		return api.Failback{}, err
+	}
+	ctx, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.Failback})
+	if err != nil {
+		return api.Failback{}, err
+	}
+	defer end()
+	from, err := g.Home.Source(ctx, "", g.Path.ID())
+	if err == nil {
+		err = g.Shared.Owner.Fits(ctx, g.Home, from)
+	}
+	if err != nil {
+		return api.Failback{}, err
+	}
+	asking, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	if h, err := g.Remote.Head(asking, from); err != nil {
+		return api.Failback{}, apierr.FromCluster(err)
+	} else if nobody(g, h) && !in.Lost {
+		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyNext)
+	}
+	if err := g.Record.Change(func(f *group.Record) { f.Failback = &from }); err != nil {
+		return api.Failback{}, err
+	}
+	f, err := failbacksOf(g).begin(g, from)
+	if err != nil {
+		return api.Failback{}, err
+	}
+	f.hurry(in.Lost)
+	g.Event("info", "failback.started", "group "+g.Name+" comes back: its newest point is compared with what this gateway holds")
+	return f.describe(), nil
+}
+
+// nobody reports whether a cutover or a failover has left the group to no gateway.
+func nobody(g *group.Group, h replicate.Head) bool {
+	return h.Gateway.String() == migration.Of(g).ID() || h.Gateway == chain.FailedOver(h.Point.Group)
+}
+
+// returnable refuses a failback that makes no sense now.
+func returnable(g *group.Group) error {
+	switch {
+	case g.Shipper == nil:
+		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
+	case g.Parted.Get() == nil:
+		return api.Advise(fmt.Errorf("%w: this gateway holds group %s itself", api.ErrConflict, g.Name),
+			"run it at the gateway that the group was cut over from")
+
+	}
+	return g.Decidable(api.GroupAct{Act: api.ActRestore})
+}
+
+// Failback implements admin.Failbacks.
+func (s *FailbackService) Failback(_ context.Context, group string) (api.Failback, error) {
+	f, err := s.failbackOf(group)
+	if err != nil {
+		return api.Failback{}, err
+	}
+	return f.describe(), nil
+}
+
+// StopFailback implements admin.Failbacks.
+func (s *FailbackService) StopFailback(_ context.Context, groupName string) error {
+	f, err := s.failbackOf(groupName)
+	if err != nil {
+		return err
+	}
+	if st := f.describe(); st.State == api.FailbackReturning && st.Error == "" {
+		return fmt.Errorf("%w: the group was handed over, and is being taken", api.ErrConflict)
+	}
+	f.cancel()
+	<-f.joined
+	if f.g.Record.Get().Act == group.ActRestore {
+		return fmt.Errorf("%w: the group was handed over, and is being taken", api.ErrConflict)
+	}
+	failbacksOf(f.g).forget()
+	if err := f.g.Record.Change(func(f *group.Record) { f.Failback = nil }); err != nil {
+		return err
+	}
+	f.g.Event("info", "failback.stopped", "the return of group "+f.g.Name+" was stopped; this gateway is what it was")
+	return os.RemoveAll(f.g.Home.RestoringFolder())
+}
+
+func (s *FailbackService) failbackOf(group string) (*failback, error) {
+	g, err := s.groups.Find(group)
+	if err != nil {
+		return nil, err
+	}
+	f := failbacksOf(g).get()
+	if f == nil {
+		return nil, api.Advise(fmt.Errorf("%w: no failback goes on", api.ErrNotFound), "begin with: weir migrate failback")
+	}
+	return f, nil
+}
+
+func (f *failback) describe() api.Failback {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.st
+}
+
+func (f *failback) state() string { return f.describe().State }
+
+func (f *failback) change(fn func(*api.Failback)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	fn(&f.st)
+}
+
+// hurry has the goroutine look at once.
+func (f *failback) hurry(lost bool) {
+	f.mu.Lock()
+	f.lost = f.lost || lost
+	f.mu.Unlock()
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run goes on until ctx ends, the group is taken, or trying again can not help.
+func (f *failback) run(ctx context.Context) {
+	g := f.g
+	old := intercept.OpenOldContent(vfs.OS{}, g.Home.Folder())
+	defer old.Close()
+	f.standby = replicate.NewFilling(f.options(old))
+	defer func() {
+		f.standby.Close()
+		if f.release != nil {
+			f.release()
+		}
+	}()
+	err := f.prepare()
+	for err == nil {
+		var taken bool
+		taken, err = f.look(ctx)
+		switch {
+		case taken || ctx.Err() != nil:
+			return
+		case err != nil && hopeless(err) && !errors.Is(err, chain.ErrPartial):
+		case err != nil:
+			g.Proc.Log.Warn("failback", "error", err)
+			f.change(func(st *api.Failback) { st.Error = err.Error() })
+			err = nil
+		}
+		if err == nil {
+			f.pause(ctx)
+		}
+	}
+	f.fail(err)
+}
+
+// prepare makes a folder that was filled, and that the gateway did not come to start with, one that is filled on.
+func (f *failback) prepare() error {
+	return emptied(f.g.Home.RestoringFolder(), group.Record{})
+}
+
+func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
+	g := f.g
+	file := g.Record.Get()
+	return replicate.RestoreOptions{
+		Group: f.from, Provider: g.Remote, Content: g.Remote, Changes: g.Remote, Near: old.ReadAt,
+		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
+		Dir: g.Home.RestoringFolder(), Intercept: g.Home.PathOptions(),
+		Report: func(_ string, done, total int64) {
+			f.change(func(st *api.Failback) { st.Done, st.Total = done, total })
+		},
+	}
+}
+
+func (f *failback) pause(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-f.wake:
+	case <-time.After(failbackPoll):
+	}
+}
+
+// look does what is to be done at the newest point; taken: the group is opened anew.
+func (f *failback) look(ctx context.Context) (taken bool, err error) {
+	asking, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	h, err := f.g.Remote.Head(asking, f.from)
+	cancel()
+	if err != nil {
+		return false, err
+	}
+	f.mu.Lock()
+	f.st.Holder, f.st.HandedOver, f.st.Head, f.st.Error = h.Name, h.HandedOver(), describe.Point(h.Point), ""
+	if nobody(f.g, h) {
+		f.st.Error = nobodyHolds + "; " + nobodyNext
+	}
+	if !f.holder.IsZero() && f.holder != h.Gateway { // it was said of the one before
+		f.lost = false
+	}
+	f.holder = h.Gateway
+	lost := f.lost
+	f.mu.Unlock()
+	own := h.Gateway == f.g.Shared.GatewayID // an earlier attempt has come so far
+	switch {
+	case lost || own || h.HandedOver():
+		err := f.take(ctx, h.Gateway)
+		return err == nil, err
+	case h.Point == f.standby.At() || time.Since(f.began) < failbackRound:
+		return false, nil
+	}
+	return false, f.round(ctx, h)
+}
+
+// round brings the folder to a point.
+func (f *failback) round(ctx context.Context, h replicate.Head) error {
+	f.began = time.Now()
+	keeping, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	release, err := f.pins.Keep(keeping, "return of group "+f.g.Name, rpc.FromPoint(h.Point))
+	cancel()
+	if errors.Is(err, rpc.ErrUnknown) { // its time was over since it was the newest; the next look finds the one that is
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := f.standby.Advance(ctx, h); err != nil {
+		release()
+		return err
+	}
+	if f.release != nil {
+		f.release()
+	}
+	f.release = release
+	filled := f.standby.Filled()
+	f.change(func(st *api.Failback) {
+		st.State, st.Held, st.Fetched, st.Near = api.FailbackFollowing, describe.Point(h.Point), filled.Fetched, filled.Near
+		st.Rounds, st.Round = st.Rounds+1, time.Since(f.began).Seconds()
+	})
+	return nil
+}
+
+// take takes the group from the gateway that was seen to hold it, and has it opened anew with what was filled. When another
+// one was faster, that one is followed from now on; it is not lost because the one before was.
+func (f *failback) take(ctx context.Context, holder ident.UUID) error {
+	if err := f.g.Shared.Owner.Fits(ctx, f.g.Home, f.from); err != nil {
+		return err
+	}
+	before := f.state()
+	f.change(func(st *api.Failback) { st.State = api.FailbackReturning })
+	filled, err := f.standby.Finish(ctx, holder)
+	if err != nil {
+		f.mu.Lock()
+		f.st.State, f.lost = before, f.lost && !errors.Is(err, rpc.ErrOwned)
+		f.mu.Unlock()
+		return errors.Join(err, f.prepare())
+	}
+	g := f.g
+	there, err := daemon.Exists(g.Hooks.Path(group.HookReturned))
+	if err != nil {
+		g.Proc.Log.Warn("the hook of a return is not seen", "error", err)
+	}
+	what := filledText(filled)
+	err = g.Record.Change(func(file *group.Record) {
+		file.Act, file.From, file.Disks, file.Filled, file.Failback = group.ActRestore, f.from, nil, what, nil
+		if there && !slices.Contains(file.Owed, group.HookReturned) {
+			file.Owed = append(slices.Clone(file.Owed), group.HookReturned) // not before: the group may not come back
+		}
+	})
+	if err != nil {
+		return errors.Join(err, f.prepare())
+	}
+	g.Event("warning", "group.decided", fmt.Sprintf("group %s is back; it is opened anew", g.Name))
+	g.Shared.Owner.Reopen(g)
+	return nil
+}
+
+// fail gives up; what the gateway holds is what it was. Another failback may begin in the same folder once this one is told
+// to have failed, so that comes last.
+func (f *failback) fail(err error) {
+	g := f.g
+	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
+	g.Event("error", "failback.failed", fmt.Sprintf("group %s did not come back: %v; this gateway is what it was", g.Name, err))
+	f.standby.Close()
+	if err := os.RemoveAll(g.Home.RestoringFolder()); err != nil {
+		g.Proc.Log.Warn("what a failback has filled is left", "error", err)
+	}
+	if err := f.g.Record.Change(func(file *group.Record) { file.Failback = nil }); err != nil {
+		g.Proc.Log.Warn("a failback that has failed is tried again at the next start", "error", err)
+	}
+}
+
+// filledText says what filling a folder took.
+func filledText(f replicate.Filled) string {
+	return fmt.Sprintf("was filled from point %s: %d KiB were fetched, %d KiB of its old content had the right hashes",
+		f.Point, f.Fetched>>10, f.Near>>10)
+}

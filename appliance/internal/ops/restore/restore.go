@@ -1,0 +1,220 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+const restoreRetry = 2 * time.Second
+
+// restorer replaces the folder of a closed group by one that it fills from the cluster. Its state is the folders and the group's record,
+// so the next one goes on wherever one was cut off: fill NAME.restoring, put NAME aside, rename, note it.
+type restorer struct {
+	home   *group.Home
+	proc   *daemon.Process
+	report func(what string, p *api.Progress)
+}
+
+// RestoreIfDecided carries out a restore that the record of a closed group asks for. It is called before the group is opened.
+func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what string, p *api.Progress)) error {
+	return (&restorer{home: home, proc: home.Proc, report: report}).run(ctx)
+}
+
+// run carries out an operator's decision to restore, before the group is opened. It tries until ctx ends
+// while trying again may help; when it can not help, the group stays as it was and an event says why.
+func (r *restorer) run(ctx context.Context) error {
+	f := r.home.Record.Get()
+	if f.Act != group.ActRestore {
+		return nil
+	}
+	if done, err := r.finishRestore(); err != nil || done {
+		return err
+	}
+	if done, err := r.useFilled(); err != nil || done {
+		return err
+	}
+	for {
+		if done, err := r.finishRestore(); err != nil || done {
+			return err
+		}
+		done, err := r.restore(ctx)
+		switch {
+		case err == nil:
+			r.home.Event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.Name, done))
+			r.report("", nil)
+			return nil
+		case ctx.Err() != nil:
+			return fmt.Errorf("restoring group %s: %w", r.home.Name, err)
+		case hopeless(err):
+			if there, serr := daemon.Exists(r.home.Folder()); serr != nil || !there { // going on would make an empty group
+				return errors.Join(fmt.Errorf("restoring group %s: %w", r.home.Name, err), serr)
+			}
+			_ = os.RemoveAll(r.home.RestoringFolder()) // what stays takes room until the next restore
+			r.home.Event("error", "group.restore_failed", fmt.Sprintf("group %s was not restored and is what it was: %v", r.home.Name, err))
+			return r.home.Record.Change(func(f *group.Record) { f.Act, f.From, f.Disks = group.ActNone, ident.GroupID{}, nil })
+		}
+		r.home.Event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.home.Name, err))
+		_ = backoff.Sleep(ctx, restoreRetry) // the loop looks at ctx
+	}
+}
+
+// hopeless reports whether trying again can not help, or would fetch everything again only to fill the disk.
+func hopeless(err error) bool {
+	if vfs.IsNoSpace(err) {
+		return true
+	}
+	for _, e := range []error{replicate.ErrEmpty, chain.ErrPartial, rpc.ErrForeign, rpc.ErrUnknown, rpc.ErrBadRequest, rpc.ErrDamaged,
+		intercept.ErrArgument, intercept.ErrRestored, intercept.ErrImage, intercept.ErrInUse, os.ErrPermission} {
+		if errors.Is(err, e) {
+			return true
+		}
+	}
+	return false
+}
+
+// restore fills a new folder, puts the group's own aside as a branch, and the new one in its place. It says for people what
+// was done.
+func (r *restorer) restore(ctx context.Context) (done string, err error) {
+	f := r.home.Record.Get()
+	dir := r.home.RestoringFolder()
+	if err := emptied(dir, f); err != nil {
+		return "", err
+	}
+	client, hangUp, err := r.home.Cluster.Dial(&r.home.Traffic)
+	if err != nil {
+		return "", err
+	}
+	defer hangUp()
+	remote := replicate.NewRemote(client)
+	opt := replicate.RestoreOptions{
+		Group: f.From, Provider: remote, Content: remote,
+		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
+		Report: func(step string, done, total int64) {
+			step = "restoring group " + r.home.Name + ": " + step
+			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})
+		},
+	}
+	if len(f.Disks) > 0 {
+		point, err := replicate.Continue(ctx, opt, f.Disks)
+		if err != nil {
+			return "", err
+		}
+		done = fmt.Sprintf("goes on with the content of its disks; how it differs from point %s is sent next", point)
+	} else {
+		old := intercept.OpenOldContent(vfs.OS{}, r.home.Folder())
+		defer old.Close()
+		opt.Near = old.ReadAt
+		filled, err := replicate.Restore(ctx, opt)
+		if err != nil {
+			return "", err
+		}
+		done = filledText(filled)
+	}
+	if err := r.putAside(); err != nil {
+		return "", err
+	}
+	return done, r.putInPlace()
+}
+
+// emptied makes the folder of a restore one that can be filled. What an earlier attempt has filled in is used by hash, so it
+// stays, but for what made the folder a group; a restore that continues on disks has no use for it.
+func emptied(dir string, f group.Record) error {
+	if len(f.Disks) > 0 {
+		return os.RemoveAll(dir)
+	}
+	if err := os.Remove(filepath.Join(dir, checkpoint.FileName)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// useFilled puts a folder in place that was filled while the group was still open.
+func (r *restorer) useFilled() (done bool, err error) {
+	f := r.home.Record.Get()
+	if f.Filled == "" {
+		return false, nil
+	}
+	if filled, err := intercept.GroupIn(r.home.RestoringFolder()); err != nil || filled != f.From {
+		return false, r.home.Record.Change(func(f *group.Record) { f.Filled = "" })
+	}
+	if err := r.putAside(); err != nil {
+		return false, err
+	}
+	if err := r.putInPlace(); err != nil {
+		return false, err
+	}
+	r.home.Event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.Name, f.Filled))
+	return true, nil
+}
+
+// putInPlace makes the folder that was filled the group's.
+func (r *restorer) putInPlace() error {
+	dir := r.home.RestoringFolder()
+	if err := durable.Rename(dir, r.home.Folder()); err != nil {
+		return err
+	}
+	return r.home.Record.Change(func(f *group.Record) {
+		f.Act, f.ReadOnly, f.Filled, f.Failback = group.ActRestored, nil, "", nil
+		if len(f.Disks) > 0 {
+			f.Act = group.ActOverwrite
+		}
+	})
+}
+
+// finishRestore goes on where a restore was cut off after it had put the group's folder aside: what was filled is
+// complete then. Without it a restore that fails from then on would leave no group at all.
+func (r *restorer) finishRestore() (done bool, err error) {
+	there, err := daemon.Exists(r.home.Folder())
+	if err != nil || there {
+		return false, err
+	}
+	filled, err := intercept.GroupIn(r.home.RestoringFolder())
+	if err != nil || filled != r.home.Record.Get().From {
+		return false, nil // there never was a group
+	}
+	if err := r.putInPlace(); err != nil {
+		return false, err
+	}
+	r.home.Event("info", "group.restored", fmt.Sprintf("group %s was filled; an earlier process was cut off before it was put in place", r.home.Name))
+	return true, nil
+}
+
+// putAside renames the group's folder, if there is one, so that what was never committed of it is kept. Its new name is
+// recorded before, so that no crash leaves it unknown.
+func (r *restorer) putAside() error {
+	there, err := daemon.Exists(r.home.Folder())
+	if err != nil || !there {
+		return err
+	}
+	now := time.Now().UTC()
+	b := group.Branch{Name: group.BranchName(r.home.Name, now), At: now}
+	if r := r.home.Record.Get().ReadOnly; r != nil {
+		b.Reason = r.Reason
+	}
+	if b.Group, err = intercept.GroupIn(r.home.Folder()); err != nil {
+		r.proc.Log.Warn("the group that is put aside can not be read", "reason", err)
+	}
+	err = r.home.Record.Change(func(f *group.Record) { f.Branches = append(slices.Clone(f.Branches), b) })
+	if err != nil {
+		return err
+	}
+	return durable.Rename(r.home.Folder(), r.home.Shared.GroupFolder(b.Name))
+}

@@ -1,0 +1,252 @@
+package revert
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// RevertService reverts volumes to a recovery point.
+type RevertService struct {
+	groups *group.Set
+}
+
+// New returns the service for the groups in a set.
+func New(groups *group.Set) *RevertService {
+	return &RevertService{groups: groups}
+}
+
+// Revert implements admin.Reverter.
+func (s *RevertService) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
+	named, err := s.groups.Find(group)
+	if err != nil {
+		return api.Revert{}, err
+	}
+	x := reverting{named, report}
+	if g, v, err := s.groups.LookUp(in.Volume); err == nil && named.Home.Had(v.ID().String()) { // it may have moved on
+		x.g = g
+	}
+	if err := x.g.Following(); err != nil {
+		return api.Revert{}, err
+	}
+	op, do := gate.Op{Kind: gate.Revert}, x.run
+	if in.DryRun {
+		op.Kind, do = gate.PreviewRevert, x.dryRun
+	}
+	ctx, done, err := x.g.Gate.Begin(ctx, op)
+	if err != nil {
+		return api.Revert{}, err
+	}
+	defer done()
+	to, err := s.revertPoint(ctx, named, in)
+	if err != nil {
+		return api.Revert{}, err
+	}
+	kept, release, err := x.pin(ctx, to.PointInfo)
+	if err != nil {
+		return api.Revert{}, err
+	}
+	defer release()
+
+	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.Remote, Report: report, KeepPresent: x.keepPresent,
+		Elsewhere: func(volume string) error { return s.groups.Free(volume, x.g.Home) },
+		Making: func(create func() error) error {
+			defer s.groups.BeginChange()()
+			defer x.g.NoteVolumes()
+			return create()
+		}})
+	out.To = describe.Snapshot(to.group, to.PointInfo, false)
+	return out, err
+}
+
+// foundPoint is a recovery point and the name of its group.
+type foundPoint struct {
+	group string
+	*rpc.PointInfo
+}
+
+// revertPoint finds the point of a request in g; if that lacks the volume, the newest that fits in the groups that the volume has left.
+func (s *RevertService) revertPoint(ctx context.Context, g *group.Group, in api.RevertRequest) (foundPoint, error) {
+	p, err := reverting{g: g}.choose(ctx, in)
+	v := group.VolumeIn(g.Path, in.Volume)
+	named := func(x *rpc.VolumeState) bool { return x.GetName() == in.Volume }
+	if v == nil || slices.ContainsFunc(p.GetVolumes(), named) || err != nil && !errors.Is(err, api.ErrNotFound) {
+		return foundPoint{g.Name, p}, err
+	}
+	var newest foundPoint
+	for _, former := range s.groups.Serving() {
+		if former == g || !former.Home.Had(v.ID().String()) {
+			continue
+		}
+		old, err := reverting{g: former}.choose(ctx, in)
+		if err != nil && !errors.Is(err, api.ErrNotFound) {
+			return foundPoint{}, err
+		}
+		same := func(x *rpc.VolumeState) bool { return describe.UUID(x.GetVolume()) == v.ID().String() }
+		if slices.ContainsFunc(old.GetVolumes(), same) && old.GetTime() > newest.GetTime() {
+			newest = foundPoint{former.Name, old}
+		}
+	}
+	if newest.PointInfo == nil {
+		return foundPoint{g.Name, p}, err
+	}
+	return newest, nil
+}
+
+// reverting is what one revert asks of the gateway and its cluster.
+type reverting struct {
+	g      *group.Group
+	report func(api.Progress)
+}
+
+func (x reverting) find(ctx context.Context, point string) (*rpc.PointInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	id := x.g.Path.ID()
+	return cluster.FindPoint(ctx, x.g.Cluster.Calls, id.UUID[:], point)
+}
+
+// choose finds the point that is meant: a name wins over a time.
+func (x reverting) choose(ctx context.Context, in api.RevertRequest) (*rpc.PointInfo, error) {
+	if in.Point == "" {
+		return x.newestBy(ctx, in.Time)
+	}
+	p, err := x.find(ctx, in.Point)
+	switch {
+	case !errors.Is(err, api.ErrNotFound):
+		return p, err
+	case in.Time.IsZero():
+		return nil, api.Advise(err, "give a name or an end from weir snapshot list, or a time: %s", revert.TimeForms)
+	}
+	return x.newestBy(ctx, in.Time)
+}
+
+// newestBy returns the newest point that is not after t.
+func (x reverting) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, error) {
+	text := func(u time.Time) string { return u.In(t.Location()).Format("2006-01-02 15:04:05 -0700") }
+	if now := x.g.Proc.Clock.Now(); t.Truncate(time.Second).After(now) {
+		return nil, api.Advise(fmt.Errorf("%w: %s lies ahead: it is %s", api.ErrInvalid, text(t), text(now)), `for another day say so: "yesterday 14:00"`)
+	}
+	var oldest *rpc.PointInfo
+	for more := true; more; {
+		page, err := cluster.PointsBefore(ctx, x.g.Cluster.Calls, x.g.Path.ID(), oldest.GetNumber(), cluster.PointsMax, false)
+		if err != nil {
+			return nil, apierr.FromCluster(err)
+		}
+		for _, oldest = range page.Points {
+			if !time.Unix(0, oldest.GetTime()).After(t) {
+				return oldest, nil
+			}
+		}
+		more = page.More && len(page.Points) > 0
+	}
+	if oldest == nil {
+		return nil, fmt.Errorf("%w: the group has no point yet", api.ErrNotFound)
+	}
+	return nil, api.Advise(fmt.Errorf("%w: no point is as old as %s: the oldest is of %s", api.ErrNotFound, text(t), text(time.Unix(0, oldest.GetTime()))),
+		"choose one from weir snapshot list; weir snapshot retention keeps more from now on")
+}
+
+// pin keeps a point until release is called, and returns when the provider can read it.
+func (x reverting) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Kept, release func(), err error) {
+	if release, err = x.g.Shared.Pins.Keep(ctx, "a revert", p.GetPoint()); err != nil {
+		return kept, nil, err
+	}
+	if kept, err = x.readable(ctx, p); err != nil {
+		release()
+	}
+	return kept, release, err
+}
+
+// readable waits until a replica has taken in a point, which it does some time after the commit.
+func (x reverting) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Kept, error) {
+	kept, err := replicate.KeptOf(p)
+	if err != nil || len(kept.Volumes) == 0 {
+		return kept, err
+	}
+	for {
+		if _, err := x.g.Remote.Leaves(ctx, kept.Point, kept.Volumes[0].Volume, 0, 1); !errors.Is(err, rpc.ErrNotIngested) {
+			return kept, apierr.FromCluster(err)
+		}
+		x.report(api.Progress{What: fmt.Sprintf("the provider takes in point %d", kept.Point.End)})
+		if backoff.Sleep(ctx, cluster.IngestPoll) != nil {
+			return kept, apierr.Timeout(ctx, "the provider has not taken in what was committed")
+		}
+	}
+}
+
+// keepPresent is revert.Request.KeepPresent.
+func (x reverting) keepPresent(ctx context.Context) (name string, kept replicate.Kept, err error) {
+
+	for at := x.g.Proc.Clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
+		name = at.Format("before-revert-20060102-150405")
+		_, err = x.find(ctx, name)
+	}
+	if _, err := x.g.MakePoint(ctx, name, x.g.Path.Seal); err != nil {
+		return "", kept, fmt.Errorf("nothing was reverted: keeping the present state: %w", err)
+	}
+	p, err := x.find(ctx, name)
+	if err == nil {
+		kept, err = x.readable(ctx, p)
+	}
+	return name, kept, err
+}
+
+func (x reverting) dryRun(ctx context.Context, q revert.Request) (api.Revert, error) {
+	page, err := cluster.PointsBefore(ctx, x.g.Cluster.Calls, x.g.Path.ID(), 0, 1, false)
+	if err != nil || len(page.Points) == 0 {
+		return api.Revert{}, apierr.FromCluster(err)
+	}
+	newest, release, err := x.pin(ctx, page.Points[0])
+	if err != nil {
+		return api.Revert{}, err
+	}
+	defer release()
+	return x.g.Reverter.DryRun(ctx, q, newest)
+}
+
+// run reverts, and waits for the standby side. The volumes are reverted whatever becomes of that.
+func (x reverting) run(ctx context.Context, q revert.Request) (api.Revert, error) {
+	out, end, err := x.g.Reverter.Run(ctx, q)
+	if err != nil {
+		return out, err
+	}
+	x.report(api.Progress{What: revert.StepCommit})
+	if out.Disks, err = x.followed(ctx, end, out.Volumes); err != nil {
+		return out, fmt.Errorf("the revert is done, with the state from before kept as %s, but the standby side has not followed: %w", out.Before, err)
+	}
+	return out, nil
+}
+
+func (x reverting) followed(ctx context.Context, end ident.Seq, volumes []api.RevertVolume) (all []api.Disk, err error) {
+	point, err := x.g.Committed(ctx, end, x.report)
+	if err != nil {
+		return nil, err
+	}
+	for _, told := range volumes {
+		v, err := x.g.Volume(told.Name)
+		if err != nil {
+			return nil, err
+		}
+		disks, err := x.g.Followed(ctx, point, v.ID(), x.report)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, disks...)
+	}
+	return all, nil
+}

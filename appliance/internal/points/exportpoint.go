@@ -1,0 +1,176 @@
+package points
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/export"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// ExportPoint implements admin.Exporter.
+func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Export, report func(api.Progress)) (out api.Exported, err error) {
+	if err := s.checkExport(&in); err != nil {
+		return out, err
+	}
+	if _, err := s.cluster.Up(); err != nil {
+		return out, err
+	}
+	d, info, err := s.volumeAt(ctx, group, point, in.Volume)
+	if err != nil {
+		return out, err
+	}
+	release, err := s.pins.Keep(ctx, "export of "+d.Name, d.Point)
+	if err != nil {
+		return out, err
+	}
+	defer release()
+	v, state, err := exported(d, info)
+	if err != nil {
+		return out, err
+	}
+	to, err := openSink(ctx, in)
+	if err != nil {
+		return out, err
+	}
+	defer func() { err = errors.Join(err, to.Close()) }()
+	err = export.Run(ctx, contentSource{pointContent{Device: d}}, v, to, func(n int64) {
+		report(api.Progress{What: "exporting " + in.Volume, Done: n, Total: v.Size, Unit: "bytes"})
+	})
+	if errors.Is(err, export.ErrMismatch) {
+		err = api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir verify compares both sides and names what differs")
+	}
+	if err != nil {
+		return out, taken(err)
+	}
+	return api.Exported{Volume: in.Volume, Point: describe.RPCPoint(d.Point), File: in.File, Format: in.Format, Size: v.Size, State: state}, nil
+}
+
+// checkExport fills in what is absent.
+func (s *Reader) checkExport(in *api.Export) error {
+	switch {
+	case in.Format == "":
+		in.Format = "raw"
+	case in.Format != "raw" && in.Format != "qcow2":
+		return fmt.Errorf("%w: format %q is neither raw nor qcow2", api.ErrInvalid, in.Format)
+	}
+	if in.Volume == "" || !filepath.IsAbs(in.File) {
+		return fmt.Errorf("%w: an export needs a volume, and the absolute path of a file: %q", api.ErrInvalid, in.File)
+	}
+	in.File = filepath.Clean(in.File)
+	return s.proc.OutsideData(config.Disk{Kind: "raw", Place: in.File})
+}
+
+// exported finds what a volume has to hash to at a point.
+func exported(d *pointdev.Device, info *rpc.PointInfo) (v export.Volume, state string, err error) {
+	for _, x := range info.GetVolumes() {
+		if string(x.GetVolume()) == string(d.Volume.UUID[:]) {
+			state = fmt.Sprintf("%x", x.GetStateHash())
+		}
+	}
+	v, err = export.ParseVolume(d.Volume.String(), d.Size(), state)
+	return v, state, err
+}
+
+type closingSink interface {
+	export.Sink
+	io.Closer
+}
+
+func openSink(ctx context.Context, in api.Export) (to closingSink, err error) {
+	if in.Format == "qcow2" {
+		to, err = export.NewQCOW2(ctx, in.File)
+	} else {
+		to, err = export.NewFile(in.File)
+	}
+	switch {
+	case errors.Is(err, export.ErrNoTool):
+		return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "install it at the machine of the daemon, or export raw and convert the image where it is installed")
+	case errors.Is(err, os.ErrNotExist):
+		return nil, fmt.Errorf("%w: %w", api.ErrNotFound, err)
+	case err != nil:
+		return nil, taken(err)
+	}
+	return to, nil
+}
+
+// taken says what to do about a file that is there already.
+func taken(err error) error {
+	if errors.Is(err, os.ErrExist) {
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or remove the file first")
+	}
+	return err
+}
+
+// contentSource reads a point in this process.
+type contentSource struct{ from admin.Content }
+
+var _ export.Source = contentSource{}
+
+// rangesStep is how much of a volume is asked for at a time.
+const rangesStep = 1 << 30
+
+// Ranges implements export.Source.
+func (c contentSource) Ranges(ctx context.Context, off int64) ([]export.Range, int64, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, 0, err
+	}
+	n := min(c.from.Size()-off, rangesStep)
+	list, err := c.from.DataRanges(off, n)
+	out := make([]export.Range, 0, len(list))
+	for _, r := range list {
+		out = append(out, export.Range{Off: r.Off, Len: r.Len})
+	}
+	return out, off + n, err
+}
+
+// Content implements export.Source.
+func (c contentSource) Content(ctx context.Context, off, n int64) (io.ReadCloser, error) {
+	return &contentReader{ctx: ctx, from: c.from, off: off, end: off + n}, nil
+}
+
+// contentReader reads a range a step at a time.
+type contentReader struct {
+	ctx      context.Context
+	from     admin.Content
+	off, end int64
+	buf      []byte
+	left     bytes.Reader // of buf
+}
+
+const contentStep = 1 << 20
+
+// Read implements io.Reader.
+func (r *contentReader) Read(p []byte) (int, error) {
+	if r.left.Len() == 0 {
+		if r.off >= r.end {
+			return 0, io.EOF
+		}
+		if err := r.ctx.Err(); err != nil {
+			return 0, err
+		}
+		n := min(r.end-r.off, contentStep)
+		if r.buf == nil {
+			r.buf = make([]byte, n)
+		}
+		if err := r.from.ReadAt(r.buf[:n], r.off); err != nil {
+			return 0, err
+		}
+		r.off += n
+		r.left.Reset(r.buf[:n])
+	}
+	return r.left.Read(p)
+}
+
+// Close implements io.Closer.
+func (r *contentReader) Close() error { return nil }

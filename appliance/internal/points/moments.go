@@ -1,0 +1,198 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// A moment has no record: it is the points of several groups that have one name and were sealed with one time, to the nanosecond.
+
+// CreateMoment implements admin.Moments.
+func (s *Catalog) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Moment, error) {
+	out := api.Moment{Name: in.Name}
+	groups, err := s.momentGroups(in)
+	if err != nil {
+		return out, err
+	}
+	n := len(groups)
+	paths, releases, errs := make([]*intercept.Group, n), make([]func(), n), make([]error, n)
+	daemon.InParallel(n, func(i int) {
+		paths[i] = groups[i].Path
+		releases[i], errs[i] = groups[i].PreparePoint(ctx, in.Name)
+	})
+	ends, held := make([]ident.Seq, n), time.Duration(0)
+	seal := func() (err error) {
+		ends, held, err = intercept.SealTogether(paths, in.Name)
+		return err
+	}
+	if in.Consistent {
+		for _, g := range slices.Backward(groups) {
+			inner := seal
+			seal = func() error { return g.WhileFrozen(ctx, in.Name, inner) }
+		}
+	}
+	if err := firstFailure(groups, errs); err != nil {
+		for _, release := range releases {
+			if release != nil {
+				release()
+			}
+		}
+		return out, err
+	}
+	sealErr := seal()
+	out.Held, out.Points = held.Seconds(), make([]api.Snapshot, n)
+	daemon.InParallel(n, func(i int) {
+		out.Points[i], errs[i] = groups[i].AwaitPoint(ctx, in.Name, ends[i], sealErr, releases[i])
+	})
+	if sealErr != nil {
+		return out, cmp.Or(errs...)
+	}
+	return out, firstFailure(groups, errs)
+}
+
+func firstFailure(groups []*group.Group, errs []error) error {
+	for i, err := range errs {
+		if err != nil {
+			return fmt.Errorf("group %s: %w", groups[i].Name, err)
+		}
+	}
+	return nil
+}
+
+// momentGroups finds the groups, if each can commit a point.
+func (s *Catalog) momentGroups(in api.MomentCreate) (groups []*group.Group, err error) {
+	if len(in.Groups) == 0 {
+		return nil, api.At("groups", fmt.Errorf("%w: no group is named", api.ErrInvalid))
+	}
+	for _, name := range in.Groups {
+		g, err := s.groups.Find(name)
+		if err != nil {
+			return nil, api.At("groups", err)
+		}
+		if slices.Contains(groups, g) {
+			return nil, api.At("groups", fmt.Errorf("%w: group %s is named twice", api.ErrInvalid, g.Name))
+		}
+		if err = g.Following(); err == nil && in.Consistent {
+			err = g.CanFreeze()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("group %s: %w", g.Name, err)
+		}
+		groups = append(groups, g)
+	}
+	return groups, api.At("name", group.CheckPointName(in.Name))
+}
+
+// groupPoint is a point, and what its group is called.
+type groupPoint struct {
+	group string
+	*rpc.PointInfo
+}
+
+// together returns the other points of p's moment; at a gateway, those of its own groups.
+func (s *Catalog) together(ctx context.Context, p *rpc.PointInfo) (others []groupPoint, err error) {
+	if p.GetName() == "" {
+		return nil, nil
+	}
+	r, err := rpc.NewPointsClient(s.cluster.Conn).Together(ctx, &rpc.TogetherRequest{Point: p.GetPoint()})
+	if err != nil && status.Code(err) != codes.Unimplemented {
+		return nil, apierr.FromCluster(err)
+	}
+	for _, id := range r.GetGroups() {
+		_, name, err := s.groups.ID(ctx, describe.UUID(id))
+		if errors.Is(err, api.ErrNotFound) {
+			continue
+		}
+		var o *rpc.PointInfo
+		if err == nil {
+			o, err = cluster.FindPoint(ctx, s.cluster.Calls, id, p.GetName())
+		}
+		if err != nil {
+			return nil, err
+		}
+		others = append(others, groupPoint{name, o})
+	}
+	return others, nil
+}
+
+// alone refuses to take a point out of its moment.
+func (s *Catalog) alone(ctx context.Context, group string, p *rpc.PointInfo) error {
+	others, err := s.together(ctx, p)
+	if len(others) == 0 {
+		return err
+	}
+	for _, o := range others {
+		group += "," + o.group
+	}
+	return api.Advise(fmt.Errorf("%w: point %s is one moment of the groups %s, whose points are kept together", api.ErrConflict, p.GetName(), group),
+		"to delete them all: weir snapshot delete --group %s %s", group, p.GetName())
+}
+
+// momentOf returns all points of a moment, the one that is asked for last.
+func (s *Catalog) momentOf(ctx context.Context, group, point string) ([]groupPoint, error) {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return nil, err
+	}
+	id, name, err := s.groups.ID(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	p, err := cluster.FindPoint(ctx, c.Calls, id.UUID[:], point)
+	if err != nil {
+		return nil, err
+	}
+	others, err := s.together(ctx, p)
+	return append(others, groupPoint{name, p}), err
+}
+
+// momentTimeout bounds the calls about a moment, some for each of its groups.
+const momentTimeout = 2 * time.Minute
+
+// Moment implements admin.Moments.
+func (s *Catalog) Moment(ctx context.Context, group, point string) (out api.Moment, err error) {
+	ctx, cancel := context.WithTimeout(ctx, momentTimeout)
+	defer cancel()
+	all, err := s.momentOf(ctx, group, point)
+	for _, p := range all {
+		out.Name, out.Points = p.GetName(), append(out.Points, describe.Snapshot(p.group, p.PointInfo, false))
+	}
+	slices.SortFunc(out.Points, func(a, b api.Snapshot) int { return strings.Compare(a.Group, b.Group) })
+	return out, err
+}
+
+// DeleteMoment implements admin.Moments. The point that names it goes last, so that a call that was cut off can be repeated.
+func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
+	ctx, cancel := context.WithTimeout(ctx, momentTimeout)
+	defer cancel()
+	all, err := s.momentOf(ctx, group, point)
+	if err != nil {
+		return err
+	}
+	for _, step := range []func(context.Context, groupPoint, string) error{s.droppable, s.drop} {
+		for _, p := range all {
+			if err := step(ctx, p, point); err != nil {
+				return fmt.Errorf("group %s: %w", p.group, err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,252 @@
+package points
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// Reader hands out the content of points: ranges, files, whole images. It guards which points are open for that.
+type Reader struct {
+	proc     *daemon.Process
+	cluster  *cluster.Client
+	groups   *group.Set
+	pins     *cluster.Pinner
+	readings readings
+	files    rememberedFiles
+}
+
+// NewReader returns a Reader. Close releases the points that it has pinned.
+func NewReader(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cluster.Pinner) *Reader {
+	return &Reader{proc: p, cluster: c, groups: groups, pins: pins}
+}
+
+// readingKept is how long a point is kept for one who reads it piece by piece, after the latest piece. Who is killed leaves nothing.
+const readingKept = time.Minute
+
+// pointContent is a volume at a point for the admin port.
+type pointContent struct {
+	target.Device
+	reading *reading // nil: the point is kept anyway
+}
+
+var _ admin.Content = pointContent{}
+
+// readings are the points that are read over the admin port. The zero value is ready. Safe for concurrent use.
+type readings struct {
+	mu     sync.Mutex
+	open   map[string]*reading
+	closed bool
+	timers sync.WaitGroup // of all that are open, until they have been stopped or are through
+}
+
+// reading is one of them.
+type reading struct {
+	device  *pointdev.Device
+	release func()
+	until   atomic.Int64 // Unix time in nanoseconds
+	timer   *time.Timer  // that looks whether it is over; guarded by readings.mu
+
+	// An export lists the ranges that hold data from the first byte to the last, and reads them in that order.
+	begun, ended atomic.Int32 // exports
+	dataEnd      atomic.Int64 // of the last range, once that was listed
+}
+
+// exported reports whether the point was read by exports, and each of them has all of it.
+func (r *reading) exported() bool { return r.begun.Load() > 0 && r.ended.Load() >= r.begun.Load() }
+
+func (r *reading) touch() { r.until.Store(time.Now().Add(readingKept).UnixNano()) }
+
+// PointContent implements admin.PointReader.
+func (s *Reader) PointContent(ctx context.Context, group, point, volume string) (admin.Content, error) {
+	if _, err := s.cluster.Up(); err != nil {
+		return nil, err
+	}
+	if g, err := s.groups.Find(group); err == nil {
+		group = g.Path.ID().String() // after a restore the name may be another group's
+	}
+	r, err := s.readings.get(group+"/"+volume+"@"+point, func() (*reading, error) {
+		d, _, err := s.volumeAt(ctx, group, point, volume)
+		if err != nil {
+			return nil, err
+		}
+		release, err := s.pins.Keep(ctx, "content of "+d.Name, d.Point)
+		return &reading{device: d, release: release}, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return pointContent{r.device, r}, nil
+}
+
+// Close releases all pinned points, and refuses further reads.
+func (s *Reader) Close() error { return s.readings.close() }
+
+// get returns the reading under key and extends its time. It calls begin if there is none yet.
+func (x *readings) get(key string, begin func() (*reading, error)) (r *reading, err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.closed {
+		return nil, apierr.ErrStopping
+	}
+	if r = x.open[key]; r == nil {
+		if r, err = begin(); err != nil {
+			return nil, err
+		}
+		if x.open == nil {
+			x.open = map[string]*reading{}
+		}
+		x.open[key] = r
+		x.lookLocked(key, r, readingKept)
+	}
+	r.touch()
+	return r, nil
+}
+
+// lookLocked has end called for r after a while.
+func (x *readings) lookLocked(key string, r *reading, after time.Duration) {
+	x.timers.Add(1)
+	r.timer = time.AfterFunc(after, func() {
+		defer x.timers.Done()
+		x.end(key)
+	})
+}
+
+// end lets a point go that nobody has read for long enough, and looks again otherwise.
+func (x *readings) end(key string) {
+	x.mu.Lock()
+	r := x.open[key]
+	if r != nil {
+		x.stopLocked(r)
+		if left := time.Until(time.Unix(0, r.until.Load())); left > 0 {
+			x.lookLocked(key, r, left)
+			r = nil
+		} else {
+			delete(x.open, key)
+		}
+	}
+	x.mu.Unlock()
+	if r != nil {
+		r.release()
+	}
+}
+
+// dropExported lets the points go whose exports have ended, without waiting for their time.
+func (x *readings) dropExported() {
+	var over []*reading
+	x.mu.Lock()
+	for key, r := range x.open {
+		if r.exported() {
+			x.stopLocked(r)
+			delete(x.open, key)
+			over = append(over, r)
+		}
+	}
+	x.mu.Unlock()
+	for _, r := range over {
+		r.release()
+	}
+}
+
+// stopLocked stops the timer of r; one that has fired already ends by itself.
+func (x *readings) stopLocked(r *reading) {
+	if r.timer.Stop() {
+		x.timers.Done()
+	}
+}
+
+// close lets all points go. None is opened any more, and no timer runs on return.
+func (x *readings) close() error {
+	x.mu.Lock()
+	open := x.open
+	x.open, x.closed = nil, true
+	for _, r := range open {
+		x.stopLocked(r)
+	}
+	x.mu.Unlock()
+	x.timers.Wait()
+	for _, r := range open {
+		r.release()
+	}
+	return nil
+}
+
+// volumeAt finds a volume at a point of a group, both by the names that people give them.
+func (s *Reader) volumeAt(ctx context.Context, group, point, volume string) (*pointdev.Device, *rpc.PointInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	id, _, err := s.groups.ID(ctx, group)
+	if err != nil {
+		return nil, nil, err
+	}
+	info, err := cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], point)
+	if err != nil {
+		return nil, nil, err
+	}
+	d, err := pointdev.At(s.cluster.Calls, info, volume, point)
+	return d, info, err
+}
+
+// rangeGap is how many bytes of zeroes are not worth a range of their own.
+const rangeGap = 64 << 10
+
+// ReadAt implements admin.Content.
+func (c pointContent) ReadAt(p []byte, off int64) error {
+	if c.reading == nil {
+		return c.Device.ReadAt(p, off)
+	}
+	c.reading.touch()
+	err := c.Device.ReadAt(p, off)
+	if end := c.reading.dataEnd.Load(); off < end && end <= off+int64(len(p)) {
+		c.reading.ended.Add(1)
+	}
+	return err
+}
+
+// DataRanges implements admin.Content.
+func (c pointContent) DataRanges(off, n int64) ([]api.Range, error) {
+	list, err := c.Extents(off, n)
+	if err != nil {
+		return nil, err
+	}
+	var out []api.Range
+	for _, e := range list {
+		if e.Kind != target.Data {
+			continue
+		}
+		if last := len(out) - 1; last >= 0 && e.Off-(out[last].Off+out[last].Len) <= rangeGap {
+			out[last].Len = e.Off + e.Len - out[last].Off
+			continue
+		}
+		out = append(out, api.Range{Off: e.Off, Len: e.Len})
+	}
+	if c.reading != nil {
+		c.reading.listed(off, n, out)
+	}
+	return out, nil
+}
+
+// listed takes note of the ranges that were found in n bytes at off.
+func (r *reading) listed(off, n int64, data []api.Range) {
+	if off == 0 {
+		r.begun.Add(1)
+	}
+	switch last := len(data) - 1; {
+	case off+n < r.device.Size():
+	case last < 0:
+		r.ended.Add(1)
+	default:
+		r.dataEnd.Store(data[last].Off + data[last].Len)
+	}
+}

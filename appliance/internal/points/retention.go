@@ -1,0 +1,119 @@
+package points
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Policies reads and sets what the cluster keeps of a group: retention, quota, lock. The cluster has all its state.
+type Policies struct {
+	proc    *daemon.Process
+	cluster *cluster.Client
+	groups  *group.Set
+}
+
+// NewPolicies returns the service for retention, quotas and locks.
+func NewPolicies(p *daemon.Process, c *cluster.Client, groups *group.Set) *Policies {
+	return &Policies{proc: p, cluster: c, groups: groups}
+}
+
+// Retention implements admin.Retention.
+func (s *Policies) Retention(ctx context.Context, group string) (api.RetentionPlan, error) {
+	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
+		return s.retentionPlan(ctx, id, name, nil)
+	})
+}
+
+// SetRetention implements admin.Retention.
+func (s *Policies) SetRetention(ctx context.Context, group string, in api.RetentionSet) (api.RetentionPlan, error) {
+	r := in.Retention
+	if r.Last == 0 && r != (api.Retention{}) {
+		return api.RetentionPlan{}, api.Advise(fmt.Errorf("%w: a rule with minutes, hours, days, weeks, months or years keeps the last point at least", api.ErrInvalid),
+			"give --keep-last 1 or more")
+	}
+	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
+		rule := &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
+		plan, err := s.retentionPlan(ctx, id, name, rule)
+		if err == nil && plan.Retention != r { // it would keep less than was asked for
+			return api.RetentionPlan{}, apierr.FromCluster(fmt.Errorf("%w: the leader knows no minutes in a rule", rpc.ErrTooOld))
+		}
+		if err != nil || in.DryRun {
+			return plan, err
+		}
+		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule}); err != nil {
+			return plan, apierr.FromCluster(err)
+		}
+		s.proc.EventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %+v; %d points go", name, r, len(plan.Drops)+plan.Unlisted))
+		return plan, nil
+	})
+}
+
+func (s *Policies) withGroup(ctx context.Context, group string, do func(context.Context, ident.GroupID, string) (api.RetentionPlan, error)) (api.RetentionPlan, error) {
+	if _, err := s.cluster.Up(); err != nil {
+		return api.RetentionPlan{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	id, name, err := s.groups.ID(ctx, group)
+	if err != nil {
+		return api.RetentionPlan{}, err
+	}
+	return do(ctx, id, name)
+}
+
+// retentionPlan tells the rule of a group, or another one, and what it drops.
+func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name string, instead *rpc.RetentionRule) (api.RetentionPlan, error) {
+	r, err := rpc.NewPointsClient(s.cluster.Conn).Rule(ctx, &rpc.RuleRequest{Group: id.UUID[:], Instead: instead})
+	if err != nil {
+		return api.RetentionPlan{}, apierr.FromCluster(err)
+	}
+	rule := r.GetRule()
+	out := api.RetentionPlan{Group: name, Retention: api.Retention{Last: rule.GetLast(), Minutely: rule.GetMinutely(), Hourly: rule.GetHourly(), Daily: rule.GetDaily(),
+		Weekly: rule.GetWeekly(), Monthly: rule.GetMonthly(), Yearly: rule.GetYearly()}}
+	numbers := r.GetDrops()[:min(len(r.GetDrops()), dropsMax)]
+	all := len(r.GetDrops()) + int(r.GetUnlisted())
+	out.Unlisted = all - len(numbers)
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout/2)
+	defer cancel()
+	if out.Drops, err = s.describeDrops(ctx, id, name, numbers); err != nil { // a rule that helps a busy provider must not wait for it
+		s.proc.Log.Warn("the points that a retention rule drops are not listed", "err", err)
+		out.Unlisted = all - len(out.Drops)
+	}
+	return out, nil
+}
+
+// dropsMax is how many of the points that a rule drops are described.
+const dropsMax = 1000
+
+// describeDrops describes the points of which the numbers, ascending, are given: those that are still there, oldest first.
+func (s *Policies) describeDrops(ctx context.Context, id ident.GroupID, name string, numbers []uint64) ([]api.Snapshot, error) {
+	var out []api.Snapshot
+	defer func() { slices.Reverse(out) }()
+	for len(numbers) > 0 {
+		page, err := cluster.PointsBefore(ctx, s.cluster.Calls, id, numbers[len(numbers)-1]+1, len(numbers), false)
+		if err != nil {
+			return out, apierr.FromCluster(err)
+		}
+		for _, p := range page.Points {
+			if _, drop := slices.BinarySearch(numbers, p.GetNumber()); drop {
+				out = append(out, describe.Snapshot(name, p, false))
+			}
+		}
+		if !page.More || len(page.Points) == 0 {
+			break
+		}
+		below, _ := slices.BinarySearch(numbers, page.Points[len(page.Points)-1].GetNumber())
+		numbers = numbers[:below]
+	}
+	return out, nil
+}

@@ -1,0 +1,140 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// DiskManager adds, compares, repairs and detaches the disks that follow volumes. The cluster has all its state.
+type DiskManager struct {
+	proc    *daemon.Process
+	cluster *cluster.Client
+	groups  *group.Set
+}
+
+// New returns the service for standby disks.
+func New(p *daemon.Process, c *cluster.Client, groups *group.Set) *DiskManager {
+	return &DiskManager{proc: p, cluster: c, groups: groups}
+}
+
+// Disks implements admin.Disks.
+func (s *DiskManager) Disks(ctx context.Context) ([]api.Disk, error) {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return nil, err
+	}
+	disks, err := c.Disks(ctx, nil)
+	if s.proc.HasGateway() {
+		disks = cluster.OwnDisks(disks, s.groups.Volumes())
+	}
+	return disks, err
+}
+
+// AddDisk implements admin.Disks.
+func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, error) {
+	g, v, err := s.groups.Volume(in.Volume)
+	if err != nil {
+		return api.Disk{}, err
+	}
+	if g.Shipper == nil {
+		return api.Disk{}, fmt.Errorf("%w: replication is off", api.ErrUnavailable)
+	}
+	d := config.Disk{Volume: v.Name(), Kind: in.Kind, Place: in.Place, Node: in.Node, Policy: in.Policy}
+	if d.Kind != "nbd" && d.Place != "" && !filepath.IsAbs(d.Place) {
+		return api.Disk{}, api.Advise(fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, d.Place),
+			"give the whole path, as the machine with the disk sees it")
+	}
+	if err := daemon.CheckDisk(&d, s.proc.Role == api.RoleAll); err != nil {
+		return api.Disk{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	if err := s.CheckPlace(d); err != nil {
+		return api.Disk{}, err
+	}
+	if err := s.cluster.Reach(ctx); err != nil {
+		return api.Disk{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
+	defer cancel()
+	added, err := g.AddDisk(ctx, d)
+	if err == nil {
+		err = s.cluster.Reached(ctx, added, g.Path.ID())
+	}
+	if err != nil {
+		return api.Disk{}, err
+	}
+	g.Event("info", "disk.added", fmt.Sprintf("disk %s %s follows volume %s", d.Kind, d.Place, d.Volume))
+	disks, err := s.Disks(ctx)
+	if err != nil {
+		return api.Disk{}, err
+	}
+	for _, have := range disks {
+		if have.ID == added {
+			return have, nil
+		}
+	}
+	return api.Disk{}, fmt.Errorf("%w: disk %s", api.ErrNotFound, added)
+}
+
+// VerifyDisk implements admin.Disks.
+func (s *DiskManager) VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error) {
+	disks, err := s.Disks(ctx)
+	if err != nil {
+		return api.DiskReport{}, err
+	}
+	for _, d := range disks {
+		if d.ID == id {
+			return s.cluster.VerifyDisk(ctx, d, report)
+		}
+	}
+	return api.DiskReport{}, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
+}
+
+// detachTimeout is how long detaching may take: a change of the disk that is under way is finished.
+const detachTimeout = 30 * time.Second
+
+// DetachDisk implements admin.Disks.
+func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) error {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return err
+	}
+	u, err := ident.ParseUUID(id)
+	if err != nil {
+		return fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
+	}
+	if err := c.Reach(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, detachTimeout)
+	defer cancel()
+	name := diskName(c, id)
+	r, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: force})
+	if errors.Is(err, rpc.ErrInUse) {
+		return api.Advise(apierr.FromCluster(err), "see weir disk list; weir disk detach %s --force leaves it with what it holds", id)
+	}
+	return s.cluster.Detached(name, r, err)
+}
+
+// diskName is what people know a disk by: its place, or its ID if the latest look did not have it.
+func diskName(c *cluster.Client, id string) string {
+	_, disks, _ := c.Latest()
+	for _, d := range disks {
+		if describe.UUID(d.GetDisk().GetId()) == id {
+			return d.GetDisk().GetPlace()
+		}
+	}
+	return id
+}

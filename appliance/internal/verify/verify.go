@@ -1,0 +1,293 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+const (
+	verifyBlocks = 1024 // leaves that are compared at once: 4 MiB of content
+	verifyPasses = 5    // how often a range that is being written is looked at again
+	verifyRanges = 1024 // differing ranges that are listed
+)
+
+// Verifier waits until the standby side has what hosts wrote, and compares the two. It has no state.
+type Verifier struct {
+	cluster *cluster.Client
+	groups  *group.Set
+	alerts  Alerts
+}
+
+// Alerts raises or clears the alert for a volume that differs between gateway and provider.
+type Alerts interface {
+	Verified(api.VerifyVolume)
+}
+
+// New returns a Verifier that passes its results to alerts.
+func New(c *cluster.Client, groups *group.Set, alerts Alerts) *Verifier {
+	return &Verifier{cluster: c, groups: groups, alerts: alerts}
+}
+
+// Verify implements admin.Worker: it seals, waits for the commit, and compares leaves computed from the gateway's bytes
+// with leaves computed from the provider's, and each disk with its point. A range that a host writes meanwhile is looked
+// at again after the next commit.
+func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error) {
+	out := api.VerifyResult{Equal: true}
+	if volume != "" {
+		g, v, err := s.groups.Volume(volume)
+		if err == nil {
+			err = s.verifyGroup(ctx, g, []*intercept.Volume{v}, &out, report)
+		}
+		return out, err
+	}
+	if err := s.groups.Up(); err != nil {
+		return api.VerifyResult{}, err
+	}
+	entries := s.groups.All()
+	for _, entry := range entries {
+		g, err := entry.Serving()
+		if err == nil && (len(entries) == 1 || !g.Moved() && len(g.Path.Volumes()) > 0) {
+			err = s.verifyGroup(ctx, g, g.Path.Volumes(), &out, report)
+		}
+		if err != nil {
+			return out, s.groups.Blame(entry.Name, err)
+		}
+	}
+	return out, nil
+}
+
+// verifyGroup adds some volumes of a group, and their disks, to out.
+func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*intercept.Volume, out *api.VerifyResult, report func(api.Progress)) error {
+	if err := s.comparable(ctx, g.Path.ID()); err != nil {
+		return err
+	}
+	if err := g.Complete(volumes...); err != nil {
+		return err
+	}
+	x := &verification{path: g.Path, calls: s.cluster.Calls, sealedPoint: g.SealedPoint}
+	for _, v := range volumes {
+		r, err := x.verifyVolume(ctx, v, report)
+		if err != nil {
+			return err
+		}
+		out.Volumes = append(out.Volumes, r)
+		out.Equal = out.Equal && r.Equal
+		s.alerts.Verified(r)
+		if err := s.verifyDisks(ctx, g, v.ID(), out, report); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// comparable returns why the provider can not tell what it holds of a group. Comparing would wait for that without an end.
+func (s *Verifier) comparable(ctx context.Context, group ident.GroupID) error {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{Only: group.UUID[:]})
+	if err != nil {
+		return apierr.FromCluster(err)
+	}
+	return stuck(st, group)
+}
+
+// stuck returns why the only node of a cluster takes in no further point of a group; nil when it does, or another node may.
+func stuck(st *rpc.StatusReply, group ident.GroupID) error {
+	for _, g := range st.GetGroups() {
+		if why := g.GetIngestError(); why != "" && len(st.GetNodes()) == 1 && describe.UUID(g.GetGroup()) == group.String() {
+			return fmt.Errorf("%w: the provider does not take in the newest point: %s", api.ErrUnavailable, why)
+		}
+	}
+	return nil
+}
+
+func (s *Verifier) verifyDisks(ctx context.Context, g *group.Group, v ident.VolumeID, out *api.VerifyResult, report func(api.Progress)) error {
+	disks, err := g.DisksOf(ctx, v)
+	if err != nil {
+		return err
+	}
+	for _, d := range disks {
+		r, err := s.cluster.VerifyDisk(ctx, d, report)
+		if err != nil {
+			return fmt.Errorf("disk %s: %w", d.Place, err)
+		}
+		out.Disks = append(out.Disks, r)
+		out.Equal = out.Equal && r.Equal
+	}
+	return nil
+}
+
+// verification compares the volumes of one group with its newest point.
+type verification struct {
+	path        *intercept.Group
+	calls       rpc.ProviderClient
+	sealedPoint func(context.Context) (ident.Point, error)
+}
+
+// verifyVolume compares one volume with the head.
+func (g *verification) verifyVolume(ctx context.Context, v *intercept.Volume, report func(api.Progress)) (api.VerifyVolume, error) {
+	out := api.VerifyVolume{Volume: v.Name()}
+	suspects := []leaf.Run{{Count: uint64(blockdiff.Blocks(v.Size()))}}
+	for pass := range verifyPasses {
+		point, err := g.sealedPoint(ctx)
+		if err != nil {
+			return out, err
+		}
+		out.Point = describe.Point(point)
+		if pass == 0 {
+			if err := g.compareStates(ctx, v, point, &out); err != nil {
+				return out, err
+			}
+		}
+		next, err := g.differing(ctx, v, point, suspects, &out, report)
+		if err != nil {
+			return out, err
+		}
+		suspects = next
+		if len(suspects) == 0 {
+			break
+		}
+	}
+	for i, r := range suspects {
+		if i == verifyRanges {
+			break
+		}
+		out.Differ = append(out.Differ, api.Range{Off: int64(r.First) * leaf.BlockSize, Len: int64(r.Count) * leaf.BlockSize})
+	}
+	out.Equal = len(suspects) == 0 && out.Error == ""
+	return out, nil
+}
+
+// compareStates compares the state hashes that both sides keep for a point.
+func (g *verification) compareStates(ctx context.Context, v *intercept.Volume, point ident.Point, out *api.VerifyVolume) error {
+	ledger := g.path.Ledger()
+	state := ledger.States[v.ID()]
+	out.Gateway = state.String()
+	id := g.path.ID()
+	r, err := g.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Called: cluster.NewestAt(strconv.FormatUint(uint64(ledger.Committed.End), 10)), Paged: true})
+	if err != nil {
+		return apierr.FromCluster(err)
+	}
+	for _, p := range r.GetPoints() {
+		at, err := rpc.ToPoint(p.GetPoint())
+		if err != nil || at != ledger.Committed {
+			continue
+		}
+		for _, x := range p.GetVolumes() {
+			if id := v.ID(); string(x.GetVolume()) != string(id.UUID[:]) {
+				continue
+			}
+			out.Provider = append(out.Provider, fmt.Sprintf("%x", x.GetStateHash()))
+			if want := state.Bytes(); string(x.GetStateHash()) != string(want[:]) {
+				out.Error = "the state hash of the commit is not that of the gateway"
+			}
+		}
+	}
+	return nil
+}
+
+// differing returns the parts of ranges whose leaves differ between the volume as it is now and point. A part that the
+// provider can not read for damage counts as differing; res says so.
+func (g *verification) differing(ctx context.Context, v *intercept.Volume, point ident.Point, ranges []leaf.Run,
+	res *api.VerifyVolume, report func(api.Progress)) ([]leaf.Run, error) {
+	var total, before int64
+	for _, r := range ranges {
+		total += int64(r.Count)
+	}
+	var out []leaf.Run
+	there := pointdev.New(g.calls, v.Name(), rpc.FromPoint(point), v.ID(), v.Size(), v.BlockSize())
+	comparison := blockdiff.Comparison{
+		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+			leaves, err := pointdev.RequestLeaves(ctx, there, first, count, true)
+			if errors.Is(err, rpc.ErrDamaged) {
+				res.Error = fmt.Sprintf("the provider's copy is damaged: %v", err)
+				return nil, blockdiff.ErrUnreadable
+			}
+			return leaves, err
+		},
+		Other: blockdiff.Hashed(func(p []byte, off int64) error {
+			if err := v.Inspect(p, off); err != nil {
+				return fmt.Errorf("volume %s at %d: %w", v.Name(), off, err)
+			}
+			return nil
+		}, v.Size(), make([]byte, verifyBlocks*leaf.BlockSize)),
+		BatchBlocks: verifyBlocks,
+		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
+			for at, run := range blockdiff.Runs(theirs, ours) {
+				if last := len(out) - 1; at > 0 && last >= 0 && int64(out[last].End()) == first+at {
+					out[last].Count += uint64(len(run))
+				} else {
+					out = append(out, leaf.Run{First: uint64(first + at), Count: uint64(len(run))})
+				}
+			}
+			return nil
+		},
+	}
+	for _, r := range ranges {
+		err := blockdiff.DataRuns(r, verifyBlocks, func(part leaf.Run) error {
+			err := comparison.Run(ctx, int64(part.First)*leaf.BlockSize, int64(part.End())*leaf.BlockSize)
+			report(api.Progress{What: "comparing " + v.Name(), Done: (before + int64(part.End()) - int64(r.First)) * leaf.BlockSize,
+				Total: total * leaf.BlockSize, Unit: "bytes"})
+			return err
+		}, intercept.Occupied{Volume: v}, there)
+		if err != nil {
+			return nil, err
+		}
+		before += int64(r.Count)
+		report(api.Progress{What: "comparing " + v.Name(), Done: before * leaf.BlockSize, Total: total * leaf.BlockSize, Unit: "bytes"})
+	}
+	return out, nil
+}
+
+// Wait implements admin.Worker.
+func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Progress)) (api.WaitResult, error) {
+	began := time.Now()
+	g, v, err := s.groups.Volume(volume)
+	if err != nil {
+		return api.WaitResult{}, err
+	}
+	end, err := g.Path.Seal(ctx, "")
+	if err != nil {
+		return api.WaitResult{}, fmt.Errorf("sealing: %w", err)
+	}
+	point, err := g.FirstSynced(ctx, v, end, func(p api.Progress) {
+		if why := g.Hindrance(); why != "" {
+			p.What += ": " + why
+		}
+		report(p)
+	})
+	if err != nil {
+		return api.WaitResult{}, err
+	}
+	if err := cmp.Or(s.groups.AwaitDisksMoved(ctx, v), g.Missing.Wait(ctx, v.Name(), report)); err != nil {
+		return api.WaitResult{}, err
+	}
+	disks, err := g.Followed(ctx, point, v.ID(), report)
+	if v.Handle().Volume() != v { // it has moved meanwhile, with its disks
+		return s.Wait(ctx, volume, report)
+	}
+	if err != nil {
+		return api.WaitResult{}, err
+	}
+	return api.WaitResult{Volume: v.Name(), Point: describe.Point(g.OrSentAnew(point)), Committed: true, Disks: disks, Seconds: time.Since(began).Seconds()}, nil
+}

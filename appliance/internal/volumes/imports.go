@@ -1,0 +1,138 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/importer"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/target"
+)
+
+// ImportVolume implements admin.Importer.
+func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error) {
+	g, err := s.groups.Find(cmp.Or(in.Group, api.DefaultGroup))
+	if err != nil {
+		return api.Volume{}, err
+	}
+	if err := config.CheckVolumeName(name); err != nil {
+		return api.Volume{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	if !strings.Contains(in.Source, "://") {
+		file, _ := importer.Split(in.Source)
+		if err := s.proc.CheckImage(file); err != nil {
+			return api.Volume{}, err
+		}
+	}
+	ctx, end, err := s.beginImport(ctx, g, name)
+	if err != nil {
+		return api.Volume{}, err
+	}
+	defer end()
+	v, trims, err := s.importVolume(ctx, g, name, in, report)
+	if err != nil {
+		return api.Volume{}, importError(err)
+	}
+	g.Event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
+	out := g.Describe(v)
+	for _, t := range trims {
+		// Released clients accept only these kinds in the list of trims.
+		if slices.Contains([]string{"ext4", "xfs", "ntfs"}, t.Kind) {
+			out.Trims = append(out.Trims, t)
+		} else {
+			out.Untrimmed = append(out.Untrimmed, api.Untrimmed{Kind: t.Kind, Place: t.Place, Reason: t.Doubt})
+		}
+	}
+	return out, nil
+}
+
+// beginImport claims a name, against all groups, until end is called.
+func (s *Service) beginImport(ctx context.Context, g *group.Group, name string) (_ context.Context, end func(), err error) {
+	defer s.groups.BeginChange()()
+	if err := s.groups.Free(name, nil); err != nil {
+		return nil, nil, err
+	}
+	return g.Gate.Begin(ctx, gate.Op{Kind: gate.Import, Subject: name})
+}
+
+// importVolume copies the content into a file that is not a volume, and makes one of it when it is whole.
+func (s *Service) importVolume(ctx context.Context, g *group.Group, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, trims []api.Trim, err error) {
+	report(api.Progress{What: "looking at the source"})
+	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.Proc.Config.Data}.Open(ctx, in.Source)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { err = errors.Join(err, src.Close()) }()
+	sectors, err := importer.SectorsOf(src)
+	if err != nil {
+		return nil, nil, err
+	}
+	if in.BlockSize == 0 {
+		in.BlockSize = sectors.Size()
+	}
+	block := int64(in.BlockSize)
+	if block != 512 && block != 4096 {
+		return nil, nil, fmt.Errorf("%w: block size %d, 512 or 4096 wanted", intercept.ErrArgument, block)
+	}
+	to, err := g.Path.NewImport((src.Size() + block - 1) / block * block)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { err = errors.Join(err, to.Close()) }()
+	err = importer.Copy(ctx, to, src, func(done, total int64) {
+		report(api.Progress{What: "copying", Done: done, Total: total, Unit: "bytes"})
+	})
+	if err == nil && in.Trim {
+		report(api.Progress{What: "trimming"})
+		trims, err = trimImport(ctx, to)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	defer s.groups.BeginChange()()
+	if now, _ := s.groups.Find(g.Name); now != g {
+		return nil, nil, fmt.Errorf("%w: group %s was closed during the import", api.ErrConflict, g.Name)
+	}
+	v, err = g.Path.CreateVolume(intercept.VolumeSpec{Name: name, BlockSize: in.BlockSize, Import: to})
+	if err == nil {
+		g.NoteVolumes()
+		tellSectors(g, v, sectors)
+	}
+	return v, trims, err
+}
+
+func trimImport(ctx context.Context, i *intercept.Import) (trims []api.Trim, err error) {
+	all, err := importer.Trim(ctx, i)
+	for _, t := range all {
+		trims = append(trims, api.Trim(t))
+	}
+	return trims, err
+}
+
+// importError says what to do about a source that could not be brought in.
+func importError(err error) error {
+	switch {
+	case errors.Is(err, importer.ErrTool):
+		return fmt.Errorf("%w: %w", api.ErrUnsupported, err)
+	case errors.Is(err, importer.ErrBusy):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "shut down what uses it, or import a snapshot of it")
+	case errors.Is(err, importer.ErrOthers):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "if you trust who made it, have them read too: --with-backing; or make one image of it first: qemu-img convert")
+	case errors.Is(err, importer.ErrSilent):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "bring the server of the source back, and give the command again")
+	case errors.Is(err, importer.ErrSource):
+		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	case errors.Is(err, target.ErrNoSpace):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "make room on the file system of the data folder, or adopt the image where it lies: weir volume create NAME --adopt PATH")
+	}
+	return apierr.FromVolume(err)
+}

@@ -1,0 +1,92 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/importer"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+)
+
+// Service makes, imports, grows and deletes volumes in any group, and keeps what is chosen for each. It changes them under
+// groupSet.changes, so that a name is given once.
+type Service struct {
+	proc   *daemon.Process
+	groups *group.Set
+}
+
+// New returns the service for the volumes of all groups in a set.
+func New(p *daemon.Process, groups *group.Set) *Service {
+	return &Service{proc: p, groups: groups}
+}
+
+// CreateVolume implements admin.Volumes.
+func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Volume, error) {
+	defer s.groups.BeginChange()()
+	g, err := s.groups.Find(cmp.Or(in.Group, api.DefaultGroup))
+	if errors.Is(err, api.ErrNotFound) {
+		err = api.At("group", err)
+	}
+	if err != nil {
+		return api.Volume{}, err
+	}
+	if err := config.CheckVolumeName(in.Name); err != nil {
+		return api.Volume{}, api.At("name", fmt.Errorf("%w: %w", api.ErrInvalid, err))
+	}
+	if err := s.proc.CheckImage(in.Adopt); err != nil {
+		return api.Volume{}, err
+	}
+	if err := s.groups.Free(in.Name, nil); err != nil {
+		return api.Volume{}, api.At("name", err)
+	}
+	_, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.CreateVolume, Subject: in.Name})
+	if err != nil {
+		return api.Volume{}, err
+	}
+	defer end()
+	var sectors importer.Sectors
+	if in.Adopt != "" {
+		if sectors, err = importer.SectorsAt(in.Adopt); err != nil {
+			return api.Volume{}, importError(err)
+		}
+		in.BlockSize = cmp.Or(in.BlockSize, sectors.Size())
+	}
+	v, err := g.Path.CreateVolume(intercept.VolumeSpec{Name: in.Name, Size: in.Size, BlockSize: in.BlockSize, Adopt: in.Adopt})
+	if err != nil {
+		return api.Volume{}, apierr.FromVolume(err)
+	}
+	g.NoteVolumes()
+	if in.Adopt != "" {
+		g.Event("info", "volume.adopted", fmt.Sprintf("volume %s is %s from now on; its first sync has begun", in.Name, in.Adopt))
+		tellSectors(g, v, sectors)
+	}
+	g.Event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", in.Name, config.Size(v.Size())))
+	return g.Describe(v), nil
+}
+
+// ResizeVolume implements admin.Volumes.
+func (s *Service) ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error) {
+	defer s.groups.BeginChange()()
+	g, v, err := s.groups.Volume(name)
+	if err != nil {
+		return api.Volume{}, err
+	}
+	_, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.ChangeVolume, Subject: v.Name()})
+	if err != nil {
+		return api.Volume{}, err
+	}
+	defer end()
+	if err := v.Resize(size); err != nil {
+		return api.Volume{}, apierr.FromVolume(err)
+	}
+	g.Event("info", "volume.resized", fmt.Sprintf("volume %s has %s now", name, config.Size(size)))
+	return g.Describe(v), nil
+}
