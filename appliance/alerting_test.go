@@ -35,7 +35,7 @@ func TestAlertsOfASystem(t *testing.T) {
 	testenv.Until(t, "the cluster has answered", func() bool { return s.overview.Health().State == api.HealthOK })
 	now := time.Now()
 	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerting.Look(now)
+	s.alerting.Evaluate(now)
 	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.proc.CertName {
 		t.Errorf("%+v", m)
 	}
@@ -43,8 +43,8 @@ func TestAlertsOfASystem(t *testing.T) {
 		t.Errorf("%+v", l)
 	}
 	s.alerting.Verified(api.VerifyVolume{Volume: "v", Equal: true})
-	s.alerting.Look(now.Add(time.Second))
-	s.alerting.Look(now.Add(2 * alerts.ClearFor))
+	s.alerting.Evaluate(now.Add(time.Second))
+	s.alerting.Evaluate(now.Add(2 * alerts.ClearFor))
 	if m := <-got; m.Status != alerts.StatusResolved {
 		t.Errorf("%+v", m)
 	}

@@ -43,7 +43,7 @@ func TestMessagesOverRestart(t *testing.T) {
 	away.Store(true)
 	s := start(t, api.RoleAll, c)
 	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerting.Look(time.Now())
+	s.alerting.Evaluate(time.Now())
 	<-tried
 	stop(t, s)
 
@@ -54,7 +54,7 @@ func TestMessagesOverRestart(t *testing.T) {
 		t.Errorf("told after the restart: %+v", m)
 	}
 	stop(t, s)
-	if kept, err := os.ReadFile(filepath.Join(c.Data, daemon.AdminFolder, "alerts.json")); err != nil || strings.Contains(string(kept), "waiting") {
+	if kept, err := os.ReadFile(filepath.Join(c.Data, daemon.AdminDir, "alerts.json")); err != nil || strings.Contains(string(kept), "waiting") {
 		t.Errorf("what was sent still waits: %s, %v", kept, err)
 	}
 }
@@ -69,14 +69,14 @@ func TestAlertsOverRestart(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	now := time.Now()
 	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerting.Look(now)
+	s.alerting.Evaluate(now)
 	if _, err := s.alerting.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: alerts.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)
 
 	s = start(t, api.RoleAll, c)
-	s.alerting.Look(now.Add(2 * alerts.ClearFor))
+	s.alerting.Evaluate(now.Add(2 * alerts.ClearFor))
 	l := s.alerting.Alerts()
 	if len(l.Items) != 1 || l.Items[0].State != "firing" || !l.Items[0].Since.Equal(now) || l.Items[0].SilencedUntil.IsZero() ||
 		len(l.Silences) != 1 || l.Silences[0].By != "ann" {
@@ -87,7 +87,7 @@ func TestAlertsOverRestart(t *testing.T) {
 	}
 	stop(t, s)
 
-	file := filepath.Join(c.Data, daemon.AdminFolder, "alerts.json")
+	file := filepath.Join(c.Data, daemon.AdminDir, "alerts.json")
 	if err := os.WriteFile(file, []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}

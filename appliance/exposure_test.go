@@ -22,8 +22,8 @@ func TestOpenVolumesAreTold(t *testing.T) {
 	if _, err := s.frontends.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
 		t.Fatal(err)
 	}
-	s.proc.ListensAt(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
-	s.frontends.TellExposed()
+	s.proc.SetAddresses(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
+	s.frontends.WarnExposed()
 	for where, text := range map[string]string{
 		"events": fmt.Sprint(s.proc.Journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
 		"pages": volumePage(t, s, "open") + volumePage(t, s, "ruled"),

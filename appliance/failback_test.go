@@ -15,7 +15,7 @@ func TestPinOfDeletedPoint(t *testing.T) {
 	defer stop(t, s)
 	id := s.main().Path.ID()
 	gone := ident.Point{Group: id, Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 999}
-	if _, err := s.pins.Keep(t.Context(), "a failback", rpc.FromPoint(gone)); !errors.Is(err, rpc.ErrUnknown) {
+	if _, err := s.pins.Pin(t.Context(), "a failback", rpc.FromPoint(gone)); !errors.Is(err, rpc.ErrUnknown) {
 		t.Errorf("pinning a point that is gone: %v", err)
 	}
 }

@@ -58,7 +58,7 @@ func TestStartErrors(t *testing.T) {
 	}
 	defer l.Close()
 	locked := testConfig(t)
-	lock, err := daemon.LockFolder(locked.Data)
+	lock, err := daemon.LockDataDir(locked.Data)
 	if err != nil {
 		t.Fatal(err)
 	}

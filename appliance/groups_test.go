@@ -163,7 +163,7 @@ func TestDecisionsDisturbNoOtherGroup(t *testing.T) {
 		}
 		_ = host.Close()
 		hasBlock(t, s, "web", byte(i+1))
-		if _, err := old.Committed(ctx, math.MaxUint64, quiet); err == nil || v.WriteAt(blockOf(9), 0, false) == nil {
+		if _, err := old.AwaitCommit(ctx, math.MaxUint64, quiet); err == nil || v.WriteAt(blockOf(9), 0, false) == nil {
 			t.Error("a late call to the closed group succeeds")
 		}
 	}

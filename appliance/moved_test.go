@@ -22,7 +22,7 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	}
 	quiet := func() {
 		t.Helper()
-		s.alerting.Look(time.Now())
+		s.alerting.Evaluate(time.Now())
 		testenv.Until(t, "a cluster that answers", func() bool { return s.overview.Status().Cluster != nil })
 		st := s.overview.Status()
 		if g := st.Groups[0]; !g.Moved || st.Health.State != api.HealthOK || len(st.Alerts) > 0 {
@@ -34,13 +34,13 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
 	quiet()
-	if err := s.main().Missing.Wait(t.Context(), "v", func(api.Progress) {}); err != nil {
+	if err := s.main().ConfiguredDisks.Wait(t.Context(), "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
 	if disks, err := s.standbyDisks.Disks(t.Context()); err != nil || len(disks) > 0 {
 		t.Errorf("the disk that the server runs on follows again: %+v, %v", disks, err)
 	}
-	if err := s.main().Decidable(api.GroupAct{Act: api.ActTakeover}); err != nil {
+	if err := s.main().CheckDecision(api.GroupAct{Act: api.ActTakeover}); err != nil {
 		t.Errorf("taking it back is refused: %v", err)
 	}
 }

@@ -180,7 +180,7 @@ func TestRestoreDuringMove(t *testing.T) {
 	_, web, _ := m.groups.Volume("web")
 	_, err := web.MoveTo(ctx, shop.Path, intercept.MoveOptions{Report: func(copied, _ int64) {
 		if copied > 0 {
-			m.ok(shop.SealedPoint(ctx))
+			m.ok(shop.SealAndCommit(ctx))
 			shop.Path.Fence(errors.New("its disk is lost"))
 		}
 	}})
@@ -196,7 +196,7 @@ func TestRestoreDuringMove(t *testing.T) {
 	})
 	testenv.Until(t, "the restored group", func() bool {
 		g, err := m.groups.Find("shop")
-		return err == nil && g.Following() == nil && g.Gate.Check(gate.Op{Kind: gate.Move}) == nil
+		return err == nil && g.CheckReplicating() == nil && g.Gate.Check(gate.Op{Kind: gate.Move}) == nil
 	})
 	m.ok(m.move(ctx, "shop", "", nil))
 	m.isIn("shop")

@@ -49,7 +49,7 @@ type backend struct {
 	*migration.Migrator
 	*restore.FailbackService
 	*failover.Coordinator
-	*revert.RevertService
+	*revert.Handler
 	*node.Node
 }
 
@@ -60,7 +60,7 @@ func (s *System) API() admin.Backend {
 }
 
 // newSystem connects the components. It opens and starts nothing.
-func newSystem(p *daemon.Process, l lasting) *System {
+func newSystem(p *daemon.Process, l restartState) *System {
 	c := cluster.New(p)
 	groups := group.NewSet(p, c)
 	s := &System{proc: p, cluster: c, groups: groups}

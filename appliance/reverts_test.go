@@ -85,7 +85,7 @@ func (s *revertSite) shows(a, b string) {
 	if disk, err := os.ReadFile(filepath.Join(s.dir, "a.img")); !bytes.HasPrefix(disk, revertContent("a", a)) {
 		s.t.Errorf("the standby disk is not that of point %s: %v", a, err)
 	}
-	if left, _ := filepath.Glob(filepath.Join(s.shared.GroupFolder(api.DefaultGroup), "revert-patch-*")); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(s.shared.GroupDir(api.DefaultGroup), "revert-patch-*")); len(left) > 0 {
 		s.t.Errorf("%v is left", left)
 	}
 }
@@ -166,7 +166,7 @@ func TestRevertIsKilled(t *testing.T) {
 func TestRevertStopsHalfWay(t *testing.T) {
 	s := newRevertSite(t)
 	s.killAt(revert.StepWrite, 60)
-	patches, _ := filepath.Glob(filepath.Join(s.shared.GroupFolder(api.DefaultGroup), "revert-patch-*"))
+	patches, _ := filepath.Glob(filepath.Join(s.shared.GroupDir(api.DefaultGroup), "revert-patch-*"))
 	if len(patches) != 1 || os.Truncate(patches[0], 100) != nil {
 		t.Fatalf("patches: %v", patches)
 	}

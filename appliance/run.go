@@ -33,7 +33,7 @@ func (s *System) Ready() Ready {
 // starts it anew.
 func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, ready func(Ready)) error {
 	activated := os.Getenv("LISTEN_FDS") != ""
-	same := newLasting()
+	same := newRestartState()
 	same.ownsProcess = true
 	defer watchdog(log)()
 	for {
@@ -120,10 +120,10 @@ func check(role api.Role, cfg *config.Config) error {
 	return nil
 }
 
-// learnt fills in where the cluster is, as joining or the last run has noted it, when nothing else was said.
+// applyLearnedAddresses fills in where the cluster is, as joining or the last run has noted it, when nothing else was said.
 // A gateway in the folder of weir up goes on with the certificate that it had there.
-func learnt(role api.Role, cfg *config.Config) error {
-	if dir := daemon.CertsDir(*cfg); role == api.RoleGateway && daemon.MadeByUp(dir) {
+func applyLearnedAddresses(role api.Role, cfg *config.Config) error {
+	if dir := daemon.CertsDir(*cfg); role == api.RoleGateway && daemon.HasOwnCertificates(dir) {
 		cfg.Certs = filepath.Join(dir, daemon.LocalGateway)
 	}
 	if role != api.RoleGateway || len(cfg.Providers) > 0 {

@@ -140,7 +140,7 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 	if _, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: image}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("added: %v", err)
 	}
-	a := group.AddMissingDisks(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
+	a := group.StartDiskAdder(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
 	if err := a.Wait(t.Context(), "v", quiet); err != nil {
 		t.Error(err)
 	}

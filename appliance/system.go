@@ -71,7 +71,7 @@ type System struct {
 	migrations      *migration.Migrator
 	failbackService *restore.FailbackService
 	failovers       *failover.Coordinator
-	reverts         *revert.RevertService
+	reverts         *revert.Handler
 }
 
 // backgroundWorkers is how many locked threads pack, compress and scrub beside the frontends. They are locked to threads
@@ -80,11 +80,11 @@ const backgroundWorkers = 2
 
 // Start starts a role and returns when its frontends are open. ctx bounds the start only.
 func Start(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger) (*System, error) {
-	return startWith(ctx, role, cfg, log, newLasting())
+	return startWith(ctx, role, cfg, log, newRestartState())
 }
 
-// lasting is what stays the same when a role starts anew.
-type lasting struct {
+// restartState is what stays the same when a role starts anew.
+type restartState struct {
 	token    string // of the admin port
 	journal  *admin.Journal
 	browsers *auth.Sessions
@@ -92,12 +92,12 @@ type lasting struct {
 	ownsProcess bool // nothing else runs in it
 }
 
-func newLasting() lasting {
-	return lasting{token: runfile.NewToken(), journal: admin.NewJournal(), browsers: auth.NewSessions()}
+func newRestartState() restartState {
+	return restartState{token: runfile.NewToken(), journal: admin.NewJournal(), browsers: auth.NewSessions()}
 }
 
-func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, l lasting) (*System, error) {
-	if err := learnt(role, &cfg); err != nil {
+func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, l restartState) (*System, error) {
+	if err := applyLearnedAddresses(role, &cfg); err != nil {
 		return nil, err
 	}
 	if err := check(role, &cfg); err != nil {
@@ -127,11 +127,11 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 
 // start starts the parts in the order of the package comment.
 func (s *System) start(ctx context.Context) error {
-	lock, err := daemon.LockFolder(s.proc.Config.Data)
+	lock, err := daemon.LockDataDir(s.proc.Config.Data)
 	if err != nil {
 		return err
 	}
-	s.proc.Closing.Add("data folder", lock.Close)
+	s.proc.Closers.Add("data folder", lock.Close)
 	if err := s.proc.TakeSockets(); err != nil {
 		return err
 	}
@@ -162,13 +162,13 @@ func (s *System) start(ctx context.Context) error {
 	if err := s.cluster.Start(gateway, s.clusterNode.Raft, s.selfReport); err != nil {
 		return err
 	}
-	s.cluster.OnLook(s.policies.TellQuotas())
-	s.renewals.Keep(s.cluster.Conn, s.groups.ApplyModes)
+	s.cluster.OnPoll(s.policies.QuotaWatcher())
+	s.renewals.RunInBackground(s.cluster.Conn, s.groups.ApplyModes)
 	s.membership.CheckReplicas()
 	if err := s.clones.Start(); err != nil {
 		return err
 	}
-	s.proc.Closing.Add("points that are read", s.pointReader.Close)
+	s.proc.Closers.Add("points that are read", s.pointReader.Close)
 	if s.proc.HasGateway() {
 		if err := s.gateway.Start(ctx); err != nil {
 			return err
@@ -215,7 +215,7 @@ func (s *System) open() error {
 		if err := s.frontends.StartForVolumes(s.shared); err != nil {
 			return err
 		}
-		s.proc.Closing.Add("what hosts wait for", s.gateway.Release)
+		s.proc.Closers.Add("what hosts wait for", s.gateway.Release)
 	} else if err := s.frontends.StartForClones(); err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (s *System) open() error {
 		return err
 	}
 	s.proc.SetPhase(api.HealthOK)
-	s.proc.Closing.Add("run files", func() error {
+	s.proc.Closers.Add("run files", func() error {
 		s.proc.SetPhase(api.HealthStopping)
 		run.Withdraw()
 		return nil
@@ -235,10 +235,10 @@ func (s *System) open() error {
 
 // Close ends all parts in the reverse order of their start.
 func (s *System) Close() error {
-	if s.proc.Up() == nil { // after a start that failed, calls stay out: some parts were never opened
+	if s.proc.CheckStarted() == nil { // after a start that failed, calls stay out: some parts were never opened
 		s.proc.SetPhase(api.HealthStopping)
 	}
-	return s.proc.Closing.Close()
+	return s.proc.Closers.Close()
 }
 
 // Addresses returns the addresses at which the system listens.

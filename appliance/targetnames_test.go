@@ -154,7 +154,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	if told() != 2 {
 		t.Error("nobody is told of two machines that end each other's sessions")
 	}
-	if seen := s.frontends.Twins(s.proc.Journal.Since(0)[0].Time); len(seen) != 2 {
+	if seen := s.frontends.DuplicateInitiators(s.proc.Journal.Since(0)[0].Time); len(seen) != 2 {
 		t.Errorf("the alert has %v", seen)
 	}
 	var refused *initiator.LoginError

@@ -57,7 +57,7 @@ func (s *Port) Start(backend admin.Backend) error {
 		page = "https://" + pageHost(l.Addr()) + "/"
 	}
 	log := s.proc.Log.With("room", "admin")
-	dir := filepath.Join(s.proc.Config.Data, daemon.AdminFolder)
+	dir := filepath.Join(s.proc.Config.Data, daemon.AdminDir)
 	gate, err := auth.Open(auth.Options{Dir: dir, Local: s.Token, Sessions: s.browsers, Logger: log})
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -74,19 +74,19 @@ func (s *Port) Start(backend admin.Backend) error {
 		return errors.Join(err, l.Close())
 	}
 	server, err := admin.New(admin.Options{
-		Backend: backend, Journal: s.proc.Journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.proc.Hosts(),
+		Backend: backend, Journal: s.proc.Journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.proc.HostNames(),
 	})
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
 	s.Audit = server.Audit()
 	server.Serve(l)
-	s.proc.Closing.Add("admin", func() error {
+	s.proc.Closers.Add("admin", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), adminCloseTimeout)
 		defer cancel()
 		return server.Close(ctx)
 	})
-	s.proc.ListensAt(func(at *api.Addresses) {
+	s.proc.SetAddresses(func(at *api.Addresses) {
 		at.Admin, at.Page = l.Addr().String(), page
 	})
 	return nil

@@ -24,7 +24,7 @@ func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
 		}
 		return l, nil
 	}
-	d := &daemon.ServerTLS{What: "admin port", Cert: s.proc.Config.AdminTLSCert, Key: s.proc.Config.AdminTLSKey}
+	d := &daemon.ServerTLS{Service: "admin port", Cert: s.proc.Config.AdminTLSCert, Key: s.proc.Config.AdminTLSKey}
 	d.Failed = func(err error) {
 		s.proc.Event("warning", "admin.tls", "the admin port goes on with the certificate that it has: "+err.Error())
 	}
@@ -56,7 +56,7 @@ func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
 // watchAdminTLS looks at the files from time to time, so that commands on this machine, which compare with the run file,
 // know a new certificate before they meet it.
 func (s *Port) watchAdminTLS(d *daemon.ServerTLS) {
-	s.proc.Closing.Every("certificate of the admin port", adminLook, func(context.Context) {
+	s.proc.Closers.Every("certificate of the admin port", adminLook, func(context.Context) {
 		_, _ = d.Current(nil) // an error has been told of
 	})
 }

@@ -44,7 +44,7 @@ func (s *Port) identities() (weblogin.SSO, error) {
 		}
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, IdleConnTimeout: 30 * time.Second, ForceAttemptHTTP2: true}
-	s.proc.Closing.Add("provider of identities", func() error {
+	s.proc.Closers.Add("provider of identities", func() error {
 		transport.CloseIdleConnections()
 		return nil
 	})

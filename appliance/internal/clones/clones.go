@@ -40,7 +40,7 @@ type CloneManager struct {
 // Hosts is the view that the manager has of the frontends.
 type Hosts interface {
 	AttachedTo(export string) string
-	TellExposed()
+	WarnExposed()
 }
 
 // SetHosts connects the frontends, which are created after the manager because they serve its clones. Call it before Start.
@@ -63,7 +63,7 @@ func New(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cluster.
 // Start opens the clones of this machine. They are served as soon as the frontends open; the cluster may come later.
 func (s *CloneManager) Start() error {
 	set, err := clone.Open(clone.Options{
-		Dir: filepath.Join(s.proc.Config.Data, "clones"), Pins: s.pins.AtCluster(), Base: s.basePoint,
+		Dir: filepath.Join(s.proc.Config.Data, "clones"), Pins: s.pins.ForClones(), Base: s.basePoint,
 		Cached: s.proc.Config.Writes == config.WritesCached,
 		Now:    s.proc.Clock.Now, Logger: s.proc.Log.With("room", "clones"),
 	})
@@ -71,8 +71,8 @@ func (s *CloneManager) Start() error {
 		return err
 	}
 	s.set = set
-	s.proc.Closing.Add("clones", set.Close)
-	s.proc.Closing.Add("filling of clones", s.fills.close)
+	s.proc.Closers.Add("clones", set.Close)
+	s.proc.Closers.Add("filling of clones", s.fills.close)
 	return nil
 }
 
@@ -117,8 +117,8 @@ func (s *CloneManager) Cloned(path *intercept.Group, name string) bool {
 		slices.ContainsFunc(c.Spec().Volumes, func(v clone.Volume) bool { return group.VolumeIn(path, v.Name) != nil }))
 }
 
-// hidesNoPoint refuses a clone that is called like a point of its group, or of a group that has one of its volumes now.
-func (s *CloneManager) hidesNoPoint(ctx context.Context, spec clone.Spec) error {
+// checkNameFree refuses a clone that is called like a point of its group, or of a group that has one of its volumes now.
+func (s *CloneManager) checkNameFree(ctx context.Context, spec clone.Spec) error {
 	if spec.Name == "" {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (s *CloneManager) hidesNoPoint(ctx context.Context, spec clone.Spec) error 
 func (s *CloneManager) Needs(pin ident.UUID) bool { return s.set.Needs(pin) }
 
 func (s *CloneManager) clonesUp() (*clone.Set, error) {
-	if err := s.proc.Up(); err != nil {
+	if err := s.proc.CheckStarted(); err != nil {
 		return nil, err
 	}
 	return s.set, nil
@@ -197,7 +197,7 @@ func (s *CloneManager) CreateClone(ctx context.Context, in api.CloneCreate) (api
 	}
 	spec, err := s.cloneSpec(group, info, in)
 	if err == nil {
-		err = s.hidesNoPoint(ctx, spec)
+		err = s.checkNameFree(ctx, spec)
 	}
 	if err != nil {
 		return api.Clone{}, err
@@ -209,7 +209,7 @@ func (s *CloneManager) CreateClone(ctx context.Context, in api.CloneCreate) (api
 	s.proc.Event("info", "clone.created", fmt.Sprintf("clone %s of point %s at %d is served after %d ms", c.Spec().Name, in.Point,
 		info.GetPoint().GetEnd(), time.Since(started).Milliseconds()))
 	if !s.proc.HasGateway() {
-		s.hosts.TellExposed()
+		s.hosts.WarnExposed()
 	}
 	return s.describeClone(c), nil
 }
@@ -268,8 +268,8 @@ func (s *CloneManager) clonePlace(place string) (string, error) {
 	if err = errors.Join(err, disk.CheckName(place), places.AllowPath(filepath.Clean(place))); err != nil {
 		return "", fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
-	place = daemon.Resolved(filepath.Clean(place))
-	return place, s.proc.OutsideData(config.Disk{Kind: "raw", Place: place})
+	place = daemon.ResolveLinks(filepath.Clean(place))
+	return place, s.proc.CheckOutsideData(config.Disk{Kind: "raw", Place: place})
 }
 
 // DeleteClone implements admin.Clones.

@@ -139,7 +139,7 @@ func (n nodeClones) ready(ctx context.Context, places map[string]string) error {
 				"make it on node %s", n.name)
 		}
 		for _, d := range disks.GetDisks() {
-			if d.GetDisk().GetNode() == n.name && daemon.Resolved(d.GetDisk().GetPlace()) == clean {
+			if d.GetDisk().GetNode() == n.name && daemon.ResolveLinks(d.GetDisk().GetPlace()) == clean {
 				return fmt.Errorf("%w: %s is a disk that follows volume %s", api.ErrConflict, place, d.GetDisk().GetVolumeName())
 			}
 		}

@@ -42,17 +42,17 @@ type Client struct {
 
 	mu struct {
 		sync.Mutex
-		at       time.Time // of the latest look that was answered
-		asked    time.Time // when the status was asked for
-		err      error     // of the latest look
-		status   *rpc.StatusReply
-		disks    []*rpc.DiskStatus
-		failed   bool                         // the latest look brought no status
-		disksAt  time.Time                    // of the latest look that brought the disks
-		shipping pulse                        // of the connections that replicate
-		took     time.Duration                // until the latest look was answered
-		pupils   map[*rpc.Client]*rpc.Traffic // of the groups, which are told where the members answer
-		seen     []func()                     // called after each look
+		at           time.Time // of the latest look that was answered
+		asked        time.Time // when the status was asked for
+		err          error     // of the latest look
+		status       *rpc.StatusReply
+		disks        []*rpc.DiskStatus
+		failed       bool                         // the latest look brought no status
+		disksAt      time.Time                    // of the latest look that brought the disks
+		shipping     lastActivity                 // of the connections that replicate
+		took         time.Duration                // until the latest look was answered
+		groupClients map[*rpc.Client]*rpc.Traffic // of the groups, which are told where the members answer
+		observers    []func()                     // called after each look
 
 		groups  map[string]*rpc.GroupStatus  // of status, by the bytes of their IDs
 		disksOf map[string][]*rpc.DiskStatus // likewise
@@ -78,12 +78,12 @@ func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (e
 	if c.Conn, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS()}); err != nil {
 		return err
 	}
-	c.Calls, c.identity, c.mu.pupils = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]*rpc.Traffic)
-	c.proc.Closing.Add("connection to the cluster", func() error {
+	c.Calls, c.identity, c.mu.groupClients = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]*rpc.Traffic)
+	c.proc.Closers.Add("connection to the cluster", func() error {
 		c.self.Farewell(c.Calls)
 		return c.Conn.Close()
 	})
-	c.proc.Closing.Run("view of the cluster", c.watch)
+	c.proc.Closers.Run("view of the cluster", c.watch)
 	return nil
 }
 
@@ -92,13 +92,13 @@ func (c *Client) watch(ctx context.Context) {
 	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
 	for {
-		c.look(ctx)
-		c.told()
+		c.poll(ctx)
+		c.notifyObservers()
 		addresses := c.Conn.Book()
 		if status, _, err := c.Latest(); err == nil && len(addresses) == 0 { // of providers that tell nobody
 			addresses = memberAddresses(status)
 		}
-		c.teach(addresses)
+		c.shareAddresses(addresses)
 		c.book.remember(addresses)
 		select {
 		case <-ctx.Done():
@@ -116,42 +116,42 @@ func (c *Client) Dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() e
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.pupils[client] = traffic
+	c.mu.groupClients[client] = traffic
 	return client, func() error {
 		c.mu.Lock()
-		delete(c.mu.pupils, client)
+		delete(c.mu.groupClients, client)
 		c.mu.Unlock()
 		return client.Close()
 	}, nil
 }
 
-// OnLook has f called after each look from now on, by the goroutine that looks.
-func (c *Client) OnLook(f func()) {
+// OnPoll has f called after each look from now on, by the goroutine that looks.
+func (c *Client) OnPoll(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.seen = append(c.mu.seen, f)
+	c.mu.observers = append(c.mu.observers, f)
 }
 
-func (c *Client) told() {
+func (c *Client) notifyObservers() {
 	c.mu.Lock()
-	seen := c.mu.seen
+	seen := c.mu.observers
 	c.mu.Unlock()
 	for _, f := range seen {
 		f()
 	}
 }
 
-// Answers is how long the cluster took to answer the latest look.
-func (c *Client) Answers() time.Duration {
+// ResponseTime is how long the cluster took to answer the latest look.
+func (c *Client) ResponseTime() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.took
 }
 
-// teach tells all other clients where the members answer, so that they find them after all have moved.
-func (c *Client) teach(addresses []string) {
+// shareAddresses tells all other clients where the members answer, so that they find them after all have moved.
+func (c *Client) shareAddresses(addresses []string) {
 	c.mu.Lock()
-	clients := slices.Collect(maps.Keys(c.mu.pupils))
+	clients := slices.Collect(maps.Keys(c.mu.groupClients))
 	c.mu.Unlock()
 	for _, client := range clients {
 		client.LearnBook(addresses)
@@ -166,7 +166,7 @@ func memberAddresses(st *rpc.StatusReply) []string {
 	return l
 }
 
-func (c *Client) look(ctx context.Context) {
+func (c *Client) poll(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	began := time.Now()
@@ -183,7 +183,7 @@ func (c *Client) look(ctx context.Context) {
 	c.mu.err, c.mu.failed = err, status == nil
 	if status != nil {
 		c.mu.at, c.mu.took = time.Now(), took
-		c.keepLocked(status, began)
+		c.storeStatusLocked(status, began)
 	}
 	if err == nil {
 		c.mu.disksAt, c.mu.disks = c.mu.at, disks.GetDisks()
@@ -194,14 +194,14 @@ func (c *Client) look(ctx context.Context) {
 		}
 	}
 	var received uint64
-	for _, traffic := range c.mu.pupils {
+	for _, traffic := range c.mu.groupClients {
 		received += traffic.Received.Load()
 	}
 	c.mu.shipping.note(received)
 }
 
-// keepLocked makes status the latest one, unless another was asked for later.
-func (c *Client) keepLocked(status *rpc.StatusReply, asked time.Time) {
+// storeStatusLocked makes status the latest one, unless another was asked for later.
+func (c *Client) storeStatusLocked(status *rpc.StatusReply, asked time.Time) {
 	if asked.After(c.mu.asked) {
 		c.mu.status, c.mu.asked = status, asked
 		c.mu.groups = make(map[string]*rpc.GroupStatus, len(status.GetGroups()))
@@ -211,8 +211,8 @@ func (c *Client) keepLocked(status *rpc.StatusReply, asked time.Time) {
 	}
 }
 
-// presentLocked reports whether the latest status may be shown as the present one.
-func (c *Client) presentLocked() bool {
+// freshLocked reports whether the latest status may be shown as the present one.
+func (c *Client) freshLocked() bool {
 	return c.mu.status != nil && (!c.mu.failed || time.Since(c.mu.at) < clusterStale)
 }
 
@@ -226,7 +226,7 @@ func (c *Client) Latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
 		err = fmt.Errorf("%w: the provider cluster has not answered yet", api.ErrUnavailable)
 	}
 	switch {
-	case !c.presentLocked():
+	case !c.freshLocked():
 		return nil, unknownDisks(c.mu.disks), err
 	case err != nil && time.Since(c.mu.disksAt) >= clusterStale:
 		return c.mu.status, unknownDisks(c.mu.disks), err
@@ -238,14 +238,14 @@ func (c *Client) Latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
 func (c *Client) LatestOf(id ident.GroupID) (*rpc.GroupStatus, []*rpc.DiskStatus, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.presentLocked() {
+	if !c.freshLocked() {
 		return nil, nil, cmp.Or(c.mu.err, api.ErrUnavailable)
 	}
 	return c.mu.groups[string(id.UUID[:])], c.mu.disksOf[string(id.UUID[:])], c.mu.err
 }
 
-// Ask returns the status of now, which is the latest one afterwards.
-func (c *Client) Ask(ctx context.Context) (*rpc.StatusReply, error) {
+// Refresh returns the status of now, which is the latest one afterwards.
+func (c *Client) Refresh(ctx context.Context) (*rpc.StatusReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	asked := time.Now()
@@ -255,14 +255,14 @@ func (c *Client) Ask(ctx context.Context) (*rpc.StatusReply, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.keepLocked(st, asked)
+	c.storeStatusLocked(st, asked)
 	c.mu.at = time.Now()
 	return st, nil
 }
 
 // Up returns c, or why it can not be asked.
 func (c *Client) Up() (*Client, error) {
-	if err := c.proc.Up(); err != nil {
+	if err := c.proc.CheckStarted(); err != nil {
 		return nil, err
 	}
 	if c.proc.Role == api.RoleProvider && c.LocalNode.Removed() {

@@ -17,8 +17,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Reached returns when the node of a disk that was just added has reached it. One that it can not use is taken off the list again.
-func (c *Client) Reached(ctx context.Context, id string, group ident.GroupID) error {
+// AwaitDiskOpened returns when the node of a disk that was just added has reached it. One that it can not use is taken off the list again.
+func (c *Client) AwaitDiskOpened(ctx context.Context, id string, group ident.GroupID) error {
 	u, err := ident.ParseUUID(id)
 	if err != nil {
 		return fmt.Errorf("disk %q: %w", id, err)
@@ -69,8 +69,8 @@ func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, 
 		"weir disk repair %s writes the point there again, and saves what the disk holds", d.ID)
 }
 
-// Promote detaches a disk. Of one that an earlier attempt has detached it asks again whether its node has heard of it.
-func Promote(ctx context.Context, c *Client, d migrate.Disk) error {
+// PromoteDisk detaches a disk. Of one that an earlier attempt has detached it asks again whether its node has heard of it.
+func PromoteDisk(ctx context.Context, c *Client, d migrate.Disk) error {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func Promote(ctx context.Context, c *Client, d migrate.Disk) error {
 	ctx, cancel := context.WithTimeout(ctx, LongTimeout)
 	defer cancel()
 	r, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: id[:], Was: &rpc.Disk{Node: d.Node, Place: d.Place}})
-	return c.Detached(d.Place, r, err)
+	return c.DetachResult(d.Place, r, err)
 }
 
 // OwnDisks keeps the disks of some volumes.
@@ -118,8 +118,8 @@ func (c *Client) VerifyDisk(ctx context.Context, d api.Disk, report func(api.Pro
 	return describe.DiskReport(d, r), nil
 }
 
-// Detached tells what became of a disk that was removed.
-func (c *Client) Detached(name string, r *rpc.RemoveDiskReply, err error) error {
+// DetachResult tells what became of a disk that was removed.
+func (c *Client) DetachResult(name string, r *rpc.RemoveDiskReply, err error) error {
 	if err != nil {
 		return apierr.FromCluster(err)
 	}
@@ -134,9 +134,9 @@ func (c *Client) Detached(name string, r *rpc.RemoveDiskReply, err error) error 
 
 const AddDiskTimeout = 30 * time.Second
 
-// Refusing returns why a disk will not follow without an operator: it was changed by somebody else, or it has been out of
+// StalledDisk returns why a disk will not follow without an operator: it was changed by somebody else, or it has been out of
 // reach since failing, which refusing keeps, for longer than diskGrace.
-func Refusing(disks []api.Disk, failing *time.Time, now time.Time) error {
+func StalledDisk(disks []api.Disk, failing *time.Time, now time.Time) error {
 	failed := slices.IndexFunc(disks, func(d api.Disk) bool { return d.State == "failed" })
 	switch conflict := slices.IndexFunc(disks, func(d api.Disk) bool { return d.State == "conflict" }); {
 	case conflict >= 0:
@@ -155,8 +155,8 @@ func Refusing(disks []api.Disk, failing *time.Time, now time.Time) error {
 	return nil
 }
 
-// WaitsFor says which disk does not show the point or a later one yet, and what it does; "" when all show it.
-func WaitsFor(disks []api.Disk, point ident.Point) string {
+// LaggingDisk says which disk does not show the point or a later one yet, and what it does; "" when all show it.
+func LaggingDisk(disks []api.Disk, point ident.Point) string {
 	for _, d := range disks {
 		if d.State == "clean" && d.Point.Timeline == point.Timeline.String() && d.Point.End >= uint64(point.End) {
 			continue

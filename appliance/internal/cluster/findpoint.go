@@ -16,7 +16,7 @@ import (
 
 // FindPoint returns the newest point of a group that has the name, or the end, given. Of points with the same end a locked one goes first.
 func FindPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (*rpc.PointInfo, error) {
-	p, _, err := LookPoint(ctx, calls, group, point)
+	p, _, err := FindPointAndHead(ctx, calls, group, point)
 	return p, err
 }
 
@@ -40,8 +40,8 @@ func ByEnd(ctx context.Context, calls rpc.ProviderClient, p *rpc.Point) (string,
 	return end, err
 }
 
-// LookPoint is findPoint, and tells whether the point is the head.
-func LookPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (p *rpc.PointInfo, head bool, err error) {
+// FindPointAndHead is findPoint, and tells whether the point is the head.
+func FindPointAndHead(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (p *rpc.PointInfo, head bool, err error) {
 	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: group, Called: point, Paged: true})
 	if err != nil {
 		return nil, false, apierr.FromCluster(err)

@@ -13,15 +13,15 @@ import (
 // linkQuiet is how long a link that is full may bring nothing back: longer than between two keep-alives.
 const linkQuiet = 15 * time.Second
 
-// pulse is when a count of received bytes last grew.
-type pulse struct {
+// lastActivity is when a count of received bytes last grew.
+type lastActivity struct {
 	bytes uint64
 	at    time.Time
 }
 
-func (p *pulse) note(bytes uint64) {
+func (p *lastActivity) note(bytes uint64) {
 	if bytes != p.bytes {
-		*p = pulse{bytes, time.Now()}
+		*p = lastActivity{bytes, time.Now()}
 	}
 }
 
@@ -29,7 +29,7 @@ func (p *pulse) note(bytes uint64) {
 func (c *Client) Outage() *api.Outage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.presentLocked() {
+	if c.freshLocked() {
 		return nil
 	}
 	o := &api.Outage{LastSeen: c.mu.at}
@@ -61,9 +61,9 @@ func OutageHealth(o *api.Outage) api.Health {
 	return api.Health{State: api.HealthDegraded, Reason: o.Text(), Action: api.OutageAction}
 }
 
-// Reach spares work with a long timeout the wait for a cluster that is known to be away. It asks once more, since the cluster may
+// CheckReachable spares work with a long timeout the wait for a cluster that is known to be away. It asks once more, since the cluster may
 // have just come back.
-func (c *Client) Reach(ctx context.Context) error {
+func (c *Client) CheckReachable(ctx context.Context) error {
 	if !c.Outage().Unreached() {
 		return nil
 	}
@@ -73,8 +73,8 @@ func (c *Client) Reach(ctx context.Context) error {
 	return apierr.FromCluster(err)
 }
 
-// Blame is why something is waited for: the outage if there is one, else reason.
-func (c *Client) Blame(reason string) string {
+// WaitReason is why something is waited for: the outage if there is one, else reason.
+func (c *Client) WaitReason(reason string) string {
 	if o := c.Outage(); o.Unreached() {
 		return o.Text()
 	}

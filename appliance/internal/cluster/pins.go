@@ -59,10 +59,10 @@ func (r *readers) stale(id ident.UUID, note string) bool {
 	return strings.HasPrefix(note, readingNote) && !r.pinned[id]
 }
 
-// Keep pins points until release is called, so that no retention deletes them while what reads them. What a process that is
+// Pin pins points until release is called, so that no retention deletes them while what reads them. What a process that is
 // killed leaves is released when it has started again.
-func (s *Pinner) Keep(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error) {
-	pins := s.AtCluster()
+func (s *Pinner) Pin(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error) {
+	pins := s.ForClones()
 	var pinned []ident.UUID
 	release = func() {
 		for _, id := range pinned {
@@ -88,7 +88,7 @@ func (s *Pinner) Keep(ctx context.Context, what string, points ...*rpc.Point) (r
 	return release, nil
 }
 
-func (s *Pinner) AtCluster() clonePins {
+func (s *Pinner) ForClones() clonePins {
 	return clonePins{calls: rpc.NewPointsClient(s.cluster.Conn), readers: &s.readers}
 }
 
@@ -102,7 +102,7 @@ func (s *Pinner) Pins(ctx context.Context) ([]api.Pin, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pinsTimeout)
 	defer cancel()
-	r, err := s.AtCluster().calls.Pins(ctx, &rpc.PinsRequest{})
+	r, err := s.ForClones().calls.Pins(ctx, &rpc.PinsRequest{})
 	if err != nil {
 		return nil, apierr.FromCluster(err)
 	}
@@ -131,7 +131,7 @@ func (s *Pinner) ReleasePin(ctx context.Context, pin string) error {
 		if s.needed(id) || strings.HasPrefix(p.Note, readingNote) && !s.readers.stale(id, p.Note) {
 			return api.Advise(fmt.Errorf("%w: %s is here and needs its point", api.ErrConflict, p.Note), "delete the clone, or end the work")
 		}
-		if _, err := s.AtCluster().calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:], Force: true}); err != nil {
+		if _, err := s.ForClones().calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:], Force: true}); err != nil {
 			return apierr.FromCluster(err)
 		}
 		s.proc.Event("warning", "pin.released", fmt.Sprintf("pin %s (%s of %s) was released by hand; retention may delete the point", p.ID, p.Note, p.Owner))
@@ -190,8 +190,8 @@ func (c clonePins) Pinned(ctx context.Context) ([]ident.UUID, error) {
 	return out, nil
 }
 
-// PinsOf returns who keeps a point, for people; empty when nobody does.
-func (s *Pinner) PinsOf(ctx context.Context, p *rpc.PointInfo) (string, error) {
+// Holder returns who keeps a point, for people; empty when nobody does.
+func (s *Pinner) Holder(ctx context.Context, p *rpc.PointInfo) (string, error) {
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Pins(ctx, &rpc.PinsRequest{})
 	if err != nil {
 		return "", err

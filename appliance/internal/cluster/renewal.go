@@ -61,14 +61,14 @@ func (r *Renewer) Invalid() error {
 	return r.list[0].Valid(r.proc.Clock.Now())
 }
 
-// Keep renews in the background until the system closes.
-func (r *Renewer) Keep(client *rpc.Client, renewed func()) {
+// RunInBackground renews in the background until the system closes.
+func (r *Renewer) RunInBackground(client *rpc.Client, renewed func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for _, l := range r.list {
 		wg.Go(func() { r.renewer(l, client.Addresses, func() { r.whenUp(ctx, renewed) }).Keep(ctx) })
 	}
-	r.proc.Closing.Add("renewal of certificates", func() error {
+	r.proc.Closers.Add("renewal of certificates", func() error {
 		cancel()
 		wg.Wait()
 		return nil
@@ -78,7 +78,7 @@ func (r *Renewer) Keep(client *rpc.Client, renewed func()) {
 // whenUp waits for the start to finish, and calls f unless the system is stopping.
 func (r *Renewer) whenUp(ctx context.Context, f func()) {
 	for r.proc.Phase() == api.HealthStarting && ctx.Err() == nil {
-		time.Sleep(daemon.HookPoll)
+		time.Sleep(daemon.StartPoll)
 	}
 	if r.proc.Phase() == api.HealthOK {
 		f()
@@ -87,7 +87,7 @@ func (r *Renewer) whenUp(ctx context.Context, f func()) {
 
 func (r *Renewer) renewer(l *certs.Loaded, nodes func() []string, after func()) *certs.Renewer {
 	s, dir := r.proc, daemon.CertsDir(r.proc.Config)
-	if daemon.MadeByUp(dir) {
+	if daemon.HasOwnCertificates(dir) {
 		dir = filepath.Join(dir, "ca")
 	}
 	what := fmt.Sprintf("the certificate of %s %s", l.Identity.Role, l.Identity.Name)

@@ -29,7 +29,7 @@ func TestRefusing(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			failing := tc.failing
-			if err := Refusing(tc.disks, &failing, now); !errors.Is(err, tc.want) {
+			if err := StalledDisk(tc.disks, &failing, now); !errors.Is(err, tc.want) {
 				t.Errorf("%v, want %v", err, tc.want)
 			}
 			if failing.IsZero() == tc.keeps {
@@ -53,7 +53,7 @@ func TestWaitsFor(t *testing.T) {
 		{nil, false}, {[]api.Disk{at(own, 9, "clean"), at(own, 12, "clean")}, false}, {[]api.Disk{at(own, 9, "clean"), at(own, 8, "clean")}, true},
 		{[]api.Disk{at(own, 9, "checking")}, true}, {[]api.Disk{at("other", 12, "clean")}, true},
 	} {
-		got := WaitsFor(tc.disks, point)
+		got := LaggingDisk(tc.disks, point)
 		if (got != "") != tc.waits || tc.waits && !(strings.Contains(got, "/d at node n") && strings.Contains(got, "why")) {
 			t.Errorf("%+v: %q", tc.disks, got)
 		}

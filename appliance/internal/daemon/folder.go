@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// LockFolder makes the data folder and keeps other processes out of it until the returned file is closed.
-func LockFolder(dir string) (*os.File, error) {
+// LockDataDir makes the data folder and keeps other processes out of it until the returned file is closed.
+func LockDataDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data folder: %w", err)
 	}
@@ -103,8 +103,8 @@ func Exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// AdminFolder holds what the admin port keeps, below the data folder.
-const AdminFolder = "admin"
+// AdminDir holds what the admin port keeps, below the data folder.
+const AdminDir = "admin"
 
 // CertsDir is where the certificates of a daemon are.
 func CertsDir(cfg config.Config) string {
@@ -114,8 +114,8 @@ func CertsDir(cfg config.Config) string {
 	return filepath.Join(cfg.Data, "certs")
 }
 
-// MadeByUp reports whether dir holds the certificates that weir up makes for itself.
-func MadeByUp(dir string) bool {
+// HasOwnCertificates reports whether dir holds the certificates that weir up makes for itself.
+func HasOwnCertificates(dir string) bool {
 	own, _ := Exists(filepath.Join(dir, LocalGateway))
 	joined, _ := Exists(filepath.Join(dir, "node.crt"))
 	return own && !joined

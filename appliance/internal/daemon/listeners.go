@@ -21,7 +21,7 @@ func (s *Process) TakeSockets() error {
 	}
 	s.sockets = sockets
 	if len(sockets) > 0 {
-		s.Closing.Add("sockets of the service manager", func() error {
+		s.Closers.Add("sockets of the service manager", func() error {
 			var errs []error
 			for _, list := range s.sockets { // those that nobody wanted
 				errs = append(errs, CloseAll(list))

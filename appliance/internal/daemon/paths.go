@@ -34,14 +34,14 @@ func CheckDisk(d *config.Disk, here bool) error {
 	}
 	abs, err := filepath.Abs(d.Place)
 	if here && d.Kind == "raw" {
-		abs = Resolved(abs)
+		abs = ResolveLinks(abs)
 	}
 	d.Place = abs
 	return err
 }
 
-// OutsideData refuses a place of this machine that lies inside the data folder.
-func (s *Process) OutsideData(d config.Disk) error {
+// CheckOutsideData refuses a place of this machine that lies inside the data folder.
+func (s *Process) CheckOutsideData(d config.Disk) error {
 	place, err := filepath.Abs(d.Place)
 	if err != nil {
 		return fmt.Errorf("place of a disk: %w", err)
@@ -50,14 +50,14 @@ func (s *Process) OutsideData(d config.Disk) error {
 	if err != nil {
 		return fmt.Errorf("data folder: %w", err)
 	}
-	if rel, err := filepath.Rel(Resolved(data), Resolved(place)); err == nil && filepath.IsLocal(rel) {
+	if rel, err := filepath.Rel(ResolveLinks(data), ResolveLinks(place)); err == nil && filepath.IsLocal(rel) {
 		return api.Advise(fmt.Errorf("%w: disk %s lies inside the data folder %s", api.ErrInvalid, place, data), "put it elsewhere")
 	}
 	return nil
 }
 
-// Resolved follows the symbolic links of path as far as it exists.
-func Resolved(path string) string {
+// ResolveLinks follows the symbolic links of path as far as it exists.
+func ResolveLinks(path string) string {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		return real
 	}
@@ -65,7 +65,7 @@ func Resolved(path string) string {
 	if dir = filepath.Clean(dir); dir == path {
 		return path
 	}
-	return filepath.Join(Resolved(dir), name)
+	return filepath.Join(ResolveLinks(dir), name)
 }
 
 // CheckImage refuses images that this process uses for something else.

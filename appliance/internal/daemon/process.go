@@ -32,7 +32,7 @@ type Process struct {
 	failed   chan error // a part has ended without which the role can not go on
 
 	// Of the goroutine that starts and closes the role:
-	Closing Closers
+	Closers Closers
 	sockets map[string][]net.Listener // of a service manager, by name, not used yet
 
 	mu struct {
@@ -60,16 +60,16 @@ func (s *Process) Failures() <-chan error { return s.failed }
 
 func (s *Process) HasGateway() bool { return s.Role != api.RoleProvider }
 
-// Up refuses calls while the parts are being started.
-func (s *Process) Up() error {
+// CheckStarted refuses calls while the parts are being started.
+func (s *Process) CheckStarted() error {
 	if s.Phase() == api.HealthStarting {
 		return fmt.Errorf("%w: the system is starting", api.ErrUnavailable)
 	}
 	return nil
 }
 
-// ListensAt has set note where a part listens.
-func (s *Process) ListensAt(set func(*api.Addresses)) {
+// SetAddresses has set note where a part listens.
+func (s *Process) SetAddresses(set func(*api.Addresses)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	set(&s.mu.addresses)
@@ -94,14 +94,14 @@ func (s *Process) SetPhase(p string) {
 	s.mu.phase = p
 }
 
-// SetOpening says what the start is at, and how far; nil when nobody can know.
-func (s *Process) SetOpening(what string, p *api.Progress) {
+// SetStartProgress says what the start is at, and how far; nil when nobody can know.
+func (s *Process) SetStartProgress(what string, p *api.Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.opening, s.mu.progress = what, p
 }
 
-func (s *Process) Opening() (what string, p *api.Progress) {
+func (s *Process) StartProgress() (what string, p *api.Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return cmp.Or(s.mu.opening, "parts are being opened"), s.mu.progress
@@ -133,14 +133,14 @@ func (s *Process) Fail(err error) {
 	}
 }
 
-const HookPoll = 20 * time.Millisecond
+const StartPoll = 20 * time.Millisecond
 
-// sideBySide is how many groups are opened or closed at a time: that is mostly waiting for the disk.
-const sideBySide = 16
+// parallelMax is how many groups are opened or closed at a time: that is mostly waiting for the disk.
+const parallelMax = 16
 
 func InParallel(n int, f func(i int)) {
 	var running sync.WaitGroup
-	turns := make(chan struct{}, sideBySide)
+	turns := make(chan struct{}, parallelMax)
 	for i := range n {
 		turns <- struct{}{}
 		running.Go(func() {
@@ -154,7 +154,7 @@ func InParallel(n int, f func(i int)) {
 // ErrRestart ends a role that is to be started anew at the same addresses.
 var ErrRestart = errors.New("the role starts anew")
 
-// ShownName is the name for people. That of weir up may differ from the one in its certificate, by which the cluster knows it.
-func (s *Process) ShownName() string { return cmp.Or(s.Config.Name, s.CertName) }
+// DisplayName is the name for people. That of weir up may differ from the one in its certificate, by which the cluster knows it.
+func (s *Process) DisplayName() string { return cmp.Or(s.Config.Name, s.CertName) }
 
-const TellEvery = time.Second / 4 // between two reports of the same progress
+const ProgressInterval = time.Second / 4 // between two reports of the same progress

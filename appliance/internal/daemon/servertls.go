@@ -18,7 +18,7 @@ import (
 
 // ServerTLS holds the certificates of the NBD server, or of the admin port. Files that change are read again at the next client.
 type ServerTLS struct {
-	What               string // whose they are, for people
+	Service            string // whose they are, for people
 	Cert, Key, Clients string // paths; clients may be empty
 	Failed             func(error)
 	Changed            func(chain []byte) // is told of each certificate; may be nil
@@ -42,7 +42,7 @@ type fileStamp struct {
 func (d *ServerTLS) Open() (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.stamps = d.look()
+	d.mu.stamps = d.stat()
 	d.mu.config, d.mu.chain, err = d.load()
 	if err == nil && d.Changed != nil {
 		d.Changed(d.mu.chain)
@@ -61,7 +61,7 @@ func (d *ServerTLS) PEM() []byte {
 func (d *ServerTLS) Current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now := d.look()
+	now := d.stat()
 	if now == d.mu.stamps {
 		return d.mu.config, nil
 	}
@@ -78,8 +78,8 @@ func (d *ServerTLS) Current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return next, nil
 }
 
-// look returns what the files look like. One that can not be looked at has the zero stamp.
-func (d *ServerTLS) look() (out [3]fileStamp) {
+// stat returns what the files look like. One that can not be looked at has the zero stamp.
+func (d *ServerTLS) stat() (out [3]fileStamp) {
 	for i, path := range []string{d.Cert, d.Key, d.Clients} {
 		info, err := os.Stat(path)
 		if err != nil {
@@ -99,7 +99,7 @@ func (d *ServerTLS) load() (*tls.Config, []byte, error) {
 	key, err2 := os.ReadFile(d.Key)
 	pair, err := tls.X509KeyPair(chain, key)
 	if err = errors.Join(err1, err2, err); err != nil {
-		return nil, nil, fmt.Errorf("%w: certificate of the %s: %w", api.ErrInvalid, d.What, err)
+		return nil, nil, fmt.Errorf("%w: certificate of the %s: %w", api.ErrInvalid, d.Service, err)
 	}
 	out := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}
 	if d.Clients == "" {
@@ -116,13 +116,13 @@ func (d *ServerTLS) load() (*tls.Config, []byte, error) {
 	return out, chain, nil
 }
 
-// KnowsTLSClients reports whether client certificates can be checked.
-func (s *Process) KnowsTLSClients() bool {
+// VerifiesTLSClients reports whether client certificates can be checked.
+func (s *Process) VerifiesTLSClients() bool {
 	return s.Config.NBDTLSClients != "" && s.Config.NBDTLS != config.Off
 }
 
-// Hosts are the names under which the admin port may be asked for besides addresses.
-func (s *Process) Hosts() []string {
+// HostNames are the names under which the admin port may be asked for besides addresses.
+func (s *Process) HostNames() []string {
 	if h, err := os.Hostname(); err == nil {
 		return append([]string{strings.ToLower(h)}, s.Config.Hosts...)
 	}
@@ -131,7 +131,7 @@ func (s *Process) Hosts() []string {
 
 // WebNames are the names that the certificate of the admin port is made for.
 func (s *Process) WebNames(a net.Addr) []string {
-	names := append([]string{"localhost"}, s.Hosts()...)
+	names := append([]string{"localhost"}, s.HostNames()...)
 	if t, ok := a.(*net.TCPAddr); ok && !t.IP.IsUnspecified() {
 		return append(names, t.IP.String())
 	}

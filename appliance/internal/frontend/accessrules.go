@@ -14,10 +14,10 @@ import (
 
 // Access implements admin.Access.
 func (s *Servers) Access(_ context.Context, volume string) (api.Access, error) {
-	if err := s.proc.Up(); err != nil {
+	if err := s.proc.CheckStarted(); err != nil {
 		return api.Access{}, err
 	}
-	id, _, err := s.ruled(volume)
+	id, _, err := s.ruleOwner(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
@@ -26,14 +26,14 @@ func (s *Servers) Access(_ context.Context, volume string) (api.Access, error) {
 
 // SetAccess implements admin.Access.
 func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (api.Access, error) {
-	if err := s.proc.Up(); err != nil {
+	if err := s.proc.CheckStarted(); err != nil {
 		return api.Access{}, err
 	}
-	id, name, err := s.ruled(volume)
+	id, name, err := s.ruleOwner(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
-	if len(in.TLS) > 0 && !s.proc.KnowsTLSClients() {
+	if len(in.TLS) > 0 && !s.proc.VerifiesTLSClients() {
 		return api.Access{}, api.Advise(fmt.Errorf("%w: rules of client certificates, and this daemon knows no authority of clients: nobody could attach", api.ErrInvalid),
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
@@ -44,14 +44,14 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 	s.proc.Event("info", "access.changed", fmt.Sprintf("access rules of volume %s were changed, to revision %d", name, r.Revision))
 	for _, g := range s.groups.Serving() {
 		if _, err := g.Volume(id.String()); err == nil || g.Home.Had(id.String()) {
-			g.AccessSender.Spread(ctx)
+			g.AccessSender.Sync(ctx)
 		}
 	}
 	return describeAccess(r), nil
 }
 
-// ruled finds a volume by name or UUID; of deleted volumes the points may still be there, and so are the rules.
-func (s *Servers) ruled(volume string) (ident.UUID, string, error) {
+// ruleOwner finds a volume by name or UUID; of deleted volumes the points may still be there, and so are the rules.
+func (s *Servers) ruleOwner(volume string) (ident.UUID, string, error) {
 	if !s.proc.HasGateway() {
 		return clonedVolume(s.clones.CloneDevices(), volume)
 	}

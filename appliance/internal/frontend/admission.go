@@ -18,11 +18,11 @@ import (
 
 // admission lets hosts in by the access rules, at the servers of a gateway or of a cluster node.
 type admission struct {
-	proc     *daemon.Process
-	clones   *clones.CloneManager
-	twins    twins
-	table    *access.Table
-	refusals refusals
+	proc       *daemon.Process
+	clones     *clones.CloneManager
+	duplicates duplicateInitiators
+	table      *access.Table
+	refusals   refusalFilter
 }
 
 // nbdClient describes a client of the NBD server.
@@ -111,7 +111,7 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 		return nil, g.refused("iscsi", name, c, err)
 	}
 	if g.proc.HasGateway() {
-		g.twins.look(g, p, a.Replaced)
+		g.duplicates.check(g, p, a.Replaced)
 	}
 	return p, nil
 }
@@ -130,7 +130,7 @@ func (g *admission) refused(frontend, volume string, c access.Client, err error)
 
 // DropSession implements admin.Access.
 func (s *Servers) DropSession(ctx context.Context, id string) error {
-	if err := s.proc.Up(); err != nil {
+	if err := s.proc.CheckStarted(); err != nil {
 		return err
 	}
 	g := s.admission

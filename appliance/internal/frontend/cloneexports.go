@@ -39,9 +39,9 @@ func (s *Servers) StartForClones() error {
 		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{MemoryTotal: s.proc.Memory.ISCSI,
 			Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI})
 		s.serve("iSCSI target for clones", list, s.iscsi)
-		s.proc.ListensAt(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
+		s.proc.SetAddresses(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
 	}
-	s.TellExposed()
+	s.WarnExposed()
 	return nil
 }
 

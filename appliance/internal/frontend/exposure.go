@@ -7,15 +7,15 @@ import (
 	"github.com/weirstor/weir/appliance/access"
 )
 
-// exposedTold is how many open volumes one warning names.
-const exposedTold = 5
+// exposedWarningsMax is how many open volumes one warning names.
+const exposedWarningsMax = 5
 
-// TellExposed warns of the volumes, and at a node of the clones, that everybody may attach from other machines.
-func (s *Servers) TellExposed() {
+// WarnExposed warns of the volumes, and at a node of the clones, that everybody may attach from other machines.
+func (s *Servers) WarnExposed() {
 	open := 0
 	look := func(name string, r access.Rules) {
 		if text, action := api.Exposure(name, describeAccess(r), s.proc.Addresses()); text != "" {
-			if open++; open <= exposedTold {
+			if open++; open <= exposedWarningsMax {
 				s.proc.Event("warning", "access.open", text+"; to restrict it: "+action)
 			}
 		}
@@ -33,7 +33,7 @@ func (s *Servers) TellExposed() {
 			look(d.Name(), s.admission.table.Rules(accessKey(d)))
 		}
 	}
-	if open > exposedTold {
-		s.proc.Event("warning", "access.open", fmt.Sprintf("%d more volumes are open to everybody; weir doctor lists them", open-exposedTold))
+	if open > exposedWarningsMax {
+		s.proc.Event("warning", "access.open", fmt.Sprintf("%d more volumes are open to everybody; weir doctor lists them", open-exposedWarningsMax))
 	}
 }

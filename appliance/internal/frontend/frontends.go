@@ -55,7 +55,7 @@ func (s *Servers) StartForVolumes(of *group.Shared) error {
 	if err := s.startISCSI(of); err != nil {
 		return err
 	}
-	s.TellExposed()
+	s.WarnExposed()
 	return nil
 }
 
@@ -73,8 +73,8 @@ func (s *Servers) admit(rules *access.Table) {
 	s.admission = &admission{proc: s.proc, clones: s.clones, table: rules}
 }
 
-func (s *Servers) Twins(now time.Time) map[string]string {
-	return s.admission.twins.now(s.admission, now)
+func (s *Servers) DuplicateInitiators(now time.Time) map[string]string {
+	return s.admission.duplicates.current(s.admission, now)
 }
 
 // DropSessions ends the sessions of a volume, and keeps hosts out with the reason given until reopen is called, also after an error.
@@ -98,10 +98,10 @@ func (s *Servers) startNBD(e nbd.Exports, name, title, addresses string) error {
 	}
 	s.nbd = nbd.NewServer(e, opt)
 	s.serve(title, list, s.nbd)
-	s.proc.ListensAt(func(at *api.Addresses) {
+	s.proc.SetAddresses(func(at *api.Addresses) {
 		at.NBD, at.NBDListeners = addressesOf(list)
 		at.NBDTLS = opt.TLSMode.String()
-		at.NBDCertified = s.proc.Config.NBDTLS == "require" && s.proc.KnowsTLSClients()
+		at.NBDCertified = s.proc.Config.NBDTLS == "require" && s.proc.VerifiesTLSClients()
 	})
 	return nil
 }
@@ -113,11 +113,11 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 	}
 	first, all := addressesOf(list)
 	s.iscsi = iscsi.NewServer(s.VolumeTargets(), iscsi.Options{
-		Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Reservations: of.Reservations, Modes: keptModes{of.File, s.groups},
+		Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Reservations: of.Reservations, Modes: modeStore{of.File, s.groups},
 		MemoryTotal: s.proc.Memory.ISCSI, PortalAddress: advertisedPortals(s.proc.Config), Portals: portalsOf(list),
 	})
 	s.serve("iSCSI target", list, s.iscsi)
-	s.proc.ListensAt(func(at *api.Addresses) {
+	s.proc.SetAddresses(func(at *api.Addresses) {
 		at.ISCSI, at.ISCSIListeners = first, all
 		if portals := advertisedPortals(s.proc.Config); portals != "" {
 			at.ISCSI, _, _ = strings.Cut(portals, ",")
@@ -174,7 +174,7 @@ func (s *Servers) serve(name string, list []net.Listener, d frontend) {
 			}
 		}()
 	}
-	s.proc.Closing.Add(name, func() error {
+	s.proc.Closers.Add(name, func() error {
 		close(closing)
 		err := d.Close()
 		for range list {
@@ -205,17 +205,17 @@ func (s *Servers) nbdTLS(list []net.Listener) (nbd.TLSMode, *tls.Config, error) 
 	return mode, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: d.Current}, nil
 }
 
-// keptModes keeps in DATA/gateway.json what initiators have set on volumes, and nothing for points.
-type keptModes struct {
+// modeStore keeps in DATA/gateway.json what initiators have set on volumes, and nothing for points.
+type modeStore struct {
 	file   *group.Stored[group.GatewayFile]
 	groups *group.Set
 }
 
 // Load implements scsi.Store.
-func (k keptModes) Load(id [16]byte) ([]byte, error) { return k.file.Get().Modes[id], nil }
+func (k modeStore) Load(id [16]byte) ([]byte, error) { return k.file.Get().Modes[id], nil }
 
 // Save implements scsi.Store.
-func (k keptModes) Save(id [16]byte, record []byte) error {
+func (k modeStore) Save(id [16]byte, record []byte) error {
 	for _, v := range k.groups.Volumes() {
 		if v.ID().UUID == ident.UUID(id) {
 			return k.file.Change(func(f *group.GatewayFile) { f.Modes = group.With(f.Modes, id, json.RawMessage(record)) })
@@ -226,7 +226,7 @@ func (k keptModes) Save(id [16]byte, record []byte) error {
 
 // openNBDTLS reads the certificates that are configured. Without any, Weir makes one for names.
 func (s *Servers) openNBDTLS(names []string) (*daemon.ServerTLS, error) {
-	d := &daemon.ServerTLS{What: "NBD server", Cert: s.proc.Config.NBDTLSCert, Key: s.proc.Config.NBDTLSKey, Clients: s.proc.Config.NBDTLSClients}
+	d := &daemon.ServerTLS{Service: "NBD server", Cert: s.proc.Config.NBDTLSCert, Key: s.proc.Config.NBDTLSKey, Clients: s.proc.Config.NBDTLSClients}
 	d.Failed = func(err error) {
 		s.proc.Event("warning", "nbd.tls", "the NBD server goes on with the certificates that it has: "+err.Error())
 	}

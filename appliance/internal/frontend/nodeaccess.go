@@ -37,7 +37,7 @@ func openNodeAccess(s *daemon.Process) (*access.Table, error) {
 
 // SetAccess implements raftstore.CloneAccess.
 func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
-	if err := n.s.proc.Up(); err != nil {
+	if err := n.s.proc.CheckStarted(); err != nil {
 		return nil, apierr.ToRPC(err)
 	}
 	group, err1 := rpc.ToUUID(r.GetGroup())
@@ -66,7 +66,7 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 		n.s.proc.Log.Info("a gateway has sent access rules", "group", group, "volumes", changed)
 	}
 	for _, v := range volumes {
-		if !attachable(table.Rules(access.Key(group, v.ID)), n.s.proc.Addresses(), n.s.proc.KnowsTLSClients()) {
+		if !attachable(table.Rules(access.Key(group, v.ID)), n.s.proc.Addresses(), n.s.proc.VerifiesTLSClients()) {
 			reply.Shut = append(reply.Shut, v.Name)
 		}
 	}

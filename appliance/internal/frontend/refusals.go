@@ -10,14 +10,14 @@ const (
 	refusalsMax  = 1024        // that are remembered
 )
 
-// refusals keeps clients that try again and again from flooding the journal.
-type refusals struct {
+// refusalFilter keeps clients that try again and again from flooding the journal.
+type refusalFilter struct {
 	mu   sync.Mutex
 	told map[string]time.Time
 }
 
 // first reports whether what was not told lately.
-func (r *refusals) first(what string) bool {
+func (r *refusalFilter) first(what string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()

@@ -10,7 +10,7 @@ import (
 
 // Sessions implements admin.Overview.
 func (s *Servers) Sessions() []api.Session {
-	if err := s.proc.Up(); err != nil {
+	if err := s.proc.CheckStarted(); err != nil {
 		return nil
 	}
 	at := make(map[uint64]*api.Session)

@@ -11,25 +11,25 @@ import (
 	"github.com/weirstor/weir/target/iscsi"
 )
 
-// twinsLast is how long machines with one initiator name are told of after the last of their logins. Those that throw each
+// duplicateMemory is how long machines with one initiator name are told of after the last of their logins. Those that throw each
 // other out log in again within seconds.
-const twinsLast = 10 * time.Minute
+const duplicateMemory = 10 * time.Minute
 
-// twins remembers machines that share an initiator name, as clones of one image do. A volume takes them for one client, so
+// duplicateInitiators remembers machines that share an initiator name, as clones of one image do. A volume takes them for one client, so
 // both write, or each login ends the other's session.
-type twins struct {
+type duplicateInitiators struct {
 	mu   sync.Mutex
-	seen map[string]twin // by initiator name and volume
+	seen map[string]duplicateInitiator // by initiator name and volume
 }
 
-type twin struct {
+type duplicateInitiator struct {
 	text string
 	last time.Time // that they were seen
 	both [2]uint64 // their sessions; 0: the other had to go
 }
 
-// look compares a client that was just let in with those of its name, replaced being where the session was that it has ended.
-func (t *twins) look(g *admission, p *access.Session, replaced *iscsi.Machine) {
+// check compares a client that was just let in with those of its name, replaced being where the session was that it has ended.
+func (t *duplicateInitiators) check(g *admission, p *access.Session, replaced *iscsi.Machine) {
 	if replaced != nil && twoMachines(p.Client, addressOf(replaced.Peer), replaced.Alias) {
 		t.note(g, p, 0, replaced.Peer.String())
 		return
@@ -49,14 +49,14 @@ func twoMachines(c access.Client, addr netip.Addr, alias string) bool {
 	return c.Addr != addr && (c.Machine == "" || c.Machine != alias)
 }
 
-func (t *twins) note(g *admission, p *access.Session, session uint64, other string) {
-	x := twin{last: time.Now(), both: [2]uint64{p.ID, session}}
+func (t *duplicateInitiators) note(g *admission, p *access.Session, session uint64, other string) {
+	x := duplicateInitiator{last: time.Now(), both: [2]uint64{p.ID, session}}
 	x.text = fmt.Sprintf("initiator name %s comes from two addresses, %s and %s, to volume %s: if these are two machines, both write as if they were one",
 		p.Client.Initiator, other, p.Client.Remote, p.Name)
 	key := strings.ToLower(p.Client.Initiator) + " at " + p.Name
 	t.mu.Lock()
 	if t.seen == nil || len(t.seen) >= refusalsMax {
-		t.seen = make(map[string]twin)
+		t.seen = make(map[string]duplicateInitiator)
 	}
 	t.seen[key] = x
 	t.mu.Unlock()
@@ -65,8 +65,8 @@ func (t *twins) note(g *admission, p *access.Session, session uint64, other stri
 	}
 }
 
-// now returns those that there are, as texts for people.
-func (t *twins) now(g *admission, at time.Time) map[string]string {
+// current returns those that there are, as texts for people.
+func (t *duplicateInitiators) current(g *admission, at time.Time) map[string]string {
 	there := make(map[uint64]bool)
 	for _, p := range g.table.Sessions() {
 		there[p.ID] = true
@@ -79,7 +79,7 @@ func (t *twins) now(g *admission, at time.Time) map[string]string {
 			x.last = at
 			t.seen[key] = x
 		}
-		if at.Sub(x.last) > twinsLast {
+		if at.Sub(x.last) > duplicateMemory {
 			delete(t.seen, key)
 			continue
 		}

@@ -18,17 +18,17 @@ import (
 // was moved stays where it is. groups has nil where errs has an error; new errors are added there.
 func (gw *Gateway) makeConfiguredVolumes(groups []*group.Group, errs []error) {
 	defer gw.groups.BeginChange()()
-	left := gw.groups.Left()
+	left := gw.groups.LeftCopies()
 	have, missing := make(map[string]*intercept.Volume), make(map[string][]config.Volume)
 	for i, g := range groups {
 		if errs[i] == nil {
-			errs[i] = gw.groups.Namesakes(g, groups)
+			errs[i] = gw.groups.CheckDuplicateNames(g, groups)
 		}
 		if g != nil {
 			for _, v := range g.Path.Volumes() {
 				have[v.Name()] = v
 			}
-			left = append(left, g.Left()...)
+			left = append(left, g.LeftCopies()...)
 		}
 	}
 	for _, want := range gw.proc.Config.AllVolumes() {
@@ -57,7 +57,7 @@ func (gw *Gateway) makeConfiguredVolumes(groups []*group.Group, errs []error) {
 
 func (gw *Gateway) makeVolumes(g *group.Group, volumes []config.Volume) error {
 	for _, v := range volumes {
-		if err := gw.groups.Free(v.Name, g.Home); err != nil {
+		if err := gw.groups.CheckNameFree(v.Name, g.Home); err != nil {
 			g.Event("warning", "volume.left_out", fmt.Sprintf("the configured volume %s is not made: %v", v.Name, err))
 			continue
 		}
@@ -66,14 +66,14 @@ func (gw *Gateway) makeVolumes(g *group.Group, volumes []config.Volume) error {
 		}
 		g.Event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", v.Name, v.Size))
 	}
-	g.NoteVolumes()
+	g.RecordVolumes()
 	return nil
 }
 
-// knownVolumes refuses configured disks of volumes that are not there: they would be waited for without an end.
-func (gw *Gateway) knownVolumes() error {
+// checkConfiguredDisks refuses configured disks of volumes that are not there: they would be waited for without an end.
+func (gw *Gateway) checkConfiguredDisks() error {
 	for _, d := range gw.proc.Config.Disks {
-		if _, _, err := gw.groups.LookUp(d.Volume); !errors.Is(err, api.ErrNotFound) || gw.groups.Unreadable() != nil {
+		if _, _, err := gw.groups.LookUp(d.Volume); !errors.Is(err, api.ErrNotFound) || gw.groups.CheckRecordsReadable() != nil {
 			continue
 		}
 		var names []string

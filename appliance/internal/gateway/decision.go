@@ -31,7 +31,7 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	}
 	if g := was.Group; g != nil {
 		op := gate.Op{Kind: gate.Decide}
-		if a.From != "" && g.Parted.Get() == nil {
+		if a.From != "" && g.Diverged.Get() == nil {
 			op.Kind = gate.Replace
 		}
 		_, end, err := g.Gate.Begin(ctx, op)
@@ -43,8 +43,8 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	d = api.GroupDecision{Act: a.Act, Group: was.ID.String()}
 	var from ident.GroupID
 	if a.Act == api.ActRestore {
-		if from, err = entry.Home.Source(ctx, a.From, was.ID); err == nil {
-			err = gw.Fits(ctx, entry.Home, from)
+		if from, err = entry.Home.FindRestoreSource(ctx, a.From, was.ID); err == nil {
+			err = gw.CheckRestorable(ctx, entry.Home, from)
 		}
 		if err != nil {
 			return d, err
@@ -53,15 +53,15 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	}
 	if g := was.Group; g != nil {
 		if d.Group == was.ID.String() { // the content of another group may go on beside what is served of this one
-			if err := migration.Of(g).Withdrawn(ctx); err != nil {
+			if err := migration.Of(g).WithdrawClone(ctx); err != nil {
 				return d, err
 			}
 		}
-		if err := migration.Of(g).TakenBack(a.Act); err != nil {
+		if err := migration.Of(g).AbortForDecision(a.Act); err != nil {
 			return d, err
 		}
 	}
-	return d, gw.noteDecision(entry, was, a, from)
+	return d, gw.recordDecision(entry, was, a, from)
 }
 
 func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a api.GroupAct) error {
@@ -70,7 +70,7 @@ func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a ap
 	}
 	var own []*intercept.Volume
 	if g := was.Group; g != nil {
-		if err := g.Decidable(a); err != nil {
+		if err := g.CheckDecision(a); err != nil {
 			return err
 		}
 		own = g.Path.Volumes()
@@ -85,26 +85,26 @@ func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a ap
 		if err := gw.proc.CheckImage(path); err != nil {
 			return err
 		}
-		if err := diskFree(path, own); err != nil {
+		if err := checkDiskUnused(path, own); err != nil {
 			return fmt.Errorf("disk of volume %s: %w", volume, err)
 		}
 	}
 	return nil
 }
 
-// noteDecision is the point of no return. The names of the volumes that a restore brings are the group's from here on.
-func (gw *Gateway) noteDecision(entry *group.Entry, was *group.EntryState, a api.GroupAct, from ident.GroupID) error {
+// recordDecision is the point of no return. The names of the volumes that a restore brings are the group's from here on.
+func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a api.GroupAct, from ident.GroupID) error {
 	defer gw.groups.BeginChange()()
 	if entry.Current() != was {
 		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.Name)
 	}
-	coming, err := gw.coming(entry.Home, from)
+	coming, err := gw.incomingVolumes(entry.Home, from)
 	if err != nil {
 		return err
 	}
 	err = entry.Record.Change(func(f *group.Record) {
-		f.Act, f.From, f.Disks, f.Filled, f.Volumes = group.GroupAct(a.Act), from, a.Disks, "", slices.Concat(f.Volumes, coming)
-		if g := was.Group; g != nil && a.Act != api.ActTakeover && errors.Is(g.Parted.Get(), rpc.ErrForeign) {
+		f.Act, f.From, f.Disks, f.Filled, f.Volumes = group.Act(a.Act), from, a.Disks, "", slices.Concat(f.Volumes, coming)
+		if g := was.Group; g != nil && a.Act != api.ActTakeover && errors.Is(g.Diverged.Get(), rpc.ErrForeign) {
 			f.Cluster = ident.ClusterID{}
 		}
 	})
@@ -116,18 +116,18 @@ func (gw *Gateway) noteDecision(entry *group.Entry, was *group.EntryState, a api
 	return nil
 }
 
-// Fits refuses to bring a group of the cluster into home that this gateway has under another name, or whose volumes are called like
+// CheckRestorable refuses to bring a group of the cluster into home that this gateway has under another name, or whose volumes are called like
 // those of another group here.
-func (gw *Gateway) Fits(ctx context.Context, home *group.Home, from ident.GroupID) error {
-	if _, err := gw.cluster.Ask(ctx); err != nil {
+func (gw *Gateway) CheckRestorable(ctx context.Context, home *group.Home, from ident.GroupID) error {
+	if _, err := gw.cluster.Refresh(ctx); err != nil {
 		return err
 	}
-	_, err := gw.coming(home, from)
+	_, err := gw.incomingVolumes(home, from)
 	return err
 }
 
-// coming is fits by the latest look at the cluster, and returns the volumes that are new to home. from may be zero.
-func (gw *Gateway) coming(home *group.Home, from ident.GroupID) (volumes []group.NotedVolume, err error) {
+// incomingVolumes is fits by the latest look at the cluster, and returns the volumes that are new to home. from may be zero.
+func (gw *Gateway) incomingVolumes(home *group.Home, from ident.GroupID) (volumes []group.RecordedVolume, err error) {
 	for _, entry := range gw.groups.All() {
 		if entry.Home != home && !from.IsZero() && (entry.Current().ID == from || entry.Record.Get().From == from) {
 			return nil, api.Advise(fmt.Errorf("%w: this gateway has that group already, as %s", api.ErrConflict, entry.Name), "decide about %s", entry.Name)
@@ -142,7 +142,7 @@ func (gw *Gateway) coming(home *group.Home, from ident.GroupID) (volumes []group
 			return nil, api.Advise(fmt.Errorf("%w: volume %s was moving between %s and group %s, and both have it", api.ErrConflict, v.GetName(), describe.GroupName(seen), g.Name),
 				"the group that it moved to has the newer content: restore the other one first and delete the volume there, or use another gateway")
 		}
-		if err := gw.groups.Free(v.GetName(), home); err != nil {
+		if err := gw.groups.CheckNameFree(v.GetName(), home); err != nil {
 			return nil, api.Advise(fmt.Errorf("%s brings a volume %s: %w", describe.GroupName(seen), v.GetName(), err),
 				"a gateway has each name once: restore or delete that group first, or use another gateway")
 		}
@@ -150,13 +150,13 @@ func (gw *Gateway) coming(home *group.Home, from ident.GroupID) (volumes []group
 		if err != nil {
 			return nil, err
 		}
-		volumes = append(volumes, group.NotedVolume{ID: id, Name: v.GetName()})
+		volumes = append(volumes, group.RecordedVolume{ID: id, Name: v.GetName()})
 	}
 	return volumes, nil
 }
 
-// diskFree refuses a disk that somebody uses, before the group is taken from whoever holds it. Of the group's own volumes it lets go.
-func diskFree(path string, own []*intercept.Volume) error {
+// checkDiskUnused refuses a disk that somebody uses, before the group is taken from whoever holds it. Of the group's own volumes it lets go.
+func checkDiskUnused(path string, own []*intercept.Volume) error {
 	if slices.ContainsFunc(own, func(v *intercept.Volume) bool { return v.Image() == path }) {
 		return nil
 	}

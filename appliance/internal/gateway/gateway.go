@@ -43,12 +43,12 @@ func (gw *Gateway) Start(ctx context.Context) error {
 	if err := gw.shared.Open(); err != nil {
 		return err
 	}
-	lostMemory, err := gw.shared.NoteBoot()
+	lostMemory, err := gw.shared.RecordBoot()
 	if err != nil {
 		return err
 	}
 	gw.life, gw.endLife = context.WithCancel(context.Background())
-	gw.proc.Closing.Add("groups", gw.close)
+	gw.proc.Closers.Add("groups", gw.close)
 	if err := gw.loadEntries(); err != nil {
 		return err
 	}
@@ -67,13 +67,13 @@ func (gw *Gateway) Start(ctx context.Context) error {
 		gw.working.Go(func() { _ = gw.open(gw.life, entry) }) // the entry tells of a failure
 	}
 	if lostMemory {
-		gw.each((*group.Group).TellLost)
+		gw.each((*group.Group).WarnLostWrites)
 	}
-	gw.cluster.OnLook(func() { gw.each(migration.UpdateForecast) })
-	gw.proc.Closing.Every("limits of the link", group.LimitTick, func(context.Context) { gw.each((*group.Group).ApplyLimitSchedule) })
-	gw.proc.Closing.Every("sending of access rules", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.AccessSender.Spread(ctx) }) })
-	gw.proc.Closing.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
-	return gw.knownVolumes()
+	gw.cluster.OnPoll(func() { gw.each(migration.UpdateForecast) })
+	gw.proc.Closers.Every("limits of the link", group.LimitTick, func(context.Context) { gw.each((*group.Group).ApplyLimitSchedule) })
+	gw.proc.Closers.Every("sending of access rules", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.AccessSender.Sync(ctx) }) })
+	gw.proc.Closers.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
+	return gw.checkConfiguredDisks()
 }
 
 func (gw *Gateway) each(f func(*group.Group)) {
@@ -132,12 +132,12 @@ func (gw *Gateway) Reopen(g *group.Group) {
 		if st.Err != nil || !st.Opened.Equal(g.Opened) {
 			return
 		}
-		if st.Group == g && gw.proc.Up() == nil {
+		if st.Group == g && gw.proc.CheckStarted() == nil {
 			defer gw.groups.BeginChange()()
 			gw.reopenLocked(entry, st)
 			return
 		}
-		time.Sleep(daemon.HookPoll) // a failback that goes on after a restart may be through before the start is
+		time.Sleep(daemon.StartPoll) // a failback that goes on after a restart may be through before the start is
 	}
 }
 

@@ -23,9 +23,9 @@ func (gw *Gateway) loadEntries() error {
 	defer gw.groups.BeginChange()()
 	main := group.NewEntry(gw.shared, api.DefaultGroup, gw.proc.Started)
 	gw.groups.AddLocked(main)
-	files, err := os.ReadDir(filepath.Join(gw.proc.Config.Data, group.RecordsFolder))
+	files, err := os.ReadDir(filepath.Join(gw.proc.Config.Data, group.RecordsDir))
 	if errors.Is(err, os.ErrNotExist) {
-		main.Home.NoteRuled()
+		main.Home.RecordRuledVolumes()
 	} else if err != nil {
 		return fmt.Errorf("records of the groups: %w", err)
 	}
@@ -87,13 +87,13 @@ func (gw *Gateway) createLocked(in api.GroupCreate) (*group.Entry, error) {
 		return nil, api.Advise(fmt.Errorf("%w: a gateway has at most %d groups", api.ErrConflict, config.GroupsMax), "delete one, or use another gateway")
 	}
 	entry := group.NewEntry(gw.shared, in.Name, time.Now())
-	if there, err := daemon.Exists(entry.Home.Folder()); err != nil {
+	if there, err := daemon.Exists(entry.Home.Dir()); err != nil {
 		return nil, err
 	} else if there {
-		return nil, api.Advise(fmt.Errorf("%w: %s is there, without the record of a group", api.ErrConflict, entry.Home.Folder()),
+		return nil, api.Advise(fmt.Errorf("%w: %s is there, without the record of a group", api.ErrConflict, entry.Home.Dir()),
 			"move it away; or, if it is this group's, write {} into %s and restart the gateway", entry.Home.RecordPath())
 	}
-	if err := gw.shared.MakeFolder(filepath.Dir(entry.Home.RecordPath())); err != nil {
+	if err := gw.shared.MakeDir(filepath.Dir(entry.Home.RecordPath())); err != nil {
 		return nil, err
 	}
 	// With the cluster of main it sends nothing to another one that the gateway is pointed at by mistake.

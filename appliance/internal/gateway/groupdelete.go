@@ -42,7 +42,7 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 		return apierr.ErrStopping
 	}
 	defer gw.working.Done()
-	if err := gw.noteDeletion(entry, was); err != nil {
+	if err := gw.recordDeletion(entry, was); err != nil {
 		return err
 	}
 	if g := was.Group; g != nil {
@@ -54,14 +54,14 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 	return gw.eraseLocked(entry)
 }
 
-// deletable says why the group is still needed.
-func deletable(g *group.Group) error {
+// checkDeletable says why the group is still needed.
+func checkDeletable(g *group.Group) error {
 	volumes := g.Path.Volumes()
-	if len(volumes) > 0 && g.Parted.Get() == nil {
+	if len(volumes) > 0 && g.Diverged.Get() == nil {
 		return api.Advise(fmt.Errorf("%w: group %s has volumes, such as %s", api.ErrConflict, g.Name, volumes[0].Name()), "delete them, or move them to another group")
 	}
 	for _, v := range volumes {
-		if g.Unattached(v.ID().UUID, v.Name()) != nil {
+		if g.CheckDetached(v.ID().UUID, v.Name()) != nil {
 			return api.Advise(fmt.Errorf("%w: volume %s of group %s is attached", api.ErrConflict, v.Name(), g.Name), "detach it; weir session list says where")
 		}
 	}
@@ -70,19 +70,19 @@ func deletable(g *group.Group) error {
 
 // lastCommit returns when the cluster has all points of a group that can be deleted, and knows that its volumes are gone.
 func lastCommit(g *group.Group, ctx context.Context) error {
-	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), deletable(g)); err != nil || g.Shipper == nil || g.Stuck() != nil || len(g.Record.Get().Volumes) == 0 {
+	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g)); err != nil || g.Shipper == nil || g.CheckCommitting() != nil || len(g.Record.Get().Volumes) == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*cluster.ElectionGrace)
 	defer cancel()
-	if _, err := g.SealedPoint(ctx); err != nil {
+	if _, err := g.SealAndCommit(ctx); err != nil {
 		return api.Advise(fmt.Errorf("group %s is not deleted before its last changes are committed: %w", g.Name, err), "try again when it has no lag")
 	}
 	return nil
 }
 
-// noteDeletion is the point of no return.
-func (gw *Gateway) noteDeletion(entry *group.Entry, was *group.EntryState) error {
+// recordDeletion is the point of no return.
+func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState) error {
 	defer gw.groups.BeginChange()()
 	if entry.Current() != was {
 		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.Name)
@@ -94,7 +94,7 @@ func (gw *Gateway) noteDeletion(entry *group.Entry, was *group.EntryState) error
 			return err
 		}
 		defer end()
-		if err := deletable(g); err != nil {
+		if err := checkDeletable(g); err != nil {
 			return err
 		}
 		if len(g.Path.Volumes()) == 0 {
@@ -113,13 +113,13 @@ func (gw *Gateway) noteDeletion(entry *group.Entry, was *group.EntryState) error
 // eraseLocked removes a closed group whose deletion is noted.
 func (gw *Gateway) eraseLocked(entry *group.Entry) error {
 	entry.Record.Refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.Name)) // a late call must not bring it back
-	text, gone := "group "+entry.Name+" was deleted", []string{entry.Home.RestoringFolder(), entry.Home.MigrationFolder(), entry.Home.RecordPath()}
+	text, gone := "group "+entry.Name+" was deleted", []string{entry.Home.RestoringDir(), entry.Home.MigrationDir(), entry.Home.RecordPath()}
 	var err error
 	if aside := entry.Record.Get().Deleted.Aside; aside == "" {
-		gone = slices.Insert(gone, 0, entry.Home.Folder())
+		gone = slices.Insert(gone, 0, entry.Home.Dir())
 	} else {
-		text += "; the content of its volumes is kept in " + gw.shared.GroupFolder(aside) + " until you remove that"
-		err = unlessMissing(durable.Rename(entry.Home.Folder(), gw.shared.GroupFolder(aside)))
+		text += "; the content of its volumes is kept in " + gw.shared.GroupDir(aside) + " until you remove that"
+		err = unlessMissing(durable.Rename(entry.Home.Dir(), gw.shared.GroupDir(aside)))
 	}
 	for _, path := range gone {
 		if err == nil {

@@ -78,8 +78,8 @@ func (r *accessSender) nodes() []*rpc.NodeStatus {
 	return slices.DeleteFunc(slices.Clone(st.GetNodes()), func(n *rpc.NodeStatus) bool { return !n.GetReachable() })
 }
 
-// Spread sends the rules to each node that answers and may lack them. What a node was sent is forgotten while it is away.
-func (r *accessSender) Spread(ctx context.Context) {
+// Sync sends the rules to each node that answers and may lack them. What a node was sent is forgotten while it is away.
+func (r *accessSender) Sync(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	nodes := r.nodes()

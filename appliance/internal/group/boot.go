@@ -9,9 +9,9 @@ import (
 // bootFile names the run of the kernel that this process is in; proc_sys_kernel(5).
 const bootFile = "/proc/sys/kernel/random/boot_id"
 
-// NoteBoot notes in which run of the machine the gateway works, until it has ended in order. lostMemory says that the one
+// RecordBoot notes in which run of the machine the gateway works, until it has ended in order. lostMemory says that the one
 // before ended with its machine: what it had in memory alone is gone.
-func (g *Shared) NoteBoot() (lostMemory bool, err error) {
+func (g *Shared) RecordBoot() (lostMemory bool, err error) {
 	b, err := os.ReadFile(bootFile)
 	if err != nil {
 		return false, fmt.Errorf("which run of the machine this is: %w", err)
@@ -20,14 +20,14 @@ func (g *Shared) NoteBoot() (lostMemory bool, err error) {
 	if boot != last {
 		err = g.File.Change(func(f *GatewayFile) { f.Boot = boot })
 	}
-	g.Proc.Closing.Add("note of the machine's run", func() error {
+	g.Proc.Closers.Add("note of the machine's run", func() error {
 		return g.File.Change(func(f *GatewayFile) { f.Boot = "" })
 	})
 	return last != "" && last != boot, err
 }
 
-// TellLost names the volumes whose hosts may miss writes, if they went on while the machine did not.
-func (g *Group) TellLost() {
+// WarnLostWrites names the volumes whose hosts may miss writes, if they went on while the machine did not.
+func (g *Group) WarnLostWrites() {
 	var names []string
 	for _, v := range g.Path.Volumes() {
 		if v.Cached() {

@@ -21,8 +21,8 @@ func without[V any](m map[ident.UUID]V, id ident.UUID) map[ident.UUID]V {
 	return out
 }
 
-// ForgetChoices drops what was chosen for a volume that is deleted.
-func (g *Shared) ForgetChoices(id ident.UUID) error {
+// ForgetVolumeSettings drops what was chosen for a volume that is deleted.
+func (g *Shared) ForgetVolumeSettings(id ident.UUID) error {
 	return g.File.Change(func(f *GatewayFile) {
 		f.Sensitivity, f.Writes, f.Modes = without(f.Sensitivity, id), without(f.Writes, id), without(f.Modes, id)
 	})

@@ -47,7 +47,7 @@ type Shared struct {
 type Owner interface {
 	Reopen(*Group)
 	Serves(group string) bool
-	Fits(ctx context.Context, home *Home, from ident.GroupID) error
+	CheckRestorable(ctx context.Context, home *Home, from ident.GroupID) error
 	VolumeAt(config.Disk) string
 }
 
@@ -78,12 +78,12 @@ func (g *Shared) Open() (err error) {
 	return nil
 }
 
-func (g *Shared) GroupFolder(name string) string {
+func (g *Shared) GroupDir(name string) string {
 	return filepath.Join(g.Proc.Config.Data, "groups", name)
 }
 
-// MakeFolder makes a folder up to two levels below the data folder, durably.
-func (g *Shared) MakeFolder(dir string) error {
+// MakeDir makes a folder up to two levels below the data folder, durably.
+func (g *Shared) MakeDir(dir string) error {
 	if dir == g.Proc.Config.Data {
 		return nil
 	}

@@ -36,17 +36,17 @@ func (g *Group) WhileFrozen(ctx context.Context, name string, seal func() error)
 }
 
 func (h *hooks) whileFrozen(ctx context.Context, operations *gate.Gate, name string, seal func() error) error {
-	if !h.resting.TryLock() {
+	if !h.exclusive.TryLock() {
 		return api.Advise(fmt.Errorf("%w: the applications of the source are being brought to rest, or given back", api.ErrConflict), "try again in a moment")
 	}
-	defer h.resting.Unlock()
+	defer h.exclusive.Unlock()
 	// A cutover that starts from here on waits for the lock before it stops the applications, so the thaw cannot undo that.
 	ctx, end, err := operations.Begin(ctx, gate.Op{Kind: gate.Freeze})
 	if err != nil {
 		return err
 	}
 	defer end()
-	if err := h.Owe(HookThaw); err != nil {
+	if err := h.MarkPending(HookThaw); err != nil {
 		return err
 	}
 	env := "WEIR_POINT=" + name
@@ -54,5 +54,5 @@ func (h *hooks) whileFrozen(ctx context.Context, operations *gate.Gate, name str
 	if err == nil {
 		err = seal()
 	}
-	return errors.Join(err, h.giveBack(context.WithoutCancel(ctx), HookThaw, env))
+	return errors.Join(err, h.runPending(context.WithoutCancel(ctx), HookThaw, env))
 }

@@ -19,15 +19,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// GroupAct is an operator's decision that is not carried out yet.
-type GroupAct string
+// Act is an operator's decision that is not carried out yet.
+type Act string
 
 const (
-	ActNone      GroupAct = ""
-	ActRestore   GroupAct = api.ActRestore
-	actTakeover  GroupAct = api.ActTakeover
-	ActOverwrite GroupAct = api.ActOverwrite
-	ActRestored  GroupAct = "restored" // the folder is filled; the next term takes the group for good
+	ActNone      Act = ""
+	ActRestore   Act = api.ActRestore
+	actTakeover  Act = api.ActTakeover
+	ActOverwrite Act = api.ActOverwrite
+	ActRestored  Act = "restored" // the folder is filled; the next term takes the group for good
 )
 
 // act is the decision that the shipper carries out.
@@ -66,7 +66,7 @@ func (g *Group) actDone() error {
 
 // choices are the decisions that make sense now.
 func (g *Group) choices() []string {
-	switch err := g.Parted.Get(); {
+	switch err := g.Diverged.Get(); {
 	case err == nil && g.Shipper != nil && g.Shipper.Status().State == replicate.Blocked:
 		return []string{api.ActRestore, api.ActOverwrite}
 	case err == nil:
@@ -77,8 +77,8 @@ func (g *Group) choices() []string {
 	return []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}
 }
 
-// Decidable refuses decisions that make no sense now.
-func (g *Group) Decidable(a api.GroupAct) error {
+// CheckDecision refuses decisions that make no sense now.
+func (g *Group) CheckDecision(a api.GroupAct) error {
 	choices := g.choices()
 	switch {
 	case a.Act != api.ActRestore && a.Act != api.ActTakeover && a.Act != api.ActOverwrite:
@@ -86,7 +86,7 @@ func (g *Group) Decidable(a api.GroupAct) error {
 	case (a.From != "" || len(a.Disks) > 0) && a.Act != api.ActRestore:
 		return fmt.Errorf("%w: only a restore has a group to come from, and disks", api.ErrInvalid)
 	case a.Act == api.ActRestore && a.From != "":
-		return g.unused() // a standby takes over another gateway's group
+		return g.checkNoWriters() // a standby takes over another gateway's group
 	case len(choices) == 0:
 		return api.Advise(fmt.Errorf("%w: group %s follows the cluster, there is nothing to decide", api.ErrConflict, g.Name),
 			"to take another gateway's group, name it: weir group restore --from GATEWAY/NAME")
@@ -96,12 +96,12 @@ func (g *Group) Decidable(a api.GroupAct) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, advicePart(g.Name, g.Parted.Get()))
+	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, divergenceAdvice(g.Name, g.Diverged.Get()))
 }
 
-// unused refuses to replace a group whose volumes hosts write to; one that is read-only has no such hosts.
-func (g *Group) unused() error {
-	if g.Parted.Get() != nil {
+// checkNoWriters refuses to replace a group whose volumes hosts write to; one that is read-only has no such hosts.
+func (g *Group) checkNoWriters() error {
+	if g.Diverged.Get() != nil {
 		return nil
 	}
 
@@ -114,9 +114,9 @@ func (g *Group) unused() error {
 	return nil
 }
 
-// Source finds the group of the cluster to restore: the one that is named, or this gateway's own, or the one that has
+// FindRestoreSource finds the group of the cluster to restore: the one that is named, or this gateway's own, or the one that has
 // the name of this gateway and of its group.
-func (g *Home) Source(ctx context.Context, from string, present ident.GroupID) (ident.GroupID, error) {
+func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident.GroupID) (ident.GroupID, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
 	st, err := g.Cluster.Calls.Status(ctx, &rpc.StatusRequest{})
@@ -158,10 +158,10 @@ func orOwn(from, named string) string {
 func (g *Home) Branches() []api.Branch {
 	var out []api.Branch
 	for _, b := range g.Record.Get().Branches {
-		if there, err := daemon.Exists(g.Shared.GroupFolder(b.Name)); err == nil && !there {
+		if there, err := daemon.Exists(g.Shared.GroupDir(b.Name)); err == nil && !there {
 			continue // recorded, and the restore was cut off before it put anything aside; or removed since
 		}
-		out = append(out, api.Branch{Name: b.Name, Path: g.Shared.GroupFolder(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
+		out = append(out, api.Branch{Name: b.Name, Path: g.Shared.GroupDir(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
 	}
 	return out
 }

@@ -7,7 +7,7 @@ import (
 
 // Elsewhere is the same at the gateway that they have left.
 func (g *Group) Elsewhere() *api.Elsewhere {
-	if g.Parted.Get() == nil {
+	if g.Diverged.Get() == nil {
 		return nil
 	}
 	c, _, err := g.Cluster.LatestOf(g.Path.ID())

@@ -26,12 +26,12 @@ func describeFirstSync(v *intercept.Volume) *api.FirstSync {
 	return out
 }
 
-// FirstSynced returns a committed point that holds all of a volume and everything up to end.
-func (g *Group) FirstSynced(ctx context.Context, v *intercept.Volume, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
+// AwaitFirstSync returns a committed point that holds all of a volume and everything up to end.
+func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
 	tick := time.NewTicker(firstSyncPoll)
 	defer tick.Stop()
 	for {
-		p, err := g.Committed(ctx, end, report)
+		p, err := g.AwaitCommit(ctx, end, report)
 		if err != nil {
 			return p, err
 		}
@@ -39,7 +39,7 @@ func (g *Group) FirstSynced(ctx context.Context, v *intercept.Volume, end ident.
 		if !going {
 			return g.Path.Ledger().Committed, nil
 		}
-		if err := g.Stuck(); err != nil {
+		if err := g.CheckCommitting(); err != nil {
 			return p, err
 		}
 		report(api.Progress{What: "first sync", Done: f.Total - f.Left, Total: f.Total, Unit: "bytes"})
@@ -51,8 +51,8 @@ func (g *Group) FirstSynced(ctx context.Context, v *intercept.Volume, end ident.
 	}
 }
 
-// Complete refuses what needs all of each volume at the provider while a first sync is under way.
-func (g *Group) Complete(volumes ...*intercept.Volume) error {
+// CheckFirstSync refuses what needs all of each volume at the provider while a first sync is under way.
+func (g *Group) CheckFirstSync(volumes ...*intercept.Volume) error {
 	for _, v := range volumes {
 		if f, going := v.FirstSync(); going {
 			return api.Advise(fmt.Errorf("%w: the first sync of volume %s is at %d %%: the provider does not have all of it", api.ErrConflict, v.Name(),

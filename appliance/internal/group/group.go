@@ -37,15 +37,15 @@ type Group struct {
 	closing daemon.Closers
 
 	Path     *intercept.Group
-	Parted   parted
+	Diverged divergence
 	Gate     *gate.Gate
 	Hooks    *hooks
 	limiter  *limiter
 	Reverter *revert.Reverter
 
-	Missing      *missingDisks
-	AccessSender *accessSender
-	late         *latePoints
+	ConfiguredDisks *diskAdder
+	AccessSender    *accessSender
+	late            *latePoints
 
 	operations  []Operation
 	cutoverDone atomic.Bool
@@ -54,7 +54,7 @@ type Group struct {
 	Shipper   *replicate.Shipper
 	client    *rpc.Client
 	Remote    *replicate.Remote // the shipper's provider
-	comparing *comparing        // for an overwrite
+	comparing *compareProgress  // for an overwrite
 
 	making struct {
 		sync.Mutex
@@ -64,7 +64,7 @@ type Group struct {
 
 func newGroup(home *Home, opened time.Time) *Group {
 	g := &Group{Home: home, Proc: home.Proc, Cluster: home.Cluster, Shared: home.Shared, Name: home.Name, Record: home.Record, Opened: opened}
-	g.Hooks, g.AccessSender, g.Gate = &hooks{home: home, proc: home.Proc, parted: &g.Parted}, &accessSender{g: g}, gate.New(home.Name)
+	g.Hooks, g.AccessSender, g.Gate = &hooks{home: home, proc: home.Proc, diverged: &g.Diverged}, &accessSender{g: g}, gate.New(home.Name)
 	return g
 }
 
@@ -100,7 +100,7 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	if err := startLimiter(g); err != nil {
 		return err
 	}
-	if g.Reverter, err = revert.Open(revert.Options{Dir: g.Home.Folder(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
+	if g.Reverter, err = revert.Open(revert.Options{Dir: g.Home.Dir(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
 		return err
 	}
 	g.closing.Add("revert", g.Reverter.Close)
@@ -119,9 +119,9 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	}
 	g.late = newLatePoints()
 	g.closing.Add("points on their way", g.late.close)
-	g.Missing = AddMissingDisks(g, g.Proc.Config.Disks)
-	g.closing.Add("adding of disks", g.Missing.Close)
-	g.Hooks.startOwed(&g.closing)
+	g.ConfiguredDisks = StartDiskAdder(g, g.Proc.Config.Disks)
+	g.closing.Add("adding of disks", g.ConfiguredDisks.Close)
+	g.Hooks.startPending(&g.closing)
 	g.closing.Add("running operations", func() error {
 		g.Gate.Close()
 		return nil
@@ -176,7 +176,7 @@ func (g *Group) startShipper() error {
 	file, remote := g.Record.Get(), replicate.NewRemote(g.client)
 	remote.Now = g.Proc.Clock.Now
 	g.Remote = remote
-	g.comparing = &comparing{Content: remote, at: make(map[ident.VolumeID]int64)}
+	g.comparing = &compareProgress{Content: remote, at: make(map[ident.VolumeID]int64)}
 	g.Shipper = replicate.NewShipper(replicate.Options{
 		Group: g.Path, GroupName: g.Name, Provider: remote, Content: g.comparing,
 		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
@@ -184,7 +184,7 @@ func (g *Group) startShipper() error {
 			return g.Record.Change(func(f *Record) { f.Cluster = c })
 		},
 		Act: g.act(file), Holder: file.holder(g.Shared.GatewayID), OnAct: g.actDone,
-		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.keepTerm, OnWentBack: g.clusterWentBack,
+		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.recordTerm, OnWentBack: g.clusterWentBack,
 		Pool: g.Shared.shippers, Weight: g.Home.weight(), Limited: g.Home.Traffic.Limited,
 		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Carried,
 		Logger: g.Proc.Log.With("room", "replicate", "group", g.Name),
@@ -227,8 +227,8 @@ func (g *Group) closeGroup() error {
 	return nil
 }
 
-// Unattached refuses while clients are attached to a volume.
-func (g *Group) Unattached(id ident.UUID, name string) error {
+// CheckDetached refuses while clients are attached to a volume.
+func (g *Group) CheckDetached(id ident.UUID, name string) error {
 	var errs []error
 	for _, p := range g.Shared.Access.Sessions() {
 		if p.Volume == id && p.Name == name {

@@ -62,7 +62,7 @@ func (s *Entry) Report(what string, p *api.Progress) {
 	st := *s.state.Load()
 	st.what, st.progress = what, p
 	s.state.Store(&st)
-	s.Home.Proc.SetOpening(what, p)
+	s.Home.Proc.SetStartProgress(what, p)
 }
 
 func (s *Entry) Serve(g *Group) {

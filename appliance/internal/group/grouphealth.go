@@ -14,14 +14,14 @@ import (
 
 // health looks at the write path and the shipper.
 func (s *groupStatus) health() api.Health {
-	switch err := s.group.Parted.Get(); {
+	switch err := s.group.Diverged.Get(); {
 	case s.group.Moved():
 		return api.Health{State: api.HealthOK}
 	case err != nil:
 		if e := s.group.Elsewhere(); e != nil {
 			return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: it was failed over", Action: e.Action()}
 		}
-		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: advicePart(s.group.Name, err)}
+		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: divergenceAdvice(s.group.Name, err)}
 	}
 	if err := s.group.Path.Err(); err != nil {
 		return api.Health{State: api.HealthFailed, Reason: "writes are refused: " + err.Error(),

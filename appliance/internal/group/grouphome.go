@@ -30,16 +30,16 @@ type Home struct {
 // Event tells operators of something that concerns this group.
 func (g *Home) Event(level, kind, text string) { g.Proc.EventsOf(g.Name)(level, kind, text) }
 
-func (g *Home) Folder() string { return g.Shared.GroupFolder(g.Name) }
+func (g *Home) Dir() string { return g.Shared.GroupDir(g.Name) }
 
-// RestoringFolder is the one that a restore or a failback fills.
-func (g *Home) RestoringFolder() string { return g.Folder() + ".restoring" }
+// RestoringDir is the one that a restore or a failback fills.
+func (g *Home) RestoringDir() string { return g.Dir() + ".restoring" }
 
 func (g *Home) RecordPath() string {
-	return filepath.Join(g.Proc.Config.Data, RecordsFolder, g.Name+".json")
+	return filepath.Join(g.Proc.Config.Data, RecordsDir, g.Name+".json")
 }
 
-func (g *Home) MigrationFolder() string {
+func (g *Home) MigrationDir() string {
 	if g.Name == api.DefaultGroup {
 		return g.Proc.Config.Data
 	}
@@ -62,17 +62,17 @@ func (g *Home) epoch() time.Duration {
 	return time.Duration(cmp.Or(g.configured.Epoch, g.Proc.Config.Epoch))
 }
 
-func (g *Home) configuredLimit() keptLimit {
-	return keptLimit{cmp.Or(g.configured.Limit, g.Proc.Config.Limit), g.Proc.Config.LimitZone, g.configured.Limit == ""}
+func (g *Home) configuredLimit() storedLimit {
+	return storedLimit{cmp.Or(g.configured.Limit, g.Proc.Config.Limit), g.Proc.Config.LimitZone, g.configured.Limit == ""}
 }
 
-// volumesLeave is what volumes leave free beside the reserve of a provider on the same disk, bytes.
-const volumesLeave = 32 << 20
+// volumeHeadroom is what volumes leave free beside the reserve of a provider on the same disk, bytes.
+const volumeHeadroom = 32 << 20
 
 func (g *Home) PathOptions() intercept.Options {
 	var leave int64
 	if g.Proc.Role == api.RoleAll { // its store, on the same disk, goes on when volumes have filled it: what hosts discard makes room there too
-		leave = raftstore.Reserve(g.Proc.Config.Data, daemon.PackReserve) + volumesLeave
+		leave = raftstore.Reserve(g.Proc.Config.Data, daemon.PackReserve) + volumeHeadroom
 	}
 	return intercept.Options{
 		LeaveBytes: leave,
@@ -84,7 +84,7 @@ func (g *Home) PathOptions() intercept.Options {
 
 // OpenPath opens the group's folder, or makes it at the first start.
 func (g *Home) OpenPath() (*intercept.Group, error) {
-	dir, opt := g.Folder(), g.PathOptions()
+	dir, opt := g.Dir(), g.PathOptions()
 	there, err := daemon.Exists(filepath.Join(dir, "checkpoint"))
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (g *Home) OpenPath() (*intercept.Group, error) {
 	var path *intercept.Group
 	if there {
 		path, err = intercept.Open(dir, opt)
-	} else if err = g.Shared.MakeFolder(filepath.Dir(dir)); err == nil {
+	} else if err = g.Shared.MakeDir(filepath.Dir(dir)); err == nil {
 		path, err = intercept.Create(dir, opt)
 	}
 	if errors.As(err, new(*intercept.DamageError)) {

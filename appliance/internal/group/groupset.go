@@ -55,7 +55,7 @@ func (s *Set) Up() error {
 	if !s.Proc.HasGateway() {
 		return api.Advise(fmt.Errorf("%w: this is a provider", api.ErrUnsupported), "ask the gateway")
 	}
-	return s.Proc.Up()
+	return s.Proc.CheckStarted()
 }
 
 func (s *Set) All() []*Entry {
@@ -103,8 +103,8 @@ func (s *Set) Named(name string) *Entry {
 	return nil
 }
 
-// Fetches reports whether a restore or a failback is to bring the cluster's group with a UUID.
-func (s *Set) Fetches(id string) bool {
+// IsRestoring reports whether a restore or a failback is to bring the cluster's group with a UUID.
+func (s *Set) IsRestoring(id string) bool {
 	return slices.ContainsFunc(s.All(), func(entry *Entry) bool {
 		f := entry.Record.Get()
 		return isUUID(id, f.From.UUID) || f.Failback != nil && isUUID(id, f.Failback.UUID)
@@ -211,19 +211,19 @@ func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error
 		}
 	}
 	if found == nil {
-		if c := s.LeftBy(name); c != nil {
-			err = c.stranded()
+		if c := s.LeftCopyOf(name); c != nil {
+			err = c.strandedError()
 		}
 		return nil, nil, err
 	}
 	return in, found, nil
 }
 
-// Free refuses the name of a volume that a group other than except has, or is about to get.
-func (s *Set) Free(name string, except *Home) error {
+// CheckNameFree refuses the name of a volume that a group other than except has, or is about to get.
+func (s *Set) CheckNameFree(name string, except *Home) error {
 	s.lists.RLock()
 	defer s.lists.RUnlock()
-	if c := s.LeftBy(name); except == nil && c != nil { // a group that is restored may bring it
+	if c := s.LeftCopyOf(name); except == nil && c != nil { // a group that is restored may bring it
 		return gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name}.Refusal(c.In.Name)
 	}
 	for _, entry := range s.All() {
@@ -237,12 +237,12 @@ func (s *Set) Free(name string, except *Home) error {
 			}
 		}
 	}
-	return s.Unreadable()
+	return s.CheckRecordsReadable()
 }
 
-// Namesakes refuses a recovered group that brings a volume whose name another group had first; recovered are those that are opened with
+// CheckDuplicateNames refuses a recovered group that brings a volume whose name another group had first; recovered are those that are opened with
 // it. A restore can not always know before: the cluster hides the volumes of a group from a gateway that has not taken it.
-func (s *Set) Namesakes(g *Group, recovered []*Group) error {
+func (s *Set) CheckDuplicateNames(g *Group, recovered []*Group) error {
 	for _, v := range g.Path.Volumes() {
 		if g.Home.Has(v.Name()) {
 			continue
@@ -261,8 +261,8 @@ func (s *Set) Namesakes(g *Group, recovered []*Group) error {
 	return nil
 }
 
-// Unreadable says why it is not known which names are taken; nil if it is.
-func (s *Set) Unreadable() error {
+// CheckRecordsReadable says why it is not known which names are taken; nil if it is.
+func (s *Set) CheckRecordsReadable() error {
 	for _, entry := range s.All() {
 		if entry.Unreadable {
 			_, err := entry.Serving()
@@ -297,8 +297,8 @@ func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) 
 	return d, err
 }
 
-// Blame names the group of an error, where there are several.
-func (s *Set) Blame(group string, err error) error {
+// WrapError names the group of an error, where there are several.
+func (s *Set) WrapError(group string, err error) error {
 	if len(s.All()) == 1 {
 		return err
 	}

@@ -24,10 +24,10 @@ const (
 // hooks runs the programs with which the operator of a group brings its applications to rest and back. The group owns it. It guards
 // that they rest for one reason at a time, and notes in the group's record what it owes them.
 type hooks struct {
-	home    *Home
-	proc    *daemon.Process
-	parted  *parted
-	resting sync.Mutex
+	home      *Home
+	proc      *daemon.Process
+	diverged  *divergence
+	exclusive sync.Mutex
 }
 
 // Path is where a hook lies. No group runs those of another: they stop servers.
@@ -69,8 +69,8 @@ func (h *hooks) Run(ctx context.Context, name string, env ...string) error {
 
 // Quiesce runs the quiesce hook, after any freeze, thaw or pending hook has finished.
 func (h *hooks) Quiesce(ctx context.Context) error {
-	h.resting.Lock()
-	defer h.resting.Unlock()
+	h.exclusive.Lock()
+	defer h.exclusive.Unlock()
 	return h.Run(ctx, HookQuiesce)
 }
 

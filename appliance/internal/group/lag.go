@@ -27,7 +27,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	}
 	st := s.shipped
 	f.Shipping, f.State, f.Reason, f.Damage = true, st.State, st.Reason, st.Damage
-	if err := s.group.Parted.Get(); err != nil && st.State != replicate.Following {
+	if err := s.group.Diverged.Get(); err != nil && st.State != replicate.Following {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}
 	f.Stages, f.Trouble = s.group.Shipper.Stages(), s.group.client.Trouble()

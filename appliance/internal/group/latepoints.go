@@ -36,7 +36,7 @@ func (l *latePoints) close() error {
 func (l *latePoints) follow(g *Group, name string, end ident.Seq, release func()) {
 	wait := func() {
 		defer release()
-		_, err := g.Committed(l.ctx, end, func(api.Progress) {})
+		_, err := g.AwaitCommit(l.ctx, end, func(api.Progress) {})
 		switch {
 		case err == nil:
 			g.Event("info", "snapshot.created", fmt.Sprintf("point %s at %d, for which nobody waited any more, was made", name, end))

@@ -13,8 +13,8 @@ import (
 // LimitTick is how often the limit is looked up by the clock.
 const LimitTick = time.Second
 
-// keptLimit is a schedule as DATA/gateway.json has it.
-type keptLimit struct {
+// storedLimit is a schedule as DATA/gateway.json has it.
+type storedLimit struct {
 	Schedule string `json:"schedule"`
 	Zone     string `json:"zone,omitempty"`
 
@@ -44,7 +44,7 @@ func startLimiter(g *Group) error {
 }
 
 // parse reads a schedule; an empty one is none.
-func (k keptLimit) parse() (*bandwidth.Schedule, error) {
+func (k storedLimit) parse() (*bandwidth.Schedule, error) {
 	if k.Schedule == "" {
 		return nil, nil
 	}
@@ -56,7 +56,7 @@ func (k keptLimit) parse() (*bandwidth.Schedule, error) {
 }
 
 // set changes the schedule; what is on its way keeps to it at once.
-func (l *limiter) set(k keptLimit) error {
+func (l *limiter) set(k storedLimit) error {
 	s, err := k.parse()
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func (l *limiter) describe() *api.Limit {
 
 // ChangeLimit keeps a schedule and applies it. "default" goes back to the configured one.
 func (g *Group) ChangeLimit(change *api.LimitChange) error {
-	k := &keptLimit{Schedule: change.Schedule, Zone: change.Zone}
+	k := &storedLimit{Schedule: change.Schedule, Zone: change.Zone}
 	effective := *k
 	if change.Schedule == api.LimitDefault {
 		k, effective = nil, g.Home.configuredLimit()

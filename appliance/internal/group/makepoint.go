@@ -36,10 +36,10 @@ func (g *Group) PreparePoint(ctx context.Context, name string) (release func(), 
 	if g.Shared.Cloned(g.Path, name) {
 		return nil, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
 	}
-	if release, err = g.Claim(name); err != nil {
+	if release, err = g.ReservePointName(name); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(g.NameFree(ctx, g.Path.ID(), name), g.Complete(g.Path.Volumes()...)); err != nil {
+	if err := cmp.Or(g.CheckPointNameFree(ctx, g.Path.ID(), name), g.CheckFirstSync(g.Path.Volumes()...)); err != nil {
 		release()
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 	}
 	var p *rpc.PointInfo
 	if err == nil {
-		_, err = g.Committed(ctx, end, func(api.Progress) {})
+		_, err = g.AwaitCommit(ctx, end, func(api.Progress) {})
 	}
 	if err == nil {
 		p, err = cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], name)
@@ -72,9 +72,9 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 	return describe.Snapshot(g.Name, p, false), nil
 }
 
-// Claim keeps others from making a point of the same name until release is called: the cluster knows a name only when
+// ReservePointName keeps others from making a point of the same name until release is called: the cluster knows a name only when
 // its point is committed.
-func (g *Group) Claim(name string) (release func(), err error) {
+func (g *Group) ReservePointName(name string) (release func(), err error) {
 	g.making.Lock()
 	defer g.making.Unlock()
 	if g.making.names[name] {
@@ -91,7 +91,7 @@ func (g *Group) Claim(name string) (release func(), err error) {
 	}, nil
 }
 
-func (g *Group) NameFree(ctx context.Context, id ident.GroupID, name string) error {
+func (g *Group) CheckPointNameFree(ctx context.Context, id ident.GroupID, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
 	switch _, err := cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], name); {

@@ -21,9 +21,9 @@ import (
 
 const addDiskRetry = time.Second
 
-// missingDisks adds the configured disks in the background, so that a provider that can not be reached keeps no frontend shut,
+// diskAdder adds the configured disks in the background, so that a provider that can not be reached keeps no frontend shut,
 // and tells who waits for a volume when all of them are there.
-type missingDisks struct {
+type diskAdder struct {
 	g      *Group
 	cancel context.CancelFunc
 	joined chan struct{}
@@ -36,9 +36,9 @@ type missingDisks struct {
 	}
 }
 
-func AddMissingDisks(g *Group, configured []config.Disk) *missingDisks {
+func StartDiskAdder(g *Group, configured []config.Disk) *diskAdder {
 	ctx, cancel := context.WithCancel(context.Background())
-	a := &missingDisks{g: g, cancel: cancel, joined: make(chan struct{})}
+	a := &diskAdder{g: g, cancel: cancel, joined: make(chan struct{})}
 	for _, d := range configured {
 		if _, err := g.Volume(d.Volume); err == nil {
 			a.mu.missing = append(a.mu.missing, d)
@@ -52,14 +52,14 @@ func AddMissingDisks(g *Group, configured []config.Disk) *missingDisks {
 	return a
 }
 
-func (a *missingDisks) Close() error {
+func (a *diskAdder) Close() error {
 	a.cancel()
 	<-a.joined
 	return nil
 }
 
 // run tries the missing disks in order until all are there.
-func (a *missingDisks) run(ctx context.Context) {
+func (a *diskAdder) run(ctx context.Context) {
 	defer close(a.joined)
 	for {
 		d, ok := a.first()
@@ -67,7 +67,7 @@ func (a *missingDisks) run(ctx context.Context) {
 			close(a.mu.done)
 			return
 		}
-		if a.g.Parted.Get() != nil {
+		if a.g.Diverged.Get() != nil {
 			a.g.Event("info", "disk.left_out", fmt.Sprintf("disk %s is not added while the group is read-only: a server may run on it", d.Place))
 			a.note(d, nil)
 			continue
@@ -92,7 +92,7 @@ func (a *missingDisks) run(ctx context.Context) {
 	}
 }
 
-func (a *missingDisks) first() (config.Disk, bool) {
+func (a *diskAdder) first() (config.Disk, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.mu.missing) == 0 {
@@ -102,7 +102,7 @@ func (a *missingDisks) first() (config.Disk, bool) {
 }
 
 // note records the outcome for the first missing disk; one that failed goes to the end of the queue.
-func (a *missingDisks) note(d config.Disk, err error) (ok bool) {
+func (a *diskAdder) note(d config.Disk, err error) (ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	first := a.mu.missing[0]
@@ -119,19 +119,19 @@ func (a *missingDisks) note(d config.Disk, err error) (ok bool) {
 	return false
 }
 
-// Of reports whether a disk of the volume is missing.
-func (a *missingDisks) Of(volume string) bool {
+// Pending reports whether a disk of the volume is missing.
+func (a *diskAdder) Pending(volume string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(a.mu.missing, func(d config.Disk) bool { return d.Volume == volume })
 }
 
 // Wait returns when every configured disk of the volume is attached, and reports meanwhile why one is not.
-func (a *missingDisks) Wait(ctx context.Context, volume string, report func(api.Progress)) error {
-	if !a.Of(volume) {
+func (a *diskAdder) Wait(ctx context.Context, volume string, report func(api.Progress)) error {
+	if !a.Pending(volume) {
 		return nil
 	}
-	tick := time.NewTicker(daemon.TellEvery)
+	tick := time.NewTicker(daemon.ProgressInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -154,7 +154,7 @@ func (a *missingDisks) Wait(ctx context.Context, volume string, report func(api.
 	}
 }
 
-func (a *missingDisks) lastError() error {
+func (a *diskAdder) lastError() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.mu.last
@@ -188,7 +188,7 @@ func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
 		if sealErr != nil {
 			return "", fmt.Errorf("sealing: %w", sealErr)
 		}
-		if _, err := g.Committed(ctx, end, func(api.Progress) {}); err != nil {
+		if _, err := g.AwaitCommit(ctx, end, func(api.Progress) {}); err != nil {
 			return "", err
 		}
 		added, err = calls.AddDisk(ctx, q)

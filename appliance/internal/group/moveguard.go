@@ -18,8 +18,8 @@ type LeftCopy struct {
 	In *Group
 }
 
-// Left lists them. Those of a group that takes no writes wait for the decision about it.
-func (g *Group) Left() (list []LeftCopy) {
+// LeftCopies lists them. Those of a group that takes no writes wait for the decision about it.
+func (g *Group) LeftCopies() (list []LeftCopy) {
 	for _, h := range g.Path.Hidden() {
 		if h.Left && g.Path.Err() == nil {
 			list = append(list, LeftCopy{h, g})
@@ -28,16 +28,16 @@ func (g *Group) Left() (list []LeftCopy) {
 	return list
 }
 
-func (s *Set) Left() (list []LeftCopy) {
+func (s *Set) LeftCopies() (list []LeftCopy) {
 	for _, g := range s.Serving() {
-		list = append(list, g.Left()...)
+		list = append(list, g.LeftCopies()...)
 	}
 	return list
 }
 
-// LeftBy returns what a volume, given by name or UUID, has left; nil: nothing.
-func (s *Set) LeftBy(volume string) *LeftCopy {
-	for _, c := range s.Left() {
+// LeftCopyOf returns what a volume, given by name or UUID, has left; nil: nothing.
+func (s *Set) LeftCopyOf(volume string) *LeftCopy {
+	for _, c := range s.LeftCopies() {
 		if c.Name == volume || isUUID(volume, c.ID.UUID) {
 			return &c
 		}
@@ -45,15 +45,15 @@ func (s *Set) LeftBy(volume string) *LeftCopy {
 	return nil
 }
 
-// stranded is the error for a volume of which only this copy is found.
-func (c *LeftCopy) stranded() error {
+// strandedError is the error for a volume of which only this copy is found.
+func (c *LeftCopy) strandedError() error {
 	return api.Advise(fmt.Errorf("%w: volume %s has left group %s, and the group that it moved to is damaged or gone", api.ErrUnavailable, c.Name, c.In.Name),
 		"repair or restore that group; if it does not bring the volume, take it back as it left: weir volume move %s --group %s", c.Name, c.In.Name)
 }
 
 // AwaitDisksMoved returns when the standby disks of a volume belong to its present group.
 func (s *Set) AwaitDisksMoved(ctx context.Context, v *intercept.Volume) error {
-	for s.LeftBy(v.ID().String()) != nil {
+	for s.LeftCopyOf(v.ID().String()) != nil {
 		if backoff.Sleep(ctx, MovePoll) != nil {
 			return apierr.Timeout(ctx, "the move of volume "+v.Name()+" is not finished")
 		}
@@ -63,7 +63,7 @@ func (s *Set) AwaitDisksMoved(ctx context.Context, v *intercept.Volume) error {
 
 // UnfinishedMoves reports to the gate of g the moves into and out of g whose old copy has not been dropped yet.
 func (s *Set) UnfinishedMoves(g *Group) (ops []gate.Op) {
-	for _, c := range s.Left() {
+	for _, c := range s.LeftCopies() {
 		if c.In == g {
 			ops = append(ops, gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name})
 		} else if VolumeIn(g.Path, c.ID.String()) != nil {

@@ -42,25 +42,25 @@ func (g *Group) unfinished() (ops []gate.Op) {
 		ops = append(ops, gate.Op{Kind: gate.PendingDecision})
 	}
 	// A read-only group cannot finish a revert, and must remain deletable.
-	if g.Reverter.Busy() && g.Parted.Get() == nil {
+	if g.Reverter.Busy() && g.Diverged.Get() == nil {
 		ops = append(ops, gate.Op{Kind: gate.UnfinishedRevert})
 	}
 	return ops
 }
 
-// Following returns an error unless the group is writable and its writes are being replicated.
-func (g *Group) Following() error {
+// CheckReplicating returns an error unless the group is writable and its writes are being replicated.
+func (g *Group) CheckReplicating() error {
 	if g.Shipper == nil {
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
 	}
-	if err := g.Parted.Get(); err != nil {
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "%s", advicePart(g.Name, err))
+	if err := g.Diverged.Get(); err != nil {
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "%s", divergenceAdvice(g.Name, err))
 	}
-	return g.Stuck()
+	return g.CheckCommitting()
 }
 
-// CuttingOver reports whether a cutover is running.
-func (g *Group) CuttingOver() bool {
+// CutoverRunning reports whether a cutover is running.
+func (g *Group) CutoverRunning() bool {
 	_, running := g.Gate.Running("", gate.Cutover)
 	return running
 }
@@ -72,11 +72,11 @@ func (g *Group) SetCutoverDone(done bool) { g.cutoverDone.Store(done) }
 // of no return counts, because an instant cutover runs until its disks are filled. One that has stopped there needs an operator,
 // and does not count.
 func (g *Group) Moved() bool {
-	return errors.Is(g.Parted.Get(), ErrMoved) && (g.CuttingOver() || g.cutoverDone.Load())
+	return errors.Is(g.Diverged.Get(), ErrMoved) && (g.CutoverRunning() || g.cutoverDone.Load())
 }
 
-// Destination returns the group that a volume is moving to, or "" if no move of it is running.
-func (g *Group) Destination(volume string) string {
+// MoveDestination returns the group that a volume is moving to, or "" if no move of it is running.
+func (g *Group) MoveDestination(volume string) string {
 	op, _ := g.Gate.Running(volume, gate.Move, gate.FinishMove)
 	return op.Target
 }

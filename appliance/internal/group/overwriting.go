@@ -10,16 +10,16 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// comparing is the content of the cluster's points; it notes how far an overwrite has compared with them. Safe for
+// compareProgress is the content of the cluster's points; it notes how far an overwrite has compared with them. Safe for
 // concurrent use.
-type comparing struct {
+type compareProgress struct {
 	replicate.Content
 	mu sync.Mutex
 	at map[ident.VolumeID]int64 // end of what was compared last, bytes
 }
 
 // Leaves implements replicate.Content.
-func (c *comparing) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+func (c *compareProgress) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
 	out, err := c.Content.Leaves(ctx, p, v, first, count)
 	if err == nil {
 		c.mu.Lock()
@@ -30,7 +30,7 @@ func (c *comparing) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID,
 }
 
 // DataFrom implements replicate.SparseContent.
-func (c *comparing) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
+func (c *compareProgress) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
 	if sparse, ok := c.Content.(replicate.SparseContent); ok {
 		off = sparse.DataFrom(ctx, p, v, off, end)
 	}
@@ -41,7 +41,7 @@ func (c *comparing) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeI
 }
 
 // position returns the offset up to which a volume has been compared.
-func (c *comparing) position(v ident.VolumeID) int64 {
+func (c *compareProgress) position(v ident.VolumeID) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.at[v]

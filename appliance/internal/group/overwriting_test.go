@@ -47,7 +47,7 @@ func TestOverwriteTellsHowFar(t *testing.T) {
 		}
 	}()
 	source := &leaves{}
-	g.comparing = &comparing{Content: source, at: make(map[ident.VolumeID]int64)}
+	g.comparing = &compareProgress{Content: source, at: make(map[ident.VolumeID]int64)}
 	if p := g.status().overwriting(); p != nil {
 		t.Errorf("without an overwrite: %+v", p)
 	}
@@ -108,7 +108,7 @@ func TestWaitTellsTheLastRefusal(t *testing.T) {
 func TestLimitFollowsSchedule(t *testing.T) {
 	const schedule = "08:00-18:00 mon-fri 20Mbit; else 50Mbit"
 	l := &limiter{g: unstartedGroup(t)}
-	if err := l.set(keptLimit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
+	if err := l.set(storedLimit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
 		t.Fatal(err)
 	}
 	noon := time.Date(2026, 11, 24, 11, 0, 0, 0, time.UTC) // a Tuesday
@@ -131,16 +131,16 @@ func TestReturnedWaits(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("#!/bin/sh\ntouch "+ran+"\n"), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if err := g.Hooks.Owe(HookReturned); err != nil {
+	if err := g.Hooks.MarkPending(HookReturned); err != nil {
 		t.Fatal(err)
 	}
-	g.Parted.Set(errors.New("another gateway has it"))
-	g.Hooks.returned(t.Context())
+	g.Diverged.Set(errors.New("another gateway has it"))
+	g.Hooks.runReturned(t.Context())
 	if _, err := os.Stat(ran); !errors.Is(err, os.ErrNotExist) || len(g.Record.Get().Owed) != 1 {
 		t.Errorf("it ran: %v, owed are %v", err, g.Record.Get().Owed)
 	}
-	g.Parted.Set(nil)
-	g.Hooks.returned(t.Context())
+	g.Diverged.Set(nil)
+	g.Hooks.runReturned(t.Context())
 	if _, err := os.Stat(ran); err != nil || len(g.Record.Get().Owed) != 0 {
 		t.Errorf("it did not run: %v, owed are %v", err, g.Record.Get().Owed)
 	}

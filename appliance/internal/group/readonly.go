@@ -11,19 +11,19 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// parted is why the group's history and the cluster's have parted; nil while they have not. Safe for concurrent use.
-type parted struct {
+// divergence is why the group's history and the cluster's have parted; nil while they have not. Safe for concurrent use.
+type divergence struct {
 	mu  sync.Mutex
 	err error
 }
 
-func (p *parted) Set(err error) {
+func (p *divergence) Set(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.err = err
 }
 
-func (p *parted) Get() error {
+func (p *divergence) Get() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.err
@@ -38,9 +38,9 @@ type readOnly struct {
 // ErrMoved says that a group is read-only because it was cut over, as it was to be.
 var ErrMoved = errors.New("the group was cut over")
 
-// partings are the kinds of reasons that stay until something is decided, with the names that files have them under.
+// divergenceKinds are the kinds of reasons that stay until something is decided, with the names that files have them under.
 // That the gateway asks the wrong cluster is none: it ends when it asks the right one.
-var partings = []struct {
+var divergenceKinds = []struct {
 	kind string
 	err  error
 }{
@@ -49,7 +49,7 @@ var partings = []struct {
 
 // ReadOnlyOf returns what to remember of err; nil: nothing.
 func ReadOnlyOf(err error) *readOnly {
-	for _, p := range partings {
+	for _, p := range divergenceKinds {
 		if errors.Is(err, p.err) {
 			return &readOnly{Kind: p.kind, Reason: err.Error()}
 		}
@@ -59,7 +59,7 @@ func ReadOnlyOf(err error) *readOnly {
 
 // err is the reverse of readOnlyOf.
 func (r *readOnly) err() error {
-	for _, p := range partings {
+	for _, p := range divergenceKinds {
 		if p.kind == r.Kind {
 			return &rememberedError{r.Reason, p.err}
 		}
@@ -81,9 +81,9 @@ func (e *rememberedError) Unwrap() error { return e.kind }
 func (g *Group) fenceIfReadOnly() {
 	if f := g.Record.Get(); f.ReadOnly != nil && g.act(f) == replicate.None {
 		err := f.ReadOnly.err()
-		g.Parted.Set(err)
+		g.Diverged.Set(err)
 		g.Path.Fence(err)
-		g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.Name, err, advicePart(g.Name, err)))
+		g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.Name, err, divergenceAdvice(g.Name, err)))
 	}
 }
 
@@ -94,11 +94,11 @@ func (g *Group) shipperEnded(err error) {
 		g.Event("error", "replication.stopped", "replication has stopped: "+err.Error())
 		return
 	}
-	if known := g.Parted.Get(); known != nil { // since an earlier run, which has told of it
+	if known := g.Diverged.Get(); known != nil { // since an earlier run, which has told of it
 		return
 	}
-	g.Parted.Set(err)
-	g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.Name, err, advicePart(g.Name, err)))
+	g.Diverged.Set(err)
+	g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.Name, err, divergenceAdvice(g.Name, err)))
 	why := ReadOnlyOf(err)
 	if why == nil {
 		return
@@ -108,8 +108,8 @@ func (g *Group) shipperEnded(err error) {
 	}
 }
 
-// advicePart says what can be decided about histories that have parted.
-func advicePart(group string, err error) string {
+// divergenceAdvice says what can be decided about histories that have parted.
+func divergenceAdvice(group string, err error) string {
 	name := api.GroupArgument(group)
 	switch {
 	case errors.Is(err, ErrMoved):

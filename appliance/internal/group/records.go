@@ -31,11 +31,11 @@ type GatewayFile struct {
 // Record is DATA/group-records/NAME.json: what was set for a group, and decided about it. It lies outside the group's folder,
 // which a restore replaces. A group exists exactly while it has one.
 type Record struct {
-	Cluster ident.ClusterID `json:"cluster"`           // of the first term; zero: none yet
-	Granted *grantedTerm    `json:"session,omitempty"` // the last with the cluster
-	Volumes []NotedVolume   `json:"volumes,omitempty"`
+	Cluster ident.ClusterID  `json:"cluster"`           // of the first term; zero: none yet
+	Granted *grantedTerm     `json:"session,omitempty"` // the last with the cluster
+	Volumes []RecordedVolume `json:"volumes,omitempty"`
 
-	Act      GroupAct          `json:"act,omitempty"`
+	Act      Act               `json:"act,omitempty"`
 	From     ident.GroupID     `json:"from,omitzero"`       // of the cluster, to restore
 	Disks    map[string]string `json:"disks,omitempty"`     // by volume: what a restore takes the content from
 	Filled   string            `json:"filled,omitempty"`    // the folder of the restore is the group already, and how that came about
@@ -47,12 +47,12 @@ type Record struct {
 
 	Sync      *SyncMode      `json:"sync,omitempty"`
 	Throttle  bool           `json:"throttle,omitempty"`  // hosts are slowed down while the group lags
-	Limit     *keptLimit     `json:"limit,omitempty"`     // of the link; nil: the configured one
+	Limit     *storedLimit   `json:"limit,omitempty"`     // of the link; nil: the configured one
 	Objective *time.Duration `json:"objective,omitempty"` // ns, recovery point objective; nil: the configured one
 	Weight    int            `json:"weight,omitempty"`    // 0: the configured one
 }
 
-const RecordsFolder = "group-records"
+const RecordsDir = "group-records"
 
 // Stored is a value on stable storage. Safe for concurrent use; readers do not wait for the disk, and share maps and slices, which
 // are therefore replaced and never changed.

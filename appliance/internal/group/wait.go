@@ -22,8 +22,8 @@ const (
 	diskPause  = 20 * time.Millisecond // after a look, for the cluster may answer at once that it can not wait
 )
 
-// Committed returns a committed point that holds everything up to end.
-func (g *Group) Committed(ctx context.Context, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
+// AwaitCommit returns a committed point that holds everything up to end.
+func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
 	if g.Shipper == nil {
 		return ident.Point{}, api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
 	}
@@ -36,34 +36,34 @@ func (g *Group) Committed(ctx context.Context, end ident.Seq, report func(api.Pr
 		if p := g.Path.Ledger().Committed; p.End >= end {
 			return p, nil
 		}
-		if err := g.Stuck(); err != nil {
+		if err := g.CheckCommitting(); err != nil {
 			return ident.Point{}, err
 		}
 		pending := g.Path.Pending()
 		start = max(start, pending.Epochs)
-		if pending.Epochs != last || time.Since(told) >= daemon.TellEvery {
+		if pending.Epochs != last || time.Since(told) >= daemon.ProgressInterval {
 			last, told = pending.Epochs, time.Now()
 			report(api.Progress{What: "committing", Done: int64(start - pending.Epochs), Total: int64(start), Unit: "points"})
 		}
 		select {
 		case <-ctx.Done():
-			return ident.Point{}, apierr.Timeout(ctx, g.Hindrance())
+			return ident.Point{}, apierr.Timeout(ctx, g.CommitObstacle())
 		case <-tick.C:
 		}
 	}
 }
 
-// Hindrance says why no point is committed at present; "" when nothing is known. A refusal counts also while the shipper tries again.
-func (g *Group) Hindrance() string {
+// CommitObstacle says why no point is committed at present; "" when nothing is known. A refusal counts also while the shipper tries again.
+func (g *Group) CommitObstacle() string {
 	st := g.Shipper.Status()
 	if err := cmp.Or(st.Damage, st.Refused); st.Reason == "" && err != nil {
 		st.Reason = err.Error()
 	}
-	return g.Cluster.Blame(st.Reason)
+	return g.Cluster.WaitReason(st.Reason)
 }
 
-// Stuck returns why nothing will be committed without an operator.
-func (g *Group) Stuck() error {
+// CheckCommitting returns why nothing will be committed without an operator.
+func (g *Group) CheckCommitting() error {
 	if err := g.Path.Err(); err != nil {
 		return err
 	}
@@ -75,39 +75,39 @@ func (g *Group) Stuck() error {
 	return nil
 }
 
-// Followed returns the disks of a volume when each shows point or a later one. A disk that will not get there without an
+// AwaitDisks returns the disks of a volume when each shows point or a later one. A disk that will not get there without an
 // operator is an error.
-func (g *Group) Followed(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
+func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
 	var failing time.Time // since when a disk is out of reach; zero: none is
 	var said lastRefusal
 	why := "disks have not caught up"
 	for {
-		point = g.OrSentAnew(point)
+		point = g.OrResent(point)
 		all := g.confirm(ctx, point, true) == nil
 		disks, listErr := g.DisksOf(ctx, volume)
 		switch {
 		case listErr == nil && all:
 			return disks, nil
-		case listErr == nil && cluster.WaitsFor(disks, point) == "": // disks of other volumes keep nobody
+		case listErr == nil && cluster.LaggingDisk(disks, point) == "": // disks of other volumes keep nobody
 			err := g.confirm(ctx, point, false)
 			if err == nil {
 				return disks, nil
 			}
-			if err := g.Stuck(); err != nil {
+			if err := g.CheckCommitting(); err != nil {
 				return nil, err
 			}
 			why = said.note(err)
 		case listErr == nil:
-			if err := cluster.Refusing(disks, &failing, time.Now()); err != nil {
+			if err := cluster.StalledDisk(disks, &failing, time.Now()); err != nil {
 				return nil, err
 			}
-			why = cluster.WaitsFor(disks, point)
+			why = cluster.LaggingDisk(disks, point)
 			report(diskProgress(disks, point))
 		case ctx.Err() == nil && !errors.Is(listErr, context.DeadlineExceeded): // a busy cluster is asked again
 			return nil, listErr
 		}
 		if backoff.Sleep(ctx, diskPause) != nil {
-			return nil, apierr.Timeout(ctx, g.Cluster.Blame(why))
+			return nil, apierr.Timeout(ctx, g.Cluster.WaitReason(why))
 		}
 	}
 }
@@ -136,8 +136,8 @@ func (r *lastRefusal) note(err error) string {
 	return why
 }
 
-// OrSentAnew returns point, or the newest committed one if that is on another timeline: so a cluster that has lost point gets its content again.
-func (g *Group) OrSentAnew(point ident.Point) ident.Point {
+// OrResent returns point, or the newest committed one if that is on another timeline: so a cluster that has lost point gets its content again.
+func (g *Group) OrResent(point ident.Point) ident.Point {
 	if now := g.Path.Ledger().Committed; now.Timeline != point.Timeline {
 		return now
 	}
@@ -156,7 +156,7 @@ func (g *Group) DisksOf(ctx context.Context, volume ident.VolumeID) ([]api.Disk,
 }
 
 func diskProgress(disks []api.Disk, point ident.Point) api.Progress {
-	p := api.Progress{What: cmp.Or(cluster.WaitsFor(disks, point), "disks follow"), Total: int64(len(disks)), Unit: "disks"}
+	p := api.Progress{What: cmp.Or(cluster.LaggingDisk(disks, point), "disks follow"), Total: int64(len(disks)), Unit: "disks"}
 	for _, d := range disks {
 		if d.Point.End >= uint64(point.End) {
 			p.Done++
@@ -165,13 +165,13 @@ func diskProgress(disks []api.Disk, point ident.Point) api.Progress {
 	return p
 }
 
-// SealedPoint returns a committed point that holds everything written before the call.
-func (g *Group) SealedPoint(ctx context.Context) (ident.Point, error) {
+// SealAndCommit returns a committed point that holds everything written before the call.
+func (g *Group) SealAndCommit(ctx context.Context) (ident.Point, error) {
 	end, err := g.Path.Seal(ctx, "")
 	if err != nil {
 		return ident.Point{}, fmt.Errorf("sealing: %w", err)
 	}
-	return g.Committed(ctx, end, func(api.Progress) {})
+	return g.AwaitCommit(ctx, end, func(api.Progress) {})
 }
 
 const DiskWait = time.Second // of waiting for disks, between two looks at their state

@@ -22,7 +22,7 @@ func (s *grantedTerm) termOf(g ident.GroupID) uint64 {
 	return s.Term
 }
 
-func (g *Group) keepTerm(term uint64) error {
+func (g *Group) recordTerm(term uint64) error {
 	return g.Record.Change(func(f *Record) { f.Granted = &grantedTerm{g.Path.ID(), term} })
 }
 

@@ -40,7 +40,7 @@ func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int
 		if err != nil {
 			return api.SnapshotDiff{}, err
 		}
-		now, err := g.SealedPoint(ctx)
+		now, err := g.SealAndCommit(ctx)
 		if err != nil {
 			return api.SnapshotDiff{}, err
 		}
@@ -55,7 +55,7 @@ func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int
 	if old.Volume != new.Volume {
 		return api.SnapshotDiff{}, fmt.Errorf("%w: %s and %s are two volumes that had the same name", api.ErrConflict, old.Name, new.Name)
 	}
-	release, err := s.pins.Keep(ctx, fmt.Sprintf("diff of %s and %s", old.Name, new.Name), old.Point, new.Point)
+	release, err := s.pins.Pin(ctx, fmt.Sprintf("diff of %s and %s", old.Name, new.Name), old.Point, new.Point)
 	if err != nil {
 		return api.SnapshotDiff{}, err
 	}

@@ -20,7 +20,7 @@ func (s *Membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (
 	if err != nil {
 		return out, err
 	}
-	st, err := c.Ask(ctx)
+	st, err := c.Refresh(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -51,10 +51,10 @@ func (s *Membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStat
 		case id != name && describe.GroupName(g) != name && (g.GetName() != name || !own):
 		case s.groups.Named(id) != nil:
 			why = api.Advise(fmt.Errorf("%w: this gateway has group %s", api.ErrConflict, g.GetName()), "delete it first: weir group delete %s", g.GetName())
-		case s.groups.Fetches(id):
+		case s.groups.IsRestoring(id):
 			why = api.Advise(fmt.Errorf("%w: a restore or a failback is fetching group %s", api.ErrConflict, describe.GroupName(g)), "weir group list shows it")
-		case own && s.groups.Unreadable() != nil:
-			why = s.groups.Unreadable()
+		case own && s.groups.CheckRecordsReadable() != nil:
+			why = s.groups.CheckRecordsReadable()
 		case !own && describe.Elsewhere(g) == nil && slices.Contains([]string{"", api.GatewayUnknown, string(contact.Heard)}, g.GetContact().GetState()):
 			why = api.Advise(fmt.Errorf("%w: gateway %s may be working with the group", api.ErrConflict, g.GetGatewayName()), "delete and purge it there")
 		case own && len(g.GetVolumes()) > 0 && s.groups.Named(g.GetName()) != nil && id != name:

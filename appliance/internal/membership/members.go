@@ -146,7 +146,7 @@ func (s *Membership) Cluster(ctx context.Context) (api.Cluster, error) {
 	if err != nil {
 		return api.Cluster{}, err
 	}
-	st, err := c.Ask(ctx)
+	st, err := c.Refresh(ctx)
 	if err != nil {
 		return api.Cluster{}, err
 	}
@@ -155,7 +155,7 @@ func (s *Membership) Cluster(ctx context.Context) (api.Cluster, error) {
 
 // RemoveNode implements admin.Cluster.
 func (s *Membership) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
-	own := s.proc.Up() == nil && s.cluster.LocalNode != nil && s.cluster.LocalNode.Name() == name
+	own := s.proc.CheckStarted() == nil && s.cluster.LocalNode != nil && s.cluster.LocalNode.Name() == name
 	var before api.Cluster
 	if own {
 		before, _ = s.Cluster(ctx) // afterwards the others answer this node no more; an error is told by the removal

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// majorityPatience is how long a call waits before it is asked whether the cluster can answer it at all.
-const majorityPatience = 3 * time.Second
+// majorityCheckInterval is how long a call waits before it is asked whether the cluster can answer it at all.
+const majorityCheckInterval = 3 * time.Second
 
 // operate makes a call that steers the cluster; weir up makes it as its node, since its gateway may not. The call ends early, with
 // advice, when the cluster has no majority. Errors have the meaning that the API knows.
@@ -50,7 +50,7 @@ func operate[T any](ctx context.Context, s *Membership, timeout time.Duration, c
 // awaitLostMajority returns an error with advice once the cluster has no majority, and nil when ctx ends.
 func awaitLostMajority(ctx context.Context, calls rpc.ProviderClient) error {
 	for {
-		if backoff.Sleep(ctx, majorityPatience) != nil {
+		if backoff.Sleep(ctx, majorityCheckInterval) != nil {
 			return nil
 		}
 		st, _ := calls.Status(ctx, &rpc.StatusRequest{}) // no answer tells nothing of a majority

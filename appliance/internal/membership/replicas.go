@@ -17,7 +17,7 @@ func (s *Membership) CheckReplicas() {
 	if set == 0 || s.proc.Role == api.RoleGateway || s.proc.Role == api.RoleAll && s.cluster.LocalNode.Alone() {
 		return // a weir up that is alone applies it
 	}
-	s.proc.Closing.Run("check of replicas", func(ctx context.Context) {
+	s.proc.Closers.Run("check of replicas", func(ctx context.Context) {
 		if kept := awaitReplicas(ctx, rpc.NewClusterClient(s.cluster.Conn)); kept != 0 && kept != set {
 			s.proc.Event("warning", "settings.ineffective", fmt.Sprintf("replicas: %d has no effect: this cluster was begun with %d, "+
 				"and keeps that number; remove the setting, or write replicas: %[2]d", set, kept))

@@ -58,20 +58,20 @@ func (a *Alerter) Start() error {
 		a.Sender.Close()
 		return err
 	}
-	a.proc.Closing.Add("sending of alerts", func() error {
+	a.proc.Closers.Add("sending of alerts", func() error {
 		a.Sender.Close()
 		return nil
 	})
-	a.proc.Closing.Every("alerts", alertsEvery, func(context.Context) {
+	a.proc.Closers.Every("alerts", alertsEvery, func(context.Context) {
 		if a.proc.Phase() == api.HealthOK {
-			a.Look(time.Now())
+			a.Evaluate(time.Now())
 		}
 	})
 	return nil
 }
 
-// Look observes everything once, and tells what changed.
-func (a *Alerter) Look(now time.Time) {
+// Evaluate observes everything once, and tells what changed.
+func (a *Alerter) Evaluate(now time.Time) {
 	f := a.facts(now)
 	seen, groupOf := alerts.Look(f), alerts.GroupsOf(&f.Status)
 	a.mu.Lock()
@@ -79,7 +79,7 @@ func (a *Alerter) Look(now time.Time) {
 	a.mu.engine.SetOwnRules(a.lagRules())
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Tell(now, changes)
-	for _, m := range a.mu.engine.Messages(a.proc.ShownName(), now, told) { // with mu locked, so that what is saved has each either to be told or waiting
+	for _, m := range a.mu.engine.Messages(a.proc.DisplayName(), now, told) { // with mu locked, so that what is saved has each either to be told or waiting
 		a.Sender.Send(m)
 	}
 	a.mu.Unlock()
@@ -128,7 +128,7 @@ func (a *Alerter) facts(now time.Time) *alerts.Facts {
 			f.Lag[g.Name] = g.ExplainLag()
 		}
 		a.sample(f)
-		f.Twins = a.hosts.Twins(now)
+		f.Twins = a.hosts.DuplicateInitiators(now)
 	}
 	if space, err := spaceOf(a.proc.Config.Data); err == nil {
 		f.Space[a.proc.Config.Data] = space
@@ -203,8 +203,8 @@ func spaceOf(dir string) (alerts.Space, error) {
 	return alerts.Space{Used: (st.Blocks - st.Bavail) * unit, Size: st.Blocks * unit}, nil
 }
 
-// Differs notes that both sides differ in content, or with "" that they do not any more.
-func (a *Alerter) Differs(what, text string) {
+// SetMismatch notes that both sides differ in content, or with "" that they do not any more.
+func (a *Alerter) SetMismatch(what, text string) {
 	if a.noteDifference(what, text) {
 		a.save()
 	}
@@ -227,16 +227,16 @@ func (a *Alerter) noteDifference(what, text string) (changed bool) {
 // Verified takes what a verification found of a volume.
 func (a *Alerter) Verified(v api.VerifyVolume) {
 	if v.Equal {
-		a.Differs("volume "+v.Volume, "")
+		a.SetMismatch("volume "+v.Volume, "")
 		return
 	}
-	a.Differs("volume "+v.Volume, fmt.Sprintf("volume %s differs between gateway and provider in %d ranges %s", v.Volume, len(v.Differ), v.Error))
+	a.SetMismatch("volume "+v.Volume, fmt.Sprintf("volume %s differs between gateway and provider in %d ranges %s", v.Volume, len(v.Differ), v.Error))
 }
 
 // Alerts implements admin.Alerter.
 func (a *Alerter) Alerts() api.Alerts {
 	out := a.list()
-	if a.proc.Up() == nil {
+	if a.proc.CheckStarted() == nil {
 		out.Health = a.overview.Health()
 	}
 	return out
@@ -244,7 +244,7 @@ func (a *Alerter) Alerts() api.Alerts {
 
 // list is Alerts without the health.
 func (a *Alerter) list() (out api.Alerts) {
-	if a.proc.Up() != nil {
+	if a.proc.CheckStarted() != nil {
 		return out
 	}
 	now := time.Now()
@@ -284,10 +284,10 @@ func (a *Alerter) firing() (out []api.Alert) {
 
 // TestAlerts implements admin.Alerter.
 func (a *Alerter) TestAlerts(ctx context.Context) (api.AlertTest, error) {
-	if err := a.proc.Up(); err != nil {
+	if err := a.proc.CheckStarted(); err != nil {
 		return api.AlertTest{}, err
 	}
-	return api.AlertTest{Receivers: describeOutcomes(a.Sender.Test(ctx, alerts.TestMessage(a.proc.ShownName(), time.Now())))}, nil
+	return api.AlertTest{Receivers: describeOutcomes(a.Sender.Test(ctx, alerts.TestMessage(a.proc.DisplayName(), time.Now())))}, nil
 }
 
 func describeOutcomes(of []alerts.Outcome) (out []api.AlertReceiver) {

@@ -26,7 +26,7 @@ func (a *Alerter) restore() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.mismatch = make(map[string]string)
-	dir := filepath.Join(a.proc.Config.Data, daemon.AdminFolder)
+	dir := filepath.Join(a.proc.Config.Data, daemon.AdminDir)
 	path := filepath.Join(dir, alertsFile)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("alerts: %w", err)
@@ -53,13 +53,13 @@ func (a *Alerter) restore() error {
 
 // save keeps alerts, silences and messages that wait. A disk that does not take them is told of, and does not keep alerts from being sent.
 func (a *Alerter) save() {
-	if err := a.keep(); err != nil {
+	if err := a.persist(); err != nil {
 		a.proc.Log.Error("alerts can not be kept over a restart", "room", "alerts", "error", err)
 	}
 }
 
-// keep makes what is now durable; the lock is not held meanwhile, for whoever asks how the system is.
-func (a *Alerter) keep() error {
+// persist makes what is now durable; the lock is not held meanwhile, for whoever asks how the system is.
+func (a *Alerter) persist() error {
 	a.saving.Lock()
 	defer a.saving.Unlock()
 	a.mu.Lock()
@@ -67,12 +67,12 @@ func (a *Alerter) keep() error {
 	s.Mismatch = maps.Clone(a.mu.mismatch)
 	s.Waiting = a.Sender.Waiting()
 	a.mu.Unlock()
-	return durable.ReplaceJSON(filepath.Join(a.proc.Config.Data, daemon.AdminFolder, alertsFile), s)
+	return durable.ReplaceJSON(filepath.Join(a.proc.Config.Data, daemon.AdminDir, alertsFile), s)
 }
 
 // SilenceAlerts implements admin.Alerter.
 func (a *Alerter) SilenceAlerts(_ context.Context, c api.SilenceCreate, by string) (api.Silence, error) {
-	if err := a.proc.Up(); err != nil {
+	if err := a.proc.CheckStarted(); err != nil {
 		return api.Silence{}, err
 	}
 	seconds := c.ForSeconds
@@ -87,7 +87,7 @@ func (a *Alerter) SilenceAlerts(_ context.Context, c api.SilenceCreate, by strin
 	if err != nil {
 		return api.Silence{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
-	if err := a.keep(); err != nil {
+	if err := a.persist(); err != nil {
 		return api.Silence{}, errors.Join(fmt.Errorf("the silence can not be kept: %w", err), a.endSilence(x.ID))
 	}
 	return describeSilence(x), nil
@@ -95,13 +95,13 @@ func (a *Alerter) SilenceAlerts(_ context.Context, c api.SilenceCreate, by strin
 
 // EndSilence implements admin.Alerter.
 func (a *Alerter) EndSilence(_ context.Context, id string) error {
-	if err := a.proc.Up(); err != nil {
+	if err := a.proc.CheckStarted(); err != nil {
 		return err
 	}
 	if err := a.endSilence(id); err != nil {
 		return fmt.Errorf("%w: %w", api.ErrNotFound, err)
 	}
-	return a.keep()
+	return a.persist()
 }
 
 func (a *Alerter) endSilence(id string) error {

@@ -12,7 +12,7 @@ import (
 // Counters implements admin.Overview.
 func (s *Overview) Counters() api.Status {
 	st := api.Status{Now: s.proc.Clock.Now()}
-	if s.proc.Up() != nil {
+	if s.proc.CheckStarted() != nil {
 		return st
 	}
 	seen, _, _ := s.cluster.Latest()

@@ -22,7 +22,7 @@ func TestStatusHasAlertAlias(t *testing.T) {
 	if err := a.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer p.Closing.Close()
+	defer p.Closers.Close()
 	a.mu.Lock()
 	a.mu.engine.Step(time.Now(), []alerts.Observation{{Rule: alerts.RuleDiskFailed, Subject: "/d", Value: 1}})
 	a.mu.Unlock()

@@ -32,7 +32,7 @@ type Overview struct {
 // Hosts reports on the hosts that are attached to the frontends.
 type Hosts interface {
 	Sessions() []api.Session
-	Twins(now time.Time) map[string]string
+	DuplicateInitiators(now time.Time) map[string]string
 }
 
 // New returns the two halves of the monitor: alerts are evaluated on the status, and the status lists the firing alerts.
@@ -46,7 +46,7 @@ func New(p *daemon.Process, c *cluster.Client, groups *group.Set, hosts Hosts, v
 func (s *Overview) Health() api.Health {
 	switch p := s.proc.Phase(); {
 	case p == api.HealthStarting:
-		what, progress := s.proc.Opening()
+		what, progress := s.proc.StartProgress()
 		return api.Health{State: p, Reason: what, Progress: progress}
 	case p == api.HealthStopping:
 		return api.Health{State: p, Reason: "shutting down"}
@@ -73,10 +73,10 @@ func (s *Overview) Health() api.Health {
 // Status implements admin.Overview.
 func (s *Overview) Status() api.Status {
 	st := api.Status{
-		Version: s.version, Role: s.proc.Role, Node: s.proc.ShownName(), Started: s.proc.Started, Now: s.proc.Clock.Now(), Data: s.proc.Config.Data,
+		Version: s.version, Role: s.proc.Role, Node: s.proc.DisplayName(), Started: s.proc.Started, Now: s.proc.Clock.Now(), Data: s.proc.Config.Data,
 		Health: s.Health(), Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(),
 	}
-	if s.proc.Up() != nil {
+	if s.proc.CheckStarted() != nil {
 		return st
 	}
 	st.Store = describeStore(s.cluster.LocalNode, s.proc.Config.Data)

@@ -37,7 +37,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		Name: l.Identity.Name, DataDir: filepath.Join(s.proc.Config.Data, "provider"),
 		Listen: s.proc.Config.Listen, Advertise: Advertised(s.proc.Config), TLS: l.TLS(),
 		MemoryBytes: s.proc.Memory.Node, ReserveBytes: daemon.PackReserve, ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
-		DiskPlace:  func(path string) error { return s.proc.OutsideData(config.Disk{Place: path}) },
+		DiskPlace:  func(path string) error { return s.proc.CheckOutsideData(config.Disk{Place: path}) },
 		DiskPlaces: places,
 		Encryption: encryption(s.proc.Config.Encryption),
 		Lending:    raftstore.Lending(s.proc.Config.Lending),
@@ -69,8 +69,8 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		return err
 	}
 	s.Raft = node
-	s.proc.Closing.Add("provider", node.Close)
-	s.proc.ListensAt(func(at *api.Addresses) { at.Provider = node.Address() })
+	s.proc.Closers.Add("provider", node.Close)
+	s.proc.SetAddresses(func(at *api.Addresses) { at.Provider = node.Address() })
 	if s.proc.Role == api.RoleAll {
 		return awaitOwnNode(ctx, s.proc, node)
 	}

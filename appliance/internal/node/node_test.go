@@ -18,7 +18,7 @@ func (fullNode) Alone() bool { return true }
 
 // WaitReady ends as it would, without taking the time.
 func (fullNode) WaitReady(ctx context.Context) error {
-	if end, ok := ctx.Deadline(); !ok || time.Until(end) > ownNodePatience {
+	if end, ok := ctx.Deadline(); !ok || time.Until(end) > ownNodeTimeout {
 		<-ctx.Done()
 	}
 	return context.DeadlineExceeded
@@ -38,7 +38,7 @@ func TestUpDoesNotWaitForReplicas(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	p, node := &daemon.Process{Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, make(fullNode)
-	defer p.Closing.Close()
+	defer p.Closers.Close()
 	if err := awaitOwnNode(ctx, p, node); err != nil {
 		t.Fatal(err)
 	}

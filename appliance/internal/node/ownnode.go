@@ -64,8 +64,8 @@ func tryListen(cfg config.Config) error {
 	return l.Close()
 }
 
-// ownNodePatience is how long hosts wait for the node inside weir up. On a full disk it may never get the lead before they make room.
-const ownNodePatience = 20 * time.Second
+// ownNodeTimeout is how long hosts wait for the node inside weir up. On a full disk it may never get the lead before they make room.
+const ownNodeTimeout = 20 * time.Second
 
 // ownNode is the provider node inside weir up.
 type ownNode interface {
@@ -80,7 +80,7 @@ func awaitOwnNode(ctx context.Context, s *daemon.Process, node ownNode) error {
 	if !node.Alone() {
 		return nil
 	}
-	patience, stop := context.WithTimeout(ctx, ownNodePatience)
+	patience, stop := context.WithTimeout(ctx, ownNodeTimeout)
 	defer stop()
 	if err := node.WaitReady(patience); errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		s.Event("warning", "provider.waiting", "the provider in this process does not work yet, and hosts are served without it; "+
@@ -88,7 +88,7 @@ func awaitOwnNode(ctx context.Context, s *daemon.Process, node ownNode) error {
 	} else if err != nil {
 		return err
 	}
-	s.Closing.Run("replication factor", func(ctx context.Context) { applyReplicas(ctx, s, node) })
+	s.Closers.Run("replication factor", func(ctx context.Context) { applyReplicas(ctx, s, node) })
 	return nil
 }
 

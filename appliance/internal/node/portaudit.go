@@ -46,10 +46,10 @@ func newPortAudit(s *daemon.Process, log *audit.Log) (*portAudit, error) {
 	}
 	if a.log == nil {
 		var err error
-		if a.log, err = audit.Open(filepath.Join(s.Config.Data, daemon.AdminFolder, "audit"), time.Now); err != nil {
+		if a.log, err = audit.Open(filepath.Join(s.Config.Data, daemon.AdminDir, "audit"), time.Now); err != nil {
 			return nil, err
 		}
-		s.Closing.Add("audit log", a.log.Close)
+		s.Closers.Add("audit log", a.log.Close)
 	}
 	return a, nil
 }

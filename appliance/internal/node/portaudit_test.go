@@ -19,7 +19,7 @@ func TestRefusalsDoNotFloodTheAuditLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Closing.Close()
+	defer s.Closers.Close()
 	for range portRefusalsAtOnce + 500 {
 		a.Refused(raftstore.Change{Role: "gateway", Name: "gw", Action: "status"}, rpc.ErrRevoked)
 	}

@@ -61,7 +61,7 @@ const wantedRebuild = "rebuild.wanted"
 
 // RebuildIndex implements admin.Scrubber.
 func (s *Node) RebuildIndex(context.Context) error {
-	if err := s.proc.Up(); err != nil {
+	if err := s.proc.CheckStarted(); err != nil {
 		return err
 	}
 	if s.Raft == nil {
@@ -81,11 +81,11 @@ func (s *Node) rebuildWanted(ctx context.Context) error {
 	if there, err := daemon.Exists(file); err != nil || !there {
 		return err
 	}
-	r, err := RebuildIndex(ctx, s.proc.Config, s.proc.Log, func(p api.Progress) { s.proc.SetOpening("the snapshot index is made anew", &p) })
+	r, err := RebuildIndex(ctx, s.proc.Config, s.proc.Log, func(p api.Progress) { s.proc.SetStartProgress("the snapshot index is made anew", &p) })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	s.proc.SetOpening("", nil)
+	s.proc.SetStartProgress("", nil)
 	if err != nil {
 		s.proc.Event("error", "index.rebuild", "the snapshot index stays as it was: "+err.Error())
 	} else {

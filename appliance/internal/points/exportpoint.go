@@ -30,7 +30,7 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 	if err != nil {
 		return out, err
 	}
-	release, err := s.pins.Keep(ctx, "export of "+d.Name, d.Point)
+	release, err := s.pins.Pin(ctx, "export of "+d.Name, d.Point)
 	if err != nil {
 		return out, err
 	}
@@ -51,7 +51,7 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir verify compares both sides and names what differs")
 	}
 	if err != nil {
-		return out, taken(err)
+		return out, existsError(err)
 	}
 	return api.Exported{Volume: in.Volume, Point: describe.RPCPoint(d.Point), File: in.File, Format: in.Format, Size: v.Size, State: state}, nil
 }
@@ -68,7 +68,7 @@ func (s *Reader) checkExport(in *api.Export) error {
 		return fmt.Errorf("%w: an export needs a volume, and the absolute path of a file: %q", api.ErrInvalid, in.File)
 	}
 	in.File = filepath.Clean(in.File)
-	return s.proc.OutsideData(config.Disk{Kind: "raw", Place: in.File})
+	return s.proc.CheckOutsideData(config.Disk{Kind: "raw", Place: in.File})
 }
 
 // exported finds what a volume has to hash to at a point.
@@ -99,13 +99,13 @@ func openSink(ctx context.Context, in api.Export) (to closingSink, err error) {
 	case errors.Is(err, os.ErrNotExist):
 		return nil, fmt.Errorf("%w: %w", api.ErrNotFound, err)
 	case err != nil:
-		return nil, taken(err)
+		return nil, existsError(err)
 	}
 	return to, nil
 }
 
-// taken says what to do about a file that is there already.
-func taken(err error) error {
+// existsError says what to do about a file that is there already.
+func existsError(err error) error {
 	if errors.Is(err, os.ErrExist) {
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or remove the file first")
 	}

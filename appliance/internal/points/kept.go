@@ -15,10 +15,10 @@ func DefaultRetention() api.Retention {
 	return api.Retention{Last: r.GetLast(), Minutely: r.GetMinutely(), Hourly: r.GetHourly(), Daily: r.GetDaily()}
 }
 
-// keptWatch has what was seen last of each group, by UUID. With it every node, and the group's gateway, tells of a change, wherever that was made.
-type keptWatch map[string]*rpc.Kept
+// retentionWatch has what was seen last of each group, by UUID. With it every node, and the group's gateway, tells of a change, wherever that was made.
+type retentionWatch map[string]*rpc.Kept
 
-func (w keptWatch) look(g *rpc.GroupStatus, event func(level, kind, text string)) {
+func (w retentionWatch) look(g *rpc.GroupStatus, event func(level, kind, text string)) {
 	id, now := describe.UUID(g.GetGroup()), describe.Kept(g)
 	if now == nil {
 		return

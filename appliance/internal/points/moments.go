@@ -90,7 +90,7 @@ func (s *Catalog) momentGroups(in api.MomentCreate) (groups []*group.Group, err 
 		if slices.Contains(groups, g) {
 			return nil, api.At("groups", fmt.Errorf("%w: group %s is named twice", api.ErrInvalid, g.Name))
 		}
-		if err = g.Following(); err == nil && in.Consistent {
+		if err = g.CheckReplicating(); err == nil && in.Consistent {
 			err = g.CanFreeze()
 		}
 		if err != nil {
@@ -107,8 +107,8 @@ type groupPoint struct {
 	*rpc.PointInfo
 }
 
-// together returns the other points of p's moment; at a gateway, those of its own groups.
-func (s *Catalog) together(ctx context.Context, p *rpc.PointInfo) (others []groupPoint, err error) {
+// momentSiblings returns the other points of p's moment; at a gateway, those of its own groups.
+func (s *Catalog) momentSiblings(ctx context.Context, p *rpc.PointInfo) (others []groupPoint, err error) {
 	if p.GetName() == "" {
 		return nil, nil
 	}
@@ -133,9 +133,9 @@ func (s *Catalog) together(ctx context.Context, p *rpc.PointInfo) (others []grou
 	return others, nil
 }
 
-// alone refuses to take a point out of its moment.
-func (s *Catalog) alone(ctx context.Context, group string, p *rpc.PointInfo) error {
-	others, err := s.together(ctx, p)
+// checkNotInMoment refuses to take a point out of its moment.
+func (s *Catalog) checkNotInMoment(ctx context.Context, group string, p *rpc.PointInfo) error {
+	others, err := s.momentSiblings(ctx, p)
 	if len(others) == 0 {
 		return err
 	}
@@ -160,7 +160,7 @@ func (s *Catalog) momentOf(ctx context.Context, group, point string) ([]groupPoi
 	if err != nil {
 		return nil, err
 	}
-	others, err := s.together(ctx, p)
+	others, err := s.momentSiblings(ctx, p)
 	return append(others, groupPoint{name, p}), err
 }
 
@@ -187,7 +187,7 @@ func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
 	if err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context, groupPoint, string) error{s.droppable, s.drop} {
+	for _, step := range []func(context.Context, groupPoint, string) error{s.checkDeletable, s.drop} {
 		for _, p := range all {
 			if err := step(ctx, p, point); err != nil {
 				return fmt.Errorf("group %s: %w", p.group, err)

@@ -24,7 +24,7 @@ type Reader struct {
 	groups   *group.Set
 	pins     *cluster.Pinner
 	readings readings
-	files    rememberedFiles
+	files    fileSystemCache
 }
 
 // NewReader returns a Reader. Close releases the points that it has pinned.
@@ -81,7 +81,7 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 		if err != nil {
 			return nil, err
 		}
-		release, err := s.pins.Keep(ctx, "content of "+d.Name, d.Point)
+		release, err := s.pins.Pin(ctx, "content of "+d.Name, d.Point)
 		return &reading{device: d, release: release}, err
 	})
 	if err != nil {
@@ -108,14 +108,14 @@ func (x *readings) get(key string, begin func() (*reading, error)) (r *reading, 
 			x.open = map[string]*reading{}
 		}
 		x.open[key] = r
-		x.lookLocked(key, r, readingKept)
+		x.armLocked(key, r, readingKept)
 	}
 	r.touch()
 	return r, nil
 }
 
-// lookLocked has end called for r after a while.
-func (x *readings) lookLocked(key string, r *reading, after time.Duration) {
+// armLocked has end called for r after a while.
+func (x *readings) armLocked(key string, r *reading, after time.Duration) {
 	x.timers.Add(1)
 	r.timer = time.AfterFunc(after, func() {
 		defer x.timers.Done()
@@ -130,7 +130,7 @@ func (x *readings) end(key string) {
 	if r != nil {
 		x.stopLocked(r)
 		if left := time.Until(time.Unix(0, r.until.Load())); left > 0 {
-			x.lookLocked(key, r, left)
+			x.armLocked(key, r, left)
 			r = nil
 		} else {
 			delete(x.open, key)

@@ -20,8 +20,8 @@ import (
 // filesKept is how long the file systems of a point stay open for one who walks through them: what its journals hold is read anew otherwise.
 const filesKept = 2 * time.Minute
 
-// rememberedFiles are the file systems of the point that was looked at last.
-type rememberedFiles struct {
+// fileSystemCache are the file systems of the point that was looked at last.
+type fileSystemCache struct {
 	mu struct {
 		sync.Mutex
 		id    [16]byte
@@ -31,7 +31,7 @@ type rememberedFiles struct {
 }
 
 // use calls look with the file systems of a point, and forgets those of another. One looks at a time.
-func (r *rememberedFiles) use(ctx context.Context, d *pointdev.Device, look func(*origin.Files) error) error {
+func (r *fileSystemCache) use(ctx context.Context, d *pointdev.Device, look func(*origin.Files) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.files == nil || r.mu.id != d.ID() || time.Now().After(r.mu.until) {
@@ -47,7 +47,7 @@ func (r *rememberedFiles) use(ctx context.Context, d *pointdev.Device, look func
 }
 
 // forget drops what nobody has looked at for long enough, and looks again otherwise.
-func (r *rememberedFiles) forget() {
+func (r *fileSystemCache) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if left := time.Until(r.mu.until); r.mu.files != nil && left > 0 {

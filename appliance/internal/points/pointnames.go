@@ -24,20 +24,20 @@ func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point, name strin
 	if name != "" && g.Shared.Cloned(g.Path, name) {
 		return api.Snapshot{}, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
 	}
-	release, err := g.Claim(name)
+	release, err := g.ReservePointName(name)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
 	defer release()
 	p, err := cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], point)
 	if err == nil && name != p.GetName() {
-		err = s.alone(ctx, g.Name, p)
+		err = s.checkNotInMoment(ctx, g.Name, p)
 	}
 	if err != nil {
 		return api.Snapshot{}, err
 	}
 	if name != "" && name != p.GetName() {
-		if err := g.NameFree(ctx, id, name); err != nil {
+		if err := g.CheckPointNameFree(ctx, id, name); err != nil {
 			return api.Snapshot{}, err
 		}
 	}

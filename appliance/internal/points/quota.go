@@ -86,10 +86,10 @@ func quotaOf(st *rpc.StatusReply, id ident.GroupID) *api.Quota {
 	return nil
 }
 
-// TellQuotas returns a function that looks at the latest status of the cluster and makes an event of a group that has come to its
+// QuotaWatcher returns a function that looks at the latest status of the cluster and makes an event of a group that has come to its
 // quota since the last call, or away from it, or whose lock has changed.
-func (s *Policies) TellQuotas() func() {
-	full, kept := map[ident.UUID]bool{}, keptWatch{}
+func (s *Policies) QuotaWatcher() func() {
+	full, kept := map[ident.UUID]bool{}, retentionWatch{}
 	return func() {
 		if s.proc.Phase() == api.HealthStarting {
 			return

@@ -84,7 +84,7 @@ func (s *Catalog) Snapshot(ctx context.Context, group, point string) (api.Snapsh
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	p, head, err := cluster.LookPoint(ctx, c.Calls, id.UUID[:], point)
+	p, head, err := cluster.FindPointAndHead(ctx, c.Calls, id.UUID[:], point)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
@@ -120,19 +120,19 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(s.droppable(ctx, groupPoint{name, p}, point), s.alone(ctx, name, p)); err != nil {
+	if err := cmp.Or(s.checkDeletable(ctx, groupPoint{name, p}, point), s.checkNotInMoment(ctx, name, p)); err != nil {
 		return err
 	}
 	return s.drop(ctx, groupPoint{name, p}, point)
 }
 
-// droppable says what keeps p, which the caller knows as point.
-func (s *Catalog) droppable(ctx context.Context, p groupPoint, point string) error {
+// checkDeletable says what keeps p, which the caller knows as point.
+func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string) error {
 	if until := describe.Snapshot(p.group, p.PointInfo, false).LockedUntil; !until.IsZero() {
 		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, until.Format("2006-01-02 15:04")), "it can be deleted then")
 	}
 	s.readings.dropExported()
-	if who, err := s.pins.PinsOf(ctx, p.PointInfo); err != nil || who != "" {
+	if who, err := s.pins.Holder(ctx, p.PointInfo); err != nil || who != "" {
 		if err != nil {
 			return apierr.FromCluster(err)
 		}

@@ -12,13 +12,13 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// mendBytes is how much content is offered at a time.
-const mendBytes = 1 << 20
+// repairBytes is how much content is offered at a time.
+const repairBytes = 1 << 20
 
-// mend offers a node this gateway's own content of what it can not read. The node takes what has the leaves that it lacks; what
+// repair offers a node this gateway's own content of what it can not read. The node takes what has the leaves that it lacks; what
 // stays in the list is gone: points of which neither a replica nor the gateway has the content. failed says that some of it could not
 // be offered now, and may be later.
-func (s *Scrubber) mend(ctx context.Context, n *api.ScrubNode, report func(api.Progress)) (failed bool) {
+func (s *Scrubber) repair(ctx context.Context, n *api.ScrubNode, report func(api.Progress)) (failed bool) {
 	if !s.proc.HasGateway() || len(n.Damages) == 0 {
 		return false // volumes are mended when their own gateway has the cluster scrubbed
 	}
@@ -41,13 +41,13 @@ func (s *Scrubber) mend(ctx context.Context, n *api.ScrubNode, report func(api.P
 			}
 		}
 		damages = rest
-		failed = s.mendVolume(ctx, g, v, n, joined(mine), report) || failed
+		failed = s.repairVolume(ctx, g, v, n, mergeRanges(mine), report) || failed
 	}
 	return failed
 }
 
-// joined returns what the ranges cover, ascending and in steps that can be offered.
-func joined(ranges []api.Range) []api.Range {
+// mergeRanges returns what the ranges cover, ascending and in steps that can be offered.
+func mergeRanges(ranges []api.Range) []api.Range {
 	slices.SortFunc(ranges, func(a, b api.Range) int { return int(a.Off/4096) - int(b.Off/4096) })
 	var out []api.Range
 	for _, r := range ranges {
@@ -59,22 +59,22 @@ func joined(ranges []api.Range) []api.Range {
 	}
 	var steps []api.Range
 	for _, r := range out {
-		for ; r.Len > mendBytes; r.Off, r.Len = r.Off+mendBytes, r.Len-mendBytes {
-			steps = append(steps, api.Range{Off: r.Off, Len: mendBytes})
+		for ; r.Len > repairBytes; r.Off, r.Len = r.Off+repairBytes, r.Len-repairBytes {
+			steps = append(steps, api.Range{Off: r.Off, Len: repairBytes})
 		}
 		steps = append(steps, r)
 	}
 	return steps
 }
 
-func (s *Scrubber) mendVolume(ctx context.Context, g *group.Group, v *intercept.Volume, n *api.ScrubNode, steps []api.Range, report func(api.Progress)) (failed bool) {
+func (s *Scrubber) repairVolume(ctx context.Context, g *group.Group, v *intercept.Volume, n *api.ScrubNode, steps []api.Range, report func(api.Progress)) (failed bool) {
 	for i, r := range steps {
 		report(api.Progress{What: "mending node " + n.Node + " from volume " + v.Name(), Unit: "steps", Done: int64(i), Total: int64(len(steps))})
 		r.Len = min(r.Len, v.Size()-r.Off)
 		if r.Len <= 0 {
 			continue
 		}
-		reply, err := s.mendStep(ctx, g, v, n.Node, r)
+		reply, err := s.repairRange(ctx, g, v, n.Node, r)
 		if err != nil {
 			n.Damages = append(n.Damages, api.ScrubDamage{Volume: v.Name(), VolumeID: v.ID().String(), Range: r,
 				Error: "some of it is damaged, and the gateway could not mend it: " + err.Error()})
@@ -91,7 +91,7 @@ func (s *Scrubber) mendVolume(ctx context.Context, g *group.Group, v *intercept.
 	return failed
 }
 
-func (s *Scrubber) mendStep(ctx context.Context, g *group.Group, v *intercept.Volume, node string, r api.Range) (*rpc.MendReply, error) {
+func (s *Scrubber) repairRange(ctx context.Context, g *group.Group, v *intercept.Volume, node string, r api.Range) (*rpc.MendReply, error) {
 	b := make([]byte, r.Len)
 	if err := v.Inspect(b, r.Off); err != nil {
 		return nil, fmt.Errorf("it can not be read there: %w", err)

@@ -29,7 +29,7 @@ type Scrubber struct {
 
 // Alerts raises the alert for damage at a subject, or clears it if text is empty.
 type Alerts interface {
-	Differs(subject, text string)
+	SetMismatch(subject, text string)
 }
 
 // New returns a Scrubber that reports unrepaired damage to alerts.
@@ -53,7 +53,7 @@ func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(
 	for _, n := range r.GetNodes() {
 		node := describeScrub(n)
 		s.watch.take(n.GetNode(), n.GetEnded(), time.Now())
-		if s.mend(ctx, &node, report) {
+		if s.repair(ctx, &node, report) {
 			s.watch.postpone(n.GetNode(), time.Now())
 		}
 		out.Sound = out.Sound && node.Error == "" && len(node.Damages) == 0
@@ -90,9 +90,9 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 		s.proc.Event("warning", "scrub.mended", fmt.Sprintf("node %s: %d bytes were damaged, no other replica had them, and they are stored anew from the gateway's own content", n.Node, n.Mended))
 	}
 	if n.Error == "" && len(n.Damages) == 0 {
-		s.alerts.Differs("node "+n.Node, "")
+		s.alerts.SetMismatch("node "+n.Node, "")
 	} else if len(n.Damages) > 0 {
-		s.alerts.Differs("node "+n.Node, fmt.Sprintf("a scrub found %d damaged ranges at node %s that neither another replica nor the gateway could repair", len(n.Damages), n.Node))
+		s.alerts.SetMismatch("node "+n.Node, fmt.Sprintf("a scrub found %d damaged ranges at node %s that neither another replica nor the gateway could repair", len(n.Damages), n.Node))
 	}
 	for i, d := range n.Damages {
 		if i == scrubEventsMax {

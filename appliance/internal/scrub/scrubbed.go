@@ -21,12 +21,12 @@ const (
 type scrubWatch struct {
 	s *Scrubber
 
-	mu    sync.Mutex
-	dealt map[string]dealt // by node
+	mu      sync.Mutex
+	handled map[string]handledScrub // by node
 }
 
-// dealt is the last scrub of a node that was dealt with.
-type dealt struct {
+// handledScrub is the last scrub of a node that was dealt with.
+type handledScrub struct {
 	ended int64
 	wait  time.Duration // until it is dealt with again, because it could not be
 	again time.Time     // zero: it is done with
@@ -34,21 +34,21 @@ type dealt struct {
 
 // How long what could not be mended waits for the next try.
 const (
-	mendWaitMin = time.Minute
-	mendWaitMax = time.Hour
+	repairWaitMin = time.Minute
+	repairWaitMax = time.Hour
 )
 
 // Start begins to follow the scrubs of the nodes.
 func (s *Scrubber) Start() {
 	if s.proc.Config.Replication {
-		s.watch = &scrubWatch{s: s, dealt: map[string]dealt{}}
-		s.proc.Closing.Every("scrubs of the nodes", scrubbedEvery, s.watch.look)
+		s.watch = &scrubWatch{s: s, handled: map[string]handledScrub{}}
+		s.proc.Closers.Every("scrubs of the nodes", scrubbedEvery, s.watch.poll)
 	}
 }
 
-// look asks once. Nodes that do not know the question have found nothing.
-func (w *scrubWatch) look(ctx context.Context) {
-	if w.s.proc.Up() != nil {
+// poll asks once. Nodes that do not know the question have found nothing.
+func (w *scrubWatch) poll(ctx context.Context) {
+	if w.s.proc.CheckStarted() != nil {
 		return // it could not deal with what it learns
 	}
 	ask, cancel := context.WithTimeout(ctx, scrubbedTimeout)
@@ -60,7 +60,7 @@ func (w *scrubWatch) look(ctx context.Context) {
 	}
 	for _, n := range r.GetNodes() {
 		if n.GetEnded() != 0 && w.take(n.GetNode(), n.GetEnded(), time.Now()) {
-			w.deal(ctx, n)
+			w.handle(ctx, n)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func (w *scrubWatch) take(node string, ended int64, now time.Time) bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	d := w.dealt[node]
+	d := w.handled[node]
 	if d.ended == ended && (d.again.IsZero() || now.Before(d.again)) {
 		return false
 	}
@@ -80,7 +80,7 @@ func (w *scrubWatch) take(node string, ended int64, now time.Time) bool {
 		d.wait = 0
 	}
 	d.ended, d.again = ended, time.Time{}
-	w.dealt[node] = d
+	w.handled[node] = d
 	return true
 }
 
@@ -91,16 +91,16 @@ func (w *scrubWatch) postpone(node string, now time.Time) (first bool) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	d := w.dealt[node]
+	d := w.handled[node]
 	first = d.wait == 0
-	d.wait = backoff.Policy{First: mendWaitMin, Max: mendWaitMax}.Next(d.wait)
+	d.wait = backoff.Policy{First: repairWaitMin, Max: repairWaitMax}.Next(d.wait)
 	d.again = now.Add(d.wait)
-	w.dealt[node] = d
+	w.handled[node] = d
 	return first
 }
 
-// deal mends what of this gateway's volumes a node can not read, and tells of it. Other volumes are for their gateways.
-func (w *scrubWatch) deal(ctx context.Context, n *rpc.NodeScrub) {
+// handle mends what of this gateway's volumes a node can not read, and tells of it. Other volumes are for their gateways.
+func (w *scrubWatch) handle(ctx context.Context, n *rpc.NodeScrub) {
 	own := w.s.groups.ByID()
 	node := describeScrub(n)
 	node.Damages = nil
@@ -109,7 +109,7 @@ func (w *scrubWatch) deal(ctx context.Context, n *rpc.NodeScrub) {
 			node.Damages = append(node.Damages, scrubDamage(d))
 		}
 	}
-	failed := w.s.mend(ctx, &node, func(api.Progress) {})
+	failed := w.s.repair(ctx, &node, func(api.Progress) {})
 	if ctx.Err() != nil || failed && !w.postpone(n.GetNode(), time.Now()) && node.Mended == 0 {
 		return // told already
 	}

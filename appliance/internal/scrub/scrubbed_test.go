@@ -7,7 +7,7 @@ import (
 
 // TestMendIsTriedAgain deals with scrubs of a node: each once, and again after a time that doubles while it can not be.
 func TestMendIsTriedAgain(t *testing.T) {
-	w := &scrubWatch{dealt: map[string]dealt{}}
+	w := &scrubWatch{handled: map[string]handledScrub{}}
 	now := time.Unix(1000, 0)
 	if !w.take("n", 5, now) || w.take("n", 5, now.Add(24*time.Hour)) {
 		t.Fatal("a scrub that was dealt with is not done with")

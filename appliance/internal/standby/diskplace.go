@@ -25,7 +25,7 @@ func (s *DiskManager) CheckPlace(d config.Disk) error {
 	if v := s.groups.VolumeAt(d); v != "" {
 		return api.Advise(fmt.Errorf("%w: %s is volume %s itself", api.ErrInvalid, d.Place, v), "name another file")
 	}
-	return s.proc.OutsideData(d)
+	return s.proc.CheckOutsideData(d)
 }
 
 // ownExport reports whether a disk is the volume that it is to follow, at the frontend that listens on own, HOST:PORT.

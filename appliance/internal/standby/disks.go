@@ -63,14 +63,14 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 	if err := s.CheckPlace(d); err != nil {
 		return api.Disk{}, err
 	}
-	if err := s.cluster.Reach(ctx); err != nil {
+	if err := s.cluster.CheckReachable(ctx); err != nil {
 		return api.Disk{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
 	defer cancel()
 	added, err := g.AddDisk(ctx, d)
 	if err == nil {
-		err = s.cluster.Reached(ctx, added, g.Path.ID())
+		err = s.cluster.AwaitDiskOpened(ctx, added, g.Path.ID())
 	}
 	if err != nil {
 		return api.Disk{}, err
@@ -115,7 +115,7 @@ func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) err
 	if err != nil {
 		return fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
 	}
-	if err := c.Reach(ctx); err != nil {
+	if err := c.CheckReachable(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, detachTimeout)
@@ -125,7 +125,7 @@ func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) err
 	if errors.Is(err, rpc.ErrInUse) {
 		return api.Advise(apierr.FromCluster(err), "see weir disk list; weir disk detach %s --force leaves it with what it holds", id)
 	}
-	return s.cluster.Detached(name, r, err)
+	return s.cluster.DetachResult(name, r, err)
 }
 
 // diskName is what people know a disk by: its place, or its ID if the latest look did not have it.

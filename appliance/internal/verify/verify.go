@@ -66,7 +66,7 @@ func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Pr
 			err = s.verifyGroup(ctx, g, g.Path.Volumes(), &out, report)
 		}
 		if err != nil {
-			return out, s.groups.Blame(entry.Name, err)
+			return out, s.groups.WrapError(entry.Name, err)
 		}
 	}
 	return out, nil
@@ -77,10 +77,10 @@ func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*i
 	if err := s.comparable(ctx, g.Path.ID()); err != nil {
 		return err
 	}
-	if err := g.Complete(volumes...); err != nil {
+	if err := g.CheckFirstSync(volumes...); err != nil {
 		return err
 	}
-	x := &verification{path: g.Path, calls: s.cluster.Calls, sealedPoint: g.SealedPoint}
+	x := &verification{path: g.Path, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit}
 	for _, v := range volumes {
 		r, err := x.verifyVolume(ctx, v, report)
 		if err != nil {
@@ -270,8 +270,8 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, fmt.Errorf("sealing: %w", err)
 	}
-	point, err := g.FirstSynced(ctx, v, end, func(p api.Progress) {
-		if why := g.Hindrance(); why != "" {
+	point, err := g.AwaitFirstSync(ctx, v, end, func(p api.Progress) {
+		if why := g.CommitObstacle(); why != "" {
 			p.What += ": " + why
 		}
 		report(p)
@@ -279,15 +279,15 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	if err := cmp.Or(s.groups.AwaitDisksMoved(ctx, v), g.Missing.Wait(ctx, v.Name(), report)); err != nil {
+	if err := cmp.Or(s.groups.AwaitDisksMoved(ctx, v), g.ConfiguredDisks.Wait(ctx, v.Name(), report)); err != nil {
 		return api.WaitResult{}, err
 	}
-	disks, err := g.Followed(ctx, point, v.ID(), report)
+	disks, err := g.AwaitDisks(ctx, point, v.ID(), report)
 	if v.Handle().Volume() != v { // it has moved meanwhile, with its disks
 		return s.Wait(ctx, volume, report)
 	}
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	return api.WaitResult{Volume: v.Name(), Point: describe.Point(g.OrSentAnew(point)), Committed: true, Disks: disks, Seconds: time.Since(began).Seconds()}, nil
+	return api.WaitResult{Volume: v.Name(), Point: describe.Point(g.OrResent(point)), Committed: true, Disks: disks, Seconds: time.Since(began).Seconds()}, nil
 }

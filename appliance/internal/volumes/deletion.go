@@ -23,7 +23,7 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, drop bool) erro
 	defer end()
 	id := v.ID().UUID
 	if !drop {
-		if err := g.Unattached(id, v.Name()); err != nil {
+		if err := g.CheckDetached(id, v.Name()); err != nil {
 			return err
 		}
 	}
@@ -35,12 +35,12 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, drop bool) erro
 	if err := g.Path.DeleteVolume(v.Name()); err != nil {
 		return apierr.FromVolume(err)
 	}
-	g.NoteVolumes()
+	g.RecordVolumes()
 	g.Event("info", "volume.deleted", "volume "+v.Name()+" was deleted")
 	if err := g.Shared.Reservations.Save(id, nil); err != nil {
 		g.Event("warning", "reservations.kept", fmt.Sprintf("reservations of the deleted volume %s are still on disk: %v", v.Name(), err))
 	}
-	if err := g.Shared.ForgetChoices(id); err != nil {
+	if err := g.Shared.ForgetVolumeSettings(id); err != nil {
 		g.Event("warning", "volume.choices", fmt.Sprintf("what was chosen for the deleted volume %s is still on disk: %v", v.Name(), err))
 	}
 	return nil

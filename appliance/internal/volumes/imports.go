@@ -58,7 +58,7 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 // beginImport claims a name, against all groups, until end is called.
 func (s *Service) beginImport(ctx context.Context, g *group.Group, name string) (_ context.Context, end func(), err error) {
 	defer s.groups.BeginChange()()
-	if err := s.groups.Free(name, nil); err != nil {
+	if err := s.groups.CheckNameFree(name, nil); err != nil {
 		return nil, nil, err
 	}
 	return g.Gate.Begin(ctx, gate.Op{Kind: gate.Import, Subject: name})
@@ -104,8 +104,8 @@ func (s *Service) importVolume(ctx context.Context, g *group.Group, name string,
 	}
 	v, err = g.Path.CreateVolume(intercept.VolumeSpec{Name: name, BlockSize: in.BlockSize, Import: to})
 	if err == nil {
-		g.NoteVolumes()
-		tellSectors(g, v, sectors)
+		g.RecordVolumes()
+		reportSectorSize(g, v, sectors)
 	}
 	return v, trims, err
 }

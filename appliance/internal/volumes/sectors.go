@@ -8,9 +8,9 @@ import (
 	"github.com/weirstor/weir/intercept"
 )
 
-// tellSectors says which sectors a volume has that was made of other content, where that is not what is usual or not what the content
+// reportSectorSize says which sectors a volume has that was made of other content, where that is not what is usual or not what the content
 // wants.
-func tellSectors(g *group.Group, v *intercept.Volume, of importer.Sectors) {
+func reportSectorSize(g *group.Group, v *intercept.Volume, of importer.Sectors) {
 	switch has := v.BlockSize(); {
 	case of.Size() != has:
 		g.Event("warning", "volume.sectors", fmt.Sprintf("volume %s has sectors of %d bytes, but what is on it was written for %d: hosts will not find its partitions; make it anew without --block-size", v.Name(), has, of.Size()))

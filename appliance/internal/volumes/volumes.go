@@ -44,7 +44,7 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	if err := s.proc.CheckImage(in.Adopt); err != nil {
 		return api.Volume{}, err
 	}
-	if err := s.groups.Free(in.Name, nil); err != nil {
+	if err := s.groups.CheckNameFree(in.Name, nil); err != nil {
 		return api.Volume{}, api.At("name", err)
 	}
 	_, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.CreateVolume, Subject: in.Name})
@@ -63,10 +63,10 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	if err != nil {
 		return api.Volume{}, apierr.FromVolume(err)
 	}
-	g.NoteVolumes()
+	g.RecordVolumes()
 	if in.Adopt != "" {
 		g.Event("info", "volume.adopted", fmt.Sprintf("volume %s is %s from now on; its first sync has begun", in.Name, in.Adopt))
-		tellSectors(g, v, sectors)
+		reportSectorSize(g, v, sectors)
 	}
 	g.Event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", in.Name, config.Size(v.Size())))
 	return g.Describe(v), nil

@@ -62,7 +62,7 @@ type failover struct {
 // Failover implements admin.Failovers.
 func (s *Coordinator) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
 	f := &failover{proc: s.proc, cluster: s.cluster, in: in, report: report}
-	if err := f.look(ctx); err != nil {
+	if err := f.refresh(ctx); err != nil {
 		return api.Failover{}, err
 	}
 	ctx, end, err := s.gate.Begin(ctx, gate.Op{Kind: gate.Failover, Subject: f.plan.ID})
@@ -73,12 +73,12 @@ func (s *Coordinator) Failover(ctx context.Context, in api.FailoverRequest, repo
 	if err := os.MkdirAll(filepath.Dir(f.site.releasedPath(f.group)), 0o700); err != nil {
 		return api.Failover{}, fmt.Errorf("data folder: %w", err)
 	}
-	for _, step := range []func(context.Context) error{f.look, f.withdraw, f.allowed, f.addDisks, f.complete, f.fence} {
+	for _, step := range []func(context.Context) error{f.refresh, f.forgetUndetached, f.allowed, f.addDisks, f.complete, f.fence} {
 		if err := step(ctx); err != nil {
 			return api.Failover{}, err
 		}
 	}
-	for _, step := range []func(context.Context) error{f.ready, f.compare, f.release, f.look} {
+	for _, step := range []func(context.Context) error{f.ready, f.compare, f.release, f.refresh} {
 		if err := step(ctx); err != nil {
 			return api.Failover{}, fmt.Errorf("gateway %s is fenced, and the same command finishes the failover: %w", f.plan.Gateway, err)
 		}
@@ -86,8 +86,8 @@ func (s *Coordinator) Failover(ctx context.Context, in api.FailoverRequest, repo
 	return f.plan, nil
 }
 
-func (f *failover) look(ctx context.Context) (err error) {
-	if f.site, err = lookAtSite(ctx, f.proc, f.cluster); err != nil {
+func (f *failover) refresh(ctx context.Context) (err error) {
+	if f.site, err = readSite(ctx, f.proc, f.cluster); err != nil {
 		return err
 	}
 	if f.group, err = f.site.group(f.in.Group); err != nil {
@@ -141,7 +141,7 @@ func (f *failover) addDisks(ctx context.Context) error {
 			return err
 		}
 	}
-	return f.look(ctx)
+	return f.refresh(ctx)
 }
 
 func (f *failover) addDisk(ctx context.Context, v *rpc.VolumeState, d config.Disk) error {
@@ -152,7 +152,7 @@ func (f *failover) addDisk(ctx context.Context, v *rpc.VolumeState, d config.Dis
 	if err != nil {
 		return apierr.FromCluster(err)
 	}
-	return f.cluster.Reached(ctx, describe.UUID(r.GetDisk().GetId()), f.id)
+	return f.cluster.AwaitDiskOpened(ctx, describe.UUID(r.GetDisk().GetId()), f.id)
 }
 
 // complete refuses while a volume that is wanted has no disk.
@@ -163,9 +163,9 @@ func (f *failover) complete(context.Context) error {
 			continue
 		}
 		if f.plan.State == api.FailoverFenced {
-			return fmt.Errorf("%w (if %s was failed over at another node, that one names its disks)", f.site.lack(v), f.plan.Name)
+			return fmt.Errorf("%w (if %s was failed over at another node, that one names its disks)", f.site.missingDiskError(v), f.plan.Name)
 		}
-		return f.site.lack(v)
+		return f.site.missingDiskError(v)
 	}
 	return nil
 }
@@ -191,13 +191,13 @@ func (f *failover) fence(ctx context.Context) error {
 // until looks again and again, until done says so.
 func (f *failover) until(ctx context.Context, done func() (bool, error)) error {
 	for {
-		if err := f.look(ctx); err != nil {
+		if err := f.refresh(ctx); err != nil {
 			return err
 		}
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		if backoff.Sleep(ctx, daemon.TellEvery) != nil {
+		if backoff.Sleep(ctx, daemon.ProgressInterval) != nil {
 			return apierr.Timeout(ctx, "the disks are not ready")
 		}
 	}
@@ -218,7 +218,7 @@ func (f *failover) ready(ctx context.Context) error {
 		if err != nil {
 			return false, err
 		}
-		return cluster.WaitsFor(f.plan.Disks, head) == "", f.complete(ctx)
+		return cluster.LaggingDisk(f.plan.Disks, head) == "", f.complete(ctx)
 	})
 }
 
@@ -250,13 +250,13 @@ func (f *failover) release(ctx context.Context) error {
 	}
 	rec.Done = true
 	f.proc.Event("warning", "failover.done", fmt.Sprintf("the disks of %s are ready to start its servers on; nothing protects them there", f.plan.Name))
-	return f.note(rec)
+	return f.save(rec)
 }
 
 // releaseDisk detaches one disk and adds it to rec. A disk that is noted and follows no more counts as good. So it is noted only just
 // before it is detached, which a crash must not hide, and the note is taken back when the cluster refuses.
 func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) error {
-	if err := f.look(ctx); err != nil { // comparing may have taken hours
+	if err := f.refresh(ctx); err != nil { // comparing may have taken hours
 		return err
 	}
 	before := *rec
@@ -270,29 +270,29 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 		return api.Advise(fmt.Errorf("%w: somebody else has written to it meanwhile", api.ErrConflict), "see weir disk list")
 	default:
 		rec.Disks = append(rec.Disks, d)
-		if err := f.note(*rec); err != nil {
+		if err := f.save(*rec); err != nil {
 			return err
 		}
 	}
-	err := cluster.Promote(ctx, f.cluster, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
+	err := cluster.PromoteDisk(ctx, f.cluster, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
 	if errors.Is(err, rpc.ErrInUse) {
-		return errors.Join(err, f.note(before))
+		return errors.Join(err, f.save(before))
 	}
 	return err
 }
 
-// withdraw takes back the note of a disk that an earlier attempt did not come to detach.
-func (f *failover) withdraw(context.Context) error {
+// forgetUndetached takes back the note of a disk that an earlier attempt did not come to detach.
+func (f *failover) forgetUndetached(context.Context) error {
 	rec, err := f.site.released(f.group)
 	if err != nil || rec.Done || !slices.ContainsFunc(rec.Disks, f.site.follows) {
 		return err
 	}
 	rec.Disks = slices.DeleteFunc(rec.Disks, f.site.follows)
-	return f.note(rec)
+	return f.save(rec)
 }
 
-// note stores rec; durable on return.
-func (f *failover) note(rec released) error {
+// save stores rec; durable on return.
+func (f *failover) save(rec released) error {
 	path := f.site.releasedPath(f.group)
 	return errors.Join(durable.ReplaceJSON(path, rec), durable.SyncFolder(filepath.Dir(filepath.Dir(path))), durable.SyncFolder(f.site.data))
 }

@@ -39,7 +39,7 @@ type standbySite struct {
 	disks      []api.Disk
 }
 
-func lookAtSite(ctx context.Context, s *daemon.Process, c *cluster.Client) (standbySite, error) {
+func readSite(ctx context.Context, s *daemon.Process, c *cluster.Client) (standbySite, error) {
 	site := standbySite{node: s.CertName, data: s.Config.Data, now: s.Clock.Now()}
 	if s.Role != api.RoleProvider {
 		return site, api.Advise(fmt.Errorf("%w: a failover is made at a provider node, for a gateway that is gone", api.ErrUnsupported),
@@ -70,7 +70,7 @@ func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
 		if st, err := calls.Status(ctx, &rpc.StatusRequest{}); err == nil && st.GetLeader() != "" {
 			return nil
 		}
-		if backoff.Sleep(ctx, daemon.TellEvery) != nil {
+		if backoff.Sleep(ctx, daemon.ProgressInterval) != nil {
 			return api.Advise(fmt.Errorf("%w: the cluster has no leader, and a failover takes a majority of its nodes", api.ErrUnavailable),
 				"weir status says which are missing, and what to do if they are lost")
 		}
@@ -79,7 +79,7 @@ func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
 
 // Failovers implements admin.Failovers.
 func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
-	site, err := lookAtSite(ctx, s.proc, s.cluster)
+	site, err := readSite(ctx, s.proc, s.cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -183,8 +183,8 @@ func (s standbySite) follows(d api.Disk) bool {
 	return slices.ContainsFunc(s.disks, func(x api.Disk) bool { return x.ID == d.ID })
 }
 
-// lack says why a volume has no disk, and what can be done.
-func (s standbySite) lack(v *rpc.VolumeState) error {
+// missingDiskError says why a volume has no disk, and what can be done.
+func (s standbySite) missingDiskError(v *rpc.VolumeState) error {
 	name := v.GetName()
 	if v.GetPartial() {
 		return api.Advise(fmt.Errorf("%w: the first sync of volume %s was not complete: only its gateway has all of it", api.ErrConflict, name),

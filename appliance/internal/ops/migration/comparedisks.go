@@ -47,7 +47,7 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 		case <-tick.C:
 		}
 		if have, err := c.g.Disks(ctx); err == nil { // a busy cluster is asked again
-			if err := cluster.Refusing(have, &failing, time.Now()); err != nil {
+			if err := cluster.StalledDisk(have, &failing, time.Now()); err != nil {
 				cancel(err)
 			}
 		}

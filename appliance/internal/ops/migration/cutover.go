@@ -25,15 +25,15 @@ import (
 
 // cutover does the steps of a migration on a gateway.
 type cutover struct {
-	g      *group.Group
-	to     *migrate.Clone // of an instant cutover; nil for others
-	hands  bool           // the group over to another gateway
-	report func(api.Progress)
+	g        *group.Group
+	to       *migrate.Clone // of an instant cutover; nil for others
+	handover bool           // the group over to another gateway
+	report   func(api.Progress)
 }
 
 // NewCutover returns the steps of the cutover of migration m, which run on g and send their progress to report.
 func NewCutover(g *group.Group, m *migrate.Migration, report func(api.Progress)) migrate.System {
-	return &cutover{g: g, to: m.Clone, hands: m.Handover, report: report}
+	return &cutover{g: g, to: m.Clone, handover: m.Handover, report: report}
 }
 
 // When what waits for the provider is little enough for writes to wait for it.
@@ -60,8 +60,8 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	c.g.Path.Hurry(c.g.Path.Pending().Epochs > 1) // one is always under way
 	for last := time.Duration(math.MaxInt64); ; {
 		began := time.Now()
-		if err := c.bring(ctx, disks); err != nil {
-			return late(ctx, err)
+		if err := c.drainRound(ctx, disks); err != nil {
+			return explainTimeout(ctx, err)
 		}
 		took := time.Since(began)
 		c.g.Proc.Log.Info("what waited has come over", "took", took)
@@ -81,38 +81,38 @@ func (c *cutover) covers(disks []migrate.Disk) error {
 	volumes := c.g.Path.Volumes()
 	for _, v := range volumes {
 		onDisk := slices.ContainsFunc(disks, func(d migrate.Disk) bool { return d.Volume == v.Name() })
-		if !c.hands && !onDisk && (c.to == nil || c.to.Places[v.Name()] == "") {
+		if !c.handover && !onDisk && (c.to == nil || c.to.Places[v.Name()] == "") {
 			return api.Advise(fmt.Errorf("%w: volume %s %w", api.ErrConflict, v.Name(), errUncovered),
 				"run weir migrate abort, give the volume a standby disk or a place, and run weir migrate start again")
 		}
 	}
-	return c.g.Complete(volumes...)
+	return c.g.CheckFirstSync(volumes...)
 }
 
-// bring returns when all that is written by now is where the cutover will want it: on the disks or, when there are none, taken in by
+// drainRound returns when all that is written by now is where the cutover will want it: on the disks or, when there are none, taken in by
 // the provider.
-func (c *cutover) bring(ctx context.Context, disks []migrate.Disk) error {
+func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 	end, err := c.g.Path.Seal(ctx, "")
 	if err != nil {
 		return fmt.Errorf("sealing: %w", err)
 	}
-	point, err := c.g.Committed(ctx, end, c.report)
+	point, err := c.g.AwaitCommit(ctx, end, c.report)
 	if err != nil {
 		return err
 	}
 	if len(disks) == 0 {
-		return c.takenIn(ctx, point)
+		return c.awaitIngest(ctx, point)
 	}
 	for _, v := range c.g.Path.Volumes() {
-		if _, err := c.g.Followed(ctx, point, v.ID(), c.report); err != nil {
+		if _, err := c.g.AwaitDisks(ctx, point, v.ID(), c.report); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// takenIn returns when the provider has verified the point or a later one.
-func (c *cutover) takenIn(ctx context.Context, point ident.Point) error {
+// awaitIngest returns when the provider has verified the point or a later one.
+func (c *cutover) awaitIngest(ctx context.Context, point ident.Point) error {
 	for {
 		r, err := c.g.Cluster.Calls.Points(ctx, &rpc.PointsRequest{Group: point.Group.UUID[:], Limit: drainPoints})
 		if err != nil {
@@ -149,11 +149,11 @@ func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, err
 	ctx, cancel := context.WithTimeoutCause(ctx, holdMax, errHeld)
 	defer cancel()
 	point, err := c.commit(ctx, disks)
-	return point, late(ctx, err)
+	return point, explainTimeout(ctx, err)
 }
 
-// late says of an error whether it came of a limit that a step sets for those who wait, which is then the cause of ctx's end.
-func late(ctx context.Context, err error) error {
+// explainTimeout says of an error whether it came of a limit that a step sets for those who wait, which is then the cause of ctx's end.
+func explainTimeout(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
 	if err == nil || !errors.Is(cause, errHeld) && !errors.Is(cause, errDrained) {
 		return err
@@ -174,7 +174,7 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 	if err != nil {
 		return "", fmt.Errorf("sealing: %w", err)
 	}
-	point, err := c.g.Committed(ctx, end, c.report)
+	point, err := c.g.AwaitCommit(ctx, end, c.report)
 	if err != nil {
 		return "", err
 	}
@@ -185,7 +185,7 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 		return fmt.Sprint(end), nil
 	}
 	for _, v := range c.g.Path.Volumes() {
-		have, err := c.g.Followed(ctx, point, v.ID(), c.report)
+		have, err := c.g.AwaitDisks(ctx, point, v.ID(), c.report)
 		if err != nil {
 			return "", err
 		}
@@ -248,7 +248,7 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 // commits to it without an operator's takeover.
 func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	why := fmt.Errorf("%w at point %s", group.ErrMoved, point)
-	c.g.Parted.Set(why)
+	c.g.Diverged.Set(why)
 	c.g.Path.Fence(why)
 	if err := c.g.Record.Change(func(f *group.Record) { f.Act, f.ReadOnly = group.ActNone, group.ReadOnlyOf(why) }); err != nil {
 		return err
@@ -266,11 +266,11 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	file := c.g.Record.Get()
 	q := replicate.SessionRequest{Group: c.g.Path.ID(), GroupName: c.g.Name, Gateway: owner, GatewayName: c.g.Proc.CertName,
 		Cluster: file.Cluster, KnownHead: head, Takeover: true, Holder: c.g.Shared.GatewayID}
-	if c.hands {
+	if c.handover {
 		q.Gateway = chain.Successor(head)
 	}
 	_, err = c.g.Remote.OpenSession(ctx, q)
-	if c.hands && errors.Is(err, rpc.ErrOwned) { // an earlier attempt has left it, and another gateway has it by now
+	if c.handover && errors.Is(err, rpc.ErrOwned) { // an earlier attempt has left it, and another gateway has it by now
 		return nil
 	}
 	return err
@@ -300,7 +300,7 @@ func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
 		}
 	}
 	for _, d := range disks {
-		if err := cluster.Promote(ctx, c.g.Cluster, d); err != nil {
+		if err := cluster.PromoteDisk(ctx, c.g.Cluster, d); err != nil {
 			return fmt.Errorf("disk %s: %w", d.Place, err)
 		}
 	}

@@ -39,8 +39,8 @@ func newForecast(g *group.Group) *forecast {
 	return &forecast{g: g, disks: map[string]*diskForecast{}}
 }
 
-// look notes how far everything is.
-func (f *forecast) look() {
+// sample notes how far everything is.
+func (f *forecast) sample() {
 	now := time.Now()
 	total, left := f.firstSyncs()
 	_, disks, err := f.g.Cluster.LatestOf(f.g.Path.ID())
@@ -59,19 +59,19 @@ func (f *forecast) look() {
 	if err != nil {
 		return
 	}
-	f.calls.Note(f.g.Cluster.Answers(), 0)
+	f.calls.Note(f.g.Cluster.ResponseTime(), 0)
 	seen := map[string]*diskForecast{}
 	for _, d := range disks {
 		id := describe.UUID(d.GetDisk().GetId())
 		if seen[id] = f.disks[id]; seen[id] == nil {
 			seen[id] = &diskForecast{}
 		}
-		seen[id].look(now, d)
+		seen[id].sample(now, d)
 	}
 	f.disks = seen
 }
 
-func (d *diskForecast) look(now time.Time, st *rpc.DiskStatus) {
+func (d *diskForecast) sample(now time.Time, st *rpc.DiskStatus) {
 	d.total, d.left = int64(st.GetChangeBytes()), int64(st.GetChangeBytes()-st.GetChangedBytes())
 	if d.total > 0 {
 		d.change.Note(now, d.left)

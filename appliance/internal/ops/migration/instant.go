@@ -21,7 +21,7 @@ const fillPoll = 200 * time.Millisecond
 
 // checkInstant returns the destination of an instant cutover, if each volume has a place and the node can serve it.
 func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*migrate.Clone, error) {
-	if err := x.g.Following(); err != nil {
+	if err := x.g.CheckReplicating(); err != nil {
 		return nil, err
 	}
 	volumes := x.g.Path.Volumes()
@@ -86,9 +86,9 @@ func (x *migration) unserve(to *migrate.Clone) error {
 	return apierr.FromCluster(err)
 }
 
-// Withdrawn ends what an instant cutover serves at its destination before an operator takes the group back: two sides would be
+// WithdrawClone ends what an instant cutover serves at its destination before an operator takes the group back: two sides would be
 // written to. What somebody uses there is not ended, and the group is not taken. A node that does not answer is told of.
-func (x *migration) Withdrawn(ctx context.Context) error {
+func (x *migration) WithdrawClone(ctx context.Context) error {
 	m := x.current()
 	if m == nil || m.Clone == nil || m.Clone.NBD == nil || m.State == migrate.Aborted {
 		return nil

@@ -41,7 +41,7 @@ func Of(g *group.Group) *migration { return group.OperationOf[*migration](g) }
 
 // Resume attaches the migration state to a group that is being started.
 func Resume(g *group.Group) error {
-	x, err := openMigration(g, g.Home.MigrationFolder())
+	x, err := openMigration(g, g.Home.MigrationDir())
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func Resume(g *group.Group) error {
 }
 
 // UpdateForecast adds the group's current progress to the estimate of its cutover time.
-func UpdateForecast(g *group.Group) { Of(g).forecast.look() }
+func UpdateForecast(g *group.Group) { Of(g).forecast.sample() }
 
 // unfinished reports an active migration to the gate.
 func (x *migration) unfinished() []gate.Op {
@@ -67,7 +67,7 @@ func (x *migration) unfinished() []gate.Op {
 
 // Describe implements operation.
 func (x *migration) Describe(out *api.Group) {
-	if x.g.CuttingOver() {
+	if x.g.CutoverRunning() {
 		out.Migration = string(migrate.Cutting)
 		return
 	}
@@ -141,7 +141,7 @@ func openMigration(g *group.Group, dir string) (*migration, error) {
 	case migrate.Cutting:
 		there, err := daemon.Exists(g.Hooks.Path(group.HookResume))
 		if err == nil && there {
-			err = g.Hooks.Owe(group.HookResume)
+			err = g.Hooks.MarkPending(group.HookResume)
 		}
 		if err != nil {
 			return x, err
@@ -150,7 +150,7 @@ func openMigration(g *group.Group, dir string) (*migration, error) {
 		return x, x.store.Save(x.m)
 	case migrate.Fenced:
 		err := fmt.Errorf("%w: migration %s is beyond its point of no return, and not finished", group.ErrMoved, x.m.ID)
-		g.Parted.Set(err)
+		g.Diverged.Set(err)
 		g.Path.Fence(err)
 		g.Event("error", "migration.fenced", fmt.Sprintf("group %s is read-only: %v; go on with: weir migrate cutover", x.g.Name, err))
 	}
@@ -167,8 +167,8 @@ func (x *migration) ID() string {
 	return x.m.ID
 }
 
-// migrationUp returns the migration of a group.
-func (s *Migrator) migrationUp(group string) (*migration, error) {
+// find returns the migration of a group.
+func (s *Migrator) find(group string) (*migration, error) {
 	g, err := s.groups.Find(group)
 	if err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func (s *Migrator) migrationUp(group string) (*migration, error) {
 
 // Migration implements admin.Migrations.
 func (s *Migrator) Migration(ctx context.Context, group string) (api.Migration, error) {
-	x, err := s.migrationUp(group)
+	x, err := s.find(group)
 	if err != nil {
 		return api.Migration{}, err
 	}
@@ -187,7 +187,7 @@ func (s *Migrator) Migration(ctx context.Context, group string) (api.Migration, 
 
 // StartMigration implements admin.Migrations.
 func (s *Migrator) StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error) {
-	x, err := s.migrationUp(group)
+	x, err := s.find(group)
 	if err != nil {
 		return api.Migration{}, err
 	}
@@ -208,7 +208,7 @@ func (s *Migrator) StartMigration(ctx context.Context, group string, in api.Migr
 		}
 	case in.Handover:
 		m.Handover, to = true, "another gateway"
-		if err = x.g.Following(); err == nil && len(x.g.Path.Volumes()) == 0 {
+		if err = x.g.CheckReplicating(); err == nil && len(x.g.Path.Volumes()) == 0 {
 			err = fmt.Errorf("%w: the group has no volume", api.ErrConflict)
 		}
 	case in.Node != "" || len(in.Places) > 0:
@@ -231,7 +231,7 @@ func (x *migration) start(m *migrate.Migration) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
-	if err := x.g.Shared.MakeFolder(x.g.Home.MigrationFolder()); err != nil {
+	if err := x.g.Shared.MakeDir(x.g.Home.MigrationDir()); err != nil {
 		return err
 	}
 	if err := x.store.Save(m); err != nil {
@@ -243,7 +243,7 @@ func (x *migration) start(m *migrate.Migration) error {
 
 // check returns the disks that the group moves to, if each volume has one and all can follow.
 func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
-	if err := x.g.Following(); err != nil {
+	if err := x.g.CheckReplicating(); err != nil {
 		return nil, err
 	}
 	all, err := x.g.Disks(ctx)
@@ -276,7 +276,7 @@ func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
 
 // AbortMigration implements admin.Migrations.
 func (s *Migrator) AbortMigration(ctx context.Context, group string) (api.Migration, error) {
-	x, err := s.migrationUp(group)
+	x, err := s.find(group)
 	if err != nil {
 		return api.Migration{}, err
 	}
@@ -311,9 +311,9 @@ func (x *migration) abort(ctx context.Context) error {
 	return nil
 }
 
-// TakenBack ends a migration that is beyond its point of no return, because an operator decided about the group: its
+// AbortForDecision ends a migration that is beyond its point of no return, because an operator decided about the group: its
 // destination is given up, and the gateway may be written to again.
-func (x *migration) TakenBack(act string) error {
+func (x *migration) AbortForDecision(act string) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.m == nil || x.m.State != migrate.Fenced {
@@ -330,7 +330,7 @@ func (x *migration) TakenBack(act string) error {
 
 // Cutover implements admin.Migrations.
 func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
-	x, err := s.migrationUp(group)
+	x, err := s.find(group)
 	if err != nil {
 		return api.Migration{}, err
 	}
@@ -371,7 +371,7 @@ func cutoverError(m *migrate.Migration, err error) error {
 
 // show shows the migration and what a cutover would wait for.
 func (x *migration) show(ctx context.Context) (api.Migration, error) {
-	running, m := x.g.CuttingOver(), x.current()
+	running, m := x.g.CutoverRunning(), x.current()
 	if m == nil {
 		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "begin one with: weir migrate start")
 	}

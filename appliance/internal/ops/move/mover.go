@@ -61,10 +61,10 @@ func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.Progress)) (*group.Group, *intercept.Volume, error) {
 	for told := false; ; told = true {
 		g, v, err := s.groups.Volume(name)
-		if err != nil || s.groups.LeftBy(name) == nil && g.Destination(v.Name()) != g.Name {
+		if err != nil || s.groups.LeftCopyOf(name) == nil && g.MoveDestination(v.Name()) != g.Name {
 			return g, v, err
 		}
-		if err := g.Following(); err != nil {
+		if err := g.CheckReplicating(); err != nil {
 			return nil, nil, err
 		}
 		if !told {
@@ -79,7 +79,7 @@ func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.P
 // takeBack makes a volume again of what it left in a group, if it is certain that no other group has it.
 func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err error) {
 	defer s.groups.BeginChange()()
-	c := s.groups.LeftBy(name)
+	c := s.groups.LeftCopyOf(name)
 	if _, v, _ := s.groups.LookUp(name); v != nil || c == nil || c.In != to {
 		return nil, nil
 	}
@@ -91,7 +91,7 @@ func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err e
 	if err := c.Show(); err != nil {
 		return nil, apierr.FromVolume(err)
 	}
-	to.NoteVolumes()
+	to.RecordVolumes()
 	text := fmt.Sprintf("volume %s is back in group %s as it left: it lacks what was written to it since", c.Name, to.Name)
 	to.Event("warning", "volume.taken_back", text)
 	return []string{text}, to.ApplyWrites()
@@ -100,9 +100,9 @@ func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err e
 // FinishAll makes one attempt at each move whose volume has arrived and for which nobody waits.
 func (s *Mover) FinishAll(ctx context.Context) {
 	var finishing sync.WaitGroup
-	for _, c := range s.groups.Left() {
+	for _, c := range s.groups.LeftCopies() {
 		to, _, err := s.groups.LookUp(c.ID.String())
-		if err != nil || to == c.In || to.Following() != nil {
+		if err != nil || to == c.In || to.CheckReplicating() != nil {
 			continue
 		}
 		m := &volumeMove{groups: s.groups, id: c.ID, name: c.Name, from: c.In, to: to, report: func(api.Progress) {}}

@@ -87,18 +87,18 @@ func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bo
 
 func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage bool) error {
 	for _, g := range []*group.Group{m.from, m.to} {
-		if err := g.Following(); err != nil {
+		if err := g.CheckReplicating(); err != nil {
 			return fmt.Errorf("group %s: %w", g.Name, err)
 		}
 	}
-	if err := m.from.Complete(v); err != nil {
+	if err := m.from.CheckFirstSync(v); err != nil {
 		return err
 	}
 	if v.Image() != "" && !copyImage {
 		return api.Advise(fmt.Errorf("%w: it is the adopted image %s; a move copies it into the data folder, and the image gets no later writes",
 			api.ErrConflict, v.Image()), "accept that with --copy-image")
 	}
-	if m.from.Missing.Of(m.name) {
+	if m.from.ConfiguredDisks.Pending(m.name) {
 		return api.Advise(fmt.Errorf("%w: a configured standby disk is not added yet", api.ErrConflict), "weir wait %s says why", m.name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
@@ -114,7 +114,7 @@ func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage b
 		}
 	}
 	if err == nil {
-		_, err = m.from.Cluster.Ask(ctx) // quotas and locks as they are now
+		_, err = m.from.Cluster.Refresh(ctx) // quotas and locks as they are now
 	}
 	return err
 }
@@ -133,18 +133,18 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watching.Go(func() {
-		for backoff.Sleep(ctx, daemon.TellEvery) == nil {
-			if err := cmp.Or(m.from.Stuck(), m.to.Stuck(), m.fits(0)); err != nil {
+		for backoff.Sleep(ctx, daemon.ProgressInterval) == nil {
+			if err := cmp.Or(m.from.CheckCommitting(), m.to.CheckCommitting(), m.checkQuota(0)); err != nil {
 				cancel(err)
 			}
 		}
 	})
 	var told time.Time
 	moved, err := m.groups.MoveVolume(ctx, v, m.to, func(copied, left int64) {
-		if err := m.fits(left); err != nil && told.IsZero() {
+		if err := m.checkQuota(left); err != nil && told.IsZero() {
 			cancel(err)
 		}
-		if time.Since(told) >= daemon.TellEvery {
+		if time.Since(told) >= daemon.ProgressInterval {
 			told = time.Now()
 			m.report(api.Progress{What: "copying", Done: copied, Total: copied + left, Unit: "bytes"})
 		}
@@ -161,8 +161,8 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 	return moved, err
 }
 
-// fits refuses n more bytes that could fill the new group's quota, which would stop the points of its other volumes.
-func (m *volumeMove) fits(n int64) error {
+// checkQuota refuses n more bytes that could fill the new group's quota, which would stop the points of its other volumes.
+func (m *volumeMove) checkQuota(n int64) error {
 	seen, _, _ := m.to.Cluster.LatestOf(m.to.Path.ID())
 	if q := describe.Quota(seen); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
 		return api.Advise(fmt.Errorf("%w: the quota of group %s, %s, may have no room for it", api.ErrConflict, m.to.Name, config.Size(q.Bytes)),
@@ -174,8 +174,8 @@ func (m *volumeMove) fits(n int64) error {
 // arrived gives the new group what was chosen for the volume.
 func (m *volumeMove) arrived() error {
 	defer m.groups.BeginChange()()
-	m.to.NoteVolumes()
-	m.from.NoteVolumes()
+	m.to.RecordVolumes()
+	m.from.RecordVolumes()
 	chosen := m.to.Shared.File.Get()
 	m.to.Shipper.SetSensitivity(chosen.Sensitivities())
 	return m.to.ApplyWrites()
@@ -201,13 +201,13 @@ func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
 
 // finish lets the old group forget the volume, once the new one has it in a point. Each step may be repeated.
 func (m *volumeMove) finish(ctx context.Context) error {
-	left := m.from.Left()
+	left := m.from.LeftCopies()
 	i := slices.IndexFunc(left, func(c group.LeftCopy) bool { return c.ID == m.id })
 	if i < 0 || group.VolumeIn(m.to.Path, m.id.String()) == nil {
 		return m.from.Path.Err()
 	}
 	m.report(api.Progress{What: "committing"})
-	if _, err := m.to.SealedPoint(ctx); err != nil {
+	if _, err := m.to.SealAndCommit(ctx); err != nil {
 		return err
 	}
 	m.report(api.Progress{What: "handing over standby disks"})
@@ -217,7 +217,7 @@ func (m *volumeMove) finish(ctx context.Context) error {
 	if err := left[i].Drop(); err != nil {
 		return apierr.FromVolume(err)
 	}
-	_, err := m.from.SealedPoint(ctx)
+	_, err := m.from.SealAndCommit(ctx)
 	return err
 }
 
@@ -234,9 +234,9 @@ func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
 
 // followed returns the volume's standby disks when they show a point of the new group.
 func (m *volumeMove) followed(ctx context.Context) ([]api.Disk, error) {
-	point, err := m.to.SealedPoint(ctx)
+	point, err := m.to.SealAndCommit(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return m.to.Followed(ctx, point, m.id, m.report)
+	return m.to.AwaitDisks(ctx, point, m.id, m.report)
 }

@@ -69,7 +69,7 @@ type failback struct {
 
 // pinKeeper protects points from retention until release is called.
 type pinKeeper interface {
-	Keep(ctx context.Context, purpose string, points ...*rpc.Point) (release func(), err error)
+	Pin(ctx context.Context, purpose string, points ...*rpc.Point) (release func(), err error)
 }
 
 // failbacks is a group's only failback. Safe for concurrent use.
@@ -86,8 +86,8 @@ func ResumeFailback(g *group.Group) error {
 	if from == nil {
 		return nil
 	}
-	if g.Parted.Get() == nil { // something else was decided
-		return errors.Join(g.Record.Change(func(f *group.Record) { f.Failback = nil }), os.RemoveAll(g.Home.RestoringFolder()))
+	if g.Diverged.Get() == nil { // something else was decided
+		return errors.Join(g.Record.Change(func(f *group.Record) { f.Failback = nil }), os.RemoveAll(g.Home.RestoringDir()))
 	}
 	if g.Shipper == nil { // the next process may have one
 		return nil
@@ -159,10 +159,10 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 		return api.Failback{}, err
 	}
 	if f := failbacksOf(g).get(); f != nil && f.state() != api.FailbackFailed {
-		f.hurry(in.Lost)
+		f.wakeUp(in.Lost)
 		return f.describe(), nil
 	}
-	if err := returnable(g); err != nil {
+	if err := checkFailback(g); err != nil {
 		return api.Failback{}, err
 	}
 	ctx, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.Failback})
@@ -170,9 +170,9 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 		return api.Failback{}, err
 	}
 	defer end()
-	from, err := g.Home.Source(ctx, "", g.Path.ID())
+	from, err := g.Home.FindRestoreSource(ctx, "", g.Path.ID())
 	if err == nil {
-		err = g.Shared.Owner.Fits(ctx, g.Home, from)
+		err = g.Shared.Owner.CheckRestorable(ctx, g.Home, from)
 	}
 	if err != nil {
 		return api.Failback{}, err
@@ -181,7 +181,7 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	defer cancel()
 	if h, err := g.Remote.Head(asking, from); err != nil {
 		return api.Failback{}, apierr.FromCluster(err)
-	} else if nobody(g, h) && !in.Lost {
+	} else if heldByNobody(g, h) && !in.Lost {
 		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyNext)
 	}
 	if err := g.Record.Change(func(f *group.Record) { f.Failback = &from }); err != nil {
@@ -191,27 +191,27 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	if err != nil {
 		return api.Failback{}, err
 	}
-	f.hurry(in.Lost)
+	f.wakeUp(in.Lost)
 	g.Event("info", "failback.started", "group "+g.Name+" comes back: its newest point is compared with what this gateway holds")
 	return f.describe(), nil
 }
 
-// nobody reports whether a cutover or a failover has left the group to no gateway.
-func nobody(g *group.Group, h replicate.Head) bool {
+// heldByNobody reports whether a cutover or a failover has left the group to no gateway.
+func heldByNobody(g *group.Group, h replicate.Head) bool {
 	return h.Gateway.String() == migration.Of(g).ID() || h.Gateway == chain.FailedOver(h.Point.Group)
 }
 
-// returnable refuses a failback that makes no sense now.
-func returnable(g *group.Group) error {
+// checkFailback refuses a failback that makes no sense now.
+func checkFailback(g *group.Group) error {
 	switch {
 	case g.Shipper == nil:
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
-	case g.Parted.Get() == nil:
+	case g.Diverged.Get() == nil:
 		return api.Advise(fmt.Errorf("%w: this gateway holds group %s itself", api.ErrConflict, g.Name),
 			"run it at the gateway that the group was cut over from")
 
 	}
-	return g.Decidable(api.GroupAct{Act: api.ActRestore})
+	return g.CheckDecision(api.GroupAct{Act: api.ActRestore})
 }
 
 // Failback implements admin.Failbacks.
@@ -242,7 +242,7 @@ func (s *FailbackService) StopFailback(_ context.Context, groupName string) erro
 		return err
 	}
 	f.g.Event("info", "failback.stopped", "the return of group "+f.g.Name+" was stopped; this gateway is what it was")
-	return os.RemoveAll(f.g.Home.RestoringFolder())
+	return os.RemoveAll(f.g.Home.RestoringDir())
 }
 
 func (s *FailbackService) failbackOf(group string) (*failback, error) {
@@ -271,8 +271,8 @@ func (f *failback) change(fn func(*api.Failback)) {
 	fn(&f.st)
 }
 
-// hurry has the goroutine look at once.
-func (f *failback) hurry(lost bool) {
+// wakeUp has the goroutine look at once.
+func (f *failback) wakeUp(lost bool) {
 	f.mu.Lock()
 	f.lost = f.lost || lost
 	f.mu.Unlock()
@@ -285,7 +285,7 @@ func (f *failback) hurry(lost bool) {
 // run goes on until ctx ends, the group is taken, or trying again can not help.
 func (f *failback) run(ctx context.Context) {
 	g := f.g
-	old := intercept.OpenOldContent(vfs.OS{}, g.Home.Folder())
+	old := intercept.OpenOldContent(vfs.OS{}, g.Home.Dir())
 	defer old.Close()
 	f.standby = replicate.NewFilling(f.options(old))
 	defer func() {
@@ -297,11 +297,11 @@ func (f *failback) run(ctx context.Context) {
 	err := f.prepare()
 	for err == nil {
 		var taken bool
-		taken, err = f.look(ctx)
+		taken, err = f.poll(ctx)
 		switch {
 		case taken || ctx.Err() != nil:
 			return
-		case err != nil && hopeless(err) && !errors.Is(err, chain.ErrPartial):
+		case err != nil && isPermanent(err) && !errors.Is(err, chain.ErrPartial):
 		case err != nil:
 			g.Proc.Log.Warn("failback", "error", err)
 			f.change(func(st *api.Failback) { st.Error = err.Error() })
@@ -316,7 +316,7 @@ func (f *failback) run(ctx context.Context) {
 
 // prepare makes a folder that was filled, and that the gateway did not come to start with, one that is filled on.
 func (f *failback) prepare() error {
-	return emptied(f.g.Home.RestoringFolder(), group.Record{})
+	return prepareDir(f.g.Home.RestoringDir(), group.Record{})
 }
 
 func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
@@ -325,7 +325,7 @@ func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
 	return replicate.RestoreOptions{
 		Group: f.from, Provider: g.Remote, Content: g.Remote, Changes: g.Remote, Near: old.ReadAt,
 		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
-		Dir: g.Home.RestoringFolder(), Intercept: g.Home.PathOptions(),
+		Dir: g.Home.RestoringDir(), Intercept: g.Home.PathOptions(),
 		Report: func(_ string, done, total int64) {
 			f.change(func(st *api.Failback) { st.Done, st.Total = done, total })
 		},
@@ -340,8 +340,8 @@ func (f *failback) pause(ctx context.Context) {
 	}
 }
 
-// look does what is to be done at the newest point; taken: the group is opened anew.
-func (f *failback) look(ctx context.Context) (taken bool, err error) {
+// poll does what is to be done at the newest point; taken: the group is opened anew.
+func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	asking, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	h, err := f.g.Remote.Head(asking, f.from)
 	cancel()
@@ -350,7 +350,7 @@ func (f *failback) look(ctx context.Context) (taken bool, err error) {
 	}
 	f.mu.Lock()
 	f.st.Holder, f.st.HandedOver, f.st.Head, f.st.Error = h.Name, h.HandedOver(), describe.Point(h.Point), ""
-	if nobody(f.g, h) {
+	if heldByNobody(f.g, h) {
 		f.st.Error = nobodyHolds + "; " + nobodyNext
 	}
 	if !f.holder.IsZero() && f.holder != h.Gateway { // it was said of the one before
@@ -374,7 +374,7 @@ func (f *failback) look(ctx context.Context) (taken bool, err error) {
 func (f *failback) round(ctx context.Context, h replicate.Head) error {
 	f.began = time.Now()
 	keeping, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
-	release, err := f.pins.Keep(keeping, "return of group "+f.g.Name, rpc.FromPoint(h.Point))
+	release, err := f.pins.Pin(keeping, "return of group "+f.g.Name, rpc.FromPoint(h.Point))
 	cancel()
 	if errors.Is(err, rpc.ErrUnknown) { // its time was over since it was the newest; the next look finds the one that is
 		return nil
@@ -401,7 +401,7 @@ func (f *failback) round(ctx context.Context, h replicate.Head) error {
 // take takes the group from the gateway that was seen to hold it, and has it opened anew with what was filled. When another
 // one was faster, that one is followed from now on; it is not lost because the one before was.
 func (f *failback) take(ctx context.Context, holder ident.UUID) error {
-	if err := f.g.Shared.Owner.Fits(ctx, f.g.Home, f.from); err != nil {
+	if err := f.g.Shared.Owner.CheckRestorable(ctx, f.g.Home, f.from); err != nil {
 		return err
 	}
 	before := f.state()
@@ -440,7 +440,7 @@ func (f *failback) fail(err error) {
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
 	g.Event("error", "failback.failed", fmt.Sprintf("group %s did not come back: %v; this gateway is what it was", g.Name, err))
 	f.standby.Close()
-	if err := os.RemoveAll(g.Home.RestoringFolder()); err != nil {
+	if err := os.RemoveAll(g.Home.RestoringDir()); err != nil {
 		g.Proc.Log.Warn("what a failback has filled is left", "error", err)
 	}
 	if err := f.g.Record.Change(func(file *group.Record) { file.Failback = nil }); err != nil {

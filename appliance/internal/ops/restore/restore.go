@@ -63,11 +63,11 @@ func (r *restorer) run(ctx context.Context) error {
 			return nil
 		case ctx.Err() != nil:
 			return fmt.Errorf("restoring group %s: %w", r.home.Name, err)
-		case hopeless(err):
-			if there, serr := daemon.Exists(r.home.Folder()); serr != nil || !there { // going on would make an empty group
+		case isPermanent(err):
+			if there, serr := daemon.Exists(r.home.Dir()); serr != nil || !there { // going on would make an empty group
 				return errors.Join(fmt.Errorf("restoring group %s: %w", r.home.Name, err), serr)
 			}
-			_ = os.RemoveAll(r.home.RestoringFolder()) // what stays takes room until the next restore
+			_ = os.RemoveAll(r.home.RestoringDir()) // what stays takes room until the next restore
 			r.home.Event("error", "group.restore_failed", fmt.Sprintf("group %s was not restored and is what it was: %v", r.home.Name, err))
 			return r.home.Record.Change(func(f *group.Record) { f.Act, f.From, f.Disks = group.ActNone, ident.GroupID{}, nil })
 		}
@@ -76,8 +76,8 @@ func (r *restorer) run(ctx context.Context) error {
 	}
 }
 
-// hopeless reports whether trying again can not help, or would fetch everything again only to fill the disk.
-func hopeless(err error) bool {
+// isPermanent reports whether trying again can not help, or would fetch everything again only to fill the disk.
+func isPermanent(err error) bool {
 	if vfs.IsNoSpace(err) {
 		return true
 	}
@@ -94,8 +94,8 @@ func hopeless(err error) bool {
 // was done.
 func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	f := r.home.Record.Get()
-	dir := r.home.RestoringFolder()
-	if err := emptied(dir, f); err != nil {
+	dir := r.home.RestoringDir()
+	if err := prepareDir(dir, f); err != nil {
 		return "", err
 	}
 	client, hangUp, err := r.home.Cluster.Dial(&r.home.Traffic)
@@ -119,7 +119,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		}
 		done = fmt.Sprintf("goes on with the content of its disks; how it differs from point %s is sent next", point)
 	} else {
-		old := intercept.OpenOldContent(vfs.OS{}, r.home.Folder())
+		old := intercept.OpenOldContent(vfs.OS{}, r.home.Dir())
 		defer old.Close()
 		opt.Near = old.ReadAt
 		filled, err := replicate.Restore(ctx, opt)
@@ -134,9 +134,9 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	return done, r.putInPlace()
 }
 
-// emptied makes the folder of a restore one that can be filled. What an earlier attempt has filled in is used by hash, so it
+// prepareDir makes the folder of a restore one that can be filled. What an earlier attempt has filled in is used by hash, so it
 // stays, but for what made the folder a group; a restore that continues on disks has no use for it.
-func emptied(dir string, f group.Record) error {
+func prepareDir(dir string, f group.Record) error {
 	if len(f.Disks) > 0 {
 		return os.RemoveAll(dir)
 	}
@@ -152,7 +152,7 @@ func (r *restorer) useFilled() (done bool, err error) {
 	if f.Filled == "" {
 		return false, nil
 	}
-	if filled, err := intercept.GroupIn(r.home.RestoringFolder()); err != nil || filled != f.From {
+	if filled, err := intercept.GroupIn(r.home.RestoringDir()); err != nil || filled != f.From {
 		return false, r.home.Record.Change(func(f *group.Record) { f.Filled = "" })
 	}
 	if err := r.putAside(); err != nil {
@@ -167,8 +167,8 @@ func (r *restorer) useFilled() (done bool, err error) {
 
 // putInPlace makes the folder that was filled the group's.
 func (r *restorer) putInPlace() error {
-	dir := r.home.RestoringFolder()
-	if err := durable.Rename(dir, r.home.Folder()); err != nil {
+	dir := r.home.RestoringDir()
+	if err := durable.Rename(dir, r.home.Dir()); err != nil {
 		return err
 	}
 	return r.home.Record.Change(func(f *group.Record) {
@@ -182,11 +182,11 @@ func (r *restorer) putInPlace() error {
 // finishRestore goes on where a restore was cut off after it had put the group's folder aside: what was filled is
 // complete then. Without it a restore that fails from then on would leave no group at all.
 func (r *restorer) finishRestore() (done bool, err error) {
-	there, err := daemon.Exists(r.home.Folder())
+	there, err := daemon.Exists(r.home.Dir())
 	if err != nil || there {
 		return false, err
 	}
-	filled, err := intercept.GroupIn(r.home.RestoringFolder())
+	filled, err := intercept.GroupIn(r.home.RestoringDir())
 	if err != nil || filled != r.home.Record.Get().From {
 		return false, nil // there never was a group
 	}
@@ -200,7 +200,7 @@ func (r *restorer) finishRestore() (done bool, err error) {
 // putAside renames the group's folder, if there is one, so that what was never committed of it is kept. Its new name is
 // recorded before, so that no crash leaves it unknown.
 func (r *restorer) putAside() error {
-	there, err := daemon.Exists(r.home.Folder())
+	there, err := daemon.Exists(r.home.Dir())
 	if err != nil || !there {
 		return err
 	}
@@ -209,12 +209,12 @@ func (r *restorer) putAside() error {
 	if r := r.home.Record.Get().ReadOnly; r != nil {
 		b.Reason = r.Reason
 	}
-	if b.Group, err = intercept.GroupIn(r.home.Folder()); err != nil {
+	if b.Group, err = intercept.GroupIn(r.home.Dir()); err != nil {
 		r.proc.Log.Warn("the group that is put aside can not be read", "reason", err)
 	}
 	err = r.home.Record.Change(func(f *group.Record) { f.Branches = append(slices.Clone(f.Branches), b) })
 	if err != nil {
 		return err
 	}
-	return durable.Rename(r.home.Folder(), r.home.Shared.GroupFolder(b.Name))
+	return durable.Rename(r.home.Dir(), r.home.Shared.GroupDir(b.Name))
 }

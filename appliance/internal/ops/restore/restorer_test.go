@@ -26,7 +26,7 @@ import (
 // deletedPoints is a cluster whose points are deleted before they can be pinned.
 type deletedPoints struct{}
 
-func (deletedPoints) Keep(context.Context, string, ...*rpc.Point) (func(), error) {
+func (deletedPoints) Pin(context.Context, string, ...*rpc.Point) (func(), error) {
 	return nil, apierr.FromCluster(rpc.ErrUnknown)
 }
 
@@ -89,7 +89,7 @@ func TestHopeless(t *testing.T) {
 		{fmt.Errorf("base at 0: %w", syscall.ENOSPC), true}, {fmt.Errorf("volume: %w", chain.ErrPartial), true},
 		{fmt.Errorf("taking the group: %w", context.DeadlineExceeded), false},
 	} {
-		if got := hopeless(c.err); got != c.want {
+		if got := isPermanent(c.err); got != c.want {
 			t.Errorf("%v: %v, want %v", c.err, got, c.want)
 		}
 	}
@@ -110,10 +110,10 @@ func mainHome(t *testing.T, dir string) *group.Home {
 // createPath creates a write path with one volume in the named directory below DATA/groups.
 func createPath(t *testing.T, home *group.Home, dir, volume string) *intercept.Group {
 	t.Helper()
-	if err := os.MkdirAll(home.Shared.GroupFolder(""), 0o700); err != nil {
+	if err := os.MkdirAll(home.Shared.GroupDir(""), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	path, err := intercept.Create(home.Shared.GroupFolder(dir), home.PathOptions())
+	path, err := intercept.Create(home.Shared.GroupDir(dir), home.PathOptions())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,27 +20,27 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// RevertService reverts volumes to a recovery point.
-type RevertService struct {
+// Handler reverts volumes to a recovery point.
+type Handler struct {
 	groups *group.Set
 }
 
 // New returns the service for the groups in a set.
-func New(groups *group.Set) *RevertService {
-	return &RevertService{groups: groups}
+func New(groups *group.Set) *Handler {
+	return &Handler{groups: groups}
 }
 
 // Revert implements admin.Reverter.
-func (s *RevertService) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
+func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
 	named, err := s.groups.Find(group)
 	if err != nil {
 		return api.Revert{}, err
 	}
-	x := reverting{named, report}
+	x := revertRun{named, report}
 	if g, v, err := s.groups.LookUp(in.Volume); err == nil && named.Home.Had(v.ID().String()) { // it may have moved on
 		x.g = g
 	}
-	if err := x.g.Following(); err != nil {
+	if err := x.g.CheckReplicating(); err != nil {
 		return api.Revert{}, err
 	}
 	op, do := gate.Op{Kind: gate.Revert}, x.run
@@ -62,11 +62,11 @@ func (s *RevertService) Revert(ctx context.Context, group string, in api.RevertR
 	}
 	defer release()
 
-	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.Remote, Report: report, KeepPresent: x.keepPresent,
-		Elsewhere: func(volume string) error { return s.groups.Free(volume, x.g.Home) },
+	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.Remote, Report: report, KeepPresent: x.snapshotPresent,
+		Elsewhere: func(volume string) error { return s.groups.CheckNameFree(volume, x.g.Home) },
 		Making: func(create func() error) error {
 			defer s.groups.BeginChange()()
-			defer x.g.NoteVolumes()
+			defer x.g.RecordVolumes()
 			return create()
 		}})
 	out.To = describe.Snapshot(to.group, to.PointInfo, false)
@@ -80,8 +80,8 @@ type foundPoint struct {
 }
 
 // revertPoint finds the point of a request in g; if that lacks the volume, the newest that fits in the groups that the volume has left.
-func (s *RevertService) revertPoint(ctx context.Context, g *group.Group, in api.RevertRequest) (foundPoint, error) {
-	p, err := reverting{g: g}.choose(ctx, in)
+func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.RevertRequest) (foundPoint, error) {
+	p, err := revertRun{g: g}.choose(ctx, in)
 	v := group.VolumeIn(g.Path, in.Volume)
 	named := func(x *rpc.VolumeState) bool { return x.GetName() == in.Volume }
 	if v == nil || slices.ContainsFunc(p.GetVolumes(), named) || err != nil && !errors.Is(err, api.ErrNotFound) {
@@ -92,7 +92,7 @@ func (s *RevertService) revertPoint(ctx context.Context, g *group.Group, in api.
 		if former == g || !former.Home.Had(v.ID().String()) {
 			continue
 		}
-		old, err := reverting{g: former}.choose(ctx, in)
+		old, err := revertRun{g: former}.choose(ctx, in)
 		if err != nil && !errors.Is(err, api.ErrNotFound) {
 			return foundPoint{}, err
 		}
@@ -107,13 +107,13 @@ func (s *RevertService) revertPoint(ctx context.Context, g *group.Group, in api.
 	return newest, nil
 }
 
-// reverting is what one revert asks of the gateway and its cluster.
-type reverting struct {
+// revertRun is what one revert asks of the gateway and its cluster.
+type revertRun struct {
 	g      *group.Group
 	report func(api.Progress)
 }
 
-func (x reverting) find(ctx context.Context, point string) (*rpc.PointInfo, error) {
+func (x revertRun) find(ctx context.Context, point string) (*rpc.PointInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
 	id := x.g.Path.ID()
@@ -121,7 +121,7 @@ func (x reverting) find(ctx context.Context, point string) (*rpc.PointInfo, erro
 }
 
 // choose finds the point that is meant: a name wins over a time.
-func (x reverting) choose(ctx context.Context, in api.RevertRequest) (*rpc.PointInfo, error) {
+func (x revertRun) choose(ctx context.Context, in api.RevertRequest) (*rpc.PointInfo, error) {
 	if in.Point == "" {
 		return x.newestBy(ctx, in.Time)
 	}
@@ -136,7 +136,7 @@ func (x reverting) choose(ctx context.Context, in api.RevertRequest) (*rpc.Point
 }
 
 // newestBy returns the newest point that is not after t.
-func (x reverting) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, error) {
+func (x revertRun) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, error) {
 	text := func(u time.Time) string { return u.In(t.Location()).Format("2006-01-02 15:04:05 -0700") }
 	if now := x.g.Proc.Clock.Now(); t.Truncate(time.Second).After(now) {
 		return nil, api.Advise(fmt.Errorf("%w: %s lies ahead: it is %s", api.ErrInvalid, text(t), text(now)), `for another day say so: "yesterday 14:00"`)
@@ -162,8 +162,8 @@ func (x reverting) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, e
 }
 
 // pin keeps a point until release is called, and returns when the provider can read it.
-func (x reverting) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Kept, release func(), err error) {
-	if release, err = x.g.Shared.Pins.Keep(ctx, "a revert", p.GetPoint()); err != nil {
+func (x revertRun) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Kept, release func(), err error) {
+	if release, err = x.g.Shared.Pins.Pin(ctx, "a revert", p.GetPoint()); err != nil {
 		return kept, nil, err
 	}
 	if kept, err = x.readable(ctx, p); err != nil {
@@ -173,7 +173,7 @@ func (x reverting) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Ke
 }
 
 // readable waits until a replica has taken in a point, which it does some time after the commit.
-func (x reverting) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Kept, error) {
+func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Kept, error) {
 	kept, err := replicate.KeptOf(p)
 	if err != nil || len(kept.Volumes) == 0 {
 		return kept, err
@@ -189,8 +189,8 @@ func (x reverting) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Ke
 	}
 }
 
-// keepPresent is revert.Request.KeepPresent.
-func (x reverting) keepPresent(ctx context.Context) (name string, kept replicate.Kept, err error) {
+// snapshotPresent is revert.Request.KeepPresent.
+func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept replicate.Kept, err error) {
 
 	for at := x.g.Proc.Clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
 		name = at.Format("before-revert-20060102-150405")
@@ -206,7 +206,7 @@ func (x reverting) keepPresent(ctx context.Context) (name string, kept replicate
 	return name, kept, err
 }
 
-func (x reverting) dryRun(ctx context.Context, q revert.Request) (api.Revert, error) {
+func (x revertRun) dryRun(ctx context.Context, q revert.Request) (api.Revert, error) {
 	page, err := cluster.PointsBefore(ctx, x.g.Cluster.Calls, x.g.Path.ID(), 0, 1, false)
 	if err != nil || len(page.Points) == 0 {
 		return api.Revert{}, apierr.FromCluster(err)
@@ -220,7 +220,7 @@ func (x reverting) dryRun(ctx context.Context, q revert.Request) (api.Revert, er
 }
 
 // run reverts, and waits for the standby side. The volumes are reverted whatever becomes of that.
-func (x reverting) run(ctx context.Context, q revert.Request) (api.Revert, error) {
+func (x revertRun) run(ctx context.Context, q revert.Request) (api.Revert, error) {
 	out, end, err := x.g.Reverter.Run(ctx, q)
 	if err != nil {
 		return out, err
@@ -232,8 +232,8 @@ func (x reverting) run(ctx context.Context, q revert.Request) (api.Revert, error
 	return out, nil
 }
 
-func (x reverting) followed(ctx context.Context, end ident.Seq, volumes []api.RevertVolume) (all []api.Disk, err error) {
-	point, err := x.g.Committed(ctx, end, x.report)
+func (x revertRun) followed(ctx context.Context, end ident.Seq, volumes []api.RevertVolume) (all []api.Disk, err error) {
+	point, err := x.g.AwaitCommit(ctx, end, x.report)
 	if err != nil {
 		return nil, err
 	}
@@ -242,7 +242,7 @@ func (x reverting) followed(ctx context.Context, end ident.Seq, volumes []api.Re
 		if err != nil {
 			return nil, err
 		}
-		disks, err := x.g.Followed(ctx, point, v.ID(), x.report)
+		disks, err := x.g.AwaitDisks(ctx, point, v.ID(), x.report)
 		if err != nil {
 			return nil, err
 		}
