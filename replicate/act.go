@@ -110,7 +110,7 @@ func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was cha
 		return fmt.Errorf("the cluster's volume has %d bytes, this one %d; a volume can only grow: resize it first", was.Size, v.Size)
 	}
 	v.Created = was.Size == 0
-	v.Old = &remoteView{ctx: ctx, content: s.opt.Content, point: s.over.head, volume: v.ID, size: was.Size}
+	v.Old = &PointView{ctx: ctx, content: s.opt.Content, point: s.over.head, volume: v.ID, size: was.Size}
 	return inBackground(func() (err error) {
 		v.Extents, err = differences(ctx, s.opt.Content, s.over.head, v, was.Size)
 		return err

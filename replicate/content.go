@@ -76,8 +76,8 @@ func (r *Remote) Keep(ctx context.Context, p ident.Point, name string) error {
 	return nil
 }
 
-// remoteView is a View of a volume at a point of the provider. Beyond size it yields zeroes.
-type remoteView struct {
+// PointView is a View of a volume at a point of the provider. Beyond size it yields zeroes.
+type PointView struct {
 	ctx     context.Context // context of the operation that uses the view
 	content Content
 	point   ident.Point
@@ -85,7 +85,13 @@ type remoteView struct {
 	size    int64 // bytes
 }
 
-func (v *remoteView) ReadAt(p []byte, off int64) error {
+// NewPointView returns a view of volume v, which has size bytes at point p. Its reads end when ctx does.
+func NewPointView(ctx context.Context, calls rpc.ProviderClient, p ident.Point, v ident.VolumeID, size int64) *PointView {
+	return &PointView{ctx, &Remote{calls: calls}, p, v, size}
+}
+
+// ReadAt fills p with the content at byte offset off.
+func (v *PointView) ReadAt(p []byte, off int64) error {
 	n := max(0, min(int64(len(p)), v.size-off))
 	clear(p[n:])
 	for p = p[:n]; len(p) > 0; {
@@ -100,8 +106,8 @@ func (v *remoteView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// leaves is the blockdiff.Source of the view.
-func (v *remoteView) leaves() blockdiff.Source {
+// Leaves returns the source of the block hashes that the provider has stored for the volume.
+func (v *PointView) Leaves() blockdiff.Source {
 	return blockdiff.Padded(func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		return v.content.Leaves(ctx, v.point, v.volume, uint64(first), int(count))
 	}, v.size)
@@ -111,9 +117,9 @@ func (v *remoteView) leaves() blockdiff.Source {
 // ranges that differ. Apart from the result, its memory use does not depend on the size of the volume.
 func differences(ctx context.Context, c Content, p ident.Point, v *intercept.EpochVolume, size int64) ([]intercept.Extent, error) {
 	var out []intercept.Extent
-	remote := &remoteView{ctx, c, p, v.ID, size}
+	remote := &PointView{ctx, c, p, v.ID, size}
 	comparison := blockdiff.Comparison{
-		Point:       remote.leaves(),
+		Point:       remote.Leaves(),
 		Other:       blockdiff.Hashed(v.New.ReadAt, v.Size, make([]byte, readBytesMax)),
 		BatchBlocks: leavesAtOnce,
 		Visit: func(first int64, theirs, ours []leaf.Leaf) error {

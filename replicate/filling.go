@@ -189,9 +189,9 @@ func (s *Filling) compare(ctx context.Context, o intercept.Origin, ranges [][]ta
 func (s *Filling) volume(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, ranges []target.Range) (err error) {
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(readsInFlight)
-	remote := &remoteView{ctx, s.opt.Content, p, v.ID, v.Size}
+	remote := &PointView{ctx, s.opt.Content, p, v.ID, v.Size}
 	comparison := blockdiff.Comparison{
-		Point: remote.leaves(),
+		Point: remote.Leaves(),
 		Other: func(_ context.Context, first, count int64) ([]leaf.Leaf, error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()

@@ -39,7 +39,7 @@ func (r *Remote) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, 
 
 // holeBlocks returns the number of blocks starting at off that are a hole both in v and on the gateway. local is the
 // offset of the gateway's next data.
-func (v *remoteView) holeBlocks(off, local int64) int64 {
+func (v *PointView) holeBlocks(off, local int64) int64 {
 	c, ok := v.content.(SparseContent)
 	if !ok {
 		return 0

@@ -107,7 +107,7 @@ func (r *Rewind) compare(ctx context.Context, ranges []target.Range, seen func(b
 	}
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(rewindReads)
-	remote := &remoteView{ctx, r.Content, r.Point, r.Was.Volume, r.Was.Size}
+	remote := &PointView{ctx, r.Content, r.Point, r.Was.Volume, r.Was.Size}
 	var end int64 // of the current range, in bytes
 	comparison := blockdiff.Comparison{
 		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
@@ -145,9 +145,9 @@ func (r *Rewind) compare(ctx context.Context, ranges []target.Range, seen func(b
 }
 
 // wanted returns n leaves of the point, starting at block first. It prefetches leaves towards block end.
-func (r *Rewind) wanted(ctx context.Context, remote *remoteView, first, n, end int64) ([]leaf.Leaf, error) {
+func (r *Rewind) wanted(ctx context.Context, remote *PointView, first, n, end int64) ([]leaf.Leaf, error) {
 	if first < r.first || first+n > r.first+int64(len(r.leaves)) {
-		leaves, err := remote.leaves()(ctx, first, min(max(end-first, leavesAhead), leavesAtOnce))
+		leaves, err := remote.Leaves()(ctx, first, min(max(end-first, leavesAhead), leavesAtOnce))
 		if err != nil {
 			return nil, err
 		}

@@ -27,7 +27,7 @@ func damaged(err error) bool { return errors.As(err, new(*target.MediumError)) }
 type standIn struct {
 	intercept.View
 	codec.Sparse
-	previous *remoteView
+	previous *PointView
 	written  []intercept.Extent // ranges written since the previous point; only the gateway has them
 	tell     func(damage error)
 }
@@ -40,7 +40,7 @@ func (s *Shipper) withStandIns(ctx context.Context, volumes []intercept.EpochVol
 	volumes = slices.Clone(volumes)
 	for i := range volumes {
 		v := &volumes[i]
-		remote, once := &remoteView{ctx, s.opt.Content, previous, v.ID, v.OldSize}, new(sync.Once)
+		remote, once := &PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize}, new(sync.Once)
 		tell := func(damage error) {
 			once.Do(func() {
 				s.opt.Logger.Error("the gateway's copy of a volume is damaged; the provider's is used for replication",

@@ -12,15 +12,14 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
 
-const (
-	pointReadMax = 4 << 20 // bytes of one ReadPoint call
-	ReadTimeout  = 30 * time.Second
-)
+// ReadTimeout bounds one request to the provider on behalf of a command.
+const ReadTimeout = 30 * time.Second
 
 // Device is a volume at a kept point, read from the provider cluster. It never changes.
 type Device struct {
@@ -67,19 +66,19 @@ func (d *Device) read(ctx context.Context, p []byte, off int64) error {
 	if err := target.CheckRange(off, int64(len(p)), d.size); err != nil {
 		return err
 	}
-	for len(p) > 0 {
-		n := min(len(p), pointReadMax)
-		r, err := d.calls.ReadPoint(ctx, &rpc.ReadPointRequest{Point: d.Point, Volume: d.Volume.UUID[:], Offset: off, Length: uint32(n)})
-		if err != nil {
-			return d.readError(off, int64(n), err)
-		}
-		if len(r.GetData()) != n {
-			return fmt.Errorf("%w: %s at %d: provider sent %d bytes, want %d", target.ErrIO, d.Name, off, len(r.GetData()), n)
-		}
-		copy(p, r.GetData())
-		p, off = p[n:], off+int64(n)
+	view, err := d.view(ctx)
+	if err == nil {
+		err = view.ReadAt(p, off)
+	}
+	if err != nil {
+		return d.readError(off, int64(len(p)), err)
 	}
 	return nil
+}
+
+func (d *Device) view(ctx context.Context) (*replicate.PointView, error) {
+	point, err := rpc.ToPoint(d.Point)
+	return replicate.NewPointView(ctx, d.calls, point, d.Volume, d.size), err
 }
 
 func (d *Device) readError(off, n int64, err error) error {
@@ -165,16 +164,21 @@ func At(calls rpc.ProviderClient, info *rpc.PointInfo, volume, point string) (*D
 
 // Leaves returns the source of the leaves that the provider has stored for p. Blocks beyond its end are zero.
 func Leaves(p *Device) blockdiff.Source {
-	return blockdiff.Padded(func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 		defer cancel()
-		return RequestLeaves(ctx, p, first, count, false)
-	}, p.size)
+		view, err := p.view(ctx)
+		if err != nil {
+			return nil, err
+		}
+		leaves, err := view.Leaves()(ctx, first, count)
+		return leaves, apierr.FromCluster(err)
+	}
 }
 
-// RequestLeaves asks the provider for count leaves of p. If read is set, the provider computes them from the content.
-func RequestLeaves(ctx context.Context, p *Device, first, count int64, read bool) ([]leaf.Leaf, error) {
-	r, err := p.calls.Leaves(ctx, &rpc.LeavesRequest{Point: p.Point, Volume: p.Volume.UUID[:], First: uint64(first), Count: uint32(count), Read: read})
+// ComputeLeaves has the provider read count blocks of p and hash them, which also finds damage in its store.
+func ComputeLeaves(ctx context.Context, p *Device, first, count int64) ([]leaf.Leaf, error) {
+	r, err := p.calls.Leaves(ctx, &rpc.LeavesRequest{Point: p.Point, Volume: p.Volume.UUID[:], First: uint64(first), Count: uint32(count), Read: true})
 	if err != nil {
 		return nil, apierr.FromCluster(err)
 	}

@@ -218,7 +218,7 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 	there := pointdev.New(g.calls, v.Name(), rpc.FromPoint(point), v.ID(), v.Size(), v.BlockSize())
 	comparison := blockdiff.Comparison{
 		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
-			leaves, err := pointdev.RequestLeaves(ctx, there, first, count, true)
+			leaves, err := pointdev.ComputeLeaves(ctx, there, first, count)
 			if errors.Is(err, rpc.ErrDamaged) {
 				res.Error = fmt.Sprintf("the provider's copy is damaged: %v", err)
 				return nil, blockdiff.ErrUnreadable
