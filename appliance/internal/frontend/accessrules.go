@@ -2,13 +2,22 @@ package frontend
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/iscsi"
 )
 
@@ -123,4 +132,103 @@ func iscsiAccess(r access.Rules) iscsi.Access {
 		out.Hosts = []netip.Prefix{{}}
 	}
 	return out
+}
+
+// nodeAccess receives, at a provider node, the access rules that gateways send for clones.
+type nodeAccess struct{ s *Servers }
+
+// NewNodeAccess returns the receiver of access rules for the servers of a provider node.
+func NewNodeAccess(s *Servers) raftstore.CloneAccess { return nodeAccess{s} }
+
+// openNodeAccess reads what a cluster node was told of who may attach which volume.
+func openNodeAccess(s *daemon.Process) (*access.Table, error) {
+	dir := filepath.Join(s.Config.Data, "access")
+	table, err := access.OpenCopy(dir)
+	if err != nil {
+		return nil, api.Advise(err, "move the folder %s away and start again: clones are open to everybody until their gateways have sent the rules anew", dir)
+	}
+	return table, nil
+}
+
+// SetAccess implements raftstore.CloneAccess.
+func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
+	if err := n.s.proc.CheckStarted(); err != nil {
+		return nil, apierr.ToRPC(err)
+	}
+	group, err1 := rpc.ToUUID(r.GetGroup())
+	gateway, err2 := rpc.ToUUID(r.GetGateway())
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	}
+	if n.s.proc.HasGateway() {
+		return &rpc.SetAccessReply{}, nil // gateway and node in one: it serves its own groups only, by its own rules
+	}
+	var volumes []access.Volume
+	for _, m := range r.GetVolumes() {
+		v, err := accessFromWire(m)
+		if err != nil {
+			return nil, err
+		}
+		volumes = append(volumes, v)
+	}
+	table := n.s.admission.table
+	changed, err := table.Copy(ctx, group, gateway, volumes)
+	if err != nil {
+		return nil, apierr.ToRPC(apierr.Wrap(err))
+	}
+	reply := &rpc.SetAccessReply{Changed: len(changed) > 0}
+	if reply.Changed {
+		n.s.proc.Log.Info("a gateway has sent access rules", "group", group, "volumes", changed)
+	}
+	for _, v := range volumes {
+		if !attachable(table.Rules(access.Key(group, v.ID)), n.s.proc.Addresses(), n.s.proc.VerifiesTLSClients()) {
+			reply.Shut = append(reply.Shut, v.Name)
+		}
+	}
+	return reply, nil
+}
+
+// attachable reports whether any client could meet the rules at a machine's servers.
+func attachable(r access.Rules, at api.Addresses, knowsTLSClients bool) bool {
+	return at.ISCSIListeners != "" && r.Opens(access.ISCSI) || at.NBDListeners != "" && r.Opens(access.NBD) && (len(r.TLS) == 0 || knowsTLSClients)
+}
+
+// accessKey names the rules of a clone's volume at a node.
+func accessKey(d *clone.Device) ident.UUID { return access.Key(d.Group().UUID, d.Spec().ID.UUID) }
+
+// clonedVolume finds the rules of a volume that a node serves a clone of, by VOLUME or VOLUME@CLONE.
+func clonedVolume(served []*clone.Device, name string) (key ident.UUID, volume string, err error) {
+	volume, _, _ = strings.Cut(name, "@")
+	served = slices.DeleteFunc(served, func(d *clone.Device) bool { return d.Name() != name && d.Spec().Name != name })
+	if len(served) == 0 {
+		return key, "", api.Advise(fmt.Errorf("%w: this is a provider, and serves no clone of volume %q", api.ErrUnsupported, name), "ask the gateway")
+	}
+	key = accessKey(served[0])
+	if slices.ContainsFunc(served, func(d *clone.Device) bool { return accessKey(d) != key }) {
+		return key, "", api.Advise(fmt.Errorf("%w: clones of several volumes called %s are served here", api.ErrConflict, name), "name one, such as %s", served[0].Name())
+	}
+	return key, volume, nil
+}
+
+// accessFromWire is the reverse; the rules themselves are checked by the table that takes them.
+func accessFromWire(m *rpc.VolumeAccess) (access.Volume, error) {
+	id, err := rpc.ToUUID(m.GetVolume())
+	if err = errors.Join(err, config.CheckVolumeName(m.GetName())); err != nil {
+		return access.Volume{}, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	}
+	entries := func(list []*rpc.AccessEntry) (out []access.Entry) {
+		for _, e := range list {
+			out = append(out, access.Entry{Name: e.GetName(), ReadOnly: e.GetReadOnly()})
+		}
+		return out
+	}
+	r := access.Rules{Revision: m.GetRevision(), ReadOnly: m.GetReadOnly(), Sharing: m.GetSharing(),
+		Hosts: entries(m.GetHosts()), Initiators: entries(m.GetInitiators()), TLS: entries(m.GetTls())}
+	for _, u := range m.GetUsers() {
+		r.Users = append(r.Users, access.User{Name: u.GetName(), ReadOnly: u.GetReadOnly(), Secret: access.Secret(u.GetSecret())})
+	}
+	if u := m.GetMutual(); u != nil {
+		r.Mutual = &access.User{Name: u.GetName(), Secret: access.Secret(u.GetSecret())}
+	}
+	return access.Volume{ID: id, Name: m.GetName(), Rules: r}, nil
 }

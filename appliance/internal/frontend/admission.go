@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
@@ -152,4 +154,30 @@ func (s *Servers) DropSession(ctx context.Context, id string) error {
 		s.proc.Event("warning", "session.dropped", "session "+id+" was ended by an operator: "+who)
 	}
 	return err
+}
+
+const (
+	refusalQuiet = time.Minute // that the same refusal is not told again
+	refusalsMax  = 1024        // that are remembered
+)
+
+// refusalFilter keeps clients that try again and again from flooding the journal.
+type refusalFilter struct {
+	mu   sync.Mutex
+	told map[string]time.Time
+}
+
+// first reports whether what was not told lately.
+func (r *refusalFilter) first(what string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	if r.told == nil || len(r.told) >= refusalsMax {
+		r.told = make(map[string]time.Time)
+	}
+	if t, ok := r.told[what]; ok && now.Sub(t) < refusalQuiet {
+		return false
+	}
+	r.told[what] = now
+	return true
 }

@@ -2,10 +2,15 @@ package frontend
 
 import (
 	"fmt"
+	"net/netip"
 	"strconv"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/target/iscsi"
 )
 
 // Sessions implements admin.Overview.
@@ -77,4 +82,81 @@ func (s *Servers) AttachedTo(export string) string {
 		}
 	}
 	return ""
+}
+
+// duplicateMemory is how long machines with one initiator name are told of after the last of their logins. Those that throw each
+// other out log in again within seconds.
+const duplicateMemory = 10 * time.Minute
+
+// duplicateInitiators remembers machines that share an initiator name, as clones of one image do. A volume takes them for one client, so
+// both write, or each login ends the other's session.
+type duplicateInitiators struct {
+	mu   sync.Mutex
+	seen map[string]duplicateInitiator // by initiator name and volume
+}
+
+type duplicateInitiator struct {
+	text string
+	last time.Time // that they were seen
+	both [2]uint64 // their sessions; 0: the other had to go
+}
+
+// check compares a client that was just let in with those of its name, replaced being where the session was that it has ended.
+func (t *duplicateInitiators) check(g *admission, p *access.Session, replaced *iscsi.Machine) {
+	if replaced != nil && twoMachines(p.Client, addressOf(replaced.Peer), replaced.Alias) {
+		t.note(g, p, 0, replaced.Peer.String())
+		return
+	}
+	for _, o := range g.table.Sessions() {
+		if o.Name == p.Name && o.Client.Protocol == access.ISCSI && strings.EqualFold(o.Client.Initiator, p.Client.Initiator) &&
+			twoMachines(p.Client, o.Client.Addr, o.Client.Machine) {
+			t.note(g, p, o.ID, o.Client.Remote)
+			return
+		}
+	}
+}
+
+// twoMachines reports whether c is not the machine at an address. One machine may have several addresses; then it calls
+// itself the same at each.
+func twoMachines(c access.Client, addr netip.Addr, alias string) bool {
+	return c.Addr != addr && (c.Machine == "" || c.Machine != alias)
+}
+
+func (t *duplicateInitiators) note(g *admission, p *access.Session, session uint64, other string) {
+	x := duplicateInitiator{last: time.Now(), both: [2]uint64{p.ID, session}}
+	x.text = fmt.Sprintf("initiator name %s comes from two addresses, %s and %s, to volume %s: if these are two machines, both write as if they were one",
+		p.Client.Initiator, other, p.Client.Remote, p.Name)
+	key := strings.ToLower(p.Client.Initiator) + " at " + p.Name
+	t.mu.Lock()
+	if t.seen == nil || len(t.seen) >= refusalsMax {
+		t.seen = make(map[string]duplicateInitiator)
+	}
+	t.seen[key] = x
+	t.mu.Unlock()
+	if g.refusals.first("twins " + key) {
+		g.proc.Event("warning", "initiator.shared", x.text+"; give each an initiator name of its own")
+	}
+}
+
+// current returns those that there are, as texts for people.
+func (t *duplicateInitiators) current(g *admission, at time.Time) map[string]string {
+	there := make(map[uint64]bool)
+	for _, p := range g.table.Sessions() {
+		there[p.ID] = true
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	out := make(map[string]string)
+	for key, x := range t.seen {
+		if there[x.both[0]] && there[x.both[1]] {
+			x.last = at
+			t.seen[key] = x
+		}
+		if at.Sub(x.last) > duplicateMemory {
+			delete(t.seen, key)
+			continue
+		}
+		out[key] = x.text
+	}
+	return out
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
@@ -96,3 +99,104 @@ const (
 
 	HookReturned = "returned" // the group is back, and its volumes take writes
 )
+
+// MarkPending notes a hook that gives the source back to its applications, before something keeps them from it: whatever happens to
+// this process, the next one runs it. Durable on return.
+func (h *hooks) MarkPending(hook string) error {
+	if slices.Contains(h.home.Record.Get().Owed, hook) {
+		return nil
+	}
+	return h.home.Record.Change(func(f *Record) { f.Owed = append(slices.Clone(f.Owed), hook) })
+}
+
+// runPending runs a hook that is owed; it is owed until it has succeeded.
+func (h *hooks) runPending(ctx context.Context, hook string, env ...string) error {
+	if err := h.Run(ctx, hook, env...); err != nil {
+		h.home.Event("error", "hook."+hook, fmt.Sprintf("the applications of the source may still be at rest: %v", err))
+		return err
+	}
+	return h.home.Record.Change(func(f *Record) {
+		f.Owed = slices.DeleteFunc(slices.Clone(f.Owed), func(h string) bool { return h == hook })
+	})
+}
+
+// startPending runs the hooks that an earlier process has not come to. They may need the frontends, and take long: nobody waits for them.
+func (h *hooks) startPending(c *daemon.Closers) {
+	owed := h.home.Record.Get().Owed
+	if len(owed) == 0 {
+		return
+	}
+	h.exclusive.Lock()
+	c.Run("hooks that are owed", func(ctx context.Context) {
+		defer h.exclusive.Unlock()
+		for _, hook := range owed {
+			if hook == HookReturned {
+				h.runReturned(ctx)
+				continue
+			}
+			h.home.Event("warning", "hook."+hook, "the process has ended while the applications of the source were at rest: running the hook "+hook)
+			_ = h.runPending(ctx, hook) // it has told of its failure, and stays owed
+		}
+	})
+}
+
+// runReturned runs the hook of a group that has come back, once its volumes can be attached and the group is the gateway's.
+func (h *hooks) runReturned(ctx context.Context) {
+	for h.proc.Phase() == api.HealthStarting || !h.home.Shared.Owner.Serves(h.home.Name) || h.home.Record.Get().Act != ActNone {
+		if backoff.Sleep(ctx, daemon.StartPoll) != nil {
+			return
+		}
+	}
+	if err := h.diverged.Get(); err != nil {
+		h.home.Event("warning", "hook."+HookReturned, fmt.Sprintf("the hook waits for the group, which is not back: %v", err))
+		return
+	}
+	_ = h.runPending(ctx, HookReturned) // it has told of its failure, and stays owed
+}
+
+// Hooks of a consistent point, programs in DATA/hooks: before it is sealed, and after that in any case.
+const (
+	HookFreeze = "freeze"
+	HookThaw   = "thaw"
+)
+
+// CanFreeze refuses a group that lacks one of the hooks.
+func (g *Group) CanFreeze() error {
+	for _, hook := range []string{HookFreeze, HookThaw} {
+		path := g.Hooks.Path(hook)
+		if _, err := os.Stat(path); err != nil {
+			return api.Advise(fmt.Errorf("%w: the hook %s is missing: %w", api.ErrConflict, hook, err),
+				"make %s and %s; samples are in /usr/share/doc/weir/examples", g.Hooks.Path(HookFreeze), g.Hooks.Path(HookThaw))
+		}
+	}
+	return nil
+}
+
+// WhileFrozen calls seal between freeze and thaw. It thaws whatever came of the rest, for a freeze that failed may be half done. One
+// that does not thaw is an error, and the point is there all the same; it thaws again at the next start, as it does when the
+// process ends meanwhile. One at a time: the thaw of one would end the rest of another.
+func (g *Group) WhileFrozen(ctx context.Context, name string, seal func() error) error {
+	return g.Hooks.whileFrozen(ctx, g.Gate, name, seal)
+}
+
+func (h *hooks) whileFrozen(ctx context.Context, operations *gate.Gate, name string, seal func() error) error {
+	if !h.exclusive.TryLock() {
+		return api.Advise(fmt.Errorf("%w: the applications of the source are being brought to rest, or given back", api.ErrConflict), "try again in a moment")
+	}
+	defer h.exclusive.Unlock()
+	// A cutover that starts from here on waits for the lock before it stops the applications, so the thaw cannot undo that.
+	ctx, end, err := operations.Begin(ctx, gate.Op{Kind: gate.Freeze})
+	if err != nil {
+		return err
+	}
+	defer end()
+	if err := h.MarkPending(HookThaw); err != nil {
+		return err
+	}
+	env := "WEIR_POINT=" + name
+	err = h.Run(ctx, HookFreeze, env)
+	if err == nil {
+		err = seal()
+	}
+	return errors.Join(err, h.runPending(context.WithoutCancel(ctx), HookThaw, env))
+}

@@ -2,16 +2,21 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/nodehealth"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
@@ -181,4 +186,77 @@ func withoutNode(c api.Cluster, name string) api.Cluster {
 		c.Leader = ""
 	}
 	return c
+}
+
+// majorityCheckInterval is how long a call waits before it is asked whether the cluster can answer it at all.
+const majorityCheckInterval = 3 * time.Second
+
+// operate makes a call that steers the cluster; weir up makes it as its node, since its gateway may not. The call ends early, with
+// advice, when the cluster has no majority. Errors have the meaning that the API knows.
+func operate[T any](ctx context.Context, s *Membership, timeout time.Duration, call func(context.Context, *rpc.Client) (T, error)) (reply T, err error) {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return reply, err
+	}
+	client := c.Conn
+	if s.proc.Role == api.RoleAll {
+		if client, err = s.cluster.LocalNode.Dial(); err != nil {
+			return reply, err
+		}
+		defer func() { err = errors.Join(err, client.Close()) }()
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	var lost error
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		lost = awaitLostMajority(ctx, c.Calls)
+		cancel()
+	})
+	reply, err = call(ctx, client)
+	cancel()
+	watcher.Wait()
+	if err != nil && lost != nil {
+		return reply, lost
+	}
+	return reply, apierr.FromCluster(err)
+}
+
+// awaitLostMajority returns an error with advice once the cluster has no majority, and nil when ctx ends.
+func awaitLostMajority(ctx context.Context, calls rpc.ProviderClient) error {
+	for {
+		if backoff.Sleep(ctx, majorityCheckInterval) != nil {
+			return nil
+		}
+		st, _ := calls.Status(ctx, &rpc.StatusRequest{}) // no answer tells nothing of a majority
+		if fault, lost := nodehealth.Majority(st); lost {
+			return api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, fault.Reason), "%s", fault.Action)
+		}
+	}
+}
+
+// CheckReplicas warns if a node's setting replicas is not what its cluster keeps. Only a leader knows that for sure, and the start
+// does not wait for one.
+func (s *Membership) CheckReplicas() {
+	set := s.proc.Config.Replicas
+	if set == 0 || s.proc.Role == api.RoleGateway || s.proc.Role == api.RoleAll && s.cluster.LocalNode.Alone() {
+		return // a weir up that is alone applies it
+	}
+	s.proc.Closers.Run("check of replicas", func(ctx context.Context) {
+		if kept := awaitReplicas(ctx, rpc.NewClusterClient(s.cluster.Conn)); kept != 0 && kept != set {
+			s.proc.Event("warning", "settings.ineffective", fmt.Sprintf("replicas: %d has no effect: this cluster was begun with %d, "+
+				"and keeps that number; remove the setting, or write replicas: %[2]d", set, kept))
+		}
+	})
+}
+
+// awaitReplicas returns the cluster's replication factor, or 0 when ctx ends first.
+func awaitReplicas(ctx context.Context, calls rpc.ClusterClient) int {
+	for {
+		if r, err := calls.Placement(ctx, &rpc.PlacementRequest{}); err == nil && r.GetReplicas() != 0 {
+			return int(r.GetReplicas())
+		}
+		if backoff.Sleep(ctx, time.Second) != nil {
+			return 0
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -180,4 +181,75 @@ func (s *Catalog) ConsistentSnapshot(ctx context.Context, group, name string) (a
 		})
 		return end, err
 	})
+}
+
+// PointOutline implements admin.Snapshots.
+func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.PointOutline, err error) {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return out, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	id, name, err := s.groups.ID(ctx, group)
+	if err != nil {
+		return out, err
+	}
+	r, err := c.Calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Outline: true, Brief: true, Paged: true})
+	if s.proc.HasGateway() && errors.Is(err, rpc.ErrUnknown) {
+		return out, nil // the first term of the group has not begun yet
+	}
+	if err != nil {
+		return out, apierr.FromCluster(err)
+	}
+	for _, p := range slices.Backward(r.GetPoints()) {
+		out.Points = append(out.Points, describe.Snapshot(name, p, len(out.Points) == 0))
+		if p.GetName() != "" {
+			out.Named++
+		}
+	}
+	// A node of an earlier build does not count: it sends all points.
+	out.All, out.Named = max(len(out.Points), int(r.GetKept())), max(out.Named, int(r.GetNamed()))
+	return out, nil
+}
+
+// NameSnapshot implements admin.PointNames.
+func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point, name string) (api.Snapshot, error) {
+	g, err := s.groups.Find(groupName)
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	id := g.Path.ID()
+	if err := group.CheckPointName(name); name != "" && err != nil {
+		return api.Snapshot{}, err
+	}
+	if name != "" && g.Shared.Cloned(g.Path, name) {
+		return api.Snapshot{}, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
+	}
+	release, err := g.ReservePointName(name)
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	defer release()
+	p, err := cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], point)
+	if err == nil && name != p.GetName() {
+		err = s.checkNotInMoment(ctx, g.Name, p)
+	}
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	if name != "" && name != p.GetName() {
+		if err := g.CheckPointNameFree(ctx, id, name); err != nil {
+			return api.Snapshot{}, err
+		}
+	}
+	if _, err := s.cluster.Calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint(), Name: name}); err != nil {
+		return api.Snapshot{}, apierr.FromCluster(err)
+	}
+	g.Event("info", "snapshot.named", fmt.Sprintf("point at %d is called %q, before %q", p.GetPoint().GetEnd(), name, p.GetName()))
+	end, err := cluster.ByEnd(ctx, s.cluster.Calls, p.GetPoint())
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	return s.Snapshot(ctx, groupName, end)
 }

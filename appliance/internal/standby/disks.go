@@ -1,10 +1,15 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/url"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -137,4 +142,80 @@ func diskName(c *cluster.Client, id string) string {
 		}
 	}
 	return id
+}
+
+// CheckPlace refuses the volume itself, and a place inside the data folder. Places at other machines are theirs to judge.
+func (s *DiskManager) CheckPlace(d config.Disk) error {
+	frontends := strings.Split(cmp.Or(s.proc.Addresses().NBDListeners, s.proc.Config.NBD), ",") // disks of the configuration come before the frontends are open
+	if d.Kind == "nbd" && slices.ContainsFunc(frontends, func(own string) bool { return ownExport(d, strings.TrimSpace(own)) }) {
+		return api.Advise(fmt.Errorf("%w: %s is volume %s itself, and would be overwritten with what it had before", api.ErrInvalid, d.Place, d.Volume),
+			"name an export of another server")
+	}
+	if s.proc.Role != api.RoleAll || d.Kind == "nbd" {
+		return nil
+	}
+	if v := s.groups.VolumeAt(d); v != "" {
+		return api.Advise(fmt.Errorf("%w: %s is volume %s itself", api.ErrInvalid, d.Place, v), "name another file")
+	}
+	return s.proc.CheckOutsideData(d)
+}
+
+// ownExport reports whether a disk is the volume that it is to follow, at the frontend that listens on own, HOST:PORT.
+func ownExport(d config.Disk, own string) bool {
+	u, err := url.Parse(d.Place)
+	host, port, ownErr := net.SplitHostPort(own)
+	if err != nil || ownErr != nil || strings.TrimPrefix(u.Path, "/") != d.Volume || cmp.Or(u.Port(), nbdPort) != port {
+		return false
+	}
+	at, asked := net.ParseIP(host), net.ParseIP(u.Hostname())
+	here := u.Hostname() == "localhost" || asked != nil && asked.IsLoopback()
+	return u.Hostname() == host || at != nil && (here && at.IsLoopback() || at.IsUnspecified() && (here || ownAddress(asked)))
+}
+
+// ownAddress reports whether an interface of this machine has an address.
+func ownAddress(ip net.IP) bool {
+	all, _ := net.InterfaceAddrs() // without a list only loopback is known to be here
+	return slices.ContainsFunc(all, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(ip)
+	})
+}
+
+// nbdPort is where NBD servers listen unless a URI says otherwise.
+const nbdPort = "10809"
+
+// RepairDisk implements admin.DiskRepairer.
+func (s *DiskManager) RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error) {
+	disks, err := s.Disks(ctx)
+	if err != nil {
+		return api.DiskRepair{}, err
+	}
+	for _, d := range disks {
+		if d.ID == id {
+			return s.repairDisk(ctx, d, report)
+		}
+	}
+	return api.DiskRepair{}, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
+}
+
+func (s *DiskManager) repairDisk(ctx context.Context, d api.Disk, report func(api.Progress)) (api.DiskRepair, error) {
+	id, err := ident.ParseUUID(d.ID)
+	if err != nil {
+		return api.DiskRepair{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	report(api.Progress{What: "comparing and repairing disk " + d.Place, Unit: "bytes"})
+	r, err := rpc.NewPointsClient(s.cluster.Conn).RepairDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:]})
+	if err != nil {
+		return api.DiskRepair{}, apierr.FromCluster(err)
+	}
+	out := api.DiskRepair{Found: describe.DiskReport(d, r.GetFound()), Saved: r.GetSaved()}
+	if r.GetAfter() != nil {
+		after := describe.DiskReport(d, r.GetAfter())
+		out.After = &after
+	}
+	if n := len(out.Found.Differ); n > 0 {
+		s.proc.Event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %d ranges, which were written again; what they had is in %s on node %s",
+			d.Place, n, out.Saved, d.Node))
+	}
+	return out, nil
 }

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -319,4 +320,46 @@ func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {
 	}
 	return c.g.Hooks.Run(ctx, group.HookStart, "WEIR_POINT="+m.Point, "WEIR_DISKS="+strings.Join(places, "\n"),
 		"WEIR_NBD="+strings.Join(nbd, "\n"), "WEIR_ISCSI="+strings.Join(iscsi, "\n"))
+}
+
+// compare has the nodes compare the disks of a migration with the points that they show. It ends when a disk is found to differ, or does
+// not answer for long.
+func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
+	have, err := c.g.Disks(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var comparing sync.WaitGroup
+	for _, d := range disks {
+		if slices.ContainsFunc(have, func(h api.Disk) bool { return h.ID == d.ID && h.Point == api.Point{} }) {
+			continue // it has shown nothing yet, and is waited for later
+		}
+		comparing.Go(func() {
+			if err := cluster.CompareDisk(ctx, c.g.Cluster.Calls, d, c.report); err != nil {
+				cancel(err)
+			}
+		})
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		comparing.Wait()
+	}()
+	tick := time.NewTicker(group.DiskWait)
+	defer tick.Stop()
+	var failing time.Time
+	for {
+		select {
+		case <-done:
+			return context.Cause(ctx)
+		case <-tick.C:
+		}
+		if have, err := c.g.Disks(ctx); err == nil { // a busy cluster is asked again
+			if err := cluster.StalledDisk(have, &failing, time.Now()); err != nil {
+				cancel(err)
+			}
+		}
+	}
 }

@@ -1,0 +1,196 @@
+package adminport
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/audit"
+	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/runfile"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/intercept/durable"
+)
+
+const adminCloseTimeout = 5 * time.Second
+
+// Port serves the API and the pages, and leaves the run files by which commands find them. It knows the other parts only as
+// admin.Backend.
+type Port struct {
+	proc     *daemon.Process
+	Token    string
+	browsers *auth.Sessions
+	Audit    *audit.Log        // nil while the port is off
+	Setup    string            // where the first user is made, with the setup token; empty when there are users
+	web      *daemon.ServerTLS // nil without TLS
+	run      atomic.Pointer[runfile.Announcement]
+}
+
+// New returns a port that is closed until Start. token authorizes commands on this machine.
+func New(p *daemon.Process, token string, browsers *auth.Sessions) *Port {
+	return &Port{proc: p, Token: token, browsers: browsers}
+}
+
+// Start opens the admin port: over TLS outside loopback. While there are no users, it makes a setup token.
+func (s *Port) Start(backend admin.Backend) error {
+	l, err := s.adminListener()
+	if err != nil || l == nil {
+		return err
+	}
+	local := isLoopback(l.Addr())
+	plain := l
+	if l, err = s.adminTLS(l); err != nil {
+		return errors.Join(err, plain.Close())
+	}
+	page := "http://" + pageHost(l.Addr()) + "/"
+	if s.web != nil {
+		page = "https://" + pageHost(l.Addr()) + "/"
+	}
+	log := s.proc.Log.With("room", "admin")
+	dir := filepath.Join(s.proc.Config.Data, daemon.AdminDir)
+	gate, err := auth.Open(auth.Options{Dir: dir, Local: s.Token, Sessions: s.browsers, Logger: log})
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	if t := gate.SetupToken(); t != "" {
+		s.Setup = page + "setup?token=" + t
+	}
+	provider, err := s.identities()
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	proxies, err := s.proc.Config.ProxyNetworks()
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	server, err := admin.New(admin.Options{
+		Backend: backend, Journal: s.proc.Journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.proc.HostNames(),
+	})
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	s.Audit = server.Audit()
+	server.Serve(l)
+	s.proc.Closers.Add("admin", func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), adminCloseTimeout)
+		defer cancel()
+		return server.Close(ctx)
+	})
+	s.proc.SetAddresses(func(at *api.Addresses) {
+		at.Admin, at.Page = l.Addr().String(), page
+	})
+	return nil
+}
+
+// adminListener opens the admin port, or takes the one of the service manager; nil when none is wanted.
+func (s *Port) adminListener() (net.Listener, error) {
+	list := s.proc.Inherited("admin")
+	if len(list) > 1 {
+		return nil, errors.Join(fmt.Errorf("%w: %d sockets are called admin, want one", api.ErrInvalid, len(list)), daemon.CloseAll(list))
+	}
+	if len(list) == 1 {
+		return list[0], nil
+	}
+	if s.proc.Config.Admin == config.Off {
+		return nil, nil
+	}
+	return daemon.Listen("admin", s.proc.Config.Admin)
+}
+
+// pageHost is how a browser reaches a: by the name of the machine when it is every address.
+func pageHost(a net.Addr) string {
+	t, ok := a.(*net.TCPAddr)
+	if !ok || !t.IP.IsUnspecified() {
+		return a.String()
+	}
+	h, err := os.Hostname()
+	if err != nil {
+		h = "localhost"
+	}
+	return net.JoinHostPort(strings.ToLower(h), strconv.Itoa(t.Port))
+}
+
+func isLoopback(a net.Addr) bool {
+	t, ok := a.(*net.TCPAddr)
+	return ok && t.IP.IsLoopback()
+}
+
+// Announce leaves the run files.
+func (s *Port) Announce() (*runfile.Announcement, error) {
+	d := runfile.Daemon{Addresses: s.proc.Addresses(), Token: s.Token}
+	if s.web != nil {
+		d.Certificate = s.web.PEM()
+	}
+	run, err := runfile.Announce(s.proc.Config.Data, d, durable.Replace)
+	s.run.Store(run)
+	return run, err
+}
+
+// adminLook is how often the files of the admin port's certificate are looked at, beside at each connection.
+const adminLook = 10 * time.Second
+
+// adminTLS makes l speak TLS where it is to: outside loopback, unless it is switched off, and where it is switched on.
+func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
+	local := isLoopback(l.Addr())
+	if s.proc.Config.AdminTLS == config.Off || s.proc.Config.AdminTLS == "auto" && local && s.proc.Config.AdminTLSCert == "" {
+		if !local {
+			s.proc.Log.Warn("the admin port is open to others without TLS: passwords and tokens can be read on the way", "address", l.Addr().String())
+		}
+		return l, nil
+	}
+	d := &daemon.ServerTLS{Service: "admin port", Cert: s.proc.Config.AdminTLSCert, Key: s.proc.Config.AdminTLSKey}
+	d.Failed = func(err error) {
+		s.proc.Event("warning", "admin.tls", "the admin port goes on with the certificate that it has: "+err.Error())
+	}
+	d.Changed = func(pem []byte) {
+		s.proc.Log.Info("the admin port has a certificate", "certificate sha256", certs.Fingerprint(pem))
+		run := s.run.Load()
+		if run == nil {
+			return
+		}
+		if err := run.SetCertificate(pem); err != nil {
+			s.proc.Log.Warn("commands on this machine do not know the new certificate of the admin port", "error", err)
+		}
+	}
+	if d.Cert == "" {
+		dir := filepath.Join(s.proc.Config.Data, "web")
+		if _, err := certs.OpenWeb(dir, s.proc.WebNames(l.Addr()), time.Now()); err != nil {
+			return nil, err
+		}
+		d.Cert, d.Key = certs.WebFiles(dir)
+	}
+	if err := d.Open(); err != nil {
+		return nil, err
+	}
+	s.web = d
+	s.watchAdminTLS(d)
+	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetConfigForClient: d.Current}), nil
+}
+
+// watchAdminTLS looks at the files from time to time, so that commands on this machine, which compare with the run file,
+// know a new certificate before they meet it.
+func (s *Port) watchAdminTLS(d *daemon.ServerTLS) {
+	s.proc.Closers.Every("certificate of the admin port", adminLook, func(context.Context) {
+		_, _ = d.Current(nil) // an error has been told of
+	})
+}
+
+// Fingerprint returns the SHA-256 of the port's certificate in hexadecimal, or "" without TLS.
+func (s *Port) Fingerprint() string {
+	if s.web == nil {
+		return ""
+	}
+	return certs.Fingerprint(s.web.PEM())
+}

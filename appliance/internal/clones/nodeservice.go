@@ -1,0 +1,274 @@
+package clones
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// nodeClones serves points at this node for others, such as a gateway that is cut over.
+type nodeClones struct {
+	s *CloneManager
+	raftstore.CloneAccess
+
+	name string // of the node
+}
+
+// NewNodeService returns the clone service for the provider port of the named node. rules receives the access rules that gateways send.
+func NewNodeService(m *CloneManager, rules raftstore.CloneAccess, name string) raftstore.Clones {
+	return nodeClones{s: m, CloneAccess: rules, name: name}
+}
+
+// ServeClone implements raftstore.Clones. A clone of the same name that nobody is attached to is replaced: it is what an
+// attempt left that came to nothing.
+func (n nodeClones) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
+	c, err := n.serve(ctx, r)
+	return c, apierr.ToRPC(err)
+}
+
+func (n nodeClones) serve(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
+	set, err := n.s.clonesUp()
+	if err == nil {
+		err = n.ready(ctx, r.GetPlaces())
+	}
+	if err == nil && r.GetCheck() {
+		err = n.usable(ctx, set, r)
+	}
+	if err != nil || r.GetCheck() {
+		return &rpc.Clone{Node: n.name}, err
+	}
+	if c := set.Find(r.GetName()); c != nil && servesPoint(c, r.GetPoint()) {
+		return n.served(ctx, c)
+	} else if c != nil {
+		if err := n.s.DeleteClone(ctx, r.GetName(), false); err != nil {
+			return nil, err
+		}
+	}
+	end, err := cluster.ByEnd(ctx, n.s.cluster.Calls, r.GetPoint())
+	if err != nil {
+		return nil, err
+	}
+	_, err = n.s.CreateClone(ctx, api.CloneCreate{Group: describe.UUID(r.GetPoint().GetGroup()), Point: end,
+		Name: r.GetName(), Writable: true, Places: r.GetPlaces()})
+	if err != nil {
+		return nil, err
+	}
+	return n.served(ctx, set.Find(r.GetName()))
+}
+
+// usable tries whether the places could take a clone's content, of the sizes that the volumes have at the point if there is one yet.
+func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeCloneRequest) error {
+	spec := clone.Spec{}
+	for _, place := range r.GetPlaces() {
+		clean, err := n.s.clonePlace(place)
+		if err != nil {
+			return err
+		}
+		spec.Volumes = append(spec.Volumes, clone.Volume{Place: clean})
+	}
+	if p := r.GetPoint(); p != nil {
+		end, err := cluster.ByEnd(ctx, n.s.cluster.Calls, p)
+		if err != nil {
+			return err
+		}
+		info, err := cluster.FindPoint(ctx, n.s.cluster.Calls, p.GetGroup(), end)
+		if err != nil {
+			return err
+		}
+		if spec, err = n.s.cloneSpec(describe.UUID(p.GetGroup()), info, api.CloneCreate{Name: r.GetName(), Writable: true, Places: r.GetPlaces()}); err != nil {
+			return err
+		}
+	}
+	for _, v := range spec.Volumes {
+		if v.Place == "" {
+			continue
+		}
+		if err := set.Usable(v); err != nil {
+			return api.Advise(apierr.FromCluster(err), "free %s on node %s, or begin anew with another place", v.Place, n.name)
+		}
+	}
+	return nil
+}
+
+// servesPoint reports whether a clone is what an earlier attempt has served of a point for writing.
+func servesPoint(c *clone.Clone, point *rpc.Point) bool {
+	p, err := rpc.ToPoint(point)
+	return err == nil && c.Spec().Point == p && !c.Spec().ReadOnly
+}
+
+// served describes a clone once its content can be read.
+func (n nodeClones) served(ctx context.Context, c *clone.Clone) (*rpc.Clone, error) {
+	for _, d := range c.Devices() {
+		if err := firstRead(ctx, d, n.s.basePoint(c.Spec().Point, d.Spec())); err != nil {
+			return nil, err
+		}
+	}
+	return n.describe(c), nil
+}
+
+// ready checks that hosts could reach a clone, and that its content has where to go.
+func (n nodeClones) ready(ctx context.Context, places map[string]string) error {
+	if a := n.s.proc.Addresses(); a.NBDListeners == "" && a.ISCSIListeners == "" {
+		return api.Advise(fmt.Errorf("%w: node %s has no NBD server or iSCSI target for clones", api.ErrConflict, n.name),
+			"start it with --serve-nbd HOST:PORT or --serve-iscsi HOST:PORT")
+	}
+	disks, err := n.s.cluster.Calls.Disks(ctx, &rpc.DisksRequest{})
+	if err != nil {
+		return apierr.FromCluster(err)
+	}
+	for volume, place := range places {
+		clean, err := n.s.clonePlace(place)
+		if err != nil {
+			return err
+		}
+		if st, err := os.Stat(filepath.Dir(clean)); err != nil || !st.IsDir() {
+			return api.Advise(fmt.Errorf("%w: place %s of volume %s: its folder is not there", api.ErrInvalid, place, volume),
+				"make it on node %s", n.name)
+		}
+		for _, d := range disks.GetDisks() {
+			if d.GetDisk().GetNode() == n.name && daemon.ResolveLinks(d.GetDisk().GetPlace()) == clean {
+				return fmt.Errorf("%w: %s is a disk that follows volume %s", api.ErrConflict, place, d.GetDisk().GetVolumeName())
+			}
+		}
+	}
+	return nil
+}
+
+// firstRead returns when the start of a device could be read.
+func firstRead(ctx context.Context, d *clone.Device, base clone.Base) error {
+	p := make([]byte, min(clone.BlockBytes, d.Size()))
+	for {
+		err := base.ReadAt(p, 0) // the device would wait as for a host
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if backoff.Sleep(ctx, cluster.IngestPoll) != nil {
+			return fmt.Errorf("%w: reading %s: %w", api.ErrUnavailable, d.Name(), err)
+		}
+	}
+}
+
+// FindClone implements raftstore.Clones.
+func (n nodeClones) FindClone(_ context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error) {
+	c, err := n.find(r.GetName())
+	if err != nil {
+		return nil, err
+	}
+	return n.describe(c), nil
+}
+
+// FillClone implements raftstore.Clones.
+func (n nodeClones) FillClone(_ context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error) {
+	c, err := n.find(r.GetName())
+	if err != nil {
+		return nil, err
+	}
+	if !c.Filled() {
+		n.s.fills.begin(c.Spec().Name, func(ctx context.Context) error {
+			_, err := n.s.FillClone(ctx, c.Spec().Name, func(api.Progress) {})
+			return err
+		})
+	}
+	return n.describe(c), nil
+}
+
+// DeleteClone implements raftstore.Clones.
+func (n nodeClones) DeleteClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.DeleteCloneReply, error) {
+	return &rpc.DeleteCloneReply{}, apierr.ToRPC(n.s.DeleteClone(ctx, r.GetName(), false))
+}
+
+func (n nodeClones) find(name string) (*clone.Clone, error) {
+	set, err := n.s.clonesUp()
+	if err != nil {
+		return nil, apierr.ToRPC(err)
+	}
+	if c := set.Find(name); c != nil {
+		return c, nil
+	}
+	return nil, fmt.Errorf("%w: node %s has no clone %q", rpc.ErrUnknown, n.name, name)
+}
+
+func (n nodeClones) describe(c *clone.Clone) *rpc.Clone {
+	spec := c.Spec()
+	out := &rpc.Clone{Name: spec.Name, Node: n.name, Point: rpc.FromPoint(spec.Point), Filled: c.Filled(), Done: c.OwnBytes()}
+	var failed error
+	out.Filling, failed = n.s.fills.state(spec.Name)
+	if err := errors.Join(c.Err(), failed); err != nil {
+		out.Error = err.Error()
+	}
+	for _, v := range spec.Volumes {
+		at := targetname.Attach(n.s.proc.Addresses(), v.Name+"@"+spec.Name, v.ID.UUID)
+		out.Total += v.Size
+		out.Volumes = append(out.Volumes, &rpc.CloneVolume{Name: v.Name, Size: v.Size, Place: v.Place, Nbd: at.NBD, Iscsi: at.ISCSI})
+	}
+	return out
+}
+
+// fills runs the filling of clones in the background, one of each at a time. Safe for concurrent use.
+type fills struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	mu      sync.Mutex
+	joining sync.WaitGroup
+	running map[string]bool
+	failed  map[string]error // the latest fill of each, if it has failed
+	closed  bool
+}
+
+func newFills() *fills {
+	f := &fills{running: make(map[string]bool), failed: make(map[string]error)}
+	f.ctx, f.cancel = context.WithCancel(context.Background())
+	return f
+}
+
+// begin runs fill unless one of the same clone runs.
+func (f *fills) begin(name string, fill func(context.Context) error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.running[name] || f.closed {
+		return
+	}
+	f.running[name] = true
+	delete(f.failed, name)
+	f.joining.Go(func() {
+		err := fill(f.ctx)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.running, name)
+		if err != nil && !errors.Is(err, context.Canceled) {
+			f.failed[name] = err
+		}
+	})
+}
+
+// state reports whether a clone is being filled, and why its latest fill has failed.
+func (f *fills) state(name string) (running bool, failed error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.running[name], f.failed[name]
+}
+
+// close ends all fills; they go on where they were when they are begun again.
+func (f *fills) close() error {
+	f.mu.Lock()
+	f.closed = true
+	f.mu.Unlock()
+	f.cancel()
+	f.joining.Wait()
+	return nil
+}

@@ -1,0 +1,347 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/nodehealth"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+const (
+	PollInterval = time.Second     // between two looks at the cluster for the status
+	CallTimeout  = 5 * time.Second // of a call that a person waits for
+	pollTimeout  = 4 * time.Second // of each call of a look; a node waits two seconds for another that is frozen
+	clusterStale = 5 * time.Second // while looks fail, an answer older than this is not shown as present
+)
+
+// Client is the provider cluster as this process sees it, over connections of its own: looking costs no bytes of the
+// connection whose bytes are counted. One goroutine keeps the latest look for the status.
+type Client struct {
+	proc      *daemon.Process
+	LocalNode *raftstore.Node // the provider node of this process; nil in role gateway
+	book      *addressBook
+
+	Conn     *rpc.Client
+	Calls    rpc.ProviderClient
+	identity *certs.Loaded
+	self     Reporter
+	changes  rpc.StatusWatch // of the goroutine that looks
+
+	mu struct {
+		sync.Mutex
+		at           time.Time // of the latest look that was answered
+		asked        time.Time // when the status was asked for
+		err          error     // of the latest look
+		status       *rpc.StatusReply
+		disks        []*rpc.DiskStatus
+		failed       bool                         // the latest look brought no status
+		disksAt      time.Time                    // of the latest look that brought the disks
+		shipping     lastActivity                 // of the connections that replicate
+		took         time.Duration                // until the latest look was answered
+		groupClients map[*rpc.Client]*rpc.Traffic // of the groups, which are told where the members answer
+		observers    []func()                     // called after each look
+
+		groups  map[string]*rpc.GroupStatus  // of status, by the bytes of their IDs
+		disksOf map[string][]*rpc.DiskStatus // likewise
+	}
+}
+
+// New returns a client that is not connected until Start.
+func New(p *daemon.Process) *Client {
+	return &Client{proc: p}
+}
+
+// Reporter supplies what a gateway reports about itself.
+type Reporter interface {
+	// Request returns the status request for the next poll.
+	Request() *rpc.StatusRequest
+	// Farewell is the last call before the connection is closed.
+	Farewell(rpc.ProviderClient)
+}
+
+// Start connects to the cluster with the identity l, and starts polling. local is nil if this process runs no provider node.
+func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (err error) {
+	c.LocalNode, c.self, c.book = local, self, &addressBook{proc: c.proc, local: local}
+	if c.Conn, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS()}); err != nil {
+		return err
+	}
+	c.Calls, c.identity, c.mu.groupClients = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]*rpc.Traffic)
+	c.proc.Closers.Add("connection to the cluster", func() error {
+		c.self.Farewell(c.Calls)
+		return c.Conn.Close()
+	})
+	c.proc.Closers.Run("view of the cluster", c.watch)
+	return nil
+}
+
+// watch looks at the cluster every clusterPoll, and remembers where its members answer.
+func (c *Client) watch(ctx context.Context) {
+	tick := time.NewTicker(PollInterval)
+	defer tick.Stop()
+	for {
+		c.poll(ctx)
+		c.notifyObservers()
+		addresses := c.Conn.Book()
+		if status, _, err := c.Latest(); err == nil && len(addresses) == 0 { // of providers that tell nobody
+			addresses = memberAddresses(status)
+		}
+		c.shareAddresses(addresses)
+		c.book.remember(addresses)
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// Dial returns a client for the content of one group, whose bytes count into traffic. It is the group's own because a limit paces
+// the bytes within a pack, and because a commit must not queue after a neighbour's pack.
+func (c *Client) Dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() error, err error) {
+	if client, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: c.identity.TLS(), Traffic: traffic}); err != nil {
+		return nil, nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.groupClients[client] = traffic
+	return client, func() error {
+		c.mu.Lock()
+		delete(c.mu.groupClients, client)
+		c.mu.Unlock()
+		return client.Close()
+	}, nil
+}
+
+// OnPoll has f called after each look from now on, by the goroutine that looks.
+func (c *Client) OnPoll(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.observers = append(c.mu.observers, f)
+}
+
+func (c *Client) notifyObservers() {
+	c.mu.Lock()
+	seen := c.mu.observers
+	c.mu.Unlock()
+	for _, f := range seen {
+		f()
+	}
+}
+
+// ResponseTime is how long the cluster took to answer the latest look.
+func (c *Client) ResponseTime() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.took
+}
+
+// shareAddresses tells all other clients where the members answer, so that they find them after all have moved.
+func (c *Client) shareAddresses(addresses []string) {
+	c.mu.Lock()
+	clients := slices.Collect(maps.Keys(c.mu.groupClients))
+	c.mu.Unlock()
+	for _, client := range clients {
+		client.LearnBook(addresses)
+	}
+}
+
+func memberAddresses(st *rpc.StatusReply) []string {
+	var l []string
+	for _, n := range st.GetNodes() {
+		l = append(l, n.GetAddress())
+	}
+	return l
+}
+
+func (c *Client) poll(ctx context.Context) {
+	call, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	began := time.Now()
+	status, err := c.changes.Status(call, c.Calls, c.self.Request())
+	took := time.Since(began)
+	var disks *rpc.DisksReply
+	if err == nil {
+		call, cancel := context.WithTimeout(ctx, pollTimeout)
+		defer cancel()
+		disks, err = c.changes.Disks(call, c.Calls)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.err, c.mu.failed = err, status == nil
+	if status != nil {
+		c.mu.at, c.mu.took = time.Now(), took
+		c.storeStatusLocked(status, began)
+	}
+	if err == nil {
+		c.mu.disksAt, c.mu.disks = c.mu.at, disks.GetDisks()
+		c.mu.disksOf = make(map[string][]*rpc.DiskStatus)
+		for _, d := range c.mu.disks {
+			id := string(d.GetDisk().GetGroup())
+			c.mu.disksOf[id] = append(c.mu.disksOf[id], d)
+		}
+	}
+	var received uint64
+	for _, traffic := range c.mu.groupClients {
+		received += traffic.Received.Load()
+	}
+	c.mu.shipping.note(received)
+}
+
+// storeStatusLocked makes status the latest one, unless another was asked for later.
+func (c *Client) storeStatusLocked(status *rpc.StatusReply, asked time.Time) {
+	if asked.After(c.mu.asked) {
+		c.mu.status, c.mu.asked = status, asked
+		c.mu.groups = make(map[string]*rpc.GroupStatus, len(status.GetGroups()))
+		for _, g := range status.GetGroups() {
+			c.mu.groups[string(g.GetGroup())] = g
+		}
+	}
+}
+
+// freshLocked reports whether the latest status may be shown as the present one.
+func (c *Client) freshLocked() bool {
+	return c.mu.status != nil && (!c.mu.failed || time.Since(c.mu.at) < clusterStale)
+}
+
+// Latest returns the latest look and why there is no newer one. A status that is stale is nil; disks that are have the state
+// api.DiskUnknown.
+func (c *Client) Latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	err := c.mu.err
+	if c.mu.status == nil && err == nil {
+		err = fmt.Errorf("%w: the provider cluster has not answered yet", api.ErrUnavailable)
+	}
+	switch {
+	case !c.freshLocked():
+		return nil, unknownDisks(c.mu.disks), err
+	case err != nil && time.Since(c.mu.disksAt) >= clusterStale:
+		return c.mu.status, unknownDisks(c.mu.disks), err
+	}
+	return c.mu.status, c.mu.disks, err
+}
+
+// LatestOf is latest for one group: nil if the cluster does not know it, or has not answered of late.
+func (c *Client) LatestOf(id ident.GroupID) (*rpc.GroupStatus, []*rpc.DiskStatus, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.freshLocked() {
+		return nil, nil, cmp.Or(c.mu.err, api.ErrUnavailable)
+	}
+	return c.mu.groups[string(id.UUID[:])], c.mu.disksOf[string(id.UUID[:])], c.mu.err
+}
+
+// Refresh returns the status of now, which is the latest one afterwards.
+func (c *Client) Refresh(ctx context.Context) (*rpc.StatusReply, error) {
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	asked := time.Now()
+	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{})
+	if err != nil {
+		return nil, apierr.FromCluster(err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.storeStatusLocked(st, asked)
+	c.mu.at = time.Now()
+	return st, nil
+}
+
+// Up returns c, or why it can not be asked.
+func (c *Client) Up() (*Client, error) {
+	if err := c.proc.CheckStarted(); err != nil {
+		return nil, err
+	}
+	if c.proc.Role == api.RoleProvider && c.LocalNode.Removed() {
+		h := nodehealth.Removed(c.proc.Role, c.proc.CertName)
+		return nil, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, h.Reason), "%s", h.Action)
+	}
+	return c, nil
+}
+
+// LongTimeout is how long a call to the cluster may take while writes wait, or beyond the point of no return. A busy cluster that
+// answers late costs less than a cutover that is undone, or that stops there until somebody repeats it.
+const LongTimeout = time.Minute
+
+// ElectionGrace is how long calls may be tried again before that is worth a word: longer than an election takes.
+const ElectionGrace = 10 * time.Second
+
+// GroupByID returns what a status says of the group with a UUID; nil: nothing.
+func GroupByID(st *rpc.StatusReply, id string) *rpc.GroupStatus {
+	for _, g := range st.GetGroups() {
+		if describe.UUID(g.GetGroup()) == id {
+			return g
+		}
+	}
+	return nil
+}
+
+// IngestPoll is the time between two tries to read a point that this cluster may not have taken in yet.
+const IngestPoll = 20 * time.Millisecond
+
+// addressBook keeps over restarts where the nodes of the cluster answer.
+type addressBook struct {
+	proc  *daemon.Process
+	local *raftstore.Node // nil in role gateway
+}
+
+// providers are the addresses to begin with: the configured ones, and those that a gateway has learnt before. Nodes can have
+// moved since the configuration was written; a name in it is looked up anew at each attempt to connect.
+func (s *addressBook) providers() []string {
+	list := slices.Clone(s.proc.Config.Providers)
+	if s.local != nil {
+		list = []string{s.local.Address()}
+		if s.proc.Role == api.RoleProvider || s.local.Alone() {
+			return list
+		}
+	}
+	learnt, err := certs.Members(s.proc.Config.Data)
+	if err != nil {
+		s.proc.Log.Warn("where the providers were last is not known any more", "err", err)
+	}
+	for _, a := range learnt {
+		if !slices.Contains(list, a) {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// remember keeps where the members answer, of a gateway in its folder, and beside certificates that were got by joining:
+// after all of them have moved the next start finds them.
+func (s *addressBook) remember(addresses []string) {
+	if len(addresses) == 0 {
+		return
+	}
+	if s.proc.Role == api.RoleGateway || s.proc.Role == api.RoleAll && s.proc.Config.Listens() {
+		s.keepMembers(s.proc.Config.Data, addresses)
+	}
+	if known, err := certs.Members(daemon.CertsDir(s.proc.Config)); err == nil && len(known) > 0 {
+		s.keepMembers(daemon.CertsDir(s.proc.Config), addresses)
+	}
+}
+
+func (s *addressBook) keepMembers(dir string, addresses []string) {
+	known, err := certs.Members(dir)
+	addresses = slices.Sorted(slices.Values(addresses))
+	slices.Sort(known)
+	if err == nil && slices.Equal(known, addresses) {
+		return
+	}
+	if err := certs.SaveMembers(dir, addresses); err != nil {
+		s.proc.Log.Warn("where the members of the cluster answer was not kept", "dir", dir, "err", err)
+	}
+}

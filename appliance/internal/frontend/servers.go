@@ -1,0 +1,279 @@
+package frontend
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+	"weak"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/clones"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/iscsi"
+	"github.com/weirstor/weir/target/nbd"
+)
+
+// Servers are the NBD server and the iSCSI target, through which hosts reach the volumes of a gateway or the clones of a node. It owns
+// the servers and their admission, and asks groups and clones for devices.
+type Servers struct {
+	proc   *daemon.Process
+	groups *group.Set
+	clones *clones.CloneManager
+
+	admission *admission
+	nbd       *nbd.Server   // nil: off
+	iscsi     *iscsi.Server // likewise
+}
+
+// New returns servers that do not listen until StartForVolumes or StartForClones.
+func New(p *daemon.Process, groups *group.Set, set *clones.CloneManager) *Servers {
+	return &Servers{proc: p, groups: groups, clones: set}
+}
+
+// StartForVolumes opens the frontends of a gateway that are configured.
+func (s *Servers) StartForVolumes(of *group.Shared) error {
+	s.admit(of.Access)
+
+	if err := s.startNBD(s.VolumeExports(), "nbd", "NBD server", s.proc.Config.NBD); err != nil {
+		return err
+	}
+	if err := s.startISCSI(of); err != nil {
+		return err
+	}
+	s.WarnExposed()
+	return nil
+}
+
+// VolumeExports returns the volumes, points and clones of a gateway as NBD exports.
+func (s *Servers) VolumeExports() nbd.Exports { return exports{devices{s.groups, s.clones}} }
+
+// VolumeTargets returns the volumes, points and clones of a gateway as iSCSI targets.
+func (s *Servers) VolumeTargets() iscsi.Targets {
+	t := &targets{devices: devices{s.groups, s.clones}, access: s.admission.table}
+	t.mu.points = make(map[string]weak.Pointer[pointdev.Device])
+	return t
+}
+
+func (s *Servers) admit(rules *access.Table) {
+	s.admission = &admission{proc: s.proc, clones: s.clones, table: rules}
+}
+
+func (s *Servers) DuplicateInitiators(now time.Time) map[string]string {
+	return s.admission.duplicates.current(s.admission, now)
+}
+
+// DropSessions ends the sessions of a volume, and keeps hosts out with the reason given until reopen is called, also after an error.
+func (s *Servers) DropSessions(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error) {
+	id, table := v.ID().UUID, s.admission.table
+	if err = table.Close(ctx, id, why); err == nil && s.iscsi != nil {
+		s.iscsi.Drop(targetname.IQN(v.Name(), id)) // and what was reserved
+	}
+	return func() { table.Reopen(id) }, err
+}
+
+// startNBD opens the NBD server; name, title and addresses are as for listeners.
+func (s *Servers) startNBD(e nbd.Exports, name, title, addresses string) error {
+	list, err := s.proc.Listeners(name, title, addresses)
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	opt := nbd.Options{TotalBytes: s.proc.Memory.NBD, Logger: s.proc.Log.With("room", "nbd"), Authorize: s.admission.authorize, Attach: s.admission.attachNBD}
+	if opt.TLSMode, opt.TLS, err = s.nbdTLS(list); err != nil {
+		return errors.Join(err, daemon.CloseAll(list))
+	}
+	s.nbd = nbd.NewServer(e, opt)
+	s.serve(title, list, s.nbd)
+	s.proc.SetAddresses(func(at *api.Addresses) {
+		at.NBD, at.NBDListeners = addressesOf(list)
+		at.NBDTLS = opt.TLSMode.String()
+		at.NBDCertified = s.proc.Config.NBDTLS == "require" && s.proc.VerifiesTLSClients()
+	})
+	return nil
+}
+
+func (s *Servers) startISCSI(of *group.Shared) error {
+	list, err := s.proc.Listeners("iscsi", "iSCSI target", s.proc.Config.ISCSI)
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	first, all := addressesOf(list)
+	s.iscsi = iscsi.NewServer(s.VolumeTargets(), iscsi.Options{
+		Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Reservations: of.Reservations, Modes: modeStore{of.File, s.groups},
+		MemoryTotal: s.proc.Memory.ISCSI, PortalAddress: advertisedPortals(s.proc.Config), Portals: portalsOf(list),
+	})
+	s.serve("iSCSI target", list, s.iscsi)
+	s.proc.SetAddresses(func(at *api.Addresses) {
+		at.ISCSI, at.ISCSIListeners = first, all
+		if portals := advertisedPortals(s.proc.Config); portals != "" {
+			at.ISCSI, _, _ = strings.Cut(portals, ",")
+		}
+	})
+	return nil
+}
+
+// portalsOf are the portals that discovery tells beside the one that was asked: those with an address of their own.
+func portalsOf(list []net.Listener) []string {
+	var out []string
+	for _, l := range list {
+		if t, ok := l.Addr().(*net.TCPAddr); ok && !t.IP.IsUnspecified() {
+			out = append(out, t.String())
+		}
+	}
+	return out
+}
+
+// addressesOf returns the first TCP address of list, and all addresses.
+func addressesOf(list []net.Listener) (first, joined string) {
+	var all []string
+	for _, l := range list {
+		if l.Addr().Network() == "unix" {
+			all = append(all, "unix:"+l.Addr().String())
+			continue
+		}
+		all = append(all, l.Addr().String())
+		if first == "" {
+			first = l.Addr().String()
+		}
+	}
+	return first, strings.Join(all, ",")
+}
+
+// frontend is a server of either protocol.
+type frontend interface {
+	Serve(net.Listener) error
+	Close() error
+}
+
+// serve opens one frontend at all its places. A frontend that ends by itself ends the role.
+func (s *Servers) serve(name string, list []net.Listener, d frontend) {
+	closing := make(chan struct{})
+	joined := make(chan struct{}, len(list))
+	for _, l := range list {
+		go func() {
+			defer func() { joined <- struct{}{} }()
+			err := d.Serve(l)
+			select {
+			case <-closing:
+			default:
+				s.proc.Fail(fmt.Errorf("%s at %s has ended: %w", name, l.Addr(), errors.Join(err)))
+			}
+		}()
+	}
+	s.proc.Closers.Add(name, func() error {
+		close(closing)
+		err := d.Close()
+		for range list {
+			<-joined
+		}
+		return err
+	})
+}
+
+// nbdTLS returns how the NBD server speaks TLS.
+func (s *Servers) nbdTLS(list []net.Listener) (nbd.TLSMode, *tls.Config, error) {
+	mode, err := nbd.ParseTLSMode(s.proc.Config.NBDTLS)
+	if err != nil || mode == nbd.TLSOff {
+		return mode, nil, err
+	}
+	var names []string
+	for _, l := range list {
+		for _, n := range s.proc.WebNames(l.Addr()) {
+			if !slices.Contains(names, n) {
+				names = append(names, n)
+			}
+		}
+	}
+	d, err := s.openNBDTLS(names)
+	if err != nil {
+		return mode, nil, err
+	}
+	return mode, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: d.Current}, nil
+}
+
+// modeStore keeps in DATA/gateway.json what initiators have set on volumes, and nothing for points.
+type modeStore struct {
+	file   *group.Stored[group.GatewayFile]
+	groups *group.Set
+}
+
+// Load implements scsi.Store.
+func (k modeStore) Load(id [16]byte) ([]byte, error) { return k.file.Get().Modes[id], nil }
+
+// Save implements scsi.Store.
+func (k modeStore) Save(id [16]byte, record []byte) error {
+	for _, v := range k.groups.Volumes() {
+		if v.ID().UUID == ident.UUID(id) {
+			return k.file.Change(func(f *group.GatewayFile) { f.Modes = group.With(f.Modes, id, json.RawMessage(record)) })
+		}
+	}
+	return nil
+}
+
+// openNBDTLS reads the certificates that are configured. Without any, Weir makes one for names.
+func (s *Servers) openNBDTLS(names []string) (*daemon.ServerTLS, error) {
+	d := &daemon.ServerTLS{Service: "NBD server", Cert: s.proc.Config.NBDTLSCert, Key: s.proc.Config.NBDTLSKey, Clients: s.proc.Config.NBDTLSClients}
+	d.Failed = func(err error) {
+		s.proc.Event("warning", "nbd.tls", "the NBD server goes on with the certificates that it has: "+err.Error())
+	}
+	if d.Cert == "" {
+		dir := filepath.Join(s.proc.Config.Data, "nbd-tls")
+		w, err := certs.OpenNBD(dir, names, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		d.Cert, d.Key = certs.WebFiles(dir)
+		s.proc.Log.Info("the NBD server has a certificate of its own making", "file", d.Cert, "certificate sha256", w.Fingerprint)
+	}
+	return d, d.Open()
+}
+
+// advertisedPortals are the configured iSCSI portals without wildcards.
+func advertisedPortals(cfg config.Config) string {
+	return strings.Join(slices.DeleteFunc(strings.Split(cfg.ISCSIPortals, ","), config.Wildcard), ",")
+}
+
+// exposedWarningsMax is how many open volumes one warning names.
+const exposedWarningsMax = 5
+
+// WarnExposed warns of the volumes, and at a node of the clones, that everybody may attach from other machines.
+func (s *Servers) WarnExposed() {
+	open := 0
+	look := func(name string, r access.Rules) {
+		if text, action := api.Exposure(name, describeAccess(r), s.proc.Addresses()); text != "" {
+			if open++; open <= exposedWarningsMax {
+				s.proc.Event("warning", "access.open", text+"; to restrict it: "+action)
+			}
+		}
+	}
+	if s.proc.HasGateway() {
+		volumes := s.groups.Volumes()
+		for _, v := range volumes {
+			look(v.Name(), s.admission.table.Rules(v.ID().UUID))
+		}
+		if at := s.proc.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 {
+			s.proc.Event("warning", "access.open", api.NewVolumesExposed(at))
+		}
+	} else {
+		for _, d := range s.clones.CloneDevices() {
+			look(d.Name(), s.admission.table.Rules(accessKey(d)))
+		}
+	}
+	if open > exposedWarningsMax {
+		s.proc.Event("warning", "access.open", fmt.Sprintf("%d more volumes are open to everybody; weir doctor lists them", open-exposedWarningsMax))
+	}
+}

@@ -1,0 +1,180 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+)
+
+// loadEntries fills the set with main, the groups that have a record, and the configured ones. A folder without a record is no group: it
+// may be somebody's copy of one.
+func (gw *Gateway) loadEntries() error {
+	defer gw.groups.BeginChange()()
+	main := group.NewEntry(gw.shared, api.DefaultGroup, gw.proc.Started)
+	gw.groups.AddLocked(main)
+	files, err := os.ReadDir(filepath.Join(gw.proc.Config.Data, group.RecordsDir))
+	if errors.Is(err, os.ErrNotExist) {
+		main.Home.RecordRuledVolumes()
+	} else if err != nil {
+		return fmt.Errorf("records of the groups: %w", err)
+	}
+	for _, f := range files {
+		name, ok := strings.CutSuffix(f.Name(), ".json")
+		if !ok || name == api.DefaultGroup || config.CheckGroupName(name) != nil {
+			continue
+		}
+		entry := group.NewEntry(gw.shared, name, gw.proc.Started)
+		gw.groups.AddLocked(entry)
+		if entry.Record.Get().Deleted != nil {
+			_ = gw.eraseLocked(entry) // the entry tells of a failure
+		}
+	}
+	for _, name := range gw.proc.Config.GroupNames() {
+		if gw.groups.Named(name) == nil {
+			if _, err := gw.createLocked(api.GroupCreate{Name: name}); err != nil {
+				return fmt.Errorf("group %s: %w", name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// CreateGroup implements admin.Groups.
+func (gw *Gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group, error) {
+	if err := gw.groups.Up(); err != nil {
+		return api.Group{}, err
+	}
+	if err := config.CheckGroupName(in.Name); err != nil {
+		return api.Group{}, api.At("name", fmt.Errorf("%w: %w", api.ErrInvalid, err))
+	}
+	if err := group.CheckWeight(cmp.Or(in.Weight, api.WeightDefault)); err != nil {
+		return api.Group{}, err
+	}
+	if !gw.enter() {
+		return api.Group{}, apierr.ErrStopping
+	}
+	defer gw.working.Done()
+	endChange := gw.groups.BeginChange()
+	entry, err := gw.createLocked(in)
+	endChange()
+	if err != nil {
+		return api.Group{}, err
+	}
+	if err := gw.open(gw.life, entry); err != nil {
+		return api.Group{}, api.Advise(err, "remove the cause; then weir group delete %s, and create it again", in.Name)
+	}
+	out, _ := entry.Describe()
+	return out, nil
+}
+
+// createLocked writes the record of a new group, and returns its entry in state opening.
+func (gw *Gateway) createLocked(in api.GroupCreate) (*group.Entry, error) {
+	if gw.groups.Named(in.Name) != nil {
+		return nil, api.At("name", fmt.Errorf("%w: group %q exists", api.ErrConflict, in.Name))
+	}
+	if len(gw.groups.All()) >= config.GroupsMax {
+		return nil, api.Advise(fmt.Errorf("%w: a gateway has at most %d groups", api.ErrConflict, config.GroupsMax), "delete one, or use another gateway")
+	}
+	entry := group.NewEntry(gw.shared, in.Name, time.Now())
+	if there, err := daemon.Exists(entry.Home.Dir()); err != nil {
+		return nil, err
+	} else if there {
+		return nil, api.Advise(fmt.Errorf("%w: %s is there, without the record of a group", api.ErrConflict, entry.Home.Dir()),
+			"move it away; or, if it is this group's, write {} into %s and restart the gateway", entry.Home.RecordPath())
+	}
+	if err := gw.shared.MakeDir(filepath.Dir(entry.Home.RecordPath())); err != nil {
+		return nil, err
+	}
+	// With the cluster of main it sends nothing to another one that the gateway is pointed at by mistake.
+	if err := entry.Record.Change(func(f *group.Record) { *f = group.Record{Weight: in.Weight, Cluster: gw.shared.File.Get().Cluster} }); err != nil {
+		return nil, err
+	}
+	gw.groups.AddLocked(entry)
+	entry.Home.Event("info", "group.created", "group "+in.Name+" was made")
+	return entry, nil
+}
+
+// makeConfiguredVolumes makes the volumes of the configuration that belong into one of the recovered groups and exist nowhere. One that
+// was moved stays where it is. groups has nil where errs has an error; new errors are added there.
+func (gw *Gateway) makeConfiguredVolumes(groups []*group.Group, errs []error) {
+	defer gw.groups.BeginChange()()
+	left := gw.groups.LeftCopies()
+	have, missing := make(map[string]*intercept.Volume), make(map[string][]config.Volume)
+	for i, g := range groups {
+		if errs[i] == nil {
+			errs[i] = gw.groups.CheckDuplicateNames(g, groups)
+		}
+		if g != nil {
+			for _, v := range g.Path.Volumes() {
+				have[v.Name()] = v
+			}
+			left = append(left, g.LeftCopies()...)
+		}
+	}
+	for _, want := range gw.proc.Config.AllVolumes() {
+		switch v := have[want.Name]; {
+		case v == nil:
+			if slices.ContainsFunc(left, func(c group.LeftCopy) bool { return c.Name == want.Name }) {
+				continue // it is on its way to a group that is not among these
+			}
+			for _, entry := range gw.groups.All() {
+				if entry.Home.Has(want.Name) {
+					want.Group = entry.Name
+				}
+			}
+			missing[want.Group] = append(missing[want.Group], want)
+		case v.Size() != int64(want.Size):
+			gw.proc.Event("warning", "volume.size", fmt.Sprintf("volume %s has %d bytes, %d are configured: it is opened as it is (weir volume resize grows it)",
+				want.Name, v.Size(), int64(want.Size)))
+		}
+	}
+	daemon.InParallel(len(groups), func(i int) {
+		if g := groups[i]; errs[i] == nil {
+			errs[i] = gw.makeVolumes(g, missing[g.Name])
+		}
+	})
+}
+
+func (gw *Gateway) makeVolumes(g *group.Group, volumes []config.Volume) error {
+	for _, v := range volumes {
+		if err := gw.groups.CheckNameFree(v.Name, g.Home); err != nil {
+			g.Event("warning", "volume.left_out", fmt.Sprintf("the configured volume %s is not made: %v", v.Name, err))
+			continue
+		}
+		if _, err := g.Path.CreateVolume(intercept.VolumeSpec{Name: v.Name, Size: int64(v.Size), BlockSize: v.BlockSize}); err != nil {
+			return fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+		g.Event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", v.Name, v.Size))
+	}
+	g.RecordVolumes()
+	return nil
+}
+
+// checkConfiguredDisks refuses configured disks of volumes that are not there: they would be waited for without an end.
+func (gw *Gateway) checkConfiguredDisks() error {
+	for _, d := range gw.proc.Config.Disks {
+		if _, _, err := gw.groups.LookUp(d.Volume); !errors.Is(err, api.ErrNotFound) || gw.groups.CheckRecordsReadable() != nil {
+			continue
+		}
+		var names []string
+		for _, v := range gw.groups.Volumes() {
+			names = append(names, v.Name())
+		}
+		return api.Advise(fmt.Errorf("%w: disk %s is to follow volume %q, which does not exist; there is: %s", api.ErrInvalid, d.Place, d.Volume,
+			cmp.Or(strings.Join(names, ", "), "none")), "correct --disk, or make the volume with --volume %s:SIZE", d.Volume)
+	}
+	return nil
+}

@@ -1,0 +1,235 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Act is an operator's decision that is not carried out yet.
+type Act string
+
+const (
+	ActNone      Act = ""
+	ActRestore   Act = api.ActRestore
+	actTakeover  Act = api.ActTakeover
+	ActOverwrite Act = api.ActOverwrite
+	ActRestored  Act = "restored" // the folder is filled; the next term takes the group for good
+)
+
+// act is the decision that the shipper carries out.
+func (g *Group) act(f Record) replicate.Act {
+	switch f.Act {
+	case ActOverwrite:
+		return replicate.Overwrite
+	case ActRestored:
+		return replicate.Restored
+	case actTakeover:
+		return replicate.Takeover
+	}
+	if g.Proc.Config.Takeover {
+		return replicate.Takeover
+	}
+	return replicate.None
+}
+
+// holder is the gateway that a group is to be taken from, zero for whichever has it. A restore has taken the group before it was
+// opened anew; who has taken it since then keeps it.
+func (f Record) holder(self ident.UUID) ident.UUID {
+	if f.Act == ActRestored || f.Act == ActOverwrite && len(f.Disks) > 0 {
+		return self
+	}
+	return ident.UUID{}
+}
+
+// actDone records that the decision is carried out.
+func (g *Group) actDone() error {
+	f := g.Record.Get()
+	if f.Act != ActNone {
+		g.Event("info", "group."+string(f.Act), "the decision about group "+g.Name+" is carried out: "+string(f.Act))
+	}
+	return g.Record.Change(func(f *Record) { f.Act, f.From, f.Disks, f.ReadOnly = ActNone, ident.GroupID{}, nil, nil })
+}
+
+// choices are the decisions that make sense now.
+func (g *Group) choices() []string {
+	switch err := g.Diverged.Get(); {
+	case err == nil && g.Shipper != nil && g.Shipper.Status().State == replicate.Blocked:
+		return []string{api.ActRestore, api.ActOverwrite}
+	case err == nil:
+		return nil
+	case errors.Is(err, rpc.ErrHistory), errors.Is(err, rpc.ErrOtherGroup), errors.Is(err, rpc.ErrForeign), errors.Is(err, rpc.ErrFork):
+		return []string{api.ActRestore, api.ActOverwrite}
+	}
+	return []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}
+}
+
+// CheckDecision refuses decisions that make no sense now.
+func (g *Group) CheckDecision(a api.GroupAct) error {
+	choices := g.choices()
+	switch {
+	case a.Act != api.ActRestore && a.Act != api.ActTakeover && a.Act != api.ActOverwrite:
+		return fmt.Errorf("%w: %q is none of restore, takeover, overwrite", api.ErrInvalid, a.Act)
+	case (a.From != "" || len(a.Disks) > 0) && a.Act != api.ActRestore:
+		return fmt.Errorf("%w: only a restore has a group to come from, and disks", api.ErrInvalid)
+	case a.Act == api.ActRestore && a.From != "":
+		return g.checkNoWriters() // a standby takes over another gateway's group
+	case len(choices) == 0:
+		return api.Advise(fmt.Errorf("%w: group %s follows the cluster, there is nothing to decide", api.ErrConflict, g.Name),
+			"to take another gateway's group, name it: weir group restore --from GATEWAY/NAME")
+	}
+	for _, c := range choices {
+		if c == a.Act {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, divergenceAdvice(g.Name, g.Diverged.Get()))
+}
+
+// checkNoWriters refuses to replace a group whose volumes hosts write to; one that is read-only has no such hosts.
+func (g *Group) checkNoWriters() error {
+	if g.Diverged.Get() != nil {
+		return nil
+	}
+
+	for _, p := range g.Shared.Access.Sessions() {
+		if !p.ReadOnly() && VolumeIn(g.Path, p.Volume.String()) != nil {
+			return api.Advise(fmt.Errorf("%w: %s writes to volume %s of this gateway (session %d), which another group would replace", api.ErrConflict,
+				p.Client, p.Name, p.ID), "run it at the gateway that is to take the group; if it is this one, detach its hosts first")
+		}
+	}
+	return nil
+}
+
+// FindRestoreSource finds the group of the cluster to restore: the one that is named, or this gateway's own, or the one that has
+// the name of this gateway and of its group.
+func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident.GroupID) (ident.GroupID, error) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	st, err := g.Cluster.Calls.Status(ctx, &rpc.StatusRequest{})
+	if err != nil {
+		return ident.GroupID{}, apierr.FromCluster(err)
+	}
+	own, named := present.String(), g.Proc.CertName+"/"+g.Name
+	// Of groups with one name, the deleted ones have no volumes, and the replaced ones older points.
+	slices.SortStableFunc(st.Groups, func(a, b *rpc.GroupStatus) int {
+		return cmp.Or(cmp.Compare(min(len(b.GetVolumes()), 1), min(len(a.GetVolumes()), 1)), cmp.Compare(b.GetHeadTime(), a.GetHeadTime()))
+	})
+	var there []string
+	for _, want := range [][]string{{from}, {own}, {named}} {
+		there = nil
+		for _, c := range st.GetGroups() {
+			id, name := describe.UUID(c.GetGroup()), c.GetGatewayName()+"/"+c.GetName()
+			there = append(there, name+" ("+id+")")
+			if c.GetHead() != nil && (want[0] == id || want[0] == name) {
+				u, err := rpc.ToUUID(c.GetGroup())
+				return ident.GroupID{UUID: u}, err
+			}
+		}
+		if from != "" {
+			break
+		}
+	}
+	return ident.GroupID{}, api.Advise(fmt.Errorf("%w: the cluster holds no point of %s", api.ErrNotFound, orOwn(from, named)),
+		"it has the groups: %s", strings.Join(there, ", "))
+}
+
+func orOwn(from, named string) string {
+	if from == "" {
+		return "this gateway's group, nor of one called " + named
+	}
+	return from
+}
+
+// Branches lists the histories that restores have put aside.
+func (g *Home) Branches() []api.Branch {
+	var out []api.Branch
+	for _, b := range g.Record.Get().Branches {
+		if there, err := daemon.Exists(g.Shared.GroupDir(b.Name)); err == nil && !there {
+			continue // recorded, and the restore was cut off before it put anything aside; or removed since
+		}
+		out = append(out, api.Branch{Name: b.Name, Path: g.Shared.GroupDir(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
+	}
+	return out
+}
+
+// Branch is a group's folder that a restore has put aside.
+type Branch struct {
+	Name   string        `json:"name"`
+	Group  ident.GroupID `json:"group"`
+	At     time.Time     `json:"at"`
+	Reason string        `json:"reason,omitempty"`
+}
+
+func BranchName(group string, now time.Time) string {
+	return group + ".branch-" + now.UTC().Format("20060102T150405.000")
+}
+
+// compareProgress is the content of the cluster's points; it notes how far an overwrite has compared with them. Safe for
+// concurrent use.
+type compareProgress struct {
+	replicate.Content
+	mu sync.Mutex
+	at map[ident.VolumeID]int64 // end of what was compared last, bytes
+}
+
+// Leaves implements replicate.Content.
+func (c *compareProgress) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	out, err := c.Content.Leaves(ctx, p, v, first, count)
+	if err == nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.at[v] = (int64(first) + int64(count)) * leaf.BlockSize
+	}
+	return out, err
+}
+
+// DataFrom implements replicate.SparseContent.
+func (c *compareProgress) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
+	if sparse, ok := c.Content.(replicate.SparseContent); ok {
+		off = sparse.DataFrom(ctx, p, v, off, end)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.at[v] = off
+	return off
+}
+
+// position returns the offset up to which a volume has been compared.
+func (c *compareProgress) position(v ident.VolumeID) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.at[v]
+}
+
+// overwriting says how far an overwrite is; nil when there is none.
+func (s *groupStatus) overwriting() *api.Progress {
+	if s.group.comparing == nil || s.group.Record.Get().Act != ActOverwrite {
+		return nil
+	}
+	out := api.Progress{What: "comparing with the cluster's newest point", Unit: "bytes"}
+
+	for _, v := range s.group.Path.Volumes() {
+		out.Total += v.Size()
+		out.Done += min(s.group.comparing.position(v.ID()), v.Size())
+	}
+	if out.Done == out.Total {
+		return &api.Progress{What: "sending what differs"}
+	}
+	return &out
+}

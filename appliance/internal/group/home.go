@@ -1,0 +1,164 @@
+package group
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Home is what a group has also while it is closed: name, record, settings, and where its files lie.
+type Home struct {
+	Shared     *Shared
+	Proc       *daemon.Process
+	Cluster    *cluster.Client
+	Name       string
+	Record     *Stored[Record]
+	configured config.Group
+	Traffic    rpc.Traffic // of its connections to the cluster
+}
+
+// Event tells operators of something that concerns this group.
+func (g *Home) Event(level, kind, text string) { g.Proc.EventsOf(g.Name)(level, kind, text) }
+
+func (g *Home) Dir() string { return g.Shared.GroupDir(g.Name) }
+
+// RestoringDir is the one that a restore or a failback fills.
+func (g *Home) RestoringDir() string { return g.Dir() + ".restoring" }
+
+func (g *Home) RecordPath() string {
+	return filepath.Join(g.Proc.Config.Data, RecordsDir, g.Name+".json")
+}
+
+func (g *Home) MigrationDir() string {
+	if g.Name == api.DefaultGroup {
+		return g.Proc.Config.Data
+	}
+	return filepath.Join(g.Proc.Config.Data, "migrations", g.Name)
+}
+
+func (g *Home) weight() int {
+	return cmp.Or(g.Record.Get().Weight, g.configured.Weight, api.WeightDefault)
+}
+
+// Objective is the recovery point objective in force: the one that was set, or else the configured one; 0 is none.
+func (g *Home) Objective() time.Duration {
+	if o := g.Record.Get().Objective; o != nil {
+		return *o
+	}
+	return time.Duration(cmp.Or(g.configured.RPO, g.Proc.Config.RPO))
+}
+
+func (g *Home) epoch() time.Duration {
+	return time.Duration(cmp.Or(g.configured.Epoch, g.Proc.Config.Epoch))
+}
+
+func (g *Home) configuredLimit() storedLimit {
+	return storedLimit{cmp.Or(g.configured.Limit, g.Proc.Config.Limit), g.Proc.Config.LimitZone, g.configured.Limit == ""}
+}
+
+// volumeHeadroom is what volumes leave free beside the reserve of a provider on the same disk, bytes.
+const volumeHeadroom = 32 << 20
+
+func (g *Home) PathOptions() intercept.Options {
+	var leave int64
+	if g.Proc.Role == api.RoleAll { // its store, on the same disk, goes on when volumes have filled it: what hosts discard makes room there too
+		leave = raftstore.Reserve(g.Proc.Config.Data, daemon.PackReserve) + volumeHeadroom
+	}
+	return intercept.Options{
+		LeaveBytes: leave,
+		Pool:       g.Shared.logs, Weight: g.weight(), EpochInterval: g.epoch(), EpochBytes: int64(g.Proc.Config.EpochBytes),
+		Logger: g.Proc.Log.With("room", "intercept", "group", g.Name), OnDegraded: g.degraded, Now: g.Proc.Clock.Now,
+		Cached: func(ident.VolumeID) bool { return g.Proc.Config.Writes == config.WritesCached },
+	}
+}
+
+// OpenPath opens the group's folder, or makes it at the first start.
+func (g *Home) OpenPath() (*intercept.Group, error) {
+	dir, opt := g.Dir(), g.PathOptions()
+	there, err := daemon.Exists(filepath.Join(dir, "checkpoint"))
+	if err != nil {
+		return nil, err
+	}
+	var path *intercept.Group
+	if there {
+		path, err = intercept.Open(dir, opt)
+	} else if err = g.Shared.MakeDir(filepath.Dir(dir)); err == nil {
+		path, err = intercept.Create(dir, opt)
+	}
+	if errors.As(err, new(*intercept.DamageError)) {
+		err = api.Advise(err, "bring back what is missing or damaged; or move the folder %s away and start again: weir group restore then "+
+			"fetches what the cluster holds, and what was not committed is in the folder alone", dir)
+	}
+	return path, err
+}
+
+// RecordedVolume is a volume that a group has or had. The write path knows best; the note answers while that is closed, and says where
+// the points of a volume are that was deleted or moved.
+type RecordedVolume struct {
+	ID   ident.UUID `json:"id"`
+	Name string     `json:"name"`
+	Gone bool       `json:"gone,omitempty"`
+}
+
+func (v RecordedVolume) is(name string) bool { return v.Name == name || isUUID(name, v.ID) }
+
+// goneMax is how many former volumes of a group are remembered, beside those with access rules.
+const goneMax = 1024
+
+// RecordVolumes brings the notes up to date. A full disk must not keep the group from serving, so a failure is only told.
+func (g *Group) RecordVolumes() {
+	var now []RecordedVolume
+	seen := make(map[ident.UUID]bool)
+	for _, v := range g.Path.Volumes() {
+		now, seen[v.ID().UUID] = append(now, RecordedVolume{ID: v.ID().UUID, Name: v.Name()}), true
+	}
+	before, most := g.Record.Get().Volumes, len(now)+goneMax
+	for _, v := range before {
+		if !seen[v.ID] && (len(now) < most || g.Shared.Access.Rules(v.ID).Revision > 0) {
+			now, seen[v.ID] = append(now, RecordedVolume{v.ID, v.Name, true}), true
+		}
+	}
+	if slices.Equal(now, before) {
+		return
+	}
+	if err := g.Record.Change(func(f *Record) { f.Volumes = now }); err != nil {
+		g.Proc.Log.Warn("the volumes of a group are not noted in its record", "group", g.Name, "error", err)
+	}
+}
+
+// RecordRuledVolumes gives the only group of a folder without notes all volumes that have access rules: its points may have them.
+func (g *Home) RecordRuledVolumes() {
+	ruled := g.Shared.Access.Volumes()
+	if len(ruled) == 0 || g.Record.Get().Volumes != nil {
+		return
+	}
+	err := g.Record.Change(func(f *Record) {
+		for _, v := range ruled {
+			f.Volumes = append(f.Volumes, RecordedVolume{v.ID, v.Name, true})
+		}
+	})
+	if err != nil {
+		g.Proc.Log.Warn("the volumes of a group are not noted in its record", "group", g.Name, "error", err)
+	}
+}
+
+// Has reports whether the group has a volume, given by name or UUID, by its notes.
+func (g *Home) Has(volume string) bool {
+	return slices.ContainsFunc(g.Record.Get().Volumes, func(v RecordedVolume) bool { return !v.Gone && v.is(volume) })
+}
+
+// Had is has, and counts volumes that have left.
+func (g *Home) Had(volume string) bool {
+	return slices.ContainsFunc(g.Record.Get().Volumes, func(v RecordedVolume) bool { return v.is(volume) })
+}

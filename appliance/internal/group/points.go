@@ -1,0 +1,167 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// MakePoint names what seal seals, and returns when it is committed.
+func (g *Group) MakePoint(ctx context.Context, name string, seal func(context.Context, string) (ident.Seq, error)) (api.Snapshot, error) {
+	release, err := g.PreparePoint(ctx, name)
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	end, err := seal(ctx, name)
+	return g.AwaitPoint(ctx, name, end, err, release)
+}
+
+// PreparePoint claims a name, if a point can be made with it.
+func (g *Group) PreparePoint(ctx context.Context, name string) (release func(), err error) {
+	if err := CheckPointName(name); err != nil {
+		return nil, err
+	}
+	if g.Shared.Cloned(g.Path, name) {
+		return nil, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
+	}
+	if release, err = g.ReservePointName(name); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(g.CheckPointNameFree(ctx, g.Path.ID(), name), g.CheckFirstSync(g.Path.Volumes()...)); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// AwaitPoint takes the end and the error of a seal, and returns when its point is committed. It sees to release.
+func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err error, release func()) (api.Snapshot, error) {
+	defer func() { release() }()
+	id := g.Path.ID()
+	if errors.Is(err, intercept.ErrBusy) {
+		return api.Snapshot{}, gate.Op{Kind: gate.UnfinishedRevert}.Refusal(g.Name)
+	}
+	if err != nil && end == 0 {
+		return api.Snapshot{}, fmt.Errorf("sealing: %w", err)
+	}
+	var p *rpc.PointInfo
+	if err == nil {
+		_, err = g.AwaitCommit(ctx, end, func(api.Progress) {})
+	}
+	if err == nil {
+		p, err = cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], name)
+	}
+	if err != nil { // it is sealed: that nobody waits any more does not end it
+		g.late.follow(g, name, end, release)
+		release = func() {}
+		return api.Snapshot{}, api.Advise(err, "weir events says whether point %s is made all the same", name)
+	}
+	g.Event("info", "snapshot.created", fmt.Sprintf("point %s at %d was made", name, p.GetPoint().GetEnd()))
+	return describe.Snapshot(g.Name, p, false), nil
+}
+
+// ReservePointName keeps others from making a point of the same name until release is called: the cluster knows a name only when
+// its point is committed.
+func (g *Group) ReservePointName(name string) (release func(), err error) {
+	g.making.Lock()
+	defer g.making.Unlock()
+	if g.making.names[name] {
+		return nil, api.Advise(fmt.Errorf("%w: point %q is being made", api.ErrConflict, name), "take another name, or wait for it")
+	}
+	if g.making.names == nil {
+		g.making.names = make(map[string]bool)
+	}
+	g.making.names[name] = true
+	return func() {
+		g.making.Lock()
+		defer g.making.Unlock()
+		delete(g.making.names, name)
+	}, nil
+}
+
+func (g *Group) CheckPointNameFree(ctx context.Context, id ident.GroupID, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	switch _, err := cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], name); {
+	case errors.Is(err, api.ErrNotFound): // or the first term of the group has not begun yet
+		return nil
+	case err != nil:
+		return fmt.Errorf("%w; point %s is not made", err, name)
+	}
+	return api.Advise(fmt.Errorf("%w: point %q exists", api.ErrConflict, name), "take another name, or delete it first")
+}
+
+// pointName takes dates and times as date(1) and backup tools write them.
+var pointName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:+-]{0,63}$`)
+
+// CheckPointName keeps names apart from end sequences, from volume names with an @, and from the escapes of target names.
+func CheckPointName(name string) error {
+	switch {
+	case !pointName.MatchString(name) || strings.Contains(name, targetname.NameEscape):
+		return fmt.Errorf("%w: point name %q: want a letter or digit, then up to 63 letters, digits, dots, dashes, underscores, plus signs "+
+			"and single colons, like before-upgrade or 2026-12-23T19:41", api.ErrInvalid, name)
+	case strings.Trim(name, "0123456789") == "":
+		return api.Advise(fmt.Errorf("%w: point name %q: digits alone stand for the end of a point", api.ErrInvalid, name),
+			"add a letter or a dash, like at-%s", name)
+	}
+	return nil
+}
+
+// latePoints follows named points that are sealed and for which nobody waits any more: an event says what becomes of each.
+type latePoints struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	mu     sync.Mutex // locked from the look at ctx until wg counts
+	wg     sync.WaitGroup
+}
+
+func newLatePoints() *latePoints {
+	l := &latePoints{}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	return l
+}
+
+// close ends the waiting. The points stay sealed in the log, and are sent after the next start.
+func (l *latePoints) close() error {
+	l.mu.Lock()
+	l.cancel()
+	l.mu.Unlock()
+	l.wg.Wait()
+	return nil
+}
+
+// follow waits in the background until the point called name, which ends at end, is made or can not be, and calls release then.
+func (l *latePoints) follow(g *Group, name string, end ident.Seq, release func()) {
+	wait := func() {
+		defer release()
+		_, err := g.AwaitCommit(l.ctx, end, func(api.Progress) {})
+		switch {
+		case err == nil:
+			g.Event("info", "snapshot.created", fmt.Sprintf("point %s at %d, for which nobody waited any more, was made", name, end))
+		case l.ctx.Err() != nil:
+			g.Event("info", "snapshot.waits", fmt.Sprintf("point %s at %d is not made yet: it is sent after the next start", name, end))
+		default:
+			g.Event("warning", "snapshot.failed", fmt.Sprintf("point %s at %d was not made: %v", name, end, err))
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ctx.Err() != nil {
+		wait() // returns at once
+		return
+	}
+	l.wg.Go(wait)
+}

@@ -1,0 +1,166 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/classify/engine"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Shared is all that a group may use beside what is its own. The gateway owns it and fills it before the first group is opened. Each
+// member is safe for concurrent use, and none leads to another group.
+type Shared struct {
+	Proc     *daemon.Process
+	Cluster  *cluster.Client
+	Pins     *cluster.Pinner
+	renewals *cluster.Renewer
+	Owner    Owner
+
+	DropSessions func(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error)
+	Cloned       func(path *intercept.Group, name string) bool
+
+	GatewayID    ident.UUID
+	File         *Stored[GatewayFile]
+	Access       *access.Table // who may attach, and who is attached
+	Reservations *reservations
+	logs         *intercept.Pool
+	shippers     *replicate.Pool
+	limit        rpc.Limit // of all groups together that have none of their own
+	codec        codec.Options
+}
+
+// Owner answers for a group what takes knowledge of all groups.
+type Owner interface {
+	Reopen(*Group)
+	Serves(group string) bool
+	CheckRestorable(ctx context.Context, home *Home, from ident.GroupID) error
+	VolumeAt(config.Disk) string
+}
+
+// NewShared returns the shared resources, which are not usable until Open. dropSessions ends the sessions of a volume and keeps hosts
+// out until reopen is called. cloned reports whether a clone of the group has the name.
+func NewShared(p *daemon.Process, c *cluster.Client, pins *cluster.Pinner, renewals *cluster.Renewer,
+	dropSessions func(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error),
+	cloned func(path *intercept.Group, name string) bool) *Shared {
+	return &Shared{Proc: p, Cluster: c, Pins: pins, renewals: renewals, DropSessions: dropSessions, Cloned: cloned}
+}
+
+func (g *Shared) Open() (err error) {
+	if g.File, err = OpenGatewayFile(g.Proc.Config.Data); err != nil {
+		return err
+	}
+	g.GatewayID = g.File.Get().ID
+	if g.Access, err = access.Open(filepath.Join(g.Proc.Config.Data, "access")); err != nil {
+		return err
+	}
+	if g.Reservations, err = openReservations(filepath.Join(g.Proc.Config.Data, "reservations")); err != nil {
+		return err
+	}
+	if g.codec, err = g.codecOptions(); err != nil && g.Proc.Config.Replication {
+		return err
+	}
+	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.Proc.Config.LogBudget), MemoryBytes: g.Proc.Memory.WritePath})
+	g.shippers = replicate.NewPool(replicate.PoolOptions{MemoryBytes: g.Proc.Memory.Packaging})
+	return nil
+}
+
+func (g *Shared) GroupDir(name string) string {
+	return filepath.Join(g.Proc.Config.Data, "groups", name)
+}
+
+// MakeDir makes a folder up to two levels below the data folder, durably.
+func (g *Shared) MakeDir(dir string) error {
+	if dir == g.Proc.Config.Data {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncFolder(filepath.Dir(dir)), durable.SyncFolder(g.Proc.Config.Data))
+}
+
+// codecOptions are those of all groups: the model and the sensitivity of volumes without their own.
+func (s *Shared) codecOptions() (codec.Options, error) {
+	opt := codec.Options{Sensitivity: s.Proc.Config.Sensitivity, IndexBytes: int64(s.Proc.Config.IndexBytes)}
+	if s.Proc.Config.Model == "" {
+		return opt, nil
+	}
+	m, err := engine.Load(s.Proc.Config.Model)
+	if err != nil {
+		return opt, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "make one with: weir train --out FILE; or leave --model away")
+	}
+	opt.Model = m
+	return opt, nil
+}
+
+// bootFile names the run of the kernel that this process is in; proc_sys_kernel(5).
+const bootFile = "/proc/sys/kernel/random/boot_id"
+
+// RecordBoot notes in which run of the machine the gateway works, until it has ended in order. lostMemory says that the one
+// before ended with its machine: what it had in memory alone is gone.
+func (g *Shared) RecordBoot() (lostMemory bool, err error) {
+	b, err := os.ReadFile(bootFile)
+	if err != nil {
+		return false, fmt.Errorf("which run of the machine this is: %w", err)
+	}
+	boot, last := strings.TrimSpace(string(b)), g.File.Get().Boot
+	if boot != last {
+		err = g.File.Change(func(f *GatewayFile) { f.Boot = boot })
+	}
+	g.Proc.Closers.Add("note of the machine's run", func() error {
+		return g.File.Change(func(f *GatewayFile) { f.Boot = "" })
+	})
+	return last != "" && last != boot, err
+}
+
+// WarnLostWrites names the volumes whose hosts may miss writes, if they went on while the machine did not.
+func (g *Group) WarnLostWrites() {
+	var names []string
+	for _, v := range g.Path.Volumes() {
+		if v.Cached() {
+			names = append(names, v.Name())
+		}
+	}
+	if len(names) > 0 {
+		g.Event("warning", "volume.lost", fmt.Sprintf("this machine went down under the gateway: of volumes with cached writes (%s) the last ones may be missing. "+
+			"Hosts that went on do not notice: restart them, so that they check their file systems", strings.Join(names, ", ")))
+	}
+}
+
+// With returns a copy of m, which others may be reading, that has v under id.
+func With[V any](m map[ident.UUID]V, id ident.UUID, v V) map[ident.UUID]V {
+	out := make(map[ident.UUID]V, len(m)+1)
+	maps.Copy(out, m)
+	out[id] = v
+	return out
+}
+
+// without returns a copy of m that has nothing under id.
+func without[V any](m map[ident.UUID]V, id ident.UUID) map[ident.UUID]V {
+	out := maps.Clone(m)
+	delete(out, id)
+	return out
+}
+
+// ForgetVolumeSettings drops what was chosen for a volume that is deleted.
+func (g *Shared) ForgetVolumeSettings(id ident.UUID) error {
+	return g.File.Change(func(f *GatewayFile) {
+		f.Sensitivity, f.Writes, f.Modes = without(f.Sensitivity, id), without(f.Writes, id), without(f.Modes, id)
+	})
+}

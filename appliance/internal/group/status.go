@@ -1,0 +1,231 @@
+package group
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/lag"
+	"github.com/weirstor/weir/appliance/nodehealth"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/replicate/stages"
+)
+
+// groupStatus is one look at a group for people, so that all that is said of it is of the same moment. It takes no lock of the write
+// path and asks no other machine.
+type groupStatus struct {
+	group   *Group
+	now     time.Time
+	pending intercept.Pending
+	shipped replicate.Status // zero with replication off
+}
+
+func (g *Group) status() *groupStatus {
+	st := &groupStatus{group: g, now: g.Proc.Clock.Now(), pending: g.Path.Pending()}
+	if g.Shipper != nil {
+		st.shipped = g.Shipper.Status()
+	}
+	return st
+}
+
+// describe returns what is known of the group on this gateway.
+func (s *groupStatus) describe() api.Group {
+	p, l := s.pending, s.lag()
+	out := api.Group{
+		Name: s.group.Name, ID: s.group.Path.ID().String(), Timeline: s.group.Path.Timeline().String(), Replication: "off",
+		Committed: describe.Point(s.group.Path.Ledger().Committed), Sealed: p.EpochsSealed,
+		Pending: api.Pending{Epochs: p.Epochs, Bytes: p.Bytes, ActiveBytes: p.ActiveBytes, OldestSealed: p.OldestSealed},
+		Log:     api.Log{UsedBytes: p.LogUsed, BudgetBytes: p.LogBudget, NoSpace: p.NoSpace, Waiting: !p.FullSince.IsZero()},
+		Rates:   api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: s.group.Path.Throttle(), CatchUp: l.CatchUp},
+		Weight:  s.group.Home.weight(), Health: s.health(), Opened: s.group.Opened,
+	}
+	if oldest := p.Oldest(); !oldest.IsZero() {
+		out.LagSeconds = max(s.now.Sub(oldest).Seconds(), 0)
+	}
+	for _, v := range s.group.Path.Volumes() {
+		out.Volumes = append(out.Volumes, v.Name())
+		out.Wire.HostBytes += v.Stats().Writes.Bytes
+	}
+	if err := s.group.Path.Err(); err != nil {
+		out.Error = err.Error()
+	}
+	out.Mode = s.group.Mode()
+	seen, disks, _ := s.group.Cluster.LatestOf(s.group.Path.ID())
+	if seen != nil {
+		out.Quota, out.Kept = describe.Quota(seen), describe.Kept(seen)
+		out.Quota.Group = s.group.Name
+	}
+	if out.Health.State == api.HealthOK {
+		out.Health = cluster.DiskHealth(disks)
+	}
+	for _, op := range s.group.operations {
+		op.Describe(&out)
+	}
+	out.Deciding, out.DecidingProgress = string(s.group.Record.Get().Act), s.overwriting()
+	out.Choices, out.Branches = s.group.choices(), s.group.Home.Branches()
+	out.Moved, out.Elsewhere = s.group.Moved(), s.group.Elsewhere()
+	if s.group.Shipper == nil {
+		return out
+	}
+	st := s.shipped
+	out.Replication = replicationWord(st.State)
+	if out.Error == "" {
+		out.Error = st.Reason
+	}
+	if h := s.group.Shared.renewals.Health(s.group.Cluster); h.State != api.HealthOK && out.Replication == "on" {
+		out.Replication, out.Error = replicationWord(replicate.Stopped), h.Reason
+	}
+	out.CutOff = out.Replication == "on" && !out.Moved && s.group.Cluster.Outage().Unreached()
+	out.Committed.Time = st.HeadSealed
+	out.Wire.SentBytes, out.Wire.ReceivedBytes = s.group.Home.Traffic.Sent.Load(), s.group.Home.Traffic.Received.Load()
+	out.Wire.PackBytes, out.Wire.Epochs = st.PackBytes, st.Commits
+	out.Wire.SavedBytes = int64(out.Wire.HostBytes) - int64(out.Wire.SentBytes)
+	out.Stages, out.PackagingCPU = s.describeStages()
+	out.ObjectiveSeconds, out.Limit = s.group.Home.Objective().Seconds(), s.group.limiter.describe()
+	if l.Behind {
+		out.Bottleneck, out.BottleneckText, out.BottleneckAction = l.Bottleneck, l.Reason, l.Action
+	}
+	return out
+}
+
+func replicationWord(s replicate.State) string {
+	switch s {
+	case replicate.Fenced:
+		return "fenced"
+	case replicate.Stopped:
+		return "stopped"
+	case replicate.Blocked:
+		return "blocked"
+	}
+	return "on"
+}
+
+// Summary returns the group's status for the API.
+func (g *Group) Summary() api.Group { return g.status().describe() }
+
+// ExplainLag returns the group's replication lag and its cause.
+func (g *Group) ExplainLag() api.Lag { return g.status().lag() }
+
+func (s *groupStatus) lag() api.Lag { return lag.Explain(s.lagFacts(s.now)) }
+
+// lagFacts gathers what is known. It takes no lock of the write path and asks nobody.
+func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
+	p := s.pending
+	f := lag.Facts{
+		Now: now, Group: s.group.Name, Interval: s.group.Home.epoch(), Objective: s.group.Home.Objective(),
+		Waiting: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
+	}
+	if oldest := p.Oldest(); !oldest.IsZero() {
+		f.Lag = max(now.Sub(oldest), 0)
+	}
+	if s.group.Shipper == nil {
+		return f
+	}
+	st := s.shipped
+	f.Shipping, f.State, f.Reason, f.Damage = true, st.State, st.Reason, st.Damage
+	if err := s.group.Diverged.Get(); err != nil && st.State != replicate.Following {
+		f.State, f.Reason = replicate.Blocked, err.Error()
+	}
+	f.Stages, f.Trouble = s.group.Shipper.Stages(), s.group.client.Trouble()
+	if f.Waiting > 0 || !p.Oldest().IsZero() { // which takes a system call for each connection
+		f.Queued = s.group.Home.Traffic.Queued()
+	}
+	if seen, _, _ := s.group.Cluster.Latest(); seen != nil {
+		f.Refused, f.Faults = st.Refused, nodehealth.Faults(seen)
+		for _, n := range seen.GetNodes() {
+			f.Nodes++
+			if n.GetReachable() {
+				f.Reachable++
+			}
+		}
+	}
+	return f
+}
+
+// describeStages says where the time of replication went since the start.
+func (s *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
+	t := s.group.Shipper.Stages().Totals
+	for _, stage := range stages.All {
+		out = append(out, api.StageTime{Stage: stage.String(), Seconds: t.Times[stage].Seconds()})
+	}
+	return out, t.CPU.Seconds()
+}
+
+// Elsewhere is the same at the gateway that they have left.
+func (g *Group) Elsewhere() *api.Elsewhere {
+	if g.Diverged.Get() == nil {
+		return nil
+	}
+	c, _, err := g.Cluster.LatestOf(g.Path.ID())
+	out := &api.Elsewhere{From: g.Proc.CertName + "/" + g.Name, Unknown: c == nil && err != nil}
+	if c != nil {
+		if e := describe.Elsewhere(c); e != nil {
+			out = e
+		} else if c.GetGatewayName() != g.Proc.CertName {
+			out.Holder = c.GetGatewayName()
+		}
+	}
+	if !out.FailedOver && !g.Moved() {
+		return nil
+	}
+	return out
+}
+
+// farewellTimeout is how long a gateway's end waits for the cluster to hear of it.
+const farewellTimeout = 2 * time.Second
+
+// SelfReport is what a gateway tells the cluster of itself with each look at it. Safe for concurrent use.
+type SelfReport struct {
+	groups  *Set
+	stopped atomic.Bool // by an operator; a gateway that fails or starts anew is still waited for
+}
+
+// NewSelfReport returns the report on the groups in a set.
+func NewSelfReport(groups *Set) *SelfReport {
+	return &SelfReport{groups: groups}
+}
+
+func (r *SelfReport) Request() *rpc.StatusRequest {
+	entries := r.groups.All()
+	m := &rpc.GatewayReport{Complete: len(entries) > 0}
+	for _, entry := range entries {
+		st := entry.Current()
+		l := &rpc.GroupLag{Group: st.ID.UUID[:]}
+		if g := st.Group; g == nil { // what its log has is not known, and it must not pass for being up to date
+			l.LagMs = max(time.Since(st.Opened).Milliseconds(), 1)
+		} else {
+			l.Moved = g.Moved()
+			if p := g.Path.Pending(); !p.Oldest().IsZero() {
+				l.LagMs = max(g.Proc.Clock.Now().Sub(p.Oldest()).Milliseconds(), 1)
+			}
+		}
+		switch {
+		case st.ID.IsZero():
+		case entry.Name == api.DefaultGroup: // where nodes of every version look
+			m.Group, m.LagMs, m.Moved = l.Group, l.LagMs, l.Moved
+		case l.LagMs > 0 || l.Moved:
+			m.More = append(m.More, l)
+		}
+	}
+	return &rpc.StatusRequest{Gateway: m}
+}
+
+// Farewell tells the cluster that the gateway was stopped, if it was. It has to be the last call.
+func (r *SelfReport) Farewell(calls rpc.ProviderClient) {
+	if !r.stopped.Load() || len(r.groups.All()) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), farewellTimeout)
+	defer cancel()
+	q := r.Request()
+	q.Gateway.Leaving = true
+	_, _ = calls.Status(ctx, q) // a cluster that does not hear it takes the gateway for silent, which is the safe side
+}
+
+// MarkStopped records that an operator is stopping the gateway.
+func (r *SelfReport) MarkStopped() { r.stopped.Store(true) }

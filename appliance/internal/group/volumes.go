@@ -1,0 +1,87 @@
+package group
+
+import (
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/appliance/lab"
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/replicate"
+)
+
+// Describe returns what is known of a volume on this gateway.
+func (g *Group) Describe(v *intercept.Volume) api.Volume { return g.describer()(v) }
+
+// describer returns a function that describes volumes as they are now. What they have in common is asked for once.
+func (g *Group) describer() func(*intercept.Volume) api.Volume {
+	var sent replicate.Status
+	if g.Shipper != nil {
+		sent = g.Shipper.Status()
+	}
+	states, addresses := g.Path.Ledger().States, g.Proc.Addresses()
+	return func(v *intercept.Volume) api.Volume {
+		out := describeVolume(v)
+		out.Group, out.GroupID = g.Name, g.Path.ID().String()
+		out.MovingTo = g.MoveDestination(v.Name())
+		if state, ok := states[v.ID()]; ok {
+			out.State = state.String()
+		}
+		if n, ok := sent.Encodings[v.ID()]; ok {
+			out.Chunks, out.Scrambled = lab.Counts(&n), sent.Scrambled[v.ID()]
+		}
+		out.Attach = targetname.Attach(addresses, v.Name(), v.ID().UUID)
+		return out
+	}
+}
+
+// describeVolume returns what the write path knows of a volume.
+func describeVolume(v *intercept.Volume) api.Volume {
+	st := v.Stats()
+	out := api.Volume{
+		Name: v.Name(), ID: v.ID().String(), Size: v.Size(), BlockSize: v.BlockSize(), Writes: WritesOf(v), Host: DescribeHost(st),
+	}
+	for i, n := range st.Tags {
+		if n.Ops > 0 {
+			class := classify.Class(i).String()
+			out.Tags = append(out.Tags, api.TagCount{Tag: class, Class: class, Ops: n.Ops, Bytes: n.Bytes})
+		}
+	}
+	out.Image, out.FirstSync, out.Latency = v.Image(), describeFirstSync(v), describeLatency(v)
+	return out
+}
+
+func DescribeHost(st intercept.Stats) api.HostCounters {
+	return api.HostCounters{
+		ReadOps: st.Reads.Ops, ReadBytes: st.Reads.Bytes, WriteOps: st.Writes.Ops, WrittenBytes: st.Writes.Bytes,
+		ZeroOps: st.Zeroes.Ops + st.Trims.Ops, ZeroedBytes: st.Zeroes.Bytes + st.Trims.Bytes, FlushOps: st.Flushes,
+	}
+}
+
+func WritesOf(v *intercept.Volume) string {
+	if v.Cached() {
+		return api.WritesCached
+	}
+	return api.WritesStable
+}
+
+// latencyBounds are the bounds of the buckets, in seconds.
+var latencyBounds = func() (out []float64) {
+	for i := range intercept.LatencyBuckets - 1 {
+		out = append(out, intercept.LatencyBound(i).Seconds())
+	}
+	return out
+}()
+
+// describeLatency says how long what hosts asked of a volume took.
+func describeLatency(v *intercept.Volume) []api.Latency {
+	out := make([]api.Latency, 0, intercept.NumOperations)
+	for op := range intercept.NumOperations {
+		all, last := v.Latency(op)
+		out = append(out, api.Latency{
+			Operation: op.String(), Ops: all.Ops(), Seconds: all.Sum.Seconds(),
+			RecentOps: last.Ops(), P50: last.Quantile(0.5).Seconds(), P99: last.Quantile(0.99).Seconds(),
+			Histogram: api.Histogram{Bounds: latencyBounds, Counts: all.Buckets[:]},
+		})
+	}
+	return out
+}

@@ -1,0 +1,207 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/audit"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// Node turns the settings into the node of the provider cluster that this process runs, and owns it.
+type Node struct {
+	proc *daemon.Process
+	Raft *raftstore.Node // nil in role gateway
+}
+
+// New returns a node that is not running until Start.
+func New(p *daemon.Process) *Node {
+	return &Node{proc: p}
+}
+
+// Start opens the provider node and waits until its cluster works; a node that joins is waited for in the
+// background, since it may be started before the others.
+func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clones, audited *audit.Log) error {
+	places, err := s.proc.Config.Places()
+	if err != nil {
+		return err
+	}
+	opt := raftstore.Options{
+		Name: l.Identity.Name, DataDir: filepath.Join(s.proc.Config.Data, "provider"),
+		Listen: s.proc.Config.Listen, Advertise: Advertised(s.proc.Config), TLS: l.TLS(),
+		MemoryBytes: s.proc.Memory.Node, ReserveBytes: daemon.PackReserve, ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
+		DiskPlace:  func(path string) error { return s.proc.CheckOutsideData(config.Disk{Place: path}) },
+		DiskPlaces: places,
+		Encryption: encryption(s.proc.Config.Encryption),
+		Lending:    raftstore.Lending(s.proc.Config.Lending),
+		Bucket:     bucketOf(s.proc.Config.S3),
+		Bootstrap:  s.proc.Config.Bootstrap, ReplicationFactor: s.proc.Config.Replicas, KeepLast: s.proc.Config.KeepLast,
+		Clones: clones, Now: s.proc.Clock.Now, Logger: s.proc.Log.With("room", "provider"),
+	}
+	if s.proc.Config.Join != "" {
+		opt.Join = []string{s.proc.Config.Join}
+	}
+	if s.proc.Role == api.RoleAll {
+		if err := ownNodeOptions(&opt, s.proc.Config); err != nil {
+			return err
+		}
+	}
+	if err := s.enrollment(&opt, l); err != nil {
+		return err
+	}
+	if err := s.rebuildWanted(ctx); err != nil {
+		return err
+	}
+	log, err := newPortAudit(s.proc, audited)
+	if err != nil {
+		return err
+	}
+	opt.Audit = log
+	node, err := raftstore.Open(opt)
+	if err != nil {
+		return err
+	}
+	s.Raft = node
+	s.proc.Closers.Add("provider", node.Close)
+	s.proc.SetAddresses(func(at *api.Addresses) { at.Provider = node.Address() })
+	if s.proc.Role == api.RoleAll {
+		return awaitOwnNode(ctx, s.proc, node)
+	}
+	return nil
+}
+
+// Advertised is the address that a node tells others; "" for the one that it listens at. It is never a wildcard.
+func Advertised(cfg config.Config) string {
+	told := cmp.Or(cfg.Advertise, cfg.Listen)
+	if !config.Wildcard(told) {
+		return cfg.Advertise
+	}
+	_, port, _ := net.SplitHostPort(told)
+	return net.JoinHostPort(machineAddress(), port)
+}
+
+// machineAddress is the first IPv4 address of this machine that others may reach.
+func machineAddress() string {
+	all, _ := net.InterfaceAddrs()
+	for _, a := range all {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && n.IP.To4() != nil {
+			return n.IP.String()
+		}
+	}
+	return "127.0.0.1"
+}
+
+// bucketOf turns the settings into those of a node.
+func bucketOf(s config.S3) raftstore.Bucket {
+	if s.URL == "" {
+		return raftstore.Bucket{}
+	}
+	cache := int64(s.Cache)
+	if cache == 0 {
+		cache = -1 // of a node: none
+	}
+	return raftstore.Bucket{Address: s.URL, Region: s.Region, Credentials: s.Credentials, CAFile: s.CAFile, CacheBytes: cache,
+		Role: s.Role, RoleEndpoint: s.RoleEndpoint, LiftAfter: time.Duration(s.LiftAfter), LocalMax: int64(s.LocalMax)}
+}
+
+// privateListen is where a node listens that only its own gateway calls.
+const privateListen = "127.0.0.1:0"
+
+// ownNodeOptions makes opt those of the provider node inside weir up. Without an address to listen at, only its own gateway finds it.
+func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
+	members, _ := certs.Members(cfg.Data) // none were noted unless it has listened
+	// Once others have joined, a node that has lost its folder must not found a second cluster.
+	if opt.Bootstrap = len(members) <= 1; !opt.Bootstrap {
+		opt.Join = members
+	}
+	if cfg.Listens() {
+		return nil
+	}
+	if !opt.Bootstrap {
+		return api.Advise(fmt.Errorf("%w: the provider in this folder is one node of a cluster (%s), and the others have to reach it", api.ErrInvalid,
+			strings.Join(members, ", ")), "give --listen HOST:PORT as before; if node %s was removed, start weir gateway on this folder", daemon.LocalNode)
+	}
+	opt.Listen, opt.Advertise, opt.ReplicationFactor = privateListen, "", 1
+	return nil
+}
+
+// DropUnusableListen lets a weir up that has worked alone go on so when it can not listen: nobody needs the address yet, and hosts need
+// their volumes. Its configuration may be of a version in which listen had no effect.
+func DropUnusableListen(s *daemon.Process) {
+	members, err := certs.Members(s.Config.Data)
+	used, _ := daemon.Exists(filepath.Join(s.Config.Data, "provider"))
+	if s.Role != api.RoleAll || !s.Config.Listens() || !used || err != nil || len(members) > 1 {
+		return
+	}
+	if err := tryListen(s.Config); err != nil {
+		s.Event("warning", "listen.failed", fmt.Sprintf("no other node can join: %v; correct or remove listen, and restart", err))
+		s.Config.Listen = privateListen
+	}
+}
+
+func tryListen(cfg config.Config) error {
+	if slices.Contains([]string{cfg.Admin, cfg.NBD, cfg.ISCSI}, cfg.Listen) {
+		return fmt.Errorf("listen %s is also the address of admin, nbd or iscsi", cfg.Listen)
+	}
+	l, err := net.Listen("tcp", cfg.Listen)
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+// ownNodeTimeout is how long hosts wait for the node inside weir up. On a full disk it may never get the lead before they make room.
+const ownNodeTimeout = 20 * time.Second
+
+// ownNode is the provider node inside weir up.
+type ownNode interface {
+	Alone() bool
+	WaitReady(context.Context) error
+	ApplyReplicationFactor(context.Context) error
+}
+
+// awaitOwnNode waits until the node inside weir up works, unless that depends on others: hosts need their volumes without those too.
+// Nor do they wait for the replication factor: even to compare it, the node must have written to its Raft log and replayed that.
+func awaitOwnNode(ctx context.Context, s *daemon.Process, node ownNode) error {
+	if !node.Alone() {
+		return nil
+	}
+	patience, stop := context.WithTimeout(ctx, ownNodeTimeout)
+	defer stop()
+	if err := node.WaitReady(patience); errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		s.Event("warning", "provider.waiting", "the provider in this process does not work yet, and hosts are served without it; "+
+			"if the disk of the data folder is full, make room there")
+	} else if err != nil {
+		return err
+	}
+	s.Closers.Run("replication factor", func(ctx context.Context) { applyReplicas(ctx, s, node) })
+	return nil
+}
+
+// applyReplicas tries until the node has the configured replication factor, and warns once.
+func applyReplicas(ctx context.Context, s *daemon.Process, node ownNode) {
+	for first := true; node.Alone(); first = false {
+		err := node.ApplyReplicationFactor(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if first {
+			s.Event("warning", "replicas.waiting", fmt.Sprintf("the setting replicas could not be applied; it is tried again until other nodes join: %v", err))
+		}
+		if backoff.Sleep(ctx, time.Second) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,2 @@
+// Package move moves a volume between two groups of one gateway, and finishes moves that were interrupted.
+package move

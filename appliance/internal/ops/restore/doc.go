@@ -1,0 +1,3 @@
+// Package restore replaces a group's directory with content from the cluster. A restore fills the new directory while the group is
+// closed. A failback fills it while another gateway still runs the group, and switches over when that gateway hands the group back.
+package restore

@@ -1,0 +1,223 @@
+package pointdev
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// ReadTimeout bounds one request to the provider on behalf of a command.
+const ReadTimeout = 30 * time.Second
+
+// Device is a volume at a kept point, read from the provider cluster. It never changes.
+type Device struct {
+	calls     rpc.ProviderClient
+	Name      string // VOLUME@POINT
+	Point     *rpc.Point
+	Volume    ident.VolumeID
+	size      int64
+	blockSize int
+
+	phase    func() string // of the system; set where hosts read, themselves or through a clone
+	attached bool          // ReadAt is called by hosts
+}
+
+// New returns the device for a volume of the given size and block size at a point. name appears in errors.
+func New(calls rpc.ProviderClient, name string, point *rpc.Point, volume ident.VolumeID, size int64, blockSize int) *Device {
+	return &Device{calls: calls, Name: name, Point: point, Volume: volume, size: size, blockSize: blockSize}
+}
+
+// WatchPhase makes AwaitAt give up when phase returns api.HealthStopping. It is required before AwaitAt is used.
+func (d *Device) WatchPhase(phase func() string) { d.phase = phase }
+
+// AttachHosts makes ReadAt behave like AwaitAt, for a device that hosts read directly.
+func (d *Device) AttachHosts(phase func() string) { d.phase, d.attached = phase, true }
+
+var _ target.Device = (*Device)(nil)
+
+// ID names the device for ever: a digest of volume and point.
+func (d *Device) ID() [16]byte {
+	h := sha256.Sum256(append(append([]byte("weir point"), d.Volume.UUID[:]...), d.Point.GetDigest()...))
+	return [16]byte(h[:16])
+}
+
+func (d *Device) ReadAt(p []byte, off int64) error {
+	if d.attached {
+		return d.AwaitAt(p, off, func() bool { return false })
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), ReadTimeout)
+	defer cancel()
+	return d.read(ctx, p, off)
+}
+
+func (d *Device) read(ctx context.Context, p []byte, off int64) error {
+	if err := target.CheckRange(off, int64(len(p)), d.size); err != nil {
+		return err
+	}
+	view, err := d.view(ctx)
+	if err == nil {
+		err = view.ReadAt(p, off)
+	}
+	if err != nil {
+		return d.readError(off, int64(len(p)), err)
+	}
+	return nil
+}
+
+func (d *Device) view(ctx context.Context) (*replicate.PointView, error) {
+	point, err := rpc.ToPoint(d.Point)
+	return replicate.NewPointView(ctx, d.calls, point, d.Volume, d.size), err
+}
+
+func (d *Device) readError(off, n int64, err error) error {
+	if errors.Is(err, rpc.ErrDamaged) {
+		return &target.MediumError{Off: off, Len: n, Err: err}
+	}
+	return fmt.Errorf("%w: %s at %d+%d: %w", target.ErrIO, d.Name, off, n, err)
+}
+
+// Limits of what is asked for at a time of the extents of a point.
+const (
+	pointExtentsMax   = 1 << 15
+	pointExtentsBytes = 1 << 40
+)
+
+func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
+	if err := target.CheckRange(off, n, d.size); err != nil || n == 0 {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), ReadTimeout)
+	defer cancel()
+	var out []target.Extent
+	for end := off + n; off < end; {
+		r, err := d.calls.PointExtents(ctx, &rpc.PointExtentsRequest{Point: d.Point, Volume: d.Volume.UUID[:], Offset: off, Length: min(end-off, pointExtentsBytes),
+			Limit: pointExtentsMax})
+		if err != nil {
+			return nil, d.readError(off, end-off, err)
+		}
+		list := r.GetExtents()
+		if len(list) == 0 {
+			return nil, fmt.Errorf("%w: %s at %d: the provider names no extent", target.ErrIO, d.Name, off)
+		}
+		if len(list) == pointExtentsMax { // the last one may stand for more
+			list = list[:len(list)-1]
+		}
+		for _, e := range list {
+			if e.GetLength() <= 0 || e.GetOffset() != off {
+				return nil, fmt.Errorf("%w: %s at %d: the provider names an extent of %d bytes at %d", target.ErrIO, d.Name, off, e.GetLength(), e.GetOffset())
+			}
+			out = append(out, target.Extent{Off: off, Len: e.GetLength(), Kind: target.ExtentKind(e.GetKind())})
+			off += e.GetLength()
+		}
+	}
+	return out, nil
+}
+
+func (d *Device) WriteAt(p []byte, off int64, _ bool) error { return d.refuse(off, int64(len(p))) }
+
+func (d *Device) WriteZeroes(off, n int64, _ target.ZeroFlags) error { return d.refuse(off, n) }
+
+func (d *Device) Trim(off, n int64, _ bool) error { return d.refuse(off, n) }
+
+func (d *Device) refuse(off, n int64) error {
+	return fmt.Errorf("%w: %s at %d+%d", target.ErrReadOnly, d.Name, off, n)
+}
+
+func (d *Device) Flush() error { return nil }
+
+func (d *Device) Size() int64 { return d.size }
+
+func (d *Device) BlockSize() int { return d.blockSize }
+
+func (d *Device) ReadOnly() bool { return true }
+
+// At is a volume in a point that people call so.
+func At(calls rpc.ProviderClient, info *rpc.PointInfo, volume, point string) (*Device, error) {
+	for _, v := range info.GetVolumes() {
+		if v.GetName() != volume && describe.UUID(v.GetVolume()) != volume {
+			continue
+		}
+		if v.GetPartial() {
+			return nil, api.Advise(fmt.Errorf("%w: the first sync of volume %q was not complete at point %q", api.ErrConflict, volume, point),
+				"take a later point; weir volume show %s says how far it is", volume)
+		}
+		id, err := rpc.ToUUID(v.GetVolume())
+		if err != nil {
+			return nil, err
+		}
+		return New(calls, v.GetName()+"@"+point, info.GetPoint(), ident.VolumeID{UUID: id}, v.GetSize(), int(v.GetBlockSize())), nil
+	}
+	return nil, fmt.Errorf("%w: volume %q in point %q", api.ErrNotFound, volume, point)
+}
+
+// Leaves returns the source of the leaves that the provider has stored for p. Blocks beyond its end are zero.
+func Leaves(p *Device) blockdiff.Source {
+	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+		ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
+		defer cancel()
+		view, err := p.view(ctx)
+		if err != nil {
+			return nil, err
+		}
+		leaves, err := view.Leaves()(ctx, first, count)
+		return leaves, apierr.FromCluster(err)
+	}
+}
+
+// ComputeLeaves has the provider read count blocks of p and hash them, which also finds damage in its store.
+func ComputeLeaves(ctx context.Context, p *Device, first, count int64) ([]leaf.Leaf, error) {
+	r, err := p.calls.Leaves(ctx, &rpc.LeavesRequest{Point: p.Point, Volume: p.Volume.UUID[:], First: uint64(first), Count: uint32(count), Read: true})
+	if err != nil {
+		return nil, apierr.FromCluster(err)
+	}
+	if int64(len(r.GetLeaves())) != 8*count {
+		return nil, fmt.Errorf("provider sent %d bytes of leaves, want %d", len(r.GetLeaves()), 8*count)
+	}
+	return blockdiff.Decode(r.GetLeaves()), nil
+}
+
+// A file system answers one failed read by going read-only or shutting down, and bears a slow disk. So a host waits for a bucket or a
+// cluster that is away; a command is told at once.
+const (
+	hostWaitMax  = 10 * time.Minute
+	hostWaitStep = time.Second // between two tries, and two looks whether anybody still waits
+)
+
+var _ clone.AwaitedBase = (*Device)(nil)
+
+// AwaitAt implements clone.AwaitedBase.
+func (d *Device) AwaitAt(p []byte, off int64, closing func() bool) error {
+	limited, cancel := context.WithTimeout(context.Background(), hostWaitMax)
+	defer cancel()
+	ctx, end := context.WithCancelCause(limited)
+	defer end(nil)
+	go func() {
+		for backoff.Sleep(ctx, hostWaitStep) == nil {
+			if closing() || d.phase() == api.HealthStopping {
+				end(target.ErrClosed)
+			}
+		}
+	}()
+	err := d.read(ctx, p, off)
+	for errors.Is(err, rpc.ErrBucketAway) && backoff.Sleep(ctx, hostWaitStep) == nil {
+		err = d.read(ctx, p, off)
+	}
+	if err != nil && errors.Is(context.Cause(ctx), target.ErrClosed) {
+		return fmt.Errorf("%w: %s", target.ErrClosed, d.Name)
+	}
+	return err
+}

@@ -1,0 +1,2 @@
+// Package volumes creates, imports, resizes and deletes volumes, and stores their individual settings.
+package volumes
