@@ -15,22 +15,21 @@ import (
 	"github.com/weirstor/weir/appliance/systemd"
 )
 
-// Ready is what a person wants to know of a role that has started.
+// Ready is the information that a user needs about a role that has started.
 type Ready struct {
 	Addresses   api.Addresses
-	Setup       string // URL at which the first user is made, with its one-time token; empty when there are users
+	Setup       string // URL, with its one-time token, at which the first user is created; empty if users exist
 	Fingerprint string // SHA-256 of the certificate of the admin port, hexadecimal; empty without TLS
 }
 
-// Ready says where the system is; valid once it has started.
+// Ready returns the addresses and credentials of a started system.
 func (s *System) Ready() Ready {
 	return Ready{Addresses: s.Addresses(), Setup: s.adminPort.Setup, Fingerprint: s.adminPort.Fingerprint()}
 }
 
-// Run starts a role, calls ready when its frontends are open, and ends it in order when ctx ends, or when
-// a part fails without which it can not go on; then the error says which. A role whose index is to be rebuilt is
-// started anew for that; when a service manager has opened its sockets, Run returns for that and the service manager
-// starts it anew.
+// Run starts a role, and calls ready when its frontends are open. It shuts the role down when ctx ends, or when an essential
+// component fails, whose error it then returns. To rebuild its index, the role is restarted in the same process. With socket
+// activation Run returns instead, and the service manager restarts the process.
 func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, ready func(Ready)) error {
 	activated := os.Getenv("LISTEN_FDS") != ""
 	same := newRestartState()
@@ -66,7 +65,7 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 	}
 }
 
-// watchdog tells the service manager that the process runs, also while a role starts anew, until end is called.
+// watchdog sends keep-alives to the service manager until end is called, also while the role restarts.
 func watchdog(log *slog.Logger) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	joined := make(chan struct{})
@@ -80,7 +79,7 @@ func watchdog(log *slog.Logger) (end func()) {
 	}
 }
 
-// sameAddresses is the configuration with the addresses at which the system really listened.
+// sameAddresses returns the configuration with the addresses at which the system actually listened.
 func (s *System) sameAddresses() config.Config {
 	cfg, at := s.proc.Config, s.Addresses()
 	for _, a := range []struct {
@@ -94,14 +93,14 @@ func (s *System) sameAddresses() config.Config {
 	return cfg
 }
 
-// notify tells the service manager how things are.
+// notify sends a state to the service manager.
 func (s *System) notify(state string) {
 	if err := systemd.Notify(state); err != nil {
 		s.proc.Log.Warn("the service manager could not be told", "state", state, "error", err)
 	}
 }
 
-// check looks at cfg as role needs it.
+// check validates cfg for role.
 func check(role api.Role, cfg *config.Config) error {
 	var err error
 	switch role {
@@ -120,8 +119,8 @@ func check(role api.Role, cfg *config.Config) error {
 	return nil
 }
 
-// applyLearnedAddresses fills in where the cluster is, as joining or the last run has noted it, when nothing else was said.
-// A gateway in the folder of weir up goes on with the certificate that it had there.
+// applyLearnedAddresses sets a gateway's provider addresses, if none are configured, to those that joining or the last run stored. A
+// gateway that starts in the data directory of weir up keeps using the certificate that it had there.
 func applyLearnedAddresses(role api.Role, cfg *config.Config) error {
 	if dir := daemon.CertsDir(*cfg); role == api.RoleGateway && daemon.HasOwnCertificates(dir) {
 		cfg.Certs = filepath.Join(dir, daemon.LocalGateway)

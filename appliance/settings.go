@@ -27,7 +27,7 @@ func warnAboutSettings(s *daemon.Process) {
 	s.Config.Replicas = max(s.Config.Replicas, 0) // the warning promises the default
 }
 
-// explainStart adds to an error of the start the line that it comes from, and advice for files of another user.
+// explainStart adds to a start error the configuration line that caused it, or advice if files belong to another user.
 func explainStart(cfg config.Config, err error) error {
 	var file *fs.PathError
 	if errors.Is(err, fs.ErrPermission) && errors.As(err, &file) && strings.HasPrefix(file.Path, filepath.Clean(cfg.Data)+"/") {

@@ -38,7 +38,8 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// System is one running role: it starts the parts and ends them. Safe for concurrent use; Close is called once.
+// System is one running role. It starts and closes the components. It is safe for concurrent use, but Close must be called only
+// once.
 type System struct {
 	proc *daemon.Process
 
@@ -74,8 +75,8 @@ type System struct {
 	reverts         *revert.Handler
 }
 
-// backgroundWorkers is how many locked threads pack, compress and scrub beside the frontends. They are locked to threads
-// of low priority, so that a write of a host does not wait until Go takes the processor from them.
+// backgroundWorkers is the number of goroutines that pack, compress and scrub alongside the frontends. They are locked to
+// low-priority threads, so that a host's write does not have to wait for Go to preempt them.
 const backgroundWorkers = 2
 
 // Start starts a role and returns when its frontends are open. ctx bounds the start only.
@@ -83,13 +84,13 @@ func Start(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logg
 	return startWith(ctx, role, cfg, log, newRestartState())
 }
 
-// restartState is what stays the same when a role starts anew.
+// restartState is the state that survives a restart of the role within one process.
 type restartState struct {
 	token    string // of the admin port
 	journal  *admin.Journal
 	browsers *auth.Sessions
 
-	ownsProcess bool // nothing else runs in it
+	ownsProcess bool // nothing else runs in this process
 }
 
 func newRestartState() restartState {
@@ -125,7 +126,7 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	return s, nil
 }
 
-// start starts the parts in the order of the package comment.
+// start starts the components in the order that the package comment gives.
 func (s *System) start(ctx context.Context) error {
 	lock, err := daemon.LockDataDir(s.proc.Config.Data)
 	if err != nil {
@@ -157,7 +158,7 @@ func (s *System) start(ctx context.Context) error {
 		}
 	}
 	if s.proc.Role == api.RoleProvider {
-		gateway = node // a node looks at its cluster as itself
+		gateway = node // a node polls the cluster with its own certificate
 	}
 	if err := s.cluster.Start(gateway, s.clusterNode.Raft, s.selfReport); err != nil {
 		return err
@@ -181,7 +182,7 @@ func (s *System) start(ctx context.Context) error {
 	return s.open()
 }
 
-// certificates loads what the role needs; role all makes its own.
+// certificates loads the role's certificates. Role all creates its own.
 func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	dir := daemon.CertsDir(s.proc.Config)
 	if s.proc.Role == api.RoleAll {
@@ -209,7 +210,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	return l, l, nil
 }
 
-// open opens the frontends, says so, and leaves the run files.
+// open opens the frontends, writes the run files, and publishes that the system is ready.
 func (s *System) open() error {
 	if s.proc.HasGateway() {
 		if err := s.frontends.StartForVolumes(s.shared); err != nil {
@@ -233,9 +234,9 @@ func (s *System) open() error {
 	return nil
 }
 
-// Close ends all parts in the reverse order of their start.
+// Close closes all components in the reverse order of their start.
 func (s *System) Close() error {
-	if s.proc.CheckStarted() == nil { // after a start that failed, calls stay out: some parts were never opened
+	if s.proc.CheckStarted() == nil { // after a failed start, API calls must stay refused, because some components were never opened
 		s.proc.SetPhase(api.HealthStopping)
 	}
 	return s.proc.Closers.Close()

@@ -7,39 +7,39 @@ import (
 	"time"
 )
 
-// System does what the steps say. Every method may be called again after it has failed or succeeded, also by a later
+// System performs the steps of a cutover. Every method may be called again after it has failed or succeeded, even by a later
 // process.
 type System interface {
-	// Drain returns when so little is left to bring over that writes will wait for a short time only, or when that time does not
-	// become shorter. The source works on; nothing has to be undone.
+	// Drain returns when the backlog is small enough to hold writes only briefly, or has stopped shrinking. The source keeps running, so
+	// nothing needs to be undone.
 	Drain(ctx context.Context, disks []Disk) error
 	Quiesce(ctx context.Context) error
-	// Resume undoes Quiesce and Hold: the source works again. It is called without the caller's context.
+	// Resume undoes Quiesce and Hold, so that the source runs again. It takes no context, because it must run even after a cancellation.
 	Resume() error
 	Hold(ctx context.Context) error
-	// Commit returns the point that holds everything that was acknowledged at the source, once it is on every disk.
+	// Commit waits until every disk has all writes that the source acknowledged, and returns that point.
 	Commit(ctx context.Context, disks []Disk) (point string, err error)
 	Verify(ctx context.Context, disks []Disk, point string) error
-	// Fence takes the group away from the source for good.
+	// Fence permanently takes the group away from the source.
 	Fence(ctx context.Context, id, point string) error
 	Promote(ctx context.Context, disks []Disk) error
-	// Serve makes the point reachable at the destination of an instant cutover, and notes where in c. What an earlier attempt
-	// has served of this point is left as it is, since hosts may have written to it; what it has served of another
-	// is replaced.
+	// Serve exports the point at the destination of an instant cutover, and stores the URIs in c. A clone of the same point from an
+	// earlier attempt is kept, because hosts may have written to it. A clone of another point is replaced.
 	Serve(ctx context.Context, c *Clone, point string) error
-	// Unserve undoes Serve, and is success when there is nothing to undo. It is called without the caller's context.
+	// Unserve undoes Serve, and succeeds if there is nothing to undo. It takes no context, because it must run even after a
+	// cancellation.
 	Unserve(c *Clone) error
 	Start(ctx context.Context, m *Migration) error
-	// Fill returns when the places of c hold everything.
+	// Fill waits until the destination paths of c hold all data.
 	Fill(ctx context.Context, c *Clone) error
 }
 
-// ErrResume says that a cutover was undone but for the source's applications, which may still be at rest.
+// ErrResume means that a cutover was rolled back, but the source's applications may still be stopped.
 var ErrResume = errors.New("resuming the source")
 
-// Cutover takes m through its steps; a step that was done beyond the point of no return is not repeated. Before that
-// point a failure, or the end of ctx, undoes what was done and leaves the migration following; beyond it the migration
-// stays fenced, and Cutover is called again. report is called as each step begins; m is saved before and after each.
+// Cutover runs the steps of m. Before the point of no return, a failure or the end of ctx rolls the cutover back to the state
+// Following. After it, the migration stays Fenced, and the next call runs the remaining steps. report is called at the start of each
+// step, and m is saved before and after each.
 func Cutover(ctx context.Context, sys System, store Store, m *Migration, report func(Step)) error {
 	if !m.Active() {
 		return fmt.Errorf("the migration is %s", m.State)
@@ -87,15 +87,15 @@ func (c *cutover) steps(ctx context.Context) error {
 	return nil
 }
 
-// step does one step and records what it took.
+// step runs one step and records its duration.
 func (c *cutover) step(ctx context.Context, s Step) error {
 	c.report(s)
 	r := Record{Step: s, Began: time.Now()}
-	switch s { // before it happens
+	switch s { // the state is saved before the step runs
 	case Quiesce:
-		c.m.State = Cutting // from here on a later process must have the source resume
+		c.m.State = Cutting // from here on, a later process must resume the source
 	case Fence:
-		c.m.State = Fenced // from here on it must go on
+		c.m.State = Fenced // from here on, a later process must finish the cutover
 	}
 	if err := c.store.Save(c.m); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (c *cutover) step(ctx context.Context, s Step) error {
 	return errors.Join(err, c.store.Save(c.m))
 }
 
-// without are the records of the other steps.
+// without returns the records of all steps except s.
 func (m *Migration) without(s Step) []Record {
 	var out []Record
 	for _, r := range m.Steps {
@@ -146,8 +146,7 @@ func (c *cutover) do(ctx context.Context, s Step) (err error) {
 	return c.Start(ctx, c.m)
 }
 
-// downtime is the time from the moment at which writes began to wait to the end of the last step that the destination waits
-// for.
+// downtime returns the seconds from holding writes to the end of the last step that the destination waits for.
 func (c *cutover) downtime() float64 {
 	var held, end time.Time
 	for _, r := range c.m.Steps {

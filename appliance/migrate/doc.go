@@ -1,7 +1,6 @@
-// Package migrate moves a group's servers: it takes a migration through the steps of a cutover, in order, and keeps on
-// stable storage how far it has come, so that one that was cut off is resumed, or undone as long as nothing has been given
-// away.
+// Package migrate sequences the steps of a cutover and stores its progress durably, so that an interrupted cutover can be rolled
+// back or resumed.
 //
-// What a step does is up to System. Up to Fence every step can be undone: writes that were held go on at the source. Fence
-// is the point of no return; what follows is only repeated until it works.
+// A System performs the steps. Every step before Fence can be undone, after which the held writes continue at the source. Fence is
+// the point of no return: later steps are repeated until they succeed.
 package migrate

@@ -2,13 +2,13 @@ package migrate
 
 import "time"
 
-// State is where a migration stands.
+// State is the state of a migration.
 type State string
 
 const (
-	Following State = "following" // the destination follows; a cutover can begin
-	Cutting   State = "cutover"   // a cutover runs, or was cut off
-	Fenced    State = "fenced"    // beyond the point of no return, not all steps done
+	Following State = "following" // the destination is being replicated to; a cutover can begin
+	Cutting   State = "cutover"   // a cutover is running, or was interrupted
+	Fenced    State = "fenced"    // past the point of no return, with steps remaining
 	Done      State = "done"
 	Aborted   State = "aborted"
 )
@@ -18,28 +18,28 @@ type Step string
 
 // The steps in their order.
 const (
-	Drain   Step = "drain"   // hosts are slowed down until little is left to bring over
-	Quiesce Step = "quiesce" // hook on the source
+	Drain   Step = "drain"   // hosts are throttled until the backlog is small
+	Quiesce Step = "quiesce" // a hook stops the source's applications
 	Hold    Step = "hold"    // writes wait
 	Commit  Step = "commit"  // the last epoch is committed and on every disk
 	Verify  Step = "verify"  // both sides agree on the state hash of the point
-	Fence   Step = "fence"   // the source can not write any more
-	Promote Step = "promote" // the disks follow no more
+	Fence   Step = "fence"   // the source cannot write any more
+	Promote Step = "promote" // the disks are detached
 	Serve   Step = "serve"   // the point can be attached at the destination
 	Start   Step = "start"   // hook that starts the destination
-	Fill    Step = "fill"    // the rest arrives while the destination runs
+	Fill    Step = "fill"    // the remaining data is copied while the destination runs
 )
 
 var (
 	steps = []Step{Drain, Quiesce, Hold, Commit, Verify, Fence, Promote, Start}
 	// handoverSteps leave the group to another gateway.
 	handoverSteps = []Step{Drain, Quiesce, Hold, Commit, Verify, Fence, Start}
-	// instantSteps serve the destination once the source has been given up: hosts that know its address attach by themselves,
-	// and what they wrote there would be lost if the source went on after all.
+	// instantSteps serve the destination only after the source is fenced. Hosts that know its address attach automatically, and their
+	// writes would be lost if the cutover were rolled back.
 	instantSteps = []Step{Drain, Quiesce, Hold, Commit, Verify, Fence, Serve, Start, Fill}
 )
 
-// Record is what a step took.
+// Record is the duration and result of one step.
 type Record struct {
 	Step    Step      `json:"step"`
 	Began   time.Time `json:"began"`
@@ -57,8 +57,8 @@ type Disk struct {
 	Node   string `json:"node"`
 }
 
-// Clone is the destination of an instant cutover: the point of the cutover, served for writing by a node while its content
-// arrives at its places.
+// Clone is the destination of an instant cutover. A node serves the cutover's point as a writable clone while it copies the data to
+// the destination paths.
 type Clone struct {
 	Name   string            `json:"name"`
 	Node   string            `json:"node"`
@@ -67,25 +67,25 @@ type Clone struct {
 	ISCSI  map[string]string `json:"iscsi,omitempty"`
 }
 
-// Migration is one move of a group, as it is kept on stable storage.
+// Migration is the stored state of one migration.
 type Migration struct {
 	ID       string    `json:"id"`
 	State    State     `json:"state"`
 	Started  time.Time `json:"started"`
 	Ended    time.Time `json:"ended,omitzero"`
 	Disks    []Disk    `json:"disks"`
-	Clone    *Clone    `json:"clone,omitempty"`    // of an instant cutover, which has no disks
-	Handover bool      `json:"handover,omitempty"` // another gateway goes on with the group, and there are no disks
-	Point    string    `json:"point,omitempty"`    // that the disks were left at
+	Clone    *Clone    `json:"clone,omitempty"`    // set for an instant cutover, which has no disks
+	Handover bool      `json:"handover,omitempty"` // the destination is another gateway, and there are no disks
+	Point    string    `json:"point,omitempty"`    // the point of the cutover
 	Steps    []Record  `json:"steps,omitempty"`    // of the latest cutover
 	Downtime float64   `json:"downtime_seconds,omitempty"`
-	Error    string    `json:"error,omitempty"` // that ended the latest cutover
+	Error    string    `json:"error,omitempty"` // the error that ended the latest cutover
 }
 
-// Active reports whether the migration can still go on.
+// Active reports whether the migration is neither done nor aborted.
 func (m *Migration) Active() bool { return m != nil && m.State != Done && m.State != Aborted }
 
-// steps are those of the migration's cutover.
+// steps returns the steps of the migration's cutover.
 func (m *Migration) steps() []Step {
 	switch {
 	case m.Clone != nil:
@@ -106,7 +106,7 @@ func (m *Migration) finished(s Step) bool {
 	return false
 }
 
-// Took is how long a step took in the latest cutover; not known when it was not done.
+// Took returns how long a step took in the latest cutover. The result is unknown if the step did not finish.
 func (m *Migration) Took(s Step) Span {
 	for _, r := range m.Steps {
 		if r.Step == s && r.Done {

@@ -2,13 +2,13 @@ package migrate
 
 import "time"
 
-// Span is an estimate of time. What is not known has no bounds.
+// Span is an estimated duration with a lower and an upper bound. An unknown span has no bounds.
 type Span struct {
 	Known     bool
 	Low, High time.Duration
 }
 
-// Add is the span of two things that are done one after the other; it is known when both are.
+// Add returns the span of two activities in sequence. It is known if both are.
 func (s Span) Add(t Span) Span {
 	if !s.Known || !t.Known {
 		return Span{}
@@ -16,7 +16,7 @@ func (s Span) Add(t Span) Span {
 	return Span{true, s.Low + t.Low, s.High + t.High}
 }
 
-// Beside is the span of two things that are done at the same time; it is known when both are.
+// Beside returns the span of two concurrent activities. It is known if both are.
 func (s Span) Beside(t Span) Span {
 	if !s.Known || !t.Known {
 		return Span{}
@@ -24,39 +24,38 @@ func (s Span) Beside(t Span) Span {
 	return Span{true, max(s.Low, t.Low), max(s.High, t.High)}
 }
 
-// AtMost is the span of what is known to take no longer than limit.
+// AtMost returns the span of an activity that is known to take no longer than limit.
 func (s Span) AtMost(limit time.Duration) Span {
 	return Span{s.Known, min(s.Low, limit), min(s.High, limit)}
 }
 
-// Times is the span of doing it n times.
+// Times returns the span of n repetitions.
 func (s Span) Times(n int) Span {
 	return Span{s.Known, s.Low * time.Duration(n), s.High * time.Duration(n)}
 }
 
 const (
-	stepTime  = time.Second      // that a step takes at least
-	stepsKept = 8                // that a rate is taken from
-	aloneMax  = 2                // how much faster or slower it may become, while there was only one
-	stallTime = 30 * time.Second // without a step, at least, after which nothing is said any more
+	stepTime  = time.Second      // minimum duration of a step
+	stepsKept = 8                // number of steps from which the rate is computed
+	aloneMax  = 2                // assumed factor of variation while there is only one step
+	stallTime = 30 * time.Second // minimum time without progress after which the estimate is unknown
 )
 
-// Pace measures how fast something gets done, from looks at what is left of it. The zero value is ready. Not safe for
-// concurrent use.
+// Pace measures a rate of progress from samples of the remaining bytes. The zero value is ready. It is not safe for concurrent use.
 type Pace struct {
 	seen  bool
-	left  int64     // bytes at the latest step
-	at    time.Time // of it
+	left  int64     // remaining bytes at the latest step
+	at    time.Time // time of the latest step
 	steps []step    // the newest last
 }
 
-// step is a time in which something got done.
+// step is an interval in which progress was made.
 type step struct {
 	bytes int64
 	took  time.Duration
 }
 
-// Note takes a look. When more is left than before, more has come, and the rates so far stay what they are.
+// Note records a sample. If more remains than before, work was added, and the measured rates are kept.
 func (p *Pace) Note(now time.Time, left int64) {
 	took := now.Sub(p.at)
 	switch {
@@ -69,9 +68,9 @@ func (p *Pace) Note(now time.Time, left int64) {
 	}
 }
 
-// Left is how long what is left takes: at the fastest and at the slowest of the latest steps; after a single one, at half and at twice its
-// rate. The time since the last one counts as one of them once it is the longest. It is not known before the first step, and when
-// nothing has moved for long.
+// Left estimates the remaining time from the fastest and the slowest recent step, or from half and twice the rate of a single step.
+// The time since the last step counts as a step once it is the longest. The estimate is unknown before the first step, and after a
+// long stall.
 func (p *Pace) Left(now time.Time) Span {
 	if p.seen && p.left == 0 {
 		return Span{Known: true}
@@ -98,25 +97,25 @@ func (p *Pace) Left(now time.Time) Span {
 	if waited > longest {
 		slow = min(slow, float64(p.steps[len(p.steps)-1].bytes)/waited.Seconds())
 	}
-	going := min(waited, longest) // of the step under way
+	going := min(waited, longest) // elapsed time of the current step
 	left := func(rate float64) time.Duration {
 		return max(time.Duration(float64(p.left)/rate*float64(time.Second))-going, 0)
 	}
 	return Span{true, left(fast), left(slow)}
 }
 
-// Seen is what something took each time that it was done of late. The zero value is ready. Not safe for concurrent use.
+// Seen holds the durations of the latest runs of an activity. The zero value is ready. It is not safe for concurrent use.
 type Seen struct {
 	steps []step // the newest last
 }
 
-// Note takes what it took this time, for so many bytes.
+// Note records the duration and the bytes of one run.
 func (s *Seen) Note(took time.Duration, bytes int64) {
 	s.steps = append(s.steps, step{bytes, took})
 	s.steps = s.steps[max(0, len(s.steps)-stepsKept):]
 }
 
-// For is how long it takes for n bytes, at the rate of all of them together; not known while there were none.
+// For estimates the time for n bytes at the average rate of the recorded runs. It is unknown if they had no bytes.
 func (s *Seen) For(n int64) (time.Duration, bool) {
 	var all step
 	for _, x := range s.steps {
@@ -128,7 +127,7 @@ func (s *Seen) For(n int64) (time.Duration, bool) {
 	return time.Duration(float64(n) / float64(all.bytes) * float64(all.took)), true
 }
 
-// Span is the shortest and the longest of them; not known when there is none.
+// Span returns the shortest and the longest recorded duration. It is unknown if there are none.
 func (s *Seen) Span() Span {
 	if len(s.steps) == 0 {
 		return Span{}

@@ -13,7 +13,7 @@ import (
 // Store keeps one migration in a file.
 type Store struct{ path string }
 
-// NewStore keeps the migration in dir, which exists.
+// NewStore returns a store in dir, which must exist before Save is called.
 func NewStore(dir string) Store { return Store{filepath.Join(dir, "migration.json")} }
 
 // Load returns the migration, nil if there never was one.

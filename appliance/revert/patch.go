@@ -18,7 +18,7 @@ import (
 const (
 	headerBytes  = 36
 	dataBytesMax = 1 << 20
-	roomLeft     = 64 << 20 // bytes of the disk that a patch leaves to hosts in any case
+	roomLeft     = 64 << 20 // free bytes that a patch always leaves for hosts
 )
 
 var (
@@ -42,7 +42,7 @@ func (w write) encode() []byte {
 	return b
 }
 
-// readWrite reads the next entry. Its data lies in buf, which has room for the largest entry.
+// readWrite reads the next entry. Its data is stored in buf, which must be large enough for any entry.
 func readWrite(r io.Reader, buf []byte) (write, error) {
 	if _, err := io.ReadFull(r, buf[:headerBytes]); err != nil {
 		return write{}, fmt.Errorf("%w: %w", errDamaged, err)
@@ -61,15 +61,15 @@ func readWrite(r io.Reader, buf []byte) (write, error) {
 	return write{ident.VolumeID{UUID: ident.UUID(buf[4:20])}, int64(binary.LittleEndian.Uint64(buf[20:])), int64(n), buf[headerBytes:]}, nil
 }
 
-// patch is a patch that is being fetched. One call at a time.
+// patch is a patch file that is being fetched. It is not safe for concurrent use.
 type patch struct {
 	file    *os.File
 	size    int64 // of the file
-	covered int64 // bytes of volumes
+	covered int64 // bytes of volumes that its entries cover
 }
 
-// add appends a write, if the disk then still has room to carry out all of them: until they are committed the group keeps both
-// the old and the new content.
+// add appends a write, if the disk still has space to apply the whole patch. The group keeps both the old and the new content until
+// the writes are committed.
 func (p *patch) add(w write) error {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(int(p.file.Fd()), &fs); err != nil {
@@ -85,7 +85,7 @@ func (p *patch) add(w write) error {
 	return err
 }
 
-// readPatch calls do with each write of a patch of size bytes, and with how many of these are read.
+// readPatch calls do with each write of a patch of size bytes, and with the number of bytes read so far.
 func readPatch(path string, size int64, do func(w write, read int64) error) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// recently is how long a host that has left may be one that has only lost its connection.
+// recently is how long a detached host is assumed to have possibly only lost its connection.
 const recently = 10 * time.Minute
 
-// Provider is where the content of points comes from.
+// Provider supplies the content of points.
 type Provider interface {
 	replicate.Content
 	replicate.Changes
@@ -25,30 +25,30 @@ type Provider interface {
 
 // Request is one revert.
 type Request struct {
-	To       replicate.Kept // the caller keeps it from being deleted meanwhile
-	Volume   string         // "": all of To
+	To       replicate.Kept // the caller keeps this point pinned
+	Volume   string         // "" for all volumes of To
 	Yes      bool           // as in api.RevertRequest
 	Provider Provider
 	Report   func(api.Progress)
 
-	// Elsewhere, unless it is nil, refuses the name of a volume that another group has.
+	// Elsewhere, if set, refuses a volume name that another group has.
 	Elsewhere func(volume string) error
 
-	// Making, unless it is nil, calls create, which makes deleted volumes anew, while no other volume is given a name.
+	// Making, if set, must call create, which recreates deleted volumes, while no other volume can take a name.
 	Making func(create func() error) error
 
-	// KeepPresent commits the group's present state as a named point, and returns when the provider can read that.
+	// KeepPresent commits the group's present state as a named point, and waits until the provider can read it.
 	KeepPresent func(ctx context.Context) (name string, p replicate.Kept, err error)
 }
 
 // item is one volume of a revert. Volumes are matched by name.
 type item struct {
 	was    chain.VolumeState
-	volume *intercept.Volume // nil: it was deleted
-	id     ident.VolumeID    // of volume, or of the one that will be made
+	volume *intercept.Volume // nil if it was deleted
+	id     ident.VolumeID    // ID of volume, or of the volume that will be created
 }
 
-// blank stands for a deleted volume of so many bytes until that is made anew.
+// blank stands in for a deleted volume of this size until the volume is recreated.
 type blank int64
 
 func (b blank) Size() int64               { return int64(b) }
@@ -66,7 +66,7 @@ func (it item) content() replicate.Present {
 	return it.volume
 }
 
-// plan finds the volumes of a request, and describes them in the same order. Those of an unfinished revert are among them.
+// plan finds the volumes of a request, and describes them in the same order. It includes the volumes of an unfinished revert.
 func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 	var names, there []string
 	for _, was := range q.To.Volumes {
@@ -129,7 +129,7 @@ func (it item) possible() error {
 	return nil
 }
 
-// at returns the item's volume at a later point; false unless it is the same volume at both.
+// at returns the item's volume at a later point, or false if that point does not have the same volume.
 func (it item) at(p replicate.Kept) (chain.VolumeState, bool) {
 	i := slices.IndexFunc(p.Volumes, func(v chain.VolumeState) bool { return v.Volume == it.was.Volume })
 	if i < 0 || it.volume == nil || it.volume.ID() != it.was.Volume {
@@ -138,7 +138,7 @@ func (it item) at(p replicate.Kept) (chain.VolumeState, bool) {
 	return p.Volumes[i], true
 }
 
-// DryRun says what Run would do if nothing was written after the point newest.
+// DryRun reports what Run would do, assuming that nothing was written after the point newest.
 func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Kept) (api.Revert, error) {
 	items, out, err := r.plan(q)
 	out.DryRun = true
@@ -165,7 +165,7 @@ func (r *Reverter) nobodyWaits(q Request, items []item) error {
 		return nil
 	}
 	for _, p := range r.opt.Access.Sessions() {
-		v, err := r.opt.Group.Volume(p.Name) // none for points and clones
+		v, err := r.opt.Group.Volume(p.Name) // fails for points and clones
 		if err == nil && !p.ReadOnly() && !slices.ContainsFunc(items, func(it item) bool { return it.id == v.ID() }) {
 			return api.Advise(fmt.Errorf("%w: the group is in mode sync, so %s at volume %s would wait until the revert is committed", api.ErrConflict, p.Client, p.Name),
 				"accept that with --yes, or switch to weir group mode async meanwhile")
@@ -174,7 +174,7 @@ func (r *Reverter) nobodyWaits(q Request, items []item) error {
 	return nil
 }
 
-// departures names the hosts that may come back by themselves, and write what they have cached over the reverted volume.
+// departures lists the hosts that may reconnect automatically and write their cached data over the reverted volume.
 func (r *Reverter) departures(items []item) (warnings []string) {
 	for _, it := range items {
 		if d := r.opt.Access.LastWriter(it.id.UUID); time.Since(d.At) < recently {

@@ -17,12 +17,12 @@ const (
 	patchPrefix    = "revert-patch-"
 )
 
-// record is the latest revert that has come to write. It is unfinished while its span is open.
+// record describes the latest revert that reached its write phase. The revert is unfinished while its span is open.
 type record struct {
 	Span       intercept.Span   `json:"span"`
 	Volumes    []ident.VolumeID `json:"volumes"`
 	To         ident.Seq        `json:"to"`     // end of the point
-	Before     string           `json:"before"` // name of the point that keeps what they had
+	Before     string           `json:"before"` // name of the snapshot of the state before the revert
 	Patch      string           `json:"patch"`  // name of the file
 	PatchBytes int64            `json:"patch_bytes"`
 }
@@ -39,7 +39,7 @@ func (rec record) store(dir string) error {
 	return durable.ReplaceJSON(filepath.Join(dir, recordName), rec)
 }
 
-// sweep removes the patches in dir that rec does not need. One that stays only takes room, until the next sweep.
+// sweep removes the patches in dir that rec does not need. A patch that cannot be removed only uses space until the next sweep.
 func (rec record) sweep(dir string) {
 	files, _ := os.ReadDir(dir)
 	for _, f := range files {

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// The steps of a revert, as its progress names them.
+// The steps of a revert, as progress reports name them.
 const (
 	StepKeep   = "keeping the present state"
 	StepFetch  = "fetching what differs"
@@ -22,18 +22,18 @@ const (
 	StepCommit = "committing the revert"
 )
 
-// beingReverted is what hosts are told that want to attach meanwhile.
+// beingReverted is the reason given to hosts that try to attach during a revert.
 const beingReverted = "is being reverted to a recovery point"
 
-// Options say whose volumes a Reverter reverts.
+// Options configure a Reverter.
 type Options struct {
-	Dir    string // the group's folder
+	Dir    string // the group's directory
 	Group  *intercept.Group
 	Access *access.Table
 	Event  func(level, kind, text string)
 }
 
-// Reverter reverts volumes of one group, one revert at a time. Safe for concurrent use.
+// Reverter reverts volumes of one group, one revert at a time. It is safe for concurrent use.
 type Reverter struct {
 	opt     Options
 	life    context.Context // ends with Close
@@ -48,7 +48,7 @@ type Reverter struct {
 	}
 }
 
-// Open returns the group's Reverter, which finishes in the background what an earlier process left. It is called before hosts attach
+// Open returns the group's Reverter, which finishes an interrupted revert in the background. It must be called before hosts attach
 // and before anything is shipped.
 func Open(opt Options) (*Reverter, error) {
 	rec, err := loadRecord(opt.Dir)
@@ -70,12 +70,12 @@ func Open(opt Options) (*Reverter, error) {
 	r.working.Add(1)
 	go func() {
 		defer r.release()
-		_ = r.finish(rec, func(api.Progress) {}) // an event and Health tell
+		_ = r.finish(rec, func(api.Progress) {}) // an event and Health report a failure
 	}()
 	return r, nil
 }
 
-// Close ends a revert that runs, and waits for that. One that has come to write is finished after the next Open.
+// Close cancels a running revert and waits for it. A revert that has reached its write phase is finished after the next Open.
 func (r *Reverter) Close() error {
 	r.mu.Lock()
 	r.end()
@@ -101,7 +101,7 @@ func (r *Reverter) Health() api.Health {
 	return api.Health{State: api.HealthDegraded, Reason: r.mu.stopped.Error(), Action: api.ProblemOf(r.mu.stopped).Action}
 }
 
-// claim makes the caller the only one who reverts, until release.
+// claim reserves the Reverter for the caller until release.
 func (r *Reverter) claim() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,7 +130,7 @@ func (r *Reverter) latest() record {
 	return r.mu.record
 }
 
-// note makes rec the latest record, and its span the group's.
+// note makes rec the latest record, and passes its span to the group.
 func (r *Reverter) note(rec record) {
 	r.opt.Group.SetSpan(rec.Span)
 	r.mu.Lock()
@@ -138,9 +138,10 @@ func (r *Reverter) note(rec record) {
 	r.mu.record, r.mu.stopped = rec, nil
 }
 
-// finish carries out a record whose span is open, and lets hosts in. Only Close interrupts it: the volumes are of no use until it is through.
+// finish applies a record whose span is open, and lets hosts attach again. Only Close interrupts it, because the volumes are
+// unusable until it is done.
 func (r *Reverter) finish(rec record, report func(api.Progress)) error {
-	r.note(rec) // whatever store says: one that fails may have stored it
+	r.note(rec) // before store, which may have taken effect even if it fails
 	err := rec.store(r.opt.Dir)
 	if err == nil {
 		err = r.apply(rec, report)
@@ -162,7 +163,7 @@ func (r *Reverter) finish(rec record, report func(api.Progress)) error {
 	return nil
 }
 
-// stop tells why a revert is unfinished.
+// stop records and reports why a revert is unfinished.
 func (r *Reverter) stop(rec record, err error) error {
 	if r.life.Err() != nil {
 		return fmt.Errorf("%w: weir is stopping, and finishes the revert at its next start", api.ErrUnavailable)
@@ -176,7 +177,7 @@ func (r *Reverter) stop(rec record, err error) error {
 	return err
 }
 
-// apply writes the record's patch to those of its volumes that are still there. Not durable: SealSpan is.
+// apply writes the record's patch to those of its volumes that still exist. The writes become durable with SealSpan.
 func (r *Reverter) apply(rec record, report func(api.Progress)) error {
 	turns := map[ident.VolumeID]target.Turn{}
 	for _, v := range r.opt.Group.Volumes() {
@@ -189,7 +190,7 @@ func (r *Reverter) apply(rec record, report func(api.Progress)) error {
 		}
 		err := w.to(turns[w.volume])
 		for errors.Is(err, target.ErrNoSpace) && r.opt.Group.Pending().NoSpace == "" && r.life.Err() == nil {
-			err = w.to(turns[w.volume]) // the disk has room: the log is emptied more slowly than a host would wait for
+			err = w.to(turns[w.volume]) // the disk has space; the log is just draining more slowly than a host would tolerate
 		}
 		report(api.Progress{What: StepWrite, Done: read, Total: rec.PatchBytes, Unit: "bytes"})
 		return errors.Join(err, r.life.Err())

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// Run reverts, and returns when that is on the gateway's stable storage and hosts may attach; it is committed with the epoch that ends at
-// end. ctx interrupts it only before anything is written. It takes the place of a revert that has stopped half way.
+// Run performs a revert. It returns when the result is on the gateway's stable storage and hosts may attach; the epoch that ends at
+// end commits it. ctx can interrupt it only before the first write. Run supersedes a revert that has stopped half way.
 func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end ident.Seq, err error) {
 	if err := r.claim(); err != nil {
 		return out, 0, err
@@ -45,7 +45,8 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 	return out, r.latest().Span.End, err
 }
 
-// reserve keeps hosts out of the volumes, made or not. None is cut off for it: an initiator comes back by itself, with its cache.
+// reserve keeps hosts from attaching the volumes, including those that are not recreated yet. It does not disconnect an attached
+// host, because an initiator would reconnect with its cached data.
 func (r *Reverter) reserve(ctx context.Context, items []item) error {
 	for _, it := range items {
 		if p := r.opt.Access.Reserve(ctx, it.id.UUID, beingReverted); p != nil {
@@ -64,9 +65,10 @@ func (r *Reverter) unreserve(items []item) {
 	}
 }
 
-// prepare does all that comes before the first write, and returns the record to finish. It notes in told what differs.
+// prepare performs all steps before the first write, and returns the record to finish. It stores the amount of differing data in
+// told.
 func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []api.RevertVolume) (rec record, err error) {
-	var present replicate.Kept // none when the volumes are half written
+	var present replicate.Kept // zero if the volumes are half written
 	if stopped := r.latest(); stopped.Span.Open() {
 		rec.Span, rec.Before = stopped.Span, stopped.Before
 	} else {
@@ -97,7 +99,7 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 	return rec, nil
 }
 
-// begin makes the volumes that were deleted, and begins a span unless span is open. When it fails they are deleted again.
+// begin recreates deleted volumes, and begins a span unless span is already open. If it fails, the volumes are deleted again.
 func (r *Reverter) begin(ctx context.Context, q Request, items []item, span intercept.Span) (intercept.Span, error) {
 	if err := r.nobodyWaits(q, items); err != nil { // the fetch may have taken hours
 		return span, err
@@ -125,12 +127,12 @@ func (r *Reverter) beginSpan(ctx context.Context, q Request, items []item, span 
 	return span, err
 }
 
-// recreate makes the volumes that were deleted, and names those that it made, also with an error. A volume without access rules gets
-// those of the volume whose content it gets.
+// recreate creates the volumes that were deleted, and returns the names of those that it created, even with an error. A volume
+// without access rules inherits those of the volume whose content it receives.
 func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made []string, err error) {
 	for _, it := range items {
 		if it.volume == nil {
-			if err := q.elsewhere(it.was.Name); err != nil { // since the plan was made
+			if err := q.elsewhere(it.was.Name); err != nil { // the name may have been taken since the plan was made
 				return made, err
 			}
 			if _, err := r.opt.Group.CreateVolume(intercept.VolumeSpec{ID: it.id, Name: it.was.Name, Size: it.was.Size, BlockSize: it.was.BlockSize}); err != nil {
@@ -150,9 +152,9 @@ func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made 
 	return made, nil
 }
 
-// fetch adds to p what differs of the volume, and returns how many bytes that are. It looks at what has changed up to the point present,
-// which the volume shows; at all of the volume where that is not known, or was not all. So it does for a single volume in which
-// nothing has changed: such a revert can only be meant to repair what is damaged on the gateway.
+// fetch adds the volume's differences to p, and returns their size in bytes. It compares only the ranges that changed up to the
+// point present, which is the volume's current state. It compares the whole volume if those ranges are unknown or incomplete. It
+// also does so for a single volume without changes, because such a revert can only be meant to repair damage on the gateway.
 func (it item) fetch(ctx context.Context, q Request, present replicate.Kept, p *patch) (differ int64, err error) {
 	rewind := &replicate.Rewind{Content: q.Provider, Volume: it.content(), Point: q.To.Point, Was: it.was,
 		Write: func(off, n int64, data []byte) error {

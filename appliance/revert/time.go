@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TimeForms are examples of what ParseTime takes.
+// TimeForms lists examples of the input of ParseTime.
 const TimeForms = `14:00, "yesterday 14:00", "2026-12-24 14:00:30", 2026-12-24T13:00:00Z or "10 minutes ago"`
 
 var (
@@ -15,9 +15,9 @@ var (
 	units = map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}
 )
 
-// ParseTime reads a time as people give it, in the zone of now. A time of day is today's even if that lies ahead: who has mistaken the
-// zone is not to go back by a day. One with seconds and no zone means the end of that second, so that the time which a list shows
-// for a point finds that point.
+// ParseTime parses a user's time in the zone of now. A time of day means today even if it is in the future, so that a mistaken zone
+// does not revert by a whole day. A time with seconds and no zone means the end of that second, so that the time shown for a point
+// in a list selects that point.
 func ParseTime(text string, now time.Time) (time.Time, bool) {
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00"} {
 		if t, err := time.Parse(layout, text); err == nil {

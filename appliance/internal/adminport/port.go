@@ -26,14 +26,13 @@ import (
 
 const adminCloseTimeout = 5 * time.Second
 
-// Port serves the API and the pages, and leaves the run files by which commands find them. It knows the other parts only as
-// admin.Backend.
+// Port serves the admin API and the web pages, and writes the run files through which commands find them.
 type Port struct {
 	proc     *daemon.Process
 	Token    string
 	browsers *auth.Sessions
 	Audit    *audit.Log        // nil while the port is off
-	Setup    string            // where the first user is made, with the setup token; empty when there are users
+	Setup    string            // URL, with its token, at which the first user is created; empty if users exist
 	web      *daemon.ServerTLS // nil without TLS
 	run      atomic.Pointer[runfile.Announcement]
 }
@@ -43,7 +42,7 @@ func New(p *daemon.Process, token string, browsers *auth.Sessions) *Port {
 	return &Port{proc: p, Token: token, browsers: browsers}
 }
 
-// Start opens the admin port: over TLS outside loopback. While there are no users, it makes a setup token.
+// Start opens the admin port, with TLS unless it is on loopback. If there are no users yet, it creates a setup token.
 func (s *Port) Start(backend admin.Backend) error {
 	l, err := s.adminListener()
 	if err != nil || l == nil {
@@ -94,7 +93,7 @@ func (s *Port) Start(backend admin.Backend) error {
 	return nil
 }
 
-// adminListener opens the admin port, or takes the one of the service manager; nil when none is wanted.
+// adminListener opens the admin socket, or takes the one that the service manager passed. It returns nil if the port is turned off.
 func (s *Port) adminListener() (net.Listener, error) {
 	list := s.proc.Inherited("admin")
 	if len(list) > 1 {
@@ -109,7 +108,7 @@ func (s *Port) adminListener() (net.Listener, error) {
 	return daemon.Listen("admin", s.proc.Config.Admin)
 }
 
-// pageHost is how a browser reaches a: by the name of the machine when it is every address.
+// pageHost returns the address at which a browser reaches a. A wildcard address is replaced by the host name.
 func pageHost(a net.Addr) string {
 	t, ok := a.(*net.TCPAddr)
 	if !ok || !t.IP.IsUnspecified() {
@@ -127,7 +126,7 @@ func isLoopback(a net.Addr) bool {
 	return ok && t.IP.IsLoopback()
 }
 
-// Announce leaves the run files.
+// Announce writes the run files.
 func (s *Port) Announce() (*runfile.Announcement, error) {
 	d := runfile.Daemon{Addresses: s.proc.Addresses(), Token: s.Token}
 	if s.web != nil {
@@ -138,10 +137,10 @@ func (s *Port) Announce() (*runfile.Announcement, error) {
 	return run, err
 }
 
-// adminLook is how often the files of the admin port's certificate are looked at, beside at each connection.
+// adminLook is how often the certificate files are checked for changes, in addition to the check at each connection.
 const adminLook = 10 * time.Second
 
-// adminTLS makes l speak TLS where it is to: outside loopback, unless it is switched off, and where it is switched on.
+// adminTLS wraps l in TLS if that is turned on, or if l is not on loopback and TLS is not turned off.
 func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
 	local := isLoopback(l.Addr())
 	if s.proc.Config.AdminTLS == config.Off || s.proc.Config.AdminTLS == "auto" && local && s.proc.Config.AdminTLSCert == "" {
@@ -179,11 +178,11 @@ func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
 	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetConfigForClient: d.Current}), nil
 }
 
-// watchAdminTLS looks at the files from time to time, so that commands on this machine, which compare with the run file,
-// know a new certificate before they meet it.
+// watchAdminTLS checks the certificate files periodically. Local commands compare the certificate with the run file, so that file
+// must be updated before they meet a new certificate.
 func (s *Port) watchAdminTLS(d *daemon.ServerTLS) {
 	s.proc.Closers.Every("certificate of the admin port", adminLook, func(context.Context) {
-		_, _ = d.Current(nil) // an error has been told of
+		_, _ = d.Current(nil) // ServerTLS reports errors itself
 	})
 }
 

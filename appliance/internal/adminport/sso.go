@@ -15,10 +15,10 @@ import (
 	weblogin "github.com/weirstor/weir/admin/login"
 )
 
-// identitiesTimeout bounds one question to a provider of identities.
+// identitiesTimeout bounds one request to the identity provider.
 const identitiesTimeout = 15 * time.Second
 
-// identities returns the provider of identities that is configured; nil without.
+// identities returns the configured OpenID Connect provider, or nil if there is none.
 func (s *Port) identities() (weblogin.SSO, error) {
 	o := s.proc.Config.OIDC
 	if o == nil {

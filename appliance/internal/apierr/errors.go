@@ -12,12 +12,12 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// problems has the API's error for each kind that callers can act on, and the reason that stands for it at a node's port.
-// The first row that fits counts.
+// problems maps each error kind that callers can act on to its API error, and to the rpc error that represents it at a node's port.
+// The first matching row applies.
 var problems = []struct {
 	kind   errkind.Kind
 	err    error
-	reason error // nil: only errors of rpc are of the kind, and they are reasons themselves
+	reason error // nil if only rpc errors have this kind, which need no translation
 }{
 	{errkind.Forbidden, api.ErrForbidden, nil},
 	{errkind.NotFound, api.ErrNotFound, rpc.ErrUnknown},
@@ -28,7 +28,7 @@ var problems = []struct {
 	{errkind.NotHere, api.ErrUnavailable, rpc.ErrNotIngested},
 }
 
-// problemFor returns the API's error for the kind of err; nil if there is none.
+// problemFor returns the API error for the kind of err, or nil if there is none.
 func problemFor(err error) error {
 	for _, p := range problems {
 		if errors.Is(err, p.kind) {
@@ -38,7 +38,7 @@ func problemFor(err error) error {
 	return nil
 }
 
-// Wrap puts the API's error for its kind before err, unless it has that.
+// Wrap wraps err in the API error for its kind, unless err already matches that error.
 func Wrap(err error) error {
 	if p := problemFor(err); p != nil && !errors.Is(err, p) {
 		return fmt.Errorf("%w: %w", p, err)
@@ -46,7 +46,7 @@ func Wrap(err error) error {
 	return err
 }
 
-// ToRPC puts the reason for its problem before err. It is for the calls at a node's port that are answered by what serves the API.
+// ToRPC wraps an API error in the corresponding rpc error. It is for calls at a node's port that are served by the admin API's code.
 func ToRPC(err error) error {
 	for _, p := range problems {
 		if p.reason != nil && errors.Is(err, p.err) {
@@ -56,7 +56,7 @@ func ToRPC(err error) error {
 	return err
 }
 
-// FromCluster is apiError for what the provider has answered, or has not.
+// FromCluster is Wrap for the error of a call to the provider cluster, including a call that got no answer.
 func FromCluster(err error) error {
 	switch {
 	case err == nil:
@@ -71,7 +71,7 @@ func FromCluster(err error) error {
 	return fmt.Errorf("provider: %w", err)
 }
 
-// unreachedError is a call that no node answered.
+// unreachedError is the error of a call that no node answered.
 type unreachedError struct{ call error }
 
 func (e unreachedError) Error() string {
@@ -92,10 +92,10 @@ func (e unreachedError) Unwrap() []error {
 
 var ErrStopping = fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
 
-// FromVolume is apiError for what the write path refuses, with what to do about it.
+// FromVolume is Wrap for an error of the write path. It adds advice.
 func FromVolume(err error) error {
 	switch {
-	case errors.Is(err, intercept.ErrImage): // it says that itself
+	case errors.Is(err, intercept.ErrImage): // its message already has advice
 	case errors.Is(err, intercept.ErrBusy):
 		return api.Advise(Wrap(err), "bring the provider back, so that it can be committed, and try again")
 	case errors.Is(err, intercept.ErrInUse):
@@ -107,7 +107,7 @@ func FromVolume(err error) error {
 	return Wrap(err)
 }
 
-// Timeout says what a wait that ended with its context was waiting for.
+// Timeout returns the error for a wait that ended because ctx did. reason says what was still being waited for.
 func Timeout(ctx context.Context, reason string) error {
 	if reason == "" {
 		reason = "the provider has not committed it yet"

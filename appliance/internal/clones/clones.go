@@ -26,7 +26,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// CloneManager makes, fills and deletes the points that this machine serves as disks. It owns their set.
+// CloneManager creates, fills and deletes the clones on this machine. A clone is a recovery point that is served as a disk.
 type CloneManager struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -60,7 +60,7 @@ func New(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cluster.
 	return &CloneManager{proc: p, cluster: c, groups: groups, pins: pins, fills: newFills()}
 }
 
-// Start opens the clones of this machine. They are served as soon as the frontends open; the cluster may come later.
+// Start opens the existing clones. They are served as soon as the frontends open, even if the cluster is not reachable yet.
 func (s *CloneManager) Start() error {
 	set, err := clone.Open(clone.Options{
 		Dir: filepath.Join(s.proc.Config.Data, "clones"), Pins: s.pins.ForClones(), Base: s.basePoint,
@@ -76,14 +76,14 @@ func (s *CloneManager) Start() error {
 	return nil
 }
 
-// basePoint reads a volume at a point for a clone.
+// basePoint returns the device from which a clone reads the blocks that it does not hold itself.
 func (s *CloneManager) basePoint(p ident.Point, v clone.Volume) clone.Base {
 	d := pointdev.New(s.cluster.Calls, v.Name+" at "+p.String(), rpc.FromPoint(p), v.ID, v.Size, v.BlockSize)
 	d.WatchPhase(s.proc.Phase)
 	return d
 }
 
-// CloneDevice returns the device that is served as VOLUME@NAME for a clone called name, nil if there is none.
+// CloneDevice returns the device that is exported as VOLUME@NAME, or nil if no clone of that volume has the name.
 func (s *CloneManager) CloneDevice(volume, name string) (target.Device, error) {
 	c := s.set.Find(name)
 	if c == nil {
@@ -101,7 +101,7 @@ func (s *CloneManager) CloneDevice(volume, name string) (target.Device, error) {
 	return nil, fmt.Errorf("%w: volume %q in clone %s", api.ErrNotFound, volume, name)
 }
 
-// CloneDevices lists what is served of clones.
+// CloneDevices lists the devices of all clones.
 func (s *CloneManager) CloneDevices() []*clone.Device {
 	var out []*clone.Device
 	for _, c := range s.set.List() {
@@ -110,14 +110,15 @@ func (s *CloneManager) CloneDevices() []*clone.Device {
 	return out
 }
 
-// Cloned reports whether a clone of a group, or of a volume that has come from another, has a name. None of the group's points may have it then.
+// Cloned reports whether name belongs to a clone of the group, or of a volume that has since moved into the group. If so, none of
+// the group's points may be given that name.
 func (s *CloneManager) Cloned(path *intercept.Group, name string) bool {
 	c := s.set.Find(name)
 	return c != nil && (c.Spec().Point.Group == path.ID() ||
 		slices.ContainsFunc(c.Spec().Volumes, func(v clone.Volume) bool { return group.VolumeIn(path, v.Name) != nil }))
 }
 
-// checkNameFree refuses a clone that is called like a point of its group, or of a group that has one of its volumes now.
+// checkNameFree refuses a clone name that is also the name of a point in its group, or in a group that now has one of its volumes.
 func (s *CloneManager) checkNameFree(ctx context.Context, spec clone.Spec) error {
 	if spec.Name == "" {
 		return nil
@@ -214,7 +215,7 @@ func (s *CloneManager) CreateClone(ctx context.Context, in api.CloneCreate) (api
 	return s.describeClone(c), nil
 }
 
-// cloneSpec describes the clone that is asked for.
+// cloneSpec validates a request and returns the specification of the clone.
 func (s *CloneManager) cloneSpec(group string, info *rpc.PointInfo, in api.CloneCreate) (clone.Spec, error) {
 	p, err := rpc.ToPoint(info.GetPoint())
 	if err != nil {
@@ -255,7 +256,7 @@ func (s *CloneManager) cloneSpec(group string, info *rpc.PointInfo, in api.Clone
 	return spec, nil
 }
 
-// clonePlace checks where a volume's content shall go.
+// clonePlace validates and normalizes the path of the file or device that will hold a volume's content.
 func (s *CloneManager) clonePlace(place string) (string, error) {
 	if place == "" {
 		return "", nil

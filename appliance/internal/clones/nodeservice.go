@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// nodeClones serves points at this node for others, such as a gateway that is cut over.
+// nodeClones serves clones at this node on request of another machine, such as a gateway during an instant cutover.
 type nodeClones struct {
 	s *CloneManager
 	raftstore.CloneAccess
@@ -33,8 +33,8 @@ func NewNodeService(m *CloneManager, rules raftstore.CloneAccess, name string) r
 	return nodeClones{s: m, CloneAccess: rules, name: name}
 }
 
-// ServeClone implements raftstore.Clones. A clone of the same name that nobody is attached to is replaced: it is what an
-// attempt left that came to nothing.
+// ServeClone implements raftstore.Clones. It replaces an existing clone of the same name if no host is attached, because that clone
+// is left over from a failed attempt.
 func (n nodeClones) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
 	c, err := n.serve(ctx, r)
 	return c, apierr.ToRPC(err)
@@ -70,7 +70,8 @@ func (n nodeClones) serve(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.C
 	return n.served(ctx, set.Find(r.GetName()))
 }
 
-// usable tries whether the places could take a clone's content, of the sizes that the volumes have at the point if there is one yet.
+// usable checks that the destination paths can hold a clone's content. If the request names a point, it also checks the volumes'
+// sizes.
 func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeCloneRequest) error {
 	spec := clone.Spec{}
 	for _, place := range r.GetPlaces() {
@@ -104,13 +105,13 @@ func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeClon
 	return nil
 }
 
-// servesPoint reports whether a clone is what an earlier attempt has served of a point for writing.
+// servesPoint reports whether c is a writable clone of point, which an earlier attempt has created.
 func servesPoint(c *clone.Clone, point *rpc.Point) bool {
 	p, err := rpc.ToPoint(point)
 	return err == nil && c.Spec().Point == p && !c.Spec().ReadOnly
 }
 
-// served describes a clone once its content can be read.
+// served waits until a clone's content is readable, and describes the clone.
 func (n nodeClones) served(ctx context.Context, c *clone.Clone) (*rpc.Clone, error) {
 	for _, d := range c.Devices() {
 		if err := firstRead(ctx, d, n.s.basePoint(c.Spec().Point, d.Spec())); err != nil {
@@ -120,7 +121,7 @@ func (n nodeClones) served(ctx context.Context, c *clone.Clone) (*rpc.Clone, err
 	return n.describe(c), nil
 }
 
-// ready checks that hosts could reach a clone, and that its content has where to go.
+// ready checks that this node has a frontend for clones, and that the destination paths are usable.
 func (n nodeClones) ready(ctx context.Context, places map[string]string) error {
 	if a := n.s.proc.Addresses(); a.NBDListeners == "" && a.ISCSIListeners == "" {
 		return api.Advise(fmt.Errorf("%w: node %s has no NBD server or iSCSI target for clones", api.ErrConflict, n.name),
@@ -148,11 +149,11 @@ func (n nodeClones) ready(ctx context.Context, places map[string]string) error {
 	return nil
 }
 
-// firstRead returns when the start of a device could be read.
+// firstRead waits until the first block of a device is readable.
 func firstRead(ctx context.Context, d *clone.Device, base clone.Base) error {
 	p := make([]byte, min(clone.BlockBytes, d.Size()))
 	for {
-		err := base.ReadAt(p, 0) // the device would wait as for a host
+		err := base.ReadAt(p, 0) // reading d itself would block for as long as a host's read does
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -218,7 +219,7 @@ func (n nodeClones) describe(c *clone.Clone) *rpc.Clone {
 	return out
 }
 
-// fills runs the filling of clones in the background, one of each at a time. Safe for concurrent use.
+// fills fills clones in the background, with at most one goroutine per clone. It is safe for concurrent use.
 type fills struct {
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -226,7 +227,7 @@ type fills struct {
 	mu      sync.Mutex
 	joining sync.WaitGroup
 	running map[string]bool
-	failed  map[string]error // the latest fill of each, if it has failed
+	failed  map[string]error // by clone: the error of its latest fill
 	closed  bool
 }
 
@@ -236,7 +237,7 @@ func newFills() *fills {
 	return f
 }
 
-// begin runs fill unless one of the same clone runs.
+// begin starts fill, unless the clone is already being filled.
 func (f *fills) begin(name string, fill func(context.Context) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -263,7 +264,7 @@ func (f *fills) state(name string) (running bool, failed error) {
 	return f.running[name], f.failed[name]
 }
 
-// close ends all fills; they go on where they were when they are begun again.
+// close stops all fills. A fill that is started again resumes where it stopped.
 func (f *fills) close() error {
 	f.mu.Lock()
 	f.closed = true

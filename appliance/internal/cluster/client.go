@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	PollInterval = time.Second     // between two looks at the cluster for the status
-	CallTimeout  = 5 * time.Second // of a call that a person waits for
-	pollTimeout  = 4 * time.Second // of each call of a look; a node waits two seconds for another that is frozen
-	clusterStale = 5 * time.Second // while looks fail, an answer older than this is not shown as present
+	PollInterval = time.Second     // between two polls of the cluster's status
+	CallTimeout  = 5 * time.Second // for a call that a user is waiting for
+	pollTimeout  = 4 * time.Second // for each call of a poll; a node waits two seconds for a frozen peer
+	clusterStale = 5 * time.Second // while polls fail, an older answer is not shown as current
 )
 
-// Client is the provider cluster as this process sees it, over connections of its own: looking costs no bytes of the
-// connection whose bytes are counted. One goroutine keeps the latest look for the status.
+// Client is this process's view of the provider cluster. One goroutine polls the status and caches it. Polling uses its own
+// connections, so that it does not count toward a group's replication traffic.
 type Client struct {
 	proc      *daemon.Process
 	LocalNode *raftstore.Node // the provider node of this process; nil in role gateway
@@ -38,24 +38,24 @@ type Client struct {
 	Calls    rpc.ProviderClient
 	identity *certs.Loaded
 	self     Reporter
-	changes  rpc.StatusWatch // of the goroutine that looks
+	changes  rpc.StatusWatch // used only by the polling goroutine
 
 	mu struct {
 		sync.Mutex
-		at           time.Time // of the latest look that was answered
-		asked        time.Time // when the status was asked for
-		err          error     // of the latest look
+		at           time.Time // time of the latest successful poll
+		asked        time.Time // when the cached status was requested
+		err          error     // error of the latest poll
 		status       *rpc.StatusReply
 		disks        []*rpc.DiskStatus
-		failed       bool                         // the latest look brought no status
-		disksAt      time.Time                    // of the latest look that brought the disks
-		shipping     lastActivity                 // of the connections that replicate
-		took         time.Duration                // until the latest look was answered
-		groupClients map[*rpc.Client]*rpc.Traffic // of the groups, which are told where the members answer
-		observers    []func()                     // called after each look
+		failed       bool                         // the latest poll returned no status
+		disksAt      time.Time                    // time of the latest poll that returned the disks
+		shipping     lastActivity                 // when the replication connections last received data
+		took         time.Duration                // duration of the latest successful poll
+		groupClients map[*rpc.Client]*rpc.Traffic // the groups' connections, which are kept informed of the nodes' addresses
+		observers    []func()                     // called after each poll
 
-		groups  map[string]*rpc.GroupStatus  // of status, by the bytes of their IDs
-		disksOf map[string][]*rpc.DiskStatus // likewise
+		groups  map[string]*rpc.GroupStatus  // index of status, by the bytes of the group ID
+		disksOf map[string][]*rpc.DiskStatus // index of disks, with the same key
 	}
 }
 
@@ -87,7 +87,7 @@ func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (e
 	return nil
 }
 
-// watch looks at the cluster every clusterPoll, and remembers where its members answer.
+// watch polls the cluster every PollInterval, and records the addresses of its nodes.
 func (c *Client) watch(ctx context.Context) {
 	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
@@ -95,7 +95,7 @@ func (c *Client) watch(ctx context.Context) {
 		c.poll(ctx)
 		c.notifyObservers()
 		addresses := c.Conn.Book()
-		if status, _, err := c.Latest(); err == nil && len(addresses) == 0 { // of providers that tell nobody
+		if status, _, err := c.Latest(); err == nil && len(addresses) == 0 { // the nodes do not publish an address book
 			addresses = memberAddresses(status)
 		}
 		c.shareAddresses(addresses)
@@ -108,8 +108,8 @@ func (c *Client) watch(ctx context.Context) {
 	}
 }
 
-// Dial returns a client for the content of one group, whose bytes count into traffic. It is the group's own because a limit paces
-// the bytes within a pack, and because a commit must not queue after a neighbour's pack.
+// Dial returns a connection for one group's data, whose bytes are counted in traffic. Each group has its own, because a bandwidth
+// limit paces the bytes within a pack, and because a commit must not queue behind another group's pack.
 func (c *Client) Dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() error, err error) {
 	if client, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: c.identity.TLS(), Traffic: traffic}); err != nil {
 		return nil, nil, err
@@ -125,7 +125,7 @@ func (c *Client) Dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() e
 	}, nil
 }
 
-// OnPoll has f called after each look from now on, by the goroutine that looks.
+// OnPoll registers f to be called by the polling goroutine after each poll.
 func (c *Client) OnPoll(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -141,14 +141,15 @@ func (c *Client) notifyObservers() {
 	}
 }
 
-// ResponseTime is how long the cluster took to answer the latest look.
+// ResponseTime returns how long the latest successful poll took.
 func (c *Client) ResponseTime() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.took
 }
 
-// shareAddresses tells all other clients where the members answer, so that they find them after all have moved.
+// shareAddresses passes the nodes' addresses to the groups' connections, so that these find the cluster even if all nodes have
+// moved.
 func (c *Client) shareAddresses(addresses []string) {
 	c.mu.Lock()
 	clients := slices.Collect(maps.Keys(c.mu.groupClients))
@@ -200,7 +201,7 @@ func (c *Client) poll(ctx context.Context) {
 	c.mu.shipping.note(received)
 }
 
-// storeStatusLocked makes status the latest one, unless another was asked for later.
+// storeStatusLocked caches status, unless the cached status was requested later.
 func (c *Client) storeStatusLocked(status *rpc.StatusReply, asked time.Time) {
 	if asked.After(c.mu.asked) {
 		c.mu.status, c.mu.asked = status, asked
@@ -211,13 +212,13 @@ func (c *Client) storeStatusLocked(status *rpc.StatusReply, asked time.Time) {
 	}
 }
 
-// freshLocked reports whether the latest status may be shown as the present one.
+// freshLocked reports whether the cached status is recent enough to be shown as current.
 func (c *Client) freshLocked() bool {
 	return c.mu.status != nil && (!c.mu.failed || time.Since(c.mu.at) < clusterStale)
 }
 
-// Latest returns the latest look and why there is no newer one. A status that is stale is nil; disks that are have the state
-// api.DiskUnknown.
+// Latest returns the cached status and disks, and the error of the latest poll. A stale status is returned as nil, and stale disks
+// have the state api.DiskUnknown.
 func (c *Client) Latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -234,7 +235,7 @@ func (c *Client) Latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
 	return c.mu.status, c.mu.disks, err
 }
 
-// LatestOf is latest for one group: nil if the cluster does not know it, or has not answered of late.
+// LatestOf is Latest for one group. The status is nil if the cluster does not know the group or has not answered recently.
 func (c *Client) LatestOf(id ident.GroupID) (*rpc.GroupStatus, []*rpc.DiskStatus, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -244,7 +245,7 @@ func (c *Client) LatestOf(id ident.GroupID) (*rpc.GroupStatus, []*rpc.DiskStatus
 	return c.mu.groups[string(id.UUID[:])], c.mu.disksOf[string(id.UUID[:])], c.mu.err
 }
 
-// Refresh returns the status of now, which is the latest one afterwards.
+// Refresh requests the current status, caches it, and returns it.
 func (c *Client) Refresh(ctx context.Context) (*rpc.StatusReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
@@ -260,7 +261,7 @@ func (c *Client) Refresh(ctx context.Context) (*rpc.StatusReply, error) {
 	return st, nil
 }
 
-// Up returns c, or why it can not be asked.
+// Up returns c, or an error if the system is still starting or this node was removed from the cluster.
 func (c *Client) Up() (*Client, error) {
 	if err := c.proc.CheckStarted(); err != nil {
 		return nil, err
@@ -272,14 +273,14 @@ func (c *Client) Up() (*Client, error) {
 	return c, nil
 }
 
-// LongTimeout is how long a call to the cluster may take while writes wait, or beyond the point of no return. A busy cluster that
-// answers late costs less than a cutover that is undone, or that stops there until somebody repeats it.
+// LongTimeout bounds a call to the cluster while writes are held, or after a point of no return. Waiting for a busy cluster costs
+// less than a cutover that is rolled back, or that stops until an operator repeats it.
 const LongTimeout = time.Minute
 
-// ElectionGrace is how long calls may be tried again before that is worth a word: longer than an election takes.
+// ElectionGrace is how long calls may be retried before that is reported. It is longer than a leader election takes.
 const ElectionGrace = 10 * time.Second
 
-// GroupByID returns what a status says of the group with a UUID; nil: nothing.
+// GroupByID returns the group with the given UUID from a status, or nil.
 func GroupByID(st *rpc.StatusReply, id string) *rpc.GroupStatus {
 	for _, g := range st.GetGroups() {
 		if describe.UUID(g.GetGroup()) == id {
@@ -289,17 +290,17 @@ func GroupByID(st *rpc.StatusReply, id string) *rpc.GroupStatus {
 	return nil
 }
 
-// IngestPoll is the time between two tries to read a point that this cluster may not have taken in yet.
+// IngestPoll is the interval between attempts to read a point that the cluster may not have ingested yet.
 const IngestPoll = 20 * time.Millisecond
 
-// addressBook keeps over restarts where the nodes of the cluster answer.
+// addressBook stores the addresses of the cluster's nodes across restarts.
 type addressBook struct {
 	proc  *daemon.Process
 	local *raftstore.Node // nil in role gateway
 }
 
-// providers are the addresses to begin with: the configured ones, and those that a gateway has learnt before. Nodes can have
-// moved since the configuration was written; a name in it is looked up anew at each attempt to connect.
+// providers returns the initial addresses: the configured ones and those that a gateway has learned earlier, because nodes may have
+// moved since the configuration was written. A host name is resolved again at each connection attempt.
 func (s *addressBook) providers() []string {
 	list := slices.Clone(s.proc.Config.Providers)
 	if s.local != nil {
@@ -320,8 +321,8 @@ func (s *addressBook) providers() []string {
 	return list
 }
 
-// remember keeps where the members answer, of a gateway in its folder, and beside certificates that were got by joining:
-// after all of them have moved the next start finds them.
+// remember stores the nodes' addresses in a gateway's data directory, and next to certificates that were obtained by joining. The
+// next start then finds the cluster even if all nodes have moved.
 func (s *addressBook) remember(addresses []string) {
 	if len(addresses) == 0 {
 		return

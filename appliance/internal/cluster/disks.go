@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// AwaitDiskOpened returns when the node of a disk that was just added has reached it. One that it can not use is taken off the list again.
+// AwaitDiskOpened waits until the node of a newly added disk has opened it. A disk that the node cannot use is removed again.
 func (c *Client) AwaitDiskOpened(ctx context.Context, id string, group ident.GroupID) error {
 	u, err := ident.ParseUUID(id)
 	if err != nil {
@@ -37,17 +37,17 @@ func (c *Client) AwaitDiskOpened(ctx context.Context, id string, group ident.Gro
 			return nil
 		}
 		if backoff.Sleep(waits, reachPoll) != nil {
-			return ctx.Err() // a busy node reaches it later, and its state says how that went
+			return ctx.Err() // a busy node opens the disk later, and the disk's state shows the result
 		}
 	}
 }
 
 const (
-	reachMax  = 5 * time.Second // that a disk may take to answer before it counts as added
+	reachMax  = 5 * time.Second // after this time a disk counts as added even if it is not open yet
 	reachPoll = 20 * time.Millisecond
 )
 
-// CompareDisk returns api.ErrDiffers for a disk that does not hold its point.
+// CompareDisk has a disk's node compare it with its recovery point, and returns api.ErrDiffers if they differ.
 func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, report func(api.Progress)) error {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
@@ -56,7 +56,7 @@ func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, 
 	report(api.Progress{What: "comparing disk " + d.Place, Unit: "bytes"})
 	r, err := calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:], UnlessKnown: true})
 	switch {
-	case errors.Is(err, rpc.ErrBadRequest): // it is between two points
+	case errors.Is(err, rpc.ErrBadRequest): // the disk is between two points
 		return nil
 	case err != nil:
 		return fmt.Errorf("comparing disk %s: %w", d.Place, apierr.FromCluster(err))
@@ -69,7 +69,8 @@ func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, 
 		"weir disk repair %s writes the point there again, and saves what the disk holds", d.ID)
 }
 
-// PromoteDisk detaches a disk. Of one that an earlier attempt has detached it asks again whether its node has heard of it.
+// PromoteDisk detaches a disk so that a server can use it. If an earlier attempt has already detached the disk, it checks again that
+// the disk's node knows this.
 func PromoteDisk(ctx context.Context, c *Client, d migrate.Disk) error {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
@@ -81,7 +82,7 @@ func PromoteDisk(ctx context.Context, c *Client, d migrate.Disk) error {
 	return c.DetachResult(d.Place, r, err)
 }
 
-// OwnDisks keeps the disks of some volumes.
+// OwnDisks returns those of all that belong to one of the volumes.
 func OwnDisks(all []api.Disk, volumes []*intercept.Volume) []api.Disk {
 	own := make(map[string]bool)
 	for _, v := range volumes {
@@ -90,7 +91,7 @@ func OwnDisks(all []api.Disk, volumes []*intercept.Volume) []api.Disk {
 	return slices.DeleteFunc(slices.Clone(all), func(d api.Disk) bool { return !own[d.VolumeID] })
 }
 
-// Disks asks for the disks of a group; nil: of all.
+// Disks requests the standby disks of a group, or of all groups if the group is nil.
 func (c *Client) Disks(ctx context.Context, group []byte) ([]api.Disk, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
@@ -99,7 +100,7 @@ func (c *Client) Disks(ctx context.Context, group []byte) ([]api.Disk, error) {
 		return nil, apierr.FromCluster(err)
 	}
 	r, err := c.Calls.Disks(ctx, &rpc.DisksRequest{Group: group})
-	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group before its first term has none
+	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group has no disks before its first term
 		return nil, apierr.FromCluster(err)
 	}
 	return describe.Disks(r.GetDisks(), st), nil
@@ -118,7 +119,8 @@ func (c *Client) VerifyDisk(ctx context.Context, d api.Disk, report func(api.Pro
 	return describe.DiskReport(d, r), nil
 }
 
-// DetachResult tells what became of a disk that was removed.
+// DetachResult publishes an event for the result of RemoveDisk. It returns an error if the disk's node may still be writing to the
+// disk.
 func (c *Client) DetachResult(name string, r *rpc.RemoveDiskReply, err error) error {
 	if err != nil {
 		return apierr.FromCluster(err)
@@ -134,8 +136,8 @@ func (c *Client) DetachResult(name string, r *rpc.RemoveDiskReply, err error) er
 
 const AddDiskTimeout = 30 * time.Second
 
-// StalledDisk returns why a disk will not follow without an operator: it was changed by somebody else, or it has been out of
-// reach since failing, which refusing keeps, for longer than diskGrace.
+// StalledDisk returns an error if a disk needs an operator: another program has changed it, or it has been unreachable for longer
+// than diskGrace. It keeps the start of that period in failing between calls.
 func StalledDisk(disks []api.Disk, failing *time.Time, now time.Time) error {
 	failed := slices.IndexFunc(disks, func(d api.Disk) bool { return d.State == "failed" })
 	switch conflict := slices.IndexFunc(disks, func(d api.Disk) bool { return d.State == "conflict" }); {
@@ -155,7 +157,7 @@ func StalledDisk(disks []api.Disk, failing *time.Time, now time.Time) error {
 	return nil
 }
 
-// LaggingDisk says which disk does not show the point or a later one yet, and what it does; "" when all show it.
+// LaggingDisk describes the first disk that has not reached point yet. It returns "" if all disks have.
 func LaggingDisk(disks []api.Disk, point ident.Point) string {
 	for _, d := range disks {
 		if d.State == "clean" && d.Point.Timeline == point.Timeline.String() && d.Point.End >= uint64(point.End) {
@@ -170,4 +172,4 @@ func LaggingDisk(disks []api.Disk, point ident.Point) string {
 	return ""
 }
 
-const diskGrace = 15 * time.Second // that a disk may be out of reach before waiting for it is given up
+const diskGrace = 15 * time.Second // how long a disk may be unreachable before a wait for it fails

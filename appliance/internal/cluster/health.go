@@ -13,10 +13,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// linkQuiet is how long a link that is full may bring nothing back: longer than between two keep-alives.
+// linkQuiet is how long a saturated link may deliver nothing. It is longer than the keep-alive interval.
 const linkQuiet = 15 * time.Second
 
-// lastActivity is when a count of received bytes last grew.
+// lastActivity records when a count of received bytes last grew.
 type lastActivity struct {
 	bytes uint64
 	at    time.Time
@@ -28,7 +28,7 @@ func (p *lastActivity) note(bytes uint64) {
 	}
 }
 
-// Outage describes that the cluster does not answer; nil while it does.
+// Outage describes why the cluster does not answer. It returns nil while the cluster answers.
 func (c *Client) Outage() *api.Outage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,7 +50,7 @@ func (c *Client) Outage() *api.Outage {
 	return o
 }
 
-// unknownDisks is what can still be said of disks that the cluster does not tell of any more.
+// unknownDisks returns the last known disks with their state replaced by api.DiskUnknown.
 func unknownDisks(last []*rpc.DiskStatus) []*rpc.DiskStatus {
 	out := slices.Clone(last)
 	for i, d := range last {
@@ -59,13 +59,13 @@ func unknownDisks(last []*rpc.DiskStatus) []*rpc.DiskStatus {
 	return out
 }
 
-// OutageHealth is the health of a system whose cluster does not answer.
+// OutageHealth returns the health of a system whose cluster does not answer.
 func OutageHealth(o *api.Outage) api.Health {
 	return api.Health{State: api.HealthDegraded, Reason: o.Text(), Action: api.OutageAction}
 }
 
-// CheckReachable spares work with a long timeout the wait for a cluster that is known to be away. It asks once more, since the cluster may
-// have just come back.
+// CheckReachable lets an operation with a long timeout fail early if the cluster is known to be unreachable. It tries one more call,
+// because the cluster may have just come back.
 func (c *Client) CheckReachable(ctx context.Context) error {
 	if !c.Outage().Unreached() {
 		return nil
@@ -76,7 +76,7 @@ func (c *Client) CheckReachable(ctx context.Context) error {
 	return apierr.FromCluster(err)
 }
 
-// WaitReason is why something is waited for: the outage if there is one, else reason.
+// WaitReason returns the text of the current outage if there is one, and otherwise reason.
 func (c *Client) WaitReason(reason string) string {
 	if o := c.Outage(); o.Unreached() {
 		return o.Text()
@@ -84,7 +84,7 @@ func (c *Client) WaitReason(reason string) string {
 	return reason
 }
 
-// FaultHealth is the health of a system whose cluster has a fault of one of the kinds, by the latest look.
+// FaultHealth returns degraded health if the cached status has a fault of one of the kinds.
 func (c *Client) FaultHealth(kinds ...string) api.Health {
 	st, _, _ := c.Latest()
 	for _, f := range nodehealth.Faults(st) {
@@ -95,14 +95,14 @@ func (c *Client) FaultHealth(kinds ...string) api.Health {
 	return api.Health{State: api.HealthOK}
 }
 
-// Health looks at the provider cluster and the disks.
+// Health returns the health of the provider cluster and the standby disks.
 func (c *Client) Health() api.Health {
 	_, disks, _ := c.Latest()
 	if o := c.Outage(); o != nil {
 		return OutageHealth(o)
 	}
 	if h := c.FaultHealth(api.FaultMajority, api.FaultNodeDown); h.State != api.HealthOK {
-		return h // before the disks, which fail with their node
+		return h // a node fault comes first, because it also makes the node's disks fail
 	}
 	if h := DiskHealth(disks); h.State != api.HealthOK {
 		return h
@@ -110,7 +110,7 @@ func (c *Client) Health() api.Health {
 	return c.FaultHealth(api.FaultNodeFull, api.FaultBucket, api.FaultNodeLacks)
 }
 
-// DiskHealth tells of the first disk that does not follow.
+// DiskHealth returns degraded health for the first disk that has failed or is in conflict.
 func DiskHealth(disks []*rpc.DiskStatus) api.Health {
 	for _, d := range disks {
 		switch d.GetState() {

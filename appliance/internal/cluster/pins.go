@@ -17,11 +17,11 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Pinner keeps points from retention while this process needs them. It guards which of the cluster's pins those are.
+// Pinner protects recovery points from retention while this process needs them, and tracks which of the cluster's pins are its own.
 type Pinner struct {
 	proc    *daemon.Process
 	cluster *Client
-	needed  func(pin ident.UUID) bool // by a clone
+	needed  func(pin ident.UUID) bool // reports whether a clone uses the pin
 	readers readers
 }
 
@@ -30,10 +30,10 @@ func NewPinner(p *daemon.Process, c *Client, needed func(pin ident.UUID) bool) *
 	return &Pinner{proc: p, cluster: c, needed: needed}
 }
 
-// readingNote begins the notes of pins that last as long as work of this process that reads points.
+// readingNote is the prefix of the notes of temporary pins, which last only while this process reads a point.
 const readingNote = "reading: "
 
-// readers are the pins of such work. The zero value is ready. Safe for concurrent use.
+// readers is the set of this process's temporary pins. The zero value is ready, and it is safe for concurrent use.
 type readers struct {
 	mu     sync.Mutex
 	pinned map[ident.UUID]bool
@@ -52,15 +52,15 @@ func (r *readers) set(id ident.UUID, pinned bool) {
 	}
 }
 
-// stale reports whether a pin with the note is of such work of a process that has ended.
+// stale reports whether a pin is a temporary pin that an earlier process left behind.
 func (r *readers) stale(id ident.UUID, note string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return strings.HasPrefix(note, readingNote) && !r.pinned[id]
 }
 
-// Pin pins points until release is called, so that no retention deletes them while what reads them. What a process that is
-// killed leaves is released when it has started again.
+// Pin protects points from retention until release is called. what names the purpose for users. If the process is killed, its pins
+// are released at the next start.
 func (s *Pinner) Pin(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error) {
 	pins := s.ForClones()
 	var pinned []ident.UUID
@@ -114,7 +114,7 @@ func (s *Pinner) Pins(ctx context.Context) ([]api.Pin, error) {
 	return out, nil
 }
 
-// ReleasePin implements admin.Pins. What this daemon itself needs is refused.
+// ReleasePin implements admin.Pins. It refuses to release a pin that this daemon is using.
 func (s *Pinner) ReleasePin(ctx context.Context, pin string) error {
 	id, err := ident.ParseUUID(pin)
 	if err != nil {
@@ -140,7 +140,7 @@ func (s *Pinner) ReleasePin(ctx context.Context, pin string) error {
 	return fmt.Errorf("%w: pin %s", api.ErrNotFound, id)
 }
 
-// clonePins keeps the points of clones in the cluster.
+// clonePins pins the points of clones at the cluster.
 type clonePins struct {
 	calls   rpc.PointsClient
 	readers *readers
@@ -163,8 +163,7 @@ func (c clonePins) Unpin(ctx context.Context, id ident.UUID) error {
 	return err
 }
 
-// Pinned lists the pins of clones: other things that read points have pins of their own notes. Those of readers that ended with an
-// earlier process are released.
+// Pinned lists the pins of clones, which it recognizes by their notes. It also releases the temporary pins of an earlier process.
 func (c clonePins) Pinned(ctx context.Context) ([]ident.UUID, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
@@ -190,7 +189,7 @@ func (c clonePins) Pinned(ctx context.Context) ([]ident.UUID, error) {
 	return out, nil
 }
 
-// Holder returns who keeps a point, for people; empty when nobody does.
+// Holder describes for users the holder of a pin on p. It returns "" if p is not pinned.
 func (s *Pinner) Holder(ctx context.Context, p *rpc.PointInfo) (string, error) {
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Pins(ctx, &rpc.PinsRequest{})
 	if err != nil {

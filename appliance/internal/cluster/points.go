@@ -14,13 +14,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// FindPoint returns the newest point of a group that has the name, or the end, given. Of points with the same end a locked one goes first.
+// FindPoint returns the newest point of a group that has the given name or end sequence number. Among points with the same end, a
+// locked one takes precedence.
 func FindPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (*rpc.PointInfo, error) {
 	p, _, err := FindPointAndHead(ctx, calls, group, point)
 	return p, err
 }
 
-// NewestAt calls the newest point with an end, also where an earlier timeline has a locked one with the same. A name stays as it is.
+// NewestAt turns an end sequence number into the form that selects the newest point with that end, even if an earlier timeline has a
+// locked point with the same end. A name is returned unchanged.
 func NewestAt(point string) string {
 	if _, err := strconv.ParseUint(point, 10, 64); err != nil {
 		return point
@@ -28,7 +30,7 @@ func NewestAt(point string) string {
 	return "0" + point
 }
 
-// ByEnd returns the digits by which findPoint finds p.
+// ByEnd returns the digits with which FindPoint finds exactly p.
 func ByEnd(ctx context.Context, calls rpc.ProviderClient, p *rpc.Point) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
@@ -40,7 +42,7 @@ func ByEnd(ctx context.Context, calls rpc.ProviderClient, p *rpc.Point) (string,
 	return end, err
 }
 
-// FindPointAndHead is findPoint, and tells whether the point is the head.
+// FindPointAndHead is FindPoint, and also reports whether the point is the group's newest.
 func FindPointAndHead(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (p *rpc.PointInfo, head bool, err error) {
 	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: group, Called: point, Paged: true})
 	if err != nil {
@@ -53,7 +55,8 @@ func FindPointAndHead(ctx context.Context, calls rpc.ProviderClient, group []byt
 	return p, head, err
 }
 
-// pickPoint returns the newest of points, oldest first, that has the name, or the end, given; and whether it is the head.
+// pickPoint returns the newest of points that has the given name or end, and whether it is the last in the list. points is ordered
+// oldest first.
 func pickPoint(points []*rpc.PointInfo, point string) (p *rpc.PointInfo, head bool, err error) {
 	end, noEnd := strconv.ParseUint(point, 10, 64)
 	for i := len(points) - 1; i >= 0; i-- {
@@ -64,15 +67,15 @@ func pickPoint(points []*rpc.PointInfo, point string) (p *rpc.PointInfo, head bo
 	return nil, false, fmt.Errorf("%w: point %q", api.ErrNotFound, point)
 }
 
-// pointPage is a part of the points of a group, newest first.
+// pointPage is one page of a group's points, newest first.
 type pointPage struct {
 	Points []*rpc.PointInfo
 	Newest uint64 // number of the group's newest point
-	More   bool   // there are older ones
+	More   bool   // older points exist
 }
 
-// PointsBefore returns the newest points of a group whose numbers are below before, 0 for all: at most limit, and not more than fit into
-// an answer.
+// PointsBefore returns a group's newest points with a number below before, or the newest of all if before is 0. It returns at most
+// limit points, and no more than fit into one reply.
 func PointsBefore(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID, before uint64, limit int, brief bool) (pointPage, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
@@ -81,7 +84,7 @@ func PointsBefore(ctx context.Context, calls rpc.ProviderClient, id ident.GroupI
 		return pointPage{}, err
 	}
 	out := pointPage{Points: r.GetPoints(), Newest: r.GetNewest(), More: r.GetMore()}
-	if n := len(out.Points); out.Newest == 0 && n > 0 && before != 0 { // a node of an older build: the newest ones, whatever before says
+	if n := len(out.Points); out.Newest == 0 && n > 0 && before != 0 { // an older node ignores before, and returns the newest points
 		if r, err = calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:]}); err != nil {
 			return pointPage{}, err
 		}
@@ -95,5 +98,5 @@ func PointsBefore(ctx context.Context, calls rpc.ProviderClient, id ident.GroupI
 	return out, nil
 }
 
-// PointsMax is how many points are asked for at a time.
+// PointsMax is the number of points that one request asks for.
 const PointsMax = 1000

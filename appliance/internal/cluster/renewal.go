@@ -17,10 +17,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// UncertifiedWait is how long a flush in mode sync waits at a gateway whose certificate is not valid: time for a renewal.
+// UncertifiedWait is how long a synchronous flush waits at a gateway whose certificate is invalid. It leaves time for a renewal.
 const UncertifiedWait = 10 * time.Second
 
-// Renewer keeps the certificates of a role from ending.
+// Renewer renews the process's cluster certificates before they expire.
 type Renewer struct {
 	proc *daemon.Process
 	list []*certs.Loaded
@@ -31,8 +31,8 @@ func NewRenewer(p *daemon.Process) *Renewer {
 	return &Renewer{proc: p}
 }
 
-// Start comes before anything uses the certificates. A node can do nothing without a valid one, so it tries to renew one
-// that has ended, and else does not start. A gateway has hosts to serve, and starts.
+// Start must be called before the certificates are used. A provider node is useless without a valid certificate, so Start tries to
+// renew an expired one and fails if it cannot. A gateway starts regardless, because it has hosts to serve.
 func (r *Renewer) Start(ctx context.Context, node, gateway *certs.Loaded) error {
 	s := r.proc
 	r.list = slices.Compact([]*certs.Loaded{gateway, node})
@@ -40,7 +40,7 @@ func (r *Renewer) Start(ctx context.Context, node, gateway *certs.Loaded) error 
 		l.FollowRenewals()
 	}
 	if s.Role == api.RoleProvider && r.Invalid() != nil {
-		members, _ := certs.Members(daemon.CertsDir(s.Config)) // the start of the node tells why they can not be read
+		members, _ := certs.Members(daemon.CertsDir(s.Config)) // if they are unreadable, the node's start reports that
 		if s.Config.Join != "" {
 			members = append(members, s.Config.Join)
 		}
@@ -53,7 +53,7 @@ func (r *Renewer) Start(ctx context.Context, node, gateway *certs.Loaded) error 
 	return nil
 }
 
-// Invalid says why the cluster would not take this machine's certificate now.
+// Invalid returns the reason why the cluster would reject this machine's certificate now, or nil.
 func (r *Renewer) Invalid() error {
 	if len(r.list) == 0 {
 		return nil
@@ -61,7 +61,7 @@ func (r *Renewer) Invalid() error {
 	return r.list[0].Valid(r.proc.Clock.Now())
 }
 
-// RunInBackground renews in the background until the system closes.
+// RunInBackground renews certificates until the system closes. It calls renewed after each attempt.
 func (r *Renewer) RunInBackground(client *rpc.Client, renewed func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -103,7 +103,8 @@ func (r *Renewer) renewer(l *certs.Loaded, nodes func() []string, after func()) 
 		}}
 }
 
-// Health tells of a certificate that keeps a gateway from its cluster. All that would be said of connections follows from it.
+// Health reports a certificate problem that keeps a gateway from its cluster. It takes precedence over the connection errors that it
+// causes.
 func (r *Renewer) Health(c *Client) api.Health {
 	_, _, refused := c.Latest()
 	if err := r.Invalid(); err != nil && refused != nil {

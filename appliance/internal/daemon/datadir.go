@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// LockDataDir makes the data folder and keeps other processes out of it until the returned file is closed.
+// LockDataDir creates the data directory, and locks it against other processes until the returned file is closed.
 func LockDataDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data folder: %w", err)
@@ -36,14 +36,14 @@ func LockDataDir(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// The names that role all gives its two parts.
+// The certificate names of the node and the gateway in role all.
 const (
 	LocalNode    = "local"
 	LocalGateway = "gateway"
 )
 
-// OwnCertificates returns the certificates of role all, which are made at the first start: an authority of its own,
-// one node and one gateway.
+// OwnCertificates returns the certificates of role all. At the first start it creates an authority, a node certificate and a gateway
+// certificate.
 func OwnCertificates(dir string, now time.Time) (node, gateway *certs.Loaded, err error) {
 	ca := filepath.Join(dir, "ca")
 	a, err := certs.OpenAuthority(ca)
@@ -60,8 +60,8 @@ func OwnCertificates(dir string, now time.Time) (node, gateway *certs.Loaded, er
 	return node, gateway, err
 }
 
-// newOwnAuthority makes the authority in ca, of which something is missing. When it has issued nothing yet, a first start was cut
-// off, and what that left goes; else one that is there in part is left alone.
+// newOwnAuthority creates the authority in ca, where files are missing. If nothing has been issued yet, a first start was
+// interrupted, and its leftovers are removed. Otherwise an incomplete authority is left untouched.
 func newOwnAuthority(dir, ca string, now time.Time, missing error) (*certs.Authority, error) {
 	if issued, err := Exists(filepath.Join(dir, "node")); err != nil {
 		return nil, err
@@ -77,16 +77,17 @@ func newOwnAuthority(dir, ca string, now time.Time, missing error) (*certs.Autho
 	return a, err
 }
 
-// renewBefore is how long before its end a certificate of our own authority is made anew.
+// renewBefore is how long before its expiry a certificate of the local authority is renewed.
 const renewBefore = 60 * 24 * time.Hour
 
-// ownCertificate loads a certificate of our own authority, renews it near its end, and issues it when it is missing or unfinished.
+// ownCertificate loads a certificate of the local authority. It renews one that expires soon, and issues one that is missing or
+// incomplete.
 func ownCertificate(a *certs.Authority, dir string, role certs.Role, name string, now time.Time) (*certs.Loaded, error) {
 	l, err := certs.Load(dir, now.Add(renewBefore))
 	if err == nil {
 		return l, nil
 	}
-	if _, err := a.RenewIn(dir, now); err == nil { // the cluster knows it by its key
+	if _, err := a.RenewIn(dir, now); err == nil { // renewal keeps the key, by which the cluster identifies the owner
 		if l, err := certs.Load(dir, now); err == nil {
 			return l, nil
 		}
@@ -100,7 +101,7 @@ func ownCertificate(a *certs.Authority, dir string, role certs.Role, name string
 	return certs.Load(dir, now)
 }
 
-// Exists reports whether there is something at path.
+// Exists reports whether a file or directory exists at path.
 func Exists(path string) (bool, error) {
 	_, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -109,10 +110,10 @@ func Exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// AdminDir holds what the admin port keeps, below the data folder.
+// AdminDir is the subdirectory of the data directory that holds the admin port's files.
 const AdminDir = "admin"
 
-// CertsDir is where the certificates of a daemon are.
+// CertsDir returns the directory that holds a daemon's certificates.
 func CertsDir(cfg config.Config) string {
 	if cfg.Certs != "" {
 		return cfg.Certs
@@ -120,16 +121,16 @@ func CertsDir(cfg config.Config) string {
 	return filepath.Join(cfg.Data, "certs")
 }
 
-// HasOwnCertificates reports whether dir holds the certificates that weir up makes for itself.
+// HasOwnCertificates reports whether dir holds the certificates that weir up creates for itself.
 func HasOwnCertificates(dir string) bool {
 	own, _ := Exists(filepath.Join(dir, LocalGateway))
 	joined, _ := Exists(filepath.Join(dir, "node.crt"))
 	return own && !joined
 }
 
-// CheckDisk refuses what can not be meant, and gives one file one name, so that no two disks claim it: paths become
-// absolute and clean, and those of files of this machine free of symbolic links. Devices keep names such as
-// /dev/disk/by-id/X, which outlive a restart of the machine.
+// CheckDisk validates a standby disk and normalizes its path, so that two disks cannot claim one file under different names. Paths
+// become absolute and clean, and symbolic links to files on this machine are resolved. Devices keep names such as /dev/disk/by-id/X,
+// which survive a reboot.
 func CheckDisk(d *config.Disk, here bool) error {
 	if d.Policy == "" {
 		d.Policy = config.DiskPolicies[0]
@@ -155,7 +156,7 @@ func CheckDisk(d *config.Disk, here bool) error {
 	return err
 }
 
-// CheckOutsideData refuses a place of this machine that lies inside the data folder.
+// CheckOutsideData refuses a local disk path that is inside the data directory.
 func (s *Process) CheckOutsideData(d config.Disk) error {
 	place, err := filepath.Abs(d.Place)
 	if err != nil {
@@ -171,7 +172,7 @@ func (s *Process) CheckOutsideData(d config.Disk) error {
 	return nil
 }
 
-// ResolveLinks follows the symbolic links of path as far as it exists.
+// ResolveLinks resolves the symbolic links in the part of path that exists.
 func ResolveLinks(path string) string {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		return real
@@ -183,7 +184,7 @@ func ResolveLinks(path string) string {
 	return filepath.Join(ResolveLinks(dir), name)
 }
 
-// CheckImage refuses images that this process uses for something else.
+// CheckImage refuses an image path that is relative, missing, or inside the data directory.
 func (s *Process) CheckImage(path string) error {
 	if path == "" {
 		return nil
@@ -210,12 +211,13 @@ const ownerOnlyMask = 0o077
 // startMask is the umask that KeepFilesPrivate has replaced.
 var startMask = ownerOnlyMask
 
-// KeepFilesPrivate makes all files and folders that the process makes from now on its user's alone, also those of libraries that
-// leave the mode to the umask. A daemon calls it once, before anything else.
+// KeepFilesPrivate restricts all files and directories that the process creates from now on to their owner, including those of
+// libraries that rely on the umask. A daemon calls it once, before anything else.
 func KeepFilesPrivate() { startMask = syscall.Umask(ownerOnlyMask) }
 
-// HookCommand runs a hook with the umask that the daemon was started with: what it makes may be meant for others, such as a
-// hypervisor. Only a shell can set that for one child; without one the hook has the daemon's.
+// HookCommand returns a command that runs a hook with the daemon's original umask, because the hook's files may be meant for another
+// user, such as a hypervisor. Setting the umask of one child takes a shell; without one, the hook inherits the daemon's current
+// umask.
 func HookCommand(ctx context.Context, path string) *exec.Cmd {
 	const shell = "/bin/sh"
 	_, noShell := exec.LookPath(shell)

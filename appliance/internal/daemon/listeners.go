@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/systemd"
 )
 
-// TakeSockets takes over what a service manager has opened for us.
+// TakeSockets takes over the sockets that the service manager has passed to the process.
 func (s *Process) TakeSockets() error {
 	sockets, err := systemd.Take("nbd", "iscsi", "admin")
 	if err != nil {
@@ -23,7 +23,7 @@ func (s *Process) TakeSockets() error {
 	if len(sockets) > 0 {
 		s.Closers.Add("sockets of the service manager", func() error {
 			var errs []error
-			for _, list := range s.sockets { // those that nobody wanted
+			for _, list := range s.sockets { // sockets that no component has claimed
 				errs = append(errs, CloseAll(list))
 			}
 			return errors.Join(errs...)
@@ -32,15 +32,15 @@ func (s *Process) TakeSockets() error {
 	return nil
 }
 
-// Inherited returns the sockets that a service manager has opened for a frontend, once.
+// Inherited returns the service manager's sockets with the given name. A second call returns none.
 func (s *Process) Inherited(name string) []net.Listener {
 	list := s.sockets[name]
 	delete(s.sockets, name)
 	return list
 }
 
-// Listeners opens the places of a frontend: those that the service manager has opened, else those configured. title is for
-// people.
+// Listeners returns the sockets of a frontend: those from the service manager, or else new ones at the configured addresses. title
+// names the frontend in errors.
 func (s *Process) Listeners(name, title, addresses string) ([]net.Listener, error) {
 	if list := s.Inherited(name); len(list) > 0 {
 		return list, nil
@@ -75,8 +75,8 @@ func listenAt(title string, p config.Listener) (net.Listener, error) {
 	return Listen(title, p.Address)
 }
 
-// Listen opens a port; the error says whose it is. 0.0.0.0 stands for all addresses of IPv4 only: who filters these alone
-// does not expect a port on the others.
+// Listen opens a TCP port; name identifies its service in errors. 0.0.0.0 means IPv4 only, because an administrator who filters only
+// IPv4 does not expect an open IPv6 port.
 func Listen(name, addr string) (net.Listener, error) {
 	network := "tcp"
 	if a, err := netip.ParseAddrPort(addr); err == nil && a.Addr().Is4() {
@@ -97,8 +97,7 @@ func inUse(name string, err error) error {
 		"stop what listens there, or give another address with its flag; port 0 takes a free one")
 }
 
-// listenUnix opens a socket that only its owner and group can reach. One that nobody listens at any more, left by a
-// process that was killed, is replaced.
+// listenUnix opens a socket that only its owner and group can reach. It replaces a stale socket that a killed process left.
 func listenUnix(name, path string) (net.Listener, error) {
 	if info, err := os.Lstat(path); err == nil {
 		if info.Mode().Type() != os.ModeSocket {

@@ -11,21 +11,22 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// The least memory with which a gateway and a node work, bytes.
+// The minimum memory of a gateway and of a node, in bytes.
 const (
 	gatewayMemoryMin = 512 << 20
 	nodeMemoryMin    = 256 << 20
 )
 
-// Memory is the setting memory, divided; bytes. The budgets are three quarters of it: the rest is for garbage that is not collected
-// yet, for what each group and connection needs of its own, and for the program.
+// Memory is the memory setting divided into budgets, in bytes. The budgets add up to three quarters of the total. The rest covers
+// uncollected garbage, the overhead of each group and connection, and the program itself.
 type Memory struct {
 	Total int64
 
 	Packaging, WritePath, NBD, ISCSI, Node int64
 }
 
-// divideMemory takes a quarter of machine unless memory is set: the page cache, through which hosts read, needs the rest.
+// divideMemory computes the budgets. The default total is a quarter of the machine's memory, because hosts read through the page
+// cache, which needs the rest.
 func divideMemory(role api.Role, cfg config.Config, machine int64) (Memory, error) {
 	least := map[api.Role]int64{api.RoleGateway: gatewayMemoryMin, api.RoleProvider: nodeMemoryMin, api.RoleAll: gatewayMemoryMin + nodeMemoryMin}[role]
 	m := Memory{Total: cmp.Or(int64(cfg.Memory), max(machine/4, least+3*int64(min(cfg.IndexBytes, 1<<40))))}
@@ -40,14 +41,14 @@ func divideMemory(role api.Role, cfg config.Config, machine int64) (Memory, erro
 	case api.RoleAll:
 		gateway, m.Node = m.Total/3*2, m.Total/4
 	}
-	m.Packaging, m.WritePath, m.NBD, m.ISCSI = gateway/2, gateway/8, gateway/16, gateway/32 // the target may take its part twice
+	m.Packaging, m.WritePath, m.NBD, m.ISCSI = gateway/2, gateway/8, gateway/16, gateway/32 // the iSCSI target may use twice its budget
 	return m, nil
 }
 
-// programBytes is what the process has resident that the Go runtime does not count.
+// programBytes is the resident memory that the Go runtime does not account for.
 const programBytes = 48 << 20
 
-// LimitRuntime has garbage collected before the process outgrows the setting, unless the environment says otherwise.
+// LimitRuntime sets the Go runtime's memory limit from the total, unless GOMEMLIMIT is set.
 func (m Memory) LimitRuntime() {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		info, ok := debug.ReadBuildInfo()
@@ -55,8 +56,8 @@ func (m Memory) LimitRuntime() {
 	}
 }
 
-// runtimeBytes is what the Go runtime may take. In a build with cgo, which a plain go build makes, a node's index has its cache and
-// memtables from the C library.
+// runtimeBytes returns the Go runtime's share of the total. In a build with cgo, the default of go build, a node's index allocates
+// its cache and memtables from the C library.
 func (m Memory) runtimeBytes(cgo bool) int64 {
 	if cgo {
 		return m.Total - programBytes - min(m.Node/4, 128<<20)
@@ -64,6 +65,6 @@ func (m Memory) runtimeBytes(cgo bool) int64 {
 	return m.Total - programBytes
 }
 
-// PackReserve is the space that packs leave free on a node's disk, so that what the cluster agrees on can still be
-// written when they fill it: such a node refuses packs and stays a member.
+// PackReserve is the space that packs leave free on a node's disk, so that the Raft log can still be written. A full node refuses
+// packs but remains a member.
 const PackReserve = 128 << 20

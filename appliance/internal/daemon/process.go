@@ -17,29 +17,29 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// Process is what every part may know of the running role: its settings, its phase, and how operators are told. System owns it, and it
-// calls no part. It guards the phase, which only moves on: starting, ok, stopping. What the start sets, here and in the parts, is read
-// by calls from outside only after up has let them in.
+// Process holds what every component may know about the running role: its configuration, its phase, and the event journal. The phase
+// only advances: starting, ok, stopping. Fields that are set during the start, here and in other components, may be read by API
+// calls only after CheckStarted has succeeded.
 type Process struct {
 	Role     api.Role
-	CertName string // by which the cluster knows this gateway or node
+	CertName string // the name by which the cluster knows this gateway or node
 	Config   config.Config
 	Memory   Memory
 	Log      *slog.Logger
 	Journal  *admin.Journal
 	Started  time.Time
 	Clock    *wallclock.Clock
-	failed   chan error // a part has ended without which the role can not go on
+	failed   chan error // receives the error of an essential component that has ended
 
-	// Of the goroutine that starts and closes the role:
+	// Used only by the goroutine that starts and closes the role:
 	Closers Closers
-	sockets map[string][]net.Listener // of a service manager, by name, not used yet
+	sockets map[string][]net.Listener // unclaimed sockets from the service manager, by name
 
 	mu struct {
 		sync.Mutex
 		phase     string        // api.HealthStarting, HealthOK or HealthStopping
-		opening   string        // what is being done while it starts; "": parts are opened
-		progress  *api.Progress // of it; not changed once it is here
+		opening   string        // the current step of the start; "" for the default text
+		progress  *api.Progress // progress of that step; replaced, never modified
 		addresses api.Addresses
 	}
 }
@@ -60,7 +60,7 @@ func (s *Process) Failures() <-chan error { return s.failed }
 
 func (s *Process) HasGateway() bool { return s.Role != api.RoleProvider }
 
-// CheckStarted refuses calls while the parts are being started.
+// CheckStarted returns api.ErrUnavailable while the system is starting.
 func (s *Process) CheckStarted() error {
 	if s.Phase() == api.HealthStarting {
 		return fmt.Errorf("%w: the system is starting", api.ErrUnavailable)
@@ -68,14 +68,14 @@ func (s *Process) CheckStarted() error {
 	return nil
 }
 
-// SetAddresses has set note where a part listens.
+// SetAddresses calls set to record the addresses at which a component listens.
 func (s *Process) SetAddresses(set func(*api.Addresses)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	set(&s.mu.addresses)
 }
 
-// Addresses returns where the system really listens.
+// Addresses returns the addresses at which the system listens.
 func (s *Process) Addresses() api.Addresses {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +94,7 @@ func (s *Process) SetPhase(p string) {
 	s.mu.phase = p
 }
 
-// SetStartProgress says what the start is at, and how far; nil when nobody can know.
+// SetStartProgress records the current step of the start. p is nil if its progress is unknown.
 func (s *Process) SetStartProgress(what string, p *api.Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,12 +107,12 @@ func (s *Process) StartProgress() (what string, p *api.Progress) {
 	return cmp.Or(s.mu.opening, "parts are being opened"), s.mu.progress
 }
 
-// Event tells operators, in the journal and in the log.
+// Event publishes an event in the journal and the log.
 func (s *Process) Event(level, kind, text string) {
 	s.Publish(api.Event{Level: level, Kind: kind, Text: text})
 }
 
-// EventsOf is event for what concerns one group.
+// EventsOf returns a function like Event for events about one group.
 func (s *Process) EventsOf(group string) func(level, kind, text string) {
 	return func(level, kind, text string) {
 		s.Publish(api.Event{Level: level, Kind: kind, Text: text, Group: group})
@@ -125,7 +125,7 @@ func (s *Process) Publish(e api.Event) {
 	s.Log.Log(context.Background(), at, e.Text, "event", e.Kind)
 }
 
-// Fail ends the role: a part is gone without which it can not go on.
+// Fail shuts the role down because an essential component has ended.
 func (s *Process) Fail(err error) {
 	select {
 	case s.failed <- err:
@@ -135,7 +135,7 @@ func (s *Process) Fail(err error) {
 
 const StartPoll = 20 * time.Millisecond
 
-// parallelMax is how many groups are opened or closed at a time: that is mostly waiting for the disk.
+// parallelMax is how many calls InParallel runs at a time. Its users, such as opening groups, mostly wait for the disk.
 const parallelMax = 16
 
 func InParallel(n int, f func(i int)) {
@@ -151,15 +151,16 @@ func InParallel(n int, f func(i int)) {
 	running.Wait()
 }
 
-// ErrRestart ends a role that is to be started anew at the same addresses.
+// ErrRestart is passed to Fail to have the role restarted at the same addresses.
 var ErrRestart = errors.New("the role starts anew")
 
-// DisplayName is the name for people. That of weir up may differ from the one in its certificate, by which the cluster knows it.
+// DisplayName returns the name that users see. In role all it may differ from the certificate name, by which the cluster knows the
+// process.
 func (s *Process) DisplayName() string { return cmp.Or(s.Config.Name, s.CertName) }
 
-const ProgressInterval = time.Second / 4 // between two reports of the same progress
+const ProgressInterval = time.Second / 4 // between two progress reports
 
-// Closers ends parts in the reverse order of their start. It belongs to one goroutine.
+// Closers closes components in the reverse order of their start. It is not safe for concurrent use.
 type Closers struct {
 	closers []closer
 }
@@ -169,12 +170,12 @@ type closer struct {
 	end  func() error
 }
 
-// Add says how to end what has just been started.
+// Add registers the function that closes a component that has just started.
 func (c *Closers) Add(name string, end func() error) {
 	c.closers = append(c.closers, closer{name, end})
 }
 
-// Close ends everything and returns all errors, each with the name of its part.
+// Close closes all components and returns their errors, each prefixed with the component's name.
 func (c *Closers) Close() error {
 	var errs []error
 	for i := len(c.closers) - 1; i >= 0; i-- {
@@ -186,7 +187,7 @@ func (c *Closers) Close() error {
 	return errors.Join(errs...)
 }
 
-// Run runs f in a goroutine, which close cancels and joins.
+// Run runs f in a goroutine, which Close cancels and waits for.
 func (c *Closers) Run(name string, f func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -198,7 +199,7 @@ func (c *Closers) Run(name string, f func(context.Context)) {
 	})
 }
 
-// Every is run for what is done again and again.
+// Every is like Run, but calls f once per interval.
 func (c *Closers) Every(name string, interval time.Duration, f func(context.Context)) {
 	c.Run(name, func(ctx context.Context) {
 		tick := time.NewTicker(interval)

@@ -16,22 +16,22 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// ServerTLS holds the certificates of the NBD server, or of the admin port. Files that change are read again at the next client.
+// ServerTLS holds the certificates of the NBD server or the admin port. Changed files are reloaded when the next client connects.
 type ServerTLS struct {
-	Service            string // whose they are, for people
+	Service            string // names the server in errors
 	Cert, Key, Clients string // paths; clients may be empty
 	Failed             func(error)
-	Changed            func(chain []byte) // is told of each certificate; may be nil
+	Changed            func(chain []byte) // called with each newly loaded certificate; may be nil
 
 	mu struct {
 		sync.Mutex
 		stamps [3]fileStamp // of the files when they were last read
 		config *tls.Config
-		chain  []byte // PEM; certificate and what leads to its authority
+		chain  []byte // the certificate and its intermediates, as PEM
 	}
 }
 
-// fileStamp tells one content of a file from another.
+// fileStamp identifies one version of a file.
 type fileStamp struct {
 	size  int64
 	mtime time.Time
@@ -57,7 +57,7 @@ func (d *ServerTLS) PEM() []byte {
 	return d.mu.chain
 }
 
-// Current returns the certificates for a client that has just come; see tls.Config.GetConfigForClient.
+// Current returns the configuration for a connecting client; see tls.Config.GetConfigForClient.
 func (d *ServerTLS) Current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -78,7 +78,7 @@ func (d *ServerTLS) Current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return next, nil
 }
 
-// stat returns what the files look like. One that can not be looked at has the zero stamp.
+// stat returns the stamps of the files. An inaccessible file has the zero stamp.
 func (d *ServerTLS) stat() (out [3]fileStamp) {
 	for i, path := range []string{d.Cert, d.Key, d.Clients} {
 		info, err := os.Stat(path)
@@ -121,7 +121,7 @@ func (s *Process) VerifiesTLSClients() bool {
 	return s.Config.NBDTLSClients != "" && s.Config.NBDTLS != config.Off
 }
 
-// HostNames are the names under which the admin port may be asked for besides addresses.
+// HostNames returns the host names, besides IP addresses, under which the admin port accepts requests.
 func (s *Process) HostNames() []string {
 	if h, err := os.Hostname(); err == nil {
 		return append([]string{strings.ToLower(h)}, s.Config.Hosts...)
@@ -129,7 +129,7 @@ func (s *Process) HostNames() []string {
 	return s.Config.Hosts
 }
 
-// WebNames are the names that the certificate of the admin port is made for.
+// WebNames returns the names for a self-signed certificate of a server that listens at a.
 func (s *Process) WebNames(a net.Addr) []string {
 	names := append([]string{"localhost"}, s.HostNames()...)
 	if t, ok := a.(*net.TCPAddr); ok && !t.IP.IsUnspecified() {

@@ -33,7 +33,7 @@ func Cluster(st *rpc.StatusReply) api.Cluster {
 	return c
 }
 
-// plainError is what an error of a connection between nodes says beside how gRPC wraps it.
+// plainError strips gRPC's wrapping from the text of a connection error between nodes.
 func plainError(text string) string {
 	if i := strings.LastIndex(text, "desc = "); i >= 0 {
 		text = strings.Trim(text[i+len("desc = "):], `"`)
@@ -49,7 +49,7 @@ func UUID(b []byte) string {
 	return u.String()
 }
 
-// RPCPoint turns a point of a call into one of the API; the zero point for what can not be read.
+// RPCPoint converts a point of an rpc message. It returns the zero point if the message is malformed.
 func RPCPoint(m *rpc.Point) api.Point {
 	p, err := rpc.ToPoint(m)
 	if err != nil {
@@ -72,7 +72,7 @@ func DiskReport(d api.Disk, r *rpc.VerifyDiskReply) api.DiskReport {
 	return out
 }
 
-// Disks turns the disks of a look into those of the API; one is behind when its group's head is not its point.
+// Disks converts disk statuses. A disk is marked as behind if it is not at its group's newest point.
 func Disks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
 	heads := make(map[string]api.Point)
 	for _, g := range st.GetGroups() {
@@ -111,7 +111,7 @@ func Ranges(list []*rpc.Extent) []api.Range {
 	return out
 }
 
-// GroupName is how commands name a group of the cluster.
+// GroupName returns GATEWAY/NAME, the name of a cluster's group in commands.
 func GroupName(g *rpc.GroupStatus) string { return g.GetGatewayName() + "/" + g.GetName() }
 
 // FailedOver reports whether a group was failed over, and no gateway has taken it since.
@@ -121,7 +121,8 @@ func FailedOver(g *rpc.GroupStatus) bool {
 	return err == nil && bytes.Equal(g.GetGateway(), holder[:])
 }
 
-// Elsewhere is what a provider knows of servers that have left their gateway; nil while a gateway holds the group.
+// Elsewhere returns what a provider knows about a group that was cut over or failed over. It returns nil while a gateway holds the
+// group.
 func Elsewhere(g *rpc.GroupStatus) *api.Elsewhere {
 	if !FailedOver(g) && g.GetContact().GetState() != string(contact.Moved) {
 		return nil
@@ -129,7 +130,7 @@ func Elsewhere(g *rpc.GroupStatus) *api.Elsewhere {
 	return &api.Elsewhere{From: GroupName(g), FailedOver: FailedOver(g)}
 }
 
-// Kept says how far the points of a group reach; nil where the provider does not tell.
+// Kept returns how far back a group's points reach, or nil if the provider does not report that.
 func Kept(g *rpc.GroupStatus) *api.Kept {
 	k := g.GetKept()
 	if k == nil {
@@ -181,7 +182,7 @@ func Snapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
 	return out
 }
 
-// Counts lists the counts of a point; in which encodings its changes travelled is not kept.
+// Counts converts the per-class counts of a point. The provider does not store which encodings were used.
 func Counts(counts codec.ClassCounts) []api.ChunkCount {
 	var out []api.ChunkCount
 	for i, n := range counts {
@@ -222,7 +223,7 @@ func Groups(st *rpc.StatusReply, now time.Time) (groups []api.Group, volumes []a
 	return groups, volumes
 }
 
-// describeContact adds to a group at a provider what the cluster knows of its gateway, and the lag that follows from that.
+// describeContact adds to a provider's view of a group when its gateway was last online, and the lag that follows from that.
 func describeContact(out *api.Group, g *rpc.GroupStatus, now time.Time) {
 	m := cmp.Or(g.GetContact(), &rpc.Contact{State: api.GatewayUnknown})
 	unheard := time.Duration(m.GetAgeMs()) * time.Millisecond
@@ -244,7 +245,7 @@ func describeContact(out *api.Group, g *rpc.GroupStatus, now time.Time) {
 		out.LagUnknown, out.LagSeconds = true, c.PointAgeSeconds
 	case c.Current(), c.State == api.GatewayStopped && lag == 0:
 		out.LagSeconds = lag
-	default: // hosts may go on writing to a gateway that is not heard, unless it was stopped
+	default: // hosts may still be writing to an unreachable gateway, unless it was stopped
 		out.LagUnknown, out.LagSeconds = c.State != api.GatewayStopped, lag+c.UnheardSeconds
 	}
 }

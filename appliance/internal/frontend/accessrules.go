@@ -59,7 +59,8 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 	return describeAccess(r), nil
 }
 
-// ruleOwner finds a volume by name or UUID; of deleted volumes the points may still be there, and so are the rules.
+// ruleOwner finds the ID and name under which a volume's rules are stored. A deleted volume keeps its rules, because its points may
+// still exist.
 func (s *Servers) ruleOwner(volume string) (ident.UUID, string, error) {
 	if !s.proc.HasGateway() {
 		return clonedVolume(s.clones.CloneDevices(), volume)
@@ -95,7 +96,7 @@ func entriesAs[To, From access.Entry | api.AccessEntry](in []From) []To {
 	return out
 }
 
-// describeAccess leaves the secrets out.
+// describeAccess converts rules for the API, without their secrets.
 func describeAccess(r access.Rules) api.Access {
 	out := api.Access{Initiators: entriesAs[api.AccessEntry](r.Initiators), TLS: entriesAs[api.AccessEntry](r.TLS),
 		Hosts: entriesAs[api.AccessEntry](r.Hosts), ReadOnly: r.ReadOnly, Sharing: r.Sharing, Revision: r.Revision}
@@ -108,7 +109,7 @@ func describeAccess(r access.Rules) api.Access {
 	return out
 }
 
-// iscsiAccess is what the iSCSI target itself checks of the rules of a volume; attachISCSI checks the rest.
+// iscsiAccess returns the part of a volume's rules that the iSCSI target checks itself. AttachISCSI checks the rest.
 func iscsiAccess(r access.Rules) iscsi.Access {
 	var out iscsi.Access
 	for _, e := range r.Initiators {
@@ -121,7 +122,7 @@ func iscsiAccess(r access.Rules) iscsi.Access {
 		out.Mutual = &iscsi.Credential{Name: r.Mutual.Name, Secret: string(r.Mutual.Secret)}
 	}
 	if !r.Opens(access.ISCSI) {
-		out.Hosts = []netip.Prefix{{}} // holds no address: the target is not shown either
+		out.Hosts = []netip.Prefix{{}} // matches no address, which also hides the target from discovery
 	}
 	for _, e := range r.Hosts {
 		if p, err := access.Prefix(e.Name); err == nil {
@@ -140,7 +141,7 @@ type nodeAccess struct{ s *Servers }
 // NewNodeAccess returns the receiver of access rules for the servers of a provider node.
 func NewNodeAccess(s *Servers) raftstore.CloneAccess { return nodeAccess{s} }
 
-// openNodeAccess reads what a cluster node was told of who may attach which volume.
+// openNodeAccess opens a provider node's copy of the access rules that gateways have sent.
 func openNodeAccess(s *daemon.Process) (*access.Table, error) {
 	dir := filepath.Join(s.Config.Data, "access")
 	table, err := access.OpenCopy(dir)
@@ -161,7 +162,7 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
 	if n.s.proc.HasGateway() {
-		return &rpc.SetAccessReply{}, nil // gateway and node in one: it serves its own groups only, by its own rules
+		return &rpc.SetAccessReply{}, nil // role all serves only its own groups, by its own rules
 	}
 	var volumes []access.Volume
 	for _, m := range r.GetVolumes() {
@@ -193,10 +194,10 @@ func attachable(r access.Rules, at api.Addresses, knowsTLSClients bool) bool {
 	return at.ISCSIListeners != "" && r.Opens(access.ISCSI) || at.NBDListeners != "" && r.Opens(access.NBD) && (len(r.TLS) == 0 || knowsTLSClients)
 }
 
-// accessKey names the rules of a clone's volume at a node.
+// accessKey returns the key under which a node stores the rules of a clone's volume.
 func accessKey(d *clone.Device) ident.UUID { return access.Key(d.Group().UUID, d.Spec().ID.UUID) }
 
-// clonedVolume finds the rules of a volume that a node serves a clone of, by VOLUME or VOLUME@CLONE.
+// clonedVolume finds the rule key of a volume that has a clone at this node. name is VOLUME or VOLUME@CLONE.
 func clonedVolume(served []*clone.Device, name string) (key ident.UUID, volume string, err error) {
 	volume, _, _ = strings.Cut(name, "@")
 	served = slices.DeleteFunc(served, func(d *clone.Device) bool { return d.Name() != name && d.Spec().Name != name })
@@ -210,7 +211,7 @@ func clonedVolume(served []*clone.Device, name string) (key ident.UUID, volume s
 	return key, volume, nil
 }
 
-// accessFromWire is the reverse; the rules themselves are checked by the table that takes them.
+// accessFromWire decodes the rules that a gateway has sent. The access table validates them.
 func accessFromWire(m *rpc.VolumeAccess) (access.Volume, error) {
 	id, err := rpc.ToUUID(m.GetVolume())
 	if err = errors.Join(err, config.CheckVolumeName(m.GetName())); err != nil {

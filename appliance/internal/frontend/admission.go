@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// admission lets hosts in by the access rules, at the servers of a gateway or of a cluster node.
+// admission enforces the access rules at the servers of a gateway or a provider node.
 type admission struct {
 	proc       *daemon.Process
 	clones     *clones.CloneManager
@@ -36,7 +36,7 @@ func nbdClient(p nbd.Peer) access.Client {
 	return c
 }
 
-// certificateNames are the names that access rules can let in, without repetition.
+// certificateNames returns the distinct names in a certificate that access rules can match.
 func certificateNames(c *x509.Certificate) []string {
 	var names []string
 	add := func(s string) {
@@ -79,13 +79,13 @@ func addressOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// authorize is asked by the NBD server before an export is shown.
+// authorize is called by the NBD server before it reveals an export.
 func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
 	ro, err := g.table.Check(e.Owner, e.Name, nbdClient(p))
 	return nbd.Access{ReadOnly: ro}, g.refused("nbd", e.Name, nbdClient(p), err)
 }
 
-// attachNBD is asked by the NBD server before the first request.
+// attachNBD is called by the NBD server before a client's first request.
 func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
 	c := nbdClient(a.Peer)
 	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
@@ -99,7 +99,7 @@ func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachmen
 	return p, nil
 }
 
-// AttachISCSI is asked by the iSCSI target before a session begins.
+// AttachISCSI is called by the iSCSI target before a session begins.
 func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	g := s.admission
 	name := a.Target.Alias
@@ -118,7 +118,7 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	return p, nil
 }
 
-// refused tells operators of a client that was refused, and gives the client its reason.
+// refused publishes an event for a refused client, and returns the error that the client receives.
 func (g *admission) refused(frontend, volume string, c access.Client, err error) error {
 	var r *access.Refusal
 	if !errors.As(err, &r) {
@@ -157,17 +157,17 @@ func (s *Servers) DropSession(ctx context.Context, id string) error {
 }
 
 const (
-	refusalQuiet = time.Minute // that the same refusal is not told again
-	refusalsMax  = 1024        // that are remembered
+	refusalQuiet = time.Minute // how long the same refusal is not reported again
+	refusalsMax  = 1024        // number of refusals that are remembered
 )
 
-// refusalFilter keeps clients that try again and again from flooding the journal.
+// refusalFilter keeps clients that retry constantly from flooding the journal.
 type refusalFilter struct {
 	mu   sync.Mutex
 	told map[string]time.Time
 }
 
-// first reports whether what was not told lately.
+// first reports whether the refusal with the key what has not been reported recently.
 func (r *refusalFilter) first(what string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

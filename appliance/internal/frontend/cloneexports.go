@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// cloneExports is what the NBD server of a node serves: its clones and nothing else.
+// cloneExports are the NBD exports of a provider node, which serves only clones.
 type cloneExports struct{ clones *clones.CloneManager }
 
 var _ nbd.Exports = cloneExports{}
@@ -78,7 +78,7 @@ func (c cloneExports) List() []nbd.ExportInfo {
 	return out
 }
 
-// cloneTargets shows the same to the iSCSI target.
+// cloneTargets presents a node's clones as iSCSI targets.
 type cloneTargets struct {
 	exports cloneExports
 	access  *access.Table

@@ -17,16 +17,16 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// The metadata contexts that are our own; docs/nbd.md defines them.
+// Weir's own NBD metadata contexts, which docs/nbd.md defines.
 const (
 	classContext = "weir:class"
 	dirtyPrefix  = "weir:dirty:"
 
-	classPending = 1 << 8 // of weir:class: not committed yet, a guess from the path of the write
-	dirtyFlag    = 1 << 0 // of weir:dirty
+	classPending = 1 << 8 // in weir:class: the block is not committed yet, and its class is the write path's guess
+	dirtyFlag    = 1 << 0 // in weir:dirty
 )
 
-// contexts knows our contexts of one export.
+// contexts provides Weir's metadata contexts for one export.
 type contexts struct {
 	groups *group.Set
 	volume *intercept.Handle // nil for a point
@@ -35,7 +35,7 @@ type contexts struct {
 
 var _ nbd.ContextProvider = contexts{}
 
-// contextsOf returns the contexts of a device; nil if it has none of ours.
+// contextsOf returns the metadata contexts of a device, or nil if it has none.
 func contextsOf(groups *group.Set, d target.Device) nbd.ContextProvider {
 	switch d := d.(type) {
 	case *intercept.Handle:
@@ -80,8 +80,8 @@ func (c contexts) id() [16]byte {
 	return c.point.Volume.UUID
 }
 
-// head returns what of a volume is committed, and the ranges of [off, off+n) where the volume may differ from that. For a
-// point that is the point itself, and nothing. The point is nil while nothing is committed.
+// head returns the volume's newest committed point, and the ranges within [off, off+n) where the volume may differ from it. The
+// point is nil while nothing is committed. For the export of a point, head returns that point and no ranges.
 func (c contexts) head(ctx context.Context, off, n int64) (*pointdev.Device, []intercept.Extent, error) {
 	if c.volume == nil {
 		return c.point, nil, nil
@@ -110,7 +110,7 @@ func (c contexts) head(ctx context.Context, off, n int64) (*pointdev.Device, []i
 	return nil, nil, fmt.Errorf("%w: %w: volume %s in the newest point", target.ErrIO, api.ErrNotFound, c.volume.Volume().Name())
 }
 
-// blockMap is the status of the blocks of 4 KiB that [off, off+n) touches.
+// blockMap holds status flags for the 4 KiB blocks that overlap [off, off+n).
 type blockMap struct {
 	off, n int64
 	flags  []uint32
@@ -123,7 +123,7 @@ func newBlockMap(off, n int64) *blockMap {
 // first is the number of the first block.
 func (m *blockMap) first() int64 { return m.off / leaf.BlockSize }
 
-// set gives all blocks that [off, off+n) touches a status.
+// set sets the flags of all blocks that overlap [off, off+n).
 func (m *blockMap) set(off, n int64, flags uint32) {
 	from := max(off/leaf.BlockSize-m.first(), 0)
 	to := min((off+n+leaf.BlockSize-1)/leaf.BlockSize-m.first(), int64(len(m.flags)))
@@ -132,7 +132,7 @@ func (m *blockMap) set(off, n int64, flags uint32) {
 	}
 }
 
-// runs returns the status as the NBD server wants it.
+// runs returns the flags as NBD status extents.
 func (m *blockMap) runs() []nbd.Status {
 	var out []nbd.Status
 	for i, f := range m.flags {
@@ -147,7 +147,7 @@ func (m *blockMap) runs() []nbd.Status {
 	return out
 }
 
-// dirty is weir:dirty:POINT: what may have changed since a point.
+// dirty implements weir:dirty:POINT, which marks the blocks that may have changed since a point.
 type dirty struct {
 	contexts
 	since *pointdev.Device
@@ -198,7 +198,7 @@ func (d dirty) compare(ctx context.Context, m *blockMap, head *pointdev.Device) 
 	return nil
 }
 
-// classes is weir:class: the class of the last change.
+// classes implements weir:class, which gives the class of each block's last change.
 type classes struct{ contexts }
 
 // Status implements nbd.Context.

@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// exports shows the volumes of a gateway, and their points, to the NBD server.
+// exports presents a gateway's volumes, points and clones to the NBD server.
 type exports struct {
 	devices devices
 }
@@ -40,7 +40,7 @@ func (e exports) Export(name string) (target.Device, nbd.ExportInfo, error) {
 	return d, nbd.ExportInfo{Name: name, Owner: ownerOf(d), Contexts: contextsOf(e.devices.groups, d)}, nil
 }
 
-// List implements nbd.Exports: the volumes. Points are served by name and not listed, there are many.
+// List implements nbd.Exports. Points can be attached by name, but there are too many to list.
 func (e exports) List() []nbd.ExportInfo {
 	var out []nbd.ExportInfo
 	for _, g := range e.devices.groups.Serving() {
@@ -54,7 +54,7 @@ func (e exports) List() []nbd.ExportInfo {
 	return out
 }
 
-// ownerOf returns the volume whose access rules are those of a device.
+// ownerOf returns the volume whose access rules apply to a device.
 func ownerOf(d target.Device) ident.UUID {
 	switch d := d.(type) {
 	case *intercept.Handle:
@@ -67,18 +67,18 @@ func ownerOf(d target.Device) ident.UUID {
 	return ident.UUID{}
 }
 
-// devices finds what the frontends of a gateway serve.
+// devices resolves the export names of a gateway.
 type devices struct {
 	groups *group.Set
 	clones *clones.CloneManager
 }
 
-// device returns a volume, VOLUME@CLONE or VOLUME@POINT.
+// device returns the device for VOLUME, VOLUME@CLONE or VOLUME@POINT.
 func (x devices) device(name string) (target.Device, error) {
 	volume, point, isPoint := strings.Cut(name, "@")
 	if !isPoint {
 		_, v, err := x.groups.LookUp(name)
-		if err == nil && v.Name() != name { // the rule of one writer goes by the name
+		if err == nil && v.Name() != name { // a UUID would bypass the single-writer rule, which uses the name
 			err = group.NoVolume(name)
 		}
 		if err != nil {
@@ -97,13 +97,13 @@ func (x devices) device(name string) (target.Device, error) {
 	return d, nil
 }
 
-// targets shows the same to the iSCSI target.
+// targets presents a gateway's volumes, points and clones to the iSCSI target.
 type targets struct {
 	devices devices
 	access  *access.Table
 	mu      struct {
 		sync.Mutex
-		points map[string]weak.Pointer[pointdev.Device] // devices in use by name: sessions to one point share its device
+		points map[string]weak.Pointer[pointdev.Device] // points in use, by name, so that sessions share one device
 	}
 }
 

@@ -28,16 +28,16 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// Servers are the NBD server and the iSCSI target, through which hosts reach the volumes of a gateway or the clones of a node. It owns
-// the servers and their admission, and asks groups and clones for devices.
+// Servers are the NBD server and the iSCSI target, through which hosts reach the volumes of a gateway or the clones of a provider
+// node.
 type Servers struct {
 	proc   *daemon.Process
 	groups *group.Set
 	clones *clones.CloneManager
 
 	admission *admission
-	nbd       *nbd.Server   // nil: off
-	iscsi     *iscsi.Server // likewise
+	nbd       *nbd.Server   // nil if turned off
+	iscsi     *iscsi.Server // nil if turned off
 }
 
 // New returns servers that do not listen until StartForVolumes or StartForClones.
@@ -77,16 +77,17 @@ func (s *Servers) DuplicateInitiators(now time.Time) map[string]string {
 	return s.admission.duplicates.current(s.admission, now)
 }
 
-// DropSessions ends the sessions of a volume, and keeps hosts out with the reason given until reopen is called, also after an error.
+// DropSessions ends the sessions of a volume, and refuses new ones with the reason why until reopen is called. The caller must call
+// reopen even after an error.
 func (s *Servers) DropSessions(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error) {
 	id, table := v.ID().UUID, s.admission.table
 	if err = table.Close(ctx, id, why); err == nil && s.iscsi != nil {
-		s.iscsi.Drop(targetname.IQN(v.Name(), id)) // and what was reserved
+		s.iscsi.Drop(targetname.IQN(v.Name(), id)) // also drops SCSI reservations
 	}
 	return func() { table.Reopen(id) }, err
 }
 
-// startNBD opens the NBD server; name, title and addresses are as for listeners.
+// startNBD opens the NBD server. name, title and addresses are passed to Process.Listeners.
 func (s *Servers) startNBD(e nbd.Exports, name, title, addresses string) error {
 	list, err := s.proc.Listeners(name, title, addresses)
 	if err != nil || len(list) == 0 {
@@ -126,7 +127,7 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 	return nil
 }
 
-// portalsOf are the portals that discovery tells beside the one that was asked: those with an address of their own.
+// portalsOf returns the portals that discovery lists in addition to the one that was asked: those with a specific address.
 func portalsOf(list []net.Listener) []string {
 	var out []string
 	for _, l := range list {
@@ -159,7 +160,7 @@ type frontend interface {
 	Close() error
 }
 
-// serve opens one frontend at all its places. A frontend that ends by itself ends the role.
+// serve runs a server on all of its listeners. If the server ends unexpectedly, the role shuts down.
 func (s *Servers) serve(name string, list []net.Listener, d frontend) {
 	closing := make(chan struct{})
 	joined := make(chan struct{}, len(list))
@@ -184,7 +185,7 @@ func (s *Servers) serve(name string, list []net.Listener, d frontend) {
 	})
 }
 
-// nbdTLS returns how the NBD server speaks TLS.
+// nbdTLS returns the TLS mode and configuration of the NBD server.
 func (s *Servers) nbdTLS(list []net.Listener) (nbd.TLSMode, *tls.Config, error) {
 	mode, err := nbd.ParseTLSMode(s.proc.Config.NBDTLS)
 	if err != nil || mode == nbd.TLSOff {
@@ -205,7 +206,7 @@ func (s *Servers) nbdTLS(list []net.Listener) (nbd.TLSMode, *tls.Config, error) 
 	return mode, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: d.Current}, nil
 }
 
-// modeStore keeps in DATA/gateway.json what initiators have set on volumes, and nothing for points.
+// modeStore stores in DATA/gateway.json the SCSI mode pages that initiators have set on volumes. It stores nothing for points.
 type modeStore struct {
 	file   *group.Stored[group.GatewayFile]
 	groups *group.Set
@@ -224,7 +225,7 @@ func (k modeStore) Save(id [16]byte, record []byte) error {
 	return nil
 }
 
-// openNBDTLS reads the certificates that are configured. Without any, Weir makes one for names.
+// openNBDTLS loads the configured certificates, or creates a self-signed one for names if none is configured.
 func (s *Servers) openNBDTLS(names []string) (*daemon.ServerTLS, error) {
 	d := &daemon.ServerTLS{Service: "NBD server", Cert: s.proc.Config.NBDTLSCert, Key: s.proc.Config.NBDTLSKey, Clients: s.proc.Config.NBDTLSClients}
 	d.Failed = func(err error) {
@@ -247,10 +248,10 @@ func advertisedPortals(cfg config.Config) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(cfg.ISCSIPortals, ","), config.Wildcard), ",")
 }
 
-// exposedWarningsMax is how many open volumes one warning names.
+// exposedWarningsMax is the maximum number of unrestricted volumes that WarnExposed names individually.
 const exposedWarningsMax = 5
 
-// WarnExposed warns of the volumes, and at a node of the clones, that everybody may attach from other machines.
+// WarnExposed warns about the volumes, or at a provider node the clones, that any other machine may attach.
 func (s *Servers) WarnExposed() {
 	open := 0
 	look := func(name string, r access.Rules) {

@@ -45,7 +45,7 @@ func (s *Servers) Sessions() []api.Session {
 	return out
 }
 
-// sessionOf finds the session that was given a place.
+// sessionOf finds the API session that belongs to a server's attachment.
 func sessionOf(at map[uint64]*api.Session, attachment any) *api.Session {
 	if p, ok := attachment.(*access.Session); ok {
 		return at[p.ID]
@@ -74,7 +74,7 @@ func parseSession(id string) (uint64, error) {
 
 func noSession(id string) error { return fmt.Errorf("%w: session %s", api.ErrNotFound, id) }
 
-// AttachedTo returns who is attached to an export, at the frontends of a gateway or of a provider; empty when nobody is.
+// AttachedTo returns the address of a host that is attached to an export, or "" if there is none.
 func (s *Servers) AttachedTo(export string) string {
 	for _, x := range s.Sessions() {
 		if x.Volume == export {
@@ -84,12 +84,12 @@ func (s *Servers) AttachedTo(export string) string {
 	return ""
 }
 
-// duplicateMemory is how long machines with one initiator name are told of after the last of their logins. Those that throw each
-// other out log in again within seconds.
+// duplicateMemory is how long machines with the same initiator name are still reported after their last login. Machines that evict
+// each other log in again within seconds.
 const duplicateMemory = 10 * time.Minute
 
-// duplicateInitiators remembers machines that share an initiator name, as clones of one image do. A volume takes them for one client, so
-// both write, or each login ends the other's session.
+// duplicateInitiators tracks machines that share an initiator name, as copies of one VM image do. A volume treats them as one
+// client, so either both write, or each login ends the other's session.
 type duplicateInitiators struct {
 	mu   sync.Mutex
 	seen map[string]duplicateInitiator // by initiator name and volume
@@ -97,11 +97,12 @@ type duplicateInitiators struct {
 
 type duplicateInitiator struct {
 	text string
-	last time.Time // that they were seen
-	both [2]uint64 // their sessions; 0: the other had to go
+	last time.Time // when they were last seen
+	both [2]uint64 // their session IDs; 0 for a session that was evicted
 }
 
-// check compares a client that was just let in with those of its name, replaced being where the session was that it has ended.
+// check compares a newly admitted client with other clients of the same name. replaced is the machine whose session it evicted, if
+// any.
 func (t *duplicateInitiators) check(g *admission, p *access.Session, replaced *iscsi.Machine) {
 	if replaced != nil && twoMachines(p.Client, addressOf(replaced.Peer), replaced.Alias) {
 		t.note(g, p, 0, replaced.Peer.String())
@@ -116,8 +117,8 @@ func (t *duplicateInitiators) check(g *admission, p *access.Session, replaced *i
 	}
 }
 
-// twoMachines reports whether c is not the machine at an address. One machine may have several addresses; then it calls
-// itself the same at each.
+// twoMachines reports whether c is a different machine than the one at addr. A machine with several addresses uses the same alias on
+// each.
 func twoMachines(c access.Client, addr netip.Addr, alias string) bool {
 	return c.Addr != addr && (c.Machine == "" || c.Machine != alias)
 }
@@ -138,7 +139,7 @@ func (t *duplicateInitiators) note(g *admission, p *access.Session, session uint
 	}
 }
 
-// current returns those that there are, as texts for people.
+// current returns a message for each duplicate name that is still in use.
 func (t *duplicateInitiators) current(g *admission, at time.Time) map[string]string {
 	there := make(map[uint64]bool)
 	for _, p := range g.table.Sessions() {

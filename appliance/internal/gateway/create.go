@@ -19,8 +19,8 @@ import (
 	"github.com/weirstor/weir/intercept"
 )
 
-// loadEntries fills the set with main, the groups that have a record, and the configured ones. A folder without a record is no group: it
-// may be somebody's copy of one.
+// loadEntries adds to the set group main, the groups that have a record, and the configured groups. A directory without a record is
+// not a group, because it may be an administrator's copy of one.
 func (gw *Gateway) loadEntries() error {
 	defer gw.groups.BeginChange()()
 	main := group.NewEntry(gw.shared, api.DefaultGroup, gw.proc.Started)
@@ -39,7 +39,7 @@ func (gw *Gateway) loadEntries() error {
 		entry := group.NewEntry(gw.shared, name, gw.proc.Started)
 		gw.groups.AddLocked(entry)
 		if entry.Record.Get().Deleted != nil {
-			_ = gw.eraseLocked(entry) // the entry tells of a failure
+			_ = gw.eraseLocked(entry) // the entry records a failure
 		}
 	}
 	for _, name := range gw.proc.Config.GroupNames() {
@@ -80,7 +80,7 @@ func (gw *Gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group
 	return out, nil
 }
 
-// createLocked writes the record of a new group, and returns its entry in state opening.
+// createLocked writes the record of a new group, and returns its entry in the opening state.
 func (gw *Gateway) createLocked(in api.GroupCreate) (*group.Entry, error) {
 	if gw.groups.Named(in.Name) != nil {
 		return nil, api.At("name", fmt.Errorf("%w: group %q exists", api.ErrConflict, in.Name))
@@ -98,7 +98,7 @@ func (gw *Gateway) createLocked(in api.GroupCreate) (*group.Entry, error) {
 	if err := gw.shared.MakeDir(filepath.Dir(entry.Home.RecordPath())); err != nil {
 		return nil, err
 	}
-	// With the cluster of main it sends nothing to another one that the gateway is pointed at by mistake.
+	// The group inherits the cluster ID of main, so that it sends nothing if the gateway is pointed at another cluster by mistake.
 	if err := entry.Record.Change(func(f *group.Record) { *f = group.Record{Weight: in.Weight, Cluster: gw.shared.File.Get().Cluster} }); err != nil {
 		return nil, err
 	}
@@ -107,8 +107,8 @@ func (gw *Gateway) createLocked(in api.GroupCreate) (*group.Entry, error) {
 	return entry, nil
 }
 
-// makeConfiguredVolumes makes the volumes of the configuration that belong into one of the recovered groups and exist nowhere. One that
-// was moved stays where it is. groups has nil where errs has an error; new errors are added there.
+// makeConfiguredVolumes creates the configured volumes that belong in one of the recovered groups and exist nowhere. A volume that
+// was moved stays where it is. groups[i] is nil where errs[i] is set, and new errors are stored in errs.
 func (gw *Gateway) makeConfiguredVolumes(groups []*group.Group, errs []error) {
 	defer gw.groups.BeginChange()()
 	left := gw.groups.LeftCopies()
@@ -128,7 +128,7 @@ func (gw *Gateway) makeConfiguredVolumes(groups []*group.Group, errs []error) {
 		switch v := have[want.Name]; {
 		case v == nil:
 			if slices.ContainsFunc(left, func(c group.LeftCopy) bool { return c.Name == want.Name }) {
-				continue // it is on its way to a group that is not among these
+				continue // it is moving to a group that is not being opened here
 			}
 			for _, entry := range gw.groups.All() {
 				if entry.Home.Has(want.Name) {
@@ -163,7 +163,7 @@ func (gw *Gateway) makeVolumes(g *group.Group, volumes []config.Volume) error {
 	return nil
 }
 
-// checkConfiguredDisks refuses configured disks of volumes that are not there: they would be waited for without an end.
+// checkConfiguredDisks refuses configured disks for volumes that do not exist, which would be waited for forever.
 func (gw *Gateway) checkConfiguredDisks() error {
 	for _, d := range gw.proc.Config.Disks {
 		if _, _, err := gw.groups.LookUp(d.Volume); !errors.Is(err, api.ErrNotFound) || gw.groups.CheckRecordsReadable() != nil {

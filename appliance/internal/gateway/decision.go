@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// DecideGroup implements admin.Groups. It notes the decision, and has the group opened anew with it; no other group notices.
+// DecideGroup implements admin.Groups. It records the decision and reopens the group, which carries it out. Other groups are not
+// affected.
 func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct) (d api.GroupDecision, err error) {
 	entry, err := gw.groups.Entry(group)
 	if err != nil {
@@ -52,7 +53,7 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 		d.Group = from.String()
 	}
 	if g := was.Group; g != nil {
-		if d.Group == was.ID.String() { // the content of another group may go on beside what is served of this one
+		if d.Group == was.ID.String() { // if another group is restored, this group's clone may keep running
 			if err := migration.Of(g).WithdrawClone(ctx); err != nil {
 				return d, err
 			}
@@ -92,7 +93,7 @@ func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a ap
 	return nil
 }
 
-// recordDecision is the point of no return. The names of the volumes that a restore brings are the group's from here on.
+// recordDecision is the point of no return. It also reserves the names of the volumes that a restore will bring.
 func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a api.GroupAct, from ident.GroupID) error {
 	defer gw.groups.BeginChange()()
 	if entry.Current() != was {
@@ -116,8 +117,8 @@ func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a a
 	return nil
 }
 
-// CheckRestorable refuses to bring a group of the cluster into home that this gateway has under another name, or whose volumes are called like
-// those of another group here.
+// CheckRestorable refuses to restore a cluster's group into home if this gateway already has that group under another name, or if
+// another group here has a volume with the same name.
 func (gw *Gateway) CheckRestorable(ctx context.Context, home *group.Home, from ident.GroupID) error {
 	if _, err := gw.cluster.Refresh(ctx); err != nil {
 		return err
@@ -126,7 +127,8 @@ func (gw *Gateway) CheckRestorable(ctx context.Context, home *group.Home, from i
 	return err
 }
 
-// incomingVolumes is fits by the latest look at the cluster, and returns the volumes that are new to home. from may be zero.
+// incomingVolumes makes the checks of CheckRestorable on the cached status, and returns the volumes that are new to home. from may
+// be zero.
 func (gw *Gateway) incomingVolumes(home *group.Home, from ident.GroupID) (volumes []group.RecordedVolume, err error) {
 	for _, entry := range gw.groups.All() {
 		if entry.Home != home && !from.IsZero() && (entry.Current().ID == from || entry.Record.Get().From == from) {
@@ -155,7 +157,8 @@ func (gw *Gateway) incomingVolumes(home *group.Home, from ident.GroupID) (volume
 	return volumes, nil
 }
 
-// checkDiskUnused refuses a disk that somebody uses, before the group is taken from whoever holds it. Of the group's own volumes it lets go.
+// checkDiskUnused refuses a disk that is in use, before the group is taken from its current gateway. The images of the group's own
+// volumes are accepted, because the restore closes them.
 func checkDiskUnused(path string, own []*intercept.Volume) error {
 	if slices.ContainsFunc(own, func(v *intercept.Volume) bool { return v.Image() == path }) {
 		return nil

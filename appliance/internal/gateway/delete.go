@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// DeleteGroup implements admin.Groups. It destroys no content: points stay at the provider, and the folder of a group whose volumes
-// can not be deleted, because it is read-only or damaged, is put aside.
+// DeleteGroup implements admin.Groups. It destroys no data: points stay at the provider. If the group's volumes cannot be deleted
+// because it is read-only or damaged, its directory is renamed and kept.
 func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 	entry, err := gw.groups.Entry(name)
 	if err != nil {
@@ -54,7 +54,7 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 	return gw.eraseLocked(entry)
 }
 
-// checkDeletable says why the group is still needed.
+// checkDeletable refuses to delete a group that still has writable or attached volumes.
 func checkDeletable(g *group.Group) error {
 	volumes := g.Path.Volumes()
 	if len(volumes) > 0 && g.Diverged.Get() == nil {
@@ -68,7 +68,8 @@ func checkDeletable(g *group.Group) error {
 	return nil
 }
 
-// lastCommit returns when the cluster has all points of a group that can be deleted, and knows that its volumes are gone.
+// lastCommit checks that a group can be deleted, and waits until the cluster has all of its points, including the deletion of its
+// volumes.
 func lastCommit(g *group.Group, ctx context.Context) error {
 	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g)); err != nil || g.Shipper == nil || g.CheckCommitting() != nil || len(g.Record.Get().Volumes) == 0 {
 		return err
@@ -110,9 +111,9 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState) err
 	return nil
 }
 
-// eraseLocked removes a closed group whose deletion is noted.
+// eraseLocked removes the files of a closed group whose deletion is recorded.
 func (gw *Gateway) eraseLocked(entry *group.Entry) error {
-	entry.Record.Refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.Name)) // a late call must not bring it back
+	entry.Record.Refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.Name)) // a late call must not recreate the record
 	text, gone := "group "+entry.Name+" was deleted", []string{entry.Home.RestoringDir(), entry.Home.MigrationDir(), entry.Home.RecordPath()}
 	var err error
 	if aside := entry.Record.Get().Deleted.Aside; aside == "" {

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 )
 
-// Gateway opens, makes, deletes and closes groups, and owns what they share. It alone changes the set, and the states of its entries.
+// Gateway opens, creates, deletes and closes groups. Only the gateway changes the set and the states of its entries.
 type Gateway struct {
 	shared  *group.Shared
 	proc    *daemon.Process
@@ -27,8 +27,8 @@ type Gateway struct {
 
 	life     context.Context // ends when the gateway stops
 	endLife  context.CancelFunc
-	entering sync.Mutex     // from the look at life until working counts
-	working  sync.WaitGroup // on entries in state opening
+	entering sync.Mutex     // makes checking life and adding to working atomic
+	working  sync.WaitGroup // counts work on entries in the opening state
 }
 
 // New returns a gateway that has no groups until Start, and makes it the owner of the groups that use shared.
@@ -38,7 +38,7 @@ func New(groups *group.Set, shared *group.Shared) *Gateway {
 	return gw
 }
 
-// Start opens the groups. One that can not be opened keeps no other from its hosts; without any the start fails.
+// Start opens the groups. A group that fails to open does not affect the others. Start fails only if no group opens.
 func (gw *Gateway) Start(ctx context.Context) error {
 	if err := gw.shared.Open(); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (gw *Gateway) Start(ctx context.Context) error {
 	}
 	var now, later []*group.Entry
 	for _, entry := range gw.groups.All() {
-		if f := entry.Record.Get(); f.Act == group.ActRestore && f.Deleted == nil && len(gw.groups.All()) > 1 { // which takes hours, or waits for the cluster
+		if f := entry.Record.Get(); f.Act == group.ActRestore && f.Deleted == nil && len(gw.groups.All()) > 1 { // a restore may take hours, or wait for the cluster
 			later = append(later, entry)
 		} else if entry.Current().Err == nil {
 			now = append(now, entry)
@@ -64,7 +64,7 @@ func (gw *Gateway) Start(ctx context.Context) error {
 		return err
 	}
 	for _, entry := range later {
-		gw.working.Go(func() { _ = gw.open(gw.life, entry) }) // the entry tells of a failure
+		gw.working.Go(func() { _ = gw.open(gw.life, entry) }) // the entry records a failure
 	}
 	if lostMemory {
 		gw.each((*group.Group).WarnLostWrites)
@@ -82,8 +82,8 @@ func (gw *Gateway) each(f func(*group.Group)) {
 	}
 }
 
-// open takes entries from state opening to serving or failed. All are recovered before the first starts, so that it is known where
-// each volume is before one is made.
+// open takes entries from the opening state to serving or failed. It recovers all of them before starting any, so that the location
+// of every volume is known before a configured volume is created.
 func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 	groups, errs := make([]*group.Group, len(entries)), make([]error, len(entries))
 	daemon.InParallel(len(entries), func(i int) {
@@ -113,7 +113,7 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 	return errors.Join(errs...)
 }
 
-// enter counts work on an entry until working.Done; false when the gateway stops.
+// enter registers work on an entry, which the caller ends with working.Done. It returns false if the gateway is stopping.
 func (gw *Gateway) enter() bool {
 	gw.entering.Lock()
 	defer gw.entering.Unlock()
@@ -124,7 +124,8 @@ func (gw *Gateway) enter() bool {
 	return true
 }
 
-// Reopen has a group closed and opened again, which carries out what its record says. From its return no call finds g.
+// Reopen closes a group and opens it again in the background, which carries out the decision in its record. After Reopen returns,
+// lookups no longer find g.
 func (gw *Gateway) Reopen(g *group.Group) {
 	entry := gw.groups.Named(g.Name)
 	for gw.life.Err() == nil {
@@ -137,11 +138,12 @@ func (gw *Gateway) Reopen(g *group.Group) {
 			gw.reopenLocked(entry, st)
 			return
 		}
-		time.Sleep(daemon.StartPoll) // a failback that goes on after a restart may be through before the start is
+		time.Sleep(daemon.StartPoll) // a resumed failback can finish before the system has started
 	}
 }
 
-// reopenLocked does nothing if the entry has left the state was, or the gateway stops: the next opening reads the record anyway.
+// reopenLocked does nothing if the entry has left the state was or the gateway is stopping, because the next opening reads the
+// record anyway.
 func (gw *Gateway) reopenLocked(entry *group.Entry, was *group.EntryState) {
 	if !gw.enter() {
 		return
@@ -157,7 +159,7 @@ func (gw *Gateway) reopenLocked(entry *group.Entry, was *group.EntryState) {
 				g.Event("warning", "group.closed", fmt.Sprintf("group %s was not closed in order, and its log is recovered: %v", g.Name, err))
 			}
 		}
-		_ = gw.open(gw.life, entry) // the entry tells of a failure
+		_ = gw.open(gw.life, entry) // the entry records a failure
 	}()
 }
 
@@ -168,7 +170,7 @@ func (gw *Gateway) Serves(group string) bool {
 
 func (gw *Gateway) VolumeAt(d config.Disk) string { return gw.groups.VolumeAt(d) }
 
-// finish returns when no entry changes its state any more, and end was called for each group that serves.
+// finish waits until no entry is opening, and then calls end for each serving group.
 func (gw *Gateway) finish(end func(*group.Group) error) error {
 	gw.entering.Lock()
 	gw.endLife()
@@ -184,12 +186,14 @@ func (gw *Gateway) finish(end func(*group.Group) error) error {
 	return errors.Join(errs...)
 }
 
-// Release comes before the frontends close, which would wait for their hosts.
+// Release ends everything that hosts may be waiting for. It must be called before the frontends close, because they wait for their
+// hosts.
 func (gw *Gateway) Release() error { return gw.finish((*group.Group).Release) }
 
 func (gw *Gateway) close() error { return gw.finish((*group.Group).Close) }
 
-// recoverMoves decides where the volumes are that were moving when groups were last open. groups has nil for those that did not open.
+// recoverMoves decides which group has each volume that was moving when the groups were last open. groups has nil for those that did
+// not open.
 func (gw *Gateway) recoverMoves(groups []*group.Group) {
 	var paths []*intercept.Group
 	for _, g := range groups {

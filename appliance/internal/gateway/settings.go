@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 )
 
-// Settings passes what an operator asks of a group on to that group: settings, migration, failback, revert. It has no state.
+// Settings changes the settings of groups, and explains their lag. It has no state.
 type Settings struct {
 	groups *group.Set
 }
@@ -19,7 +19,7 @@ func NewSettings(groups *group.Set) *Settings {
 	return &Settings{groups: groups}
 }
 
-// ChangeGroup implements admin.Groups. What it changes holds over restarts.
+// ChangeGroup implements admin.Groups. The changes survive a restart.
 func (s *Settings) ChangeGroup(_ context.Context, groupName string, change api.GroupChange) (api.Group, error) {
 	g, err := s.groups.Find(groupName)
 	if err != nil {

@@ -23,28 +23,29 @@ import (
 )
 
 const (
-	accessAgain = 10 * time.Minute // until a node gets the same rules again: its folder may have been put back unseen
-	accessRetry = 10 * time.Second // until one that has not taken them does
+	accessAgain = 10 * time.Minute // resend interval, because a node's directory may have been restored unnoticed
+	accessRetry = 10 * time.Second // retry interval after a failure
 )
 
-// accessSender keeps the cluster's nodes supplied with the access rules of a group's volumes. A node needs them for its clones,
-// most of all when the gateway is gone. They do not go through Raft, whose log would keep each secret that there ever was.
+// accessSender sends the access rules of a group's volumes to the cluster's nodes. A node needs them for its clones, especially when
+// the gateway is lost. The rules do not go through Raft, because its log would retain every secret forever.
 type accessSender struct {
 	g     *Group
-	aside atomic.Uint64 // sendings outside the rounds
+	aside atomic.Uint64 // counts the sends outside Sync
 
-	mu   sync.Mutex            // locked through a round, so that older rules do not overtake newer ones
-	sent map[string]sentAccess // by ID of the node
+	mu   sync.Mutex            // held throughout Sync, so that older rules cannot overtake newer ones
+	sent map[string]sentAccess // by node ID
 }
 
-// sentAccess is the latest attempt at one node.
+// sentAccess records the latest attempt to send the rules to one node.
 type sentAccess struct {
 	version uint64
-	next    time.Time // when it is repeated
+	next    time.Time // when to send again
 	failed  bool
 }
 
-// current returns the rules of the volumes that points of the group may have, and a number that changes when they are to be sent.
+// current returns the rules of all volumes that the group's points may contain, and a version that changes when they must be sent
+// again.
 func (r *accessSender) current() (volumes []access.Volume, version uint64) {
 	present := make(map[ident.UUID]bool)
 	for _, v := range r.g.Path.Volumes() {
@@ -67,7 +68,7 @@ func (r *accessSender) current() (volumes []access.Volume, version uint64) {
 	return volumes, h.Sum64() + r.aside.Load()
 }
 
-// nodes returns those that answer; none unless the cluster knows the group as this gateway's.
+// nodes returns the reachable nodes, or none if the cluster does not list this gateway as the group's holder.
 func (r *accessSender) nodes() []*rpc.NodeStatus {
 	st, _, err := r.g.Cluster.Latest()
 	g, _, _ := r.g.Cluster.LatestOf(r.g.Path.ID())
@@ -78,7 +79,7 @@ func (r *accessSender) nodes() []*rpc.NodeStatus {
 	return slices.DeleteFunc(slices.Clone(st.GetNodes()), func(n *rpc.NodeStatus) bool { return !n.GetReachable() })
 }
 
-// Sync sends the rules to each node that answers and may lack them. What a node was sent is forgotten while it is away.
+// Sync sends the rules to each reachable node that may lack them. A node that was unreachable gets them again.
 func (r *accessSender) Sync(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -122,7 +123,7 @@ func anyAccessRules(volumes []access.Volume) bool {
 	return slices.ContainsFunc(volumes, func(v access.Volume) bool { return v.Rules.Revision > 0 })
 }
 
-// send gives a node the rules, and returns the volumes that it could serve to nobody.
+// send sends the rules to a node, and returns the volumes that no host could attach there.
 func (r *accessSender) send(ctx context.Context, node string, volumes []access.Volume) (shut []string, err error) {
 	group, gateway := r.g.Path.ID(), r.g.Shared.GatewayID
 	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:]}
@@ -133,7 +134,7 @@ func (r *accessSender) send(ctx context.Context, node string, volumes []access.V
 	return reply.GetShut(), err
 }
 
-// Prepare makes sure that the node of an instant cutover has the rules, and can let somebody in by them.
+// Prepare ensures that the node of an instant cutover has the rules, and that some host can attach under them.
 func (r *accessSender) Prepare(ctx context.Context, node string) error {
 	var volumes []access.Volume
 	for _, v := range r.g.Path.Volumes() {
@@ -142,7 +143,7 @@ func (r *accessSender) Prepare(ctx context.Context, node string) error {
 	if !anyAccessRules(volumes) {
 		return nil
 	}
-	// Writes may be waiting, so this does not wait for a round. It may cross one, which the next round puts right.
+	// Writes may be held, so this does not wait for a running Sync. If the two race, the next Sync corrects the result.
 	shut, err := r.send(ctx, node, volumes)
 	r.aside.Add(1)
 	switch {
@@ -158,7 +159,7 @@ func (r *accessSender) Prepare(ctx context.Context, node string) error {
 	return apierr.FromCluster(err)
 }
 
-// accessToWire puts a volume's rules into a message, secrets included.
+// accessToWire encodes a volume's rules, including their secrets.
 func accessToWire(v access.Volume) *rpc.VolumeAccess {
 	entries := func(list []access.Entry) (out []*rpc.AccessEntry) {
 		for _, e := range list {

@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Act is an operator's decision that is not carried out yet.
+// Act is an operator's decision about a group that has not been carried out yet.
 type Act string
 
 const (
@@ -29,10 +29,10 @@ const (
 	ActRestore   Act = api.ActRestore
 	actTakeover  Act = api.ActTakeover
 	ActOverwrite Act = api.ActOverwrite
-	ActRestored  Act = "restored" // the folder is filled; the next term takes the group for good
+	ActRestored  Act = "restored" // the directory is filled; the next term takes the group over permanently
 )
 
-// act is the decision that the shipper carries out.
+// act returns the decision that the shipper must carry out.
 func (g *Group) act(f Record) replicate.Act {
 	switch f.Act {
 	case ActOverwrite:
@@ -48,8 +48,8 @@ func (g *Group) act(f Record) replicate.Act {
 	return replicate.None
 }
 
-// holder is the gateway that a group is to be taken from, zero for whichever has it. A restore has taken the group before it was
-// opened anew; who has taken it since then keeps it.
+// holder returns the gateway from which the group may be taken, or zero for any. A restore has already taken the group before it is
+// reopened, so a gateway that has taken it since then keeps it.
 func (f Record) holder(self ident.UUID) ident.UUID {
 	if f.Act == ActRestored || f.Act == ActOverwrite && len(f.Disks) > 0 {
 		return self
@@ -57,7 +57,7 @@ func (f Record) holder(self ident.UUID) ident.UUID {
 	return ident.UUID{}
 }
 
-// actDone records that the decision is carried out.
+// actDone records that the decision has been carried out.
 func (g *Group) actDone() error {
 	f := g.Record.Get()
 	if f.Act != ActNone {
@@ -66,7 +66,7 @@ func (g *Group) actDone() error {
 	return g.Record.Change(func(f *Record) { f.Act, f.From, f.Disks, f.ReadOnly = ActNone, ident.GroupID{}, nil, nil })
 }
 
-// choices are the decisions that make sense now.
+// choices returns the decisions that apply to the group's current state.
 func (g *Group) choices() []string {
 	switch err := g.Diverged.Get(); {
 	case err == nil && g.Shipper != nil && g.Shipper.Status().State == replicate.Blocked:
@@ -79,7 +79,7 @@ func (g *Group) choices() []string {
 	return []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}
 }
 
-// CheckDecision refuses decisions that make no sense now.
+// CheckDecision refuses a decision that is malformed or does not apply to the group's current state.
 func (g *Group) CheckDecision(a api.GroupAct) error {
 	choices := g.choices()
 	switch {
@@ -88,7 +88,7 @@ func (g *Group) CheckDecision(a api.GroupAct) error {
 	case (a.From != "" || len(a.Disks) > 0) && a.Act != api.ActRestore:
 		return fmt.Errorf("%w: only a restore has a group to come from, and disks", api.ErrInvalid)
 	case a.Act == api.ActRestore && a.From != "":
-		return g.checkNoWriters() // a standby takes over another gateway's group
+		return g.checkNoWriters() // a standby gateway takes over another gateway's group
 	case len(choices) == 0:
 		return api.Advise(fmt.Errorf("%w: group %s follows the cluster, there is nothing to decide", api.ErrConflict, g.Name),
 			"to take another gateway's group, name it: weir group restore --from GATEWAY/NAME")
@@ -101,7 +101,7 @@ func (g *Group) CheckDecision(a api.GroupAct) error {
 	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, divergenceAdvice(g.Name, g.Diverged.Get()))
 }
 
-// checkNoWriters refuses to replace a group whose volumes hosts write to; one that is read-only has no such hosts.
+// checkNoWriters refuses to replace a group while hosts write to its volumes. A read-only group has no writers.
 func (g *Group) checkNoWriters() error {
 	if g.Diverged.Get() != nil {
 		return nil
@@ -116,8 +116,8 @@ func (g *Group) checkNoWriters() error {
 	return nil
 }
 
-// FindRestoreSource finds the group of the cluster to restore: the one that is named, or this gateway's own, or the one that has
-// the name of this gateway and of its group.
+// FindRestoreSource finds the cluster's group to restore from: the one named by from, or else the present group, or else the one
+// with this gateway's and this group's name.
 func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident.GroupID) (ident.GroupID, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
@@ -126,7 +126,7 @@ func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident
 		return ident.GroupID{}, apierr.FromCluster(err)
 	}
 	own, named := present.String(), g.Proc.CertName+"/"+g.Name
-	// Of groups with one name, the deleted ones have no volumes, and the replaced ones older points.
+	// Among groups with the same name, prefer the current one: deleted groups have no volumes, and replaced groups have older points.
 	slices.SortStableFunc(st.Groups, func(a, b *rpc.GroupStatus) int {
 		return cmp.Or(cmp.Compare(min(len(b.GetVolumes()), 1), min(len(a.GetVolumes()), 1)), cmp.Compare(b.GetHeadTime(), a.GetHeadTime()))
 	})
@@ -156,19 +156,19 @@ func orOwn(from, named string) string {
 	return from
 }
 
-// Branches lists the histories that restores have put aside.
+// Branches lists the directories that restores have set aside.
 func (g *Home) Branches() []api.Branch {
 	var out []api.Branch
 	for _, b := range g.Record.Get().Branches {
 		if there, err := daemon.Exists(g.Shared.GroupDir(b.Name)); err == nil && !there {
-			continue // recorded, and the restore was cut off before it put anything aside; or removed since
+			continue // the restore was interrupted before the rename, or the directory was removed
 		}
 		out = append(out, api.Branch{Name: b.Name, Path: g.Shared.GroupDir(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
 	}
 	return out
 }
 
-// Branch is a group's folder that a restore has put aside.
+// Branch is a group directory that a restore has set aside.
 type Branch struct {
 	Name   string        `json:"name"`
 	Group  ident.GroupID `json:"group"`
@@ -180,12 +180,11 @@ func BranchName(group string, now time.Time) string {
 	return group + ".branch-" + now.UTC().Format("20060102T150405.000")
 }
 
-// compareProgress is the content of the cluster's points; it notes how far an overwrite has compared with them. Safe for
-// concurrent use.
+// compareProgress wraps the cluster's content to track how far an overwrite has compared each volume. It is safe for concurrent use.
 type compareProgress struct {
 	replicate.Content
 	mu sync.Mutex
-	at map[ident.VolumeID]int64 // end of what was compared last, bytes
+	at map[ident.VolumeID]int64 // end offset of the last comparison, in bytes
 }
 
 // Leaves implements replicate.Content.
@@ -217,7 +216,7 @@ func (c *compareProgress) position(v ident.VolumeID) int64 {
 	return c.at[v]
 }
 
-// overwriting says how far an overwrite is; nil when there is none.
+// overwriting returns the progress of an overwrite, or nil if none is running.
 func (s *groupStatus) overwriting() *api.Progress {
 	if s.group.comparing == nil || s.group.Record.Get().Act != ActOverwrite {
 		return nil

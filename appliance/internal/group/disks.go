@@ -21,8 +21,7 @@ import (
 
 const addDiskRetry = time.Second
 
-// diskAdder adds the configured disks in the background, so that a provider that can not be reached keeps no frontend shut,
-// and tells who waits for a volume when all of them are there.
+// diskAdder adds the configured standby disks in the background, so that an unreachable provider does not delay the frontends.
 type diskAdder struct {
 	g      *Group
 	cancel context.CancelFunc
@@ -31,7 +30,7 @@ type diskAdder struct {
 	mu struct {
 		sync.Mutex
 		missing []config.Disk
-		last    error         // why the first of missing is not there
+		last    error         // error of the latest attempt
 		done    chan struct{} // closed when nothing is missing
 	}
 }
@@ -58,7 +57,7 @@ func (a *diskAdder) Close() error {
 	return nil
 }
 
-// run tries the missing disks in order until all are there.
+// run retries the missing disks in turn until all are added.
 func (a *diskAdder) run(ctx context.Context) {
 	defer close(a.joined)
 	for {
@@ -101,7 +100,7 @@ func (a *diskAdder) first() (config.Disk, bool) {
 	return a.mu.missing[0], true
 }
 
-// note records the outcome for the first missing disk; one that failed goes to the end of the queue.
+// note records the result for the first missing disk. A disk that failed moves to the end of the queue.
 func (a *diskAdder) note(d config.Disk, err error) (ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -119,14 +118,14 @@ func (a *diskAdder) note(d config.Disk, err error) (ok bool) {
 	return false
 }
 
-// Pending reports whether a disk of the volume is missing.
+// Pending reports whether a configured disk of the volume has not been added yet.
 func (a *diskAdder) Pending(volume string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(a.mu.missing, func(d config.Disk) bool { return d.Volume == volume })
 }
 
-// Wait returns when every configured disk of the volume is attached, and reports meanwhile why one is not.
+// Wait waits until the configured disks of the volume are added. Meanwhile it reports the latest error as progress.
 func (a *diskAdder) Wait(ctx context.Context, volume string, report func(api.Progress)) error {
 	if !a.Pending(volume) {
 		return nil
@@ -160,7 +159,7 @@ func (a *diskAdder) lastError() error {
 	return a.mu.last
 }
 
-// AddDisk makes a disk follow a volume; one that does already is left as it is. It returns the disk's ID.
+// AddDisk adds a standby disk to a volume, unless it already exists, and returns the disk's ID.
 func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
 	v, err := g.Volume(d.Volume)
 	if err != nil {
@@ -170,7 +169,7 @@ func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
 	volume, group := v.ID(), g.Path.ID()
 	r, err := calls.Disks(ctx, &rpc.DisksRequest{Group: group.UUID[:]})
 	if err != nil {
-		r = &rpc.DisksReply{} // a group that the cluster does not know yet has none
+		r = &rpc.DisksReply{} // a group that the cluster does not know yet has no disks
 	}
 	for _, have := range r.GetDisks() {
 		s := have.GetDisk()
@@ -183,7 +182,7 @@ func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
 	}}
 	added, err := calls.AddDisk(ctx, q)
 	if errors.Is(err, rpc.ErrUnknown) && g.Path.Ledger().Committed.IsZero() {
-		// The cluster knows a group from its first term on.
+		// The cluster learns of a group with its first term.
 		end, sealErr := g.Path.Seal(ctx, "")
 		if sealErr != nil {
 			return "", fmt.Errorf("sealing: %w", sealErr)
@@ -199,7 +198,7 @@ func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
 	return describe.UUID(added.GetDisk().GetId()), nil
 }
 
-// Disks asks for those of the group's volumes.
+// Disks requests the standby disks of the group's volumes from the cluster.
 func (g *Group) Disks(ctx context.Context) ([]api.Disk, error) {
 	id := g.Path.ID()
 	all, err := g.Cluster.Disks(ctx, id.UUID[:])

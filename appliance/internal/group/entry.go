@@ -15,31 +15,31 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// Entry is a group's entry in the set, and guards its state:
+// Entry is a group's entry in the set. It guards the group's state:
 //
-//	opening -> serving   it was recovered and started
-//	opening -> failed    it could not be; the others go on
-//	serving -> opening   a decision or a failback, which the next opening carries out; or its deletion
-//	failed  -> opening   a restore, or its deletion
+//	opening -> serving  the group was recovered and started
+//	opening -> failed   that failed; other groups are not affected
+//	serving -> opening  for a decision, a failback or a deletion
+//	failed  -> opening  for a restore or a deletion
 //
-// Who has put it into state opening owns the group's files until it leaves that state.
+// The caller that moves an entry to the opening state owns the group's files until the entry leaves that state.
 type Entry struct {
 	Home       *Home
 	Name       string          // same as in the home
 	Record     *Stored[Record] // likewise
-	Unreadable bool            // its record: nothing is known of it, and it stays failed
+	Unreadable bool            // the record is unreadable, so the group stays failed
 	deciding   sync.Mutex      // one decision or deletion at a time
 	state      atomic.Pointer[EntryState]
 }
 
-// EntryState is replaced, never changed.
+// EntryState is a snapshot of an entry's state. It is replaced, never modified.
 type EntryState struct {
-	Group *Group // serving
-	Err   error  // failed
+	Group *Group // set while serving
+	Err   error  // set while failed
 
-	ID       ident.GroupID // zero: not known
+	ID       ident.GroupID // zero if unknown
 	Opened   time.Time     // when the latest opening began
-	what     string        // is being done for it
+	what     string        // the current step of the opening
 	progress *api.Progress
 }
 
@@ -52,12 +52,12 @@ func (s *Entry) BeginDecision() (end func()) {
 	return s.deciding.Unlock
 }
 
-// Begin enters state opening from was; false if the entry has left that.
+// Begin moves the entry from the state was to the opening state. It returns false if the entry is no longer in was.
 func (s *Entry) Begin(was *EntryState, what string) bool {
 	return s.state.CompareAndSwap(was, &EntryState{ID: was.ID, Opened: time.Now(), what: what})
 }
 
-// Report says how far an opening is.
+// Report records the progress of an opening.
 func (s *Entry) Report(what string, p *api.Progress) {
 	st := *s.state.Load()
 	st.what, st.progress = what, p
@@ -77,7 +77,7 @@ func (s *Entry) SetFailed(err error) {
 	}
 }
 
-// Serving returns the group, or why there is none.
+// Serving returns the open group, or an error that says why it is not open.
 func (s *Entry) Serving() (*Group, error) {
 	switch st := s.state.Load(); {
 	case st.Group != nil:
@@ -102,7 +102,7 @@ func (s *Entry) health(st *EntryState) api.Health {
 	return api.Health{State: api.HealthFailed, Reason: "it could not be opened: " + st.Err.Error(), Action: action}
 }
 
-// Describe returns what is known of the group, and of the volumes that it serves.
+// Describe returns the status of the group and of the volumes that it serves.
 func (s *Entry) Describe() (out api.Group, volumes []api.Volume) {
 	st := s.state.Load()
 	if g := st.Group; g != nil {
@@ -132,7 +132,7 @@ func (s *Entry) Describe() (out api.Group, volumes []api.Volume) {
 	return out, nil
 }
 
-// NewEntry reads the record of a group, if it has one. The entry is in state opening, or failed.
+// NewEntry reads the group's record, if there is one. The entry is in the opening state, or failed if the record is unreadable.
 func NewEntry(shared *Shared, name string, now time.Time) *Entry {
 	home := &Home{Shared: shared, Proc: shared.Proc, Cluster: shared.Cluster, Name: name, configured: shared.Proc.Config.Group(name)}
 	var err error

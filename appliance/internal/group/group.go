@@ -21,8 +21,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Group is one consistency group from its opening to its close: its write path, and what carries that to the provider. Its entry owns
-// it. It calls what is common and knows no other group. Its fields are set before it serves; each part guards its own state.
+// Group is one consistency group while it is open: its write path, and the shipper that replicates it to the provider. Its fields
+// are set before it serves, and each component guards its own state.
 type Group struct {
 	Home *Home
 
@@ -50,15 +50,15 @@ type Group struct {
 	operations  []Operation
 	cutoverDone atomic.Bool
 
-	// Nil with replication off:
+	// Nil if replication is off:
 	Shipper   *replicate.Shipper
 	client    *rpc.Client
 	Remote    *replicate.Remote // the shipper's provider
-	comparing *compareProgress  // for an overwrite
+	comparing *compareProgress  // progress of an overwrite
 
 	making struct {
 		sync.Mutex
-		names map[string]bool // of points that are on their way to the cluster
+		names map[string]bool // names of points that are not committed yet
 	}
 }
 
@@ -77,7 +77,7 @@ func (g *Group) Close() error { return g.closing.Close() }
 // ApplyLimitSchedule applies the bandwidth limit that the group's schedule has for the current time.
 func (g *Group) ApplyLimitSchedule() { g.limiter.step(time.Now()) }
 
-// Recover opens the write path of a group. Nothing is shipped or fenced before start.
+// Recover opens the write path of a group. Nothing is shipped or fenced before Start.
 func Recover(home *Home, opened time.Time) (_ *Group, err error) {
 	g := newGroup(home, opened)
 	if g.Path, err = home.OpenPath(); err != nil {
@@ -129,7 +129,7 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	return nil
 }
 
-// Release fails what hosts wait for, a commit or a cutover, so that their sessions can end.
+// Release fails the requests that wait for a commit or a cutover, and stops long operations, so that the hosts' sessions can end.
 func (g *Group) Release() error {
 	g.Path.ReleaseSync()
 	g.Gate.Close()
@@ -140,11 +140,11 @@ func (g *Group) Release() error {
 	return errors.Join(errs...)
 }
 
-// Stop ends the sessions of a group that no host finds any more, and closes it.
+// Stop ends the sessions of a group that lookups no longer find, and closes the group.
 func (g *Group) Stop(why string) error {
 	released, volumes := g.Release(), g.Path.Volumes()
 	for _, v := range volumes {
-		for { // the files stay open for as long as a request is with them
+		for { // the files must stay open while any request uses them
 			reopen, err := g.Shared.DropSessions(context.Background(), v, why)
 			if err == nil {
 				defer reopen()
@@ -155,15 +155,15 @@ func (g *Group) Stop(why string) error {
 	}
 	err := errors.Join(released, g.closing.Close())
 	for _, v := range volumes {
-		g.Shared.Access.Unreserve(v.ID().UUID) // by a revert that has stopped; the next opening reserves what it still needs
+		g.Shared.Access.Unreserve(v.ID().UUID) // reserved by a stopped revert; the next opening reserves again if needed
 	}
-	g.Home.Traffic.Sent.Store(0) // compared with what hosts wrote, which is counted from the opening
+	g.Home.Traffic.Sent.Store(0) // it is compared with the bytes that hosts wrote, which also restart at zero
 	g.Home.Traffic.Received.Store(0)
 	return err
 }
 
-// startShipper runs the shipper until its end; one that ends by itself is an event, not the end of the role: hosts
-// still read, and a fenced or broken group refuses writes by itself.
+// startShipper runs the shipper in the background. If the shipper ends by itself, the role keeps running: hosts can still read, and
+// a fenced or broken group refuses writes.
 func (g *Group) startShipper() error {
 	client, hangUp, err := g.Cluster.Dial(&g.Home.Traffic)
 	if err != nil {
@@ -219,7 +219,7 @@ func isUUID(text string, id ident.UUID) bool { return len(text) >= 2*len(id) && 
 
 func NoVolume(name string) error { return fmt.Errorf("%w: volume %q", api.ErrNotFound, name) }
 
-// closeGroup closes the group. That it was fenced is known.
+// closeGroup closes the write path. It ignores ErrFenced, which has already been reported.
 func (g *Group) closeGroup() error {
 	if err := g.Path.Close(); !errors.Is(err, target.ErrFenced) {
 		return err
@@ -227,7 +227,7 @@ func (g *Group) closeGroup() error {
 	return nil
 }
 
-// CheckDetached refuses while clients are attached to a volume.
+// CheckDetached returns an error while hosts are attached to a volume.
 func (g *Group) CheckDetached(id ident.UUID, name string) error {
 	var errs []error
 	for _, p := range g.Shared.Access.Sessions() {
@@ -241,7 +241,7 @@ func (g *Group) CheckDetached(id ident.UUID, name string) error {
 	return api.Advise(errors.Join(errs...), "detach it there first, or add --drop-sessions")
 }
 
-// ApplyWrites gives volumes that have a choice of their own what was chosen. All others are opened as it is configured.
+// ApplyWrites applies the per-volume write mode to the volumes that have one. The others keep the configured mode.
 func (g *Group) ApplyWrites() error {
 	kept := g.Shared.File.Get().Writes
 	for _, v := range g.Path.Volumes() {
@@ -254,19 +254,19 @@ func (g *Group) ApplyWrites() error {
 	return nil
 }
 
-// budgetPatience is how long a start keeps hosts waiting for a write log that is beyond its budget.
+// budgetPatience is how long a start keeps hosts waiting for a write log that exceeds its budget.
 const budgetPatience = 15 * time.Second
 
-// awaitLogBudget lets a write log that is beyond its budget shrink before hosts write. Each start goes on in a new segment, budget or
-// not, and destaging yields to hosts: a machine that goes down again and again would fill its disk with segments.
+// awaitLogBudget lets a write log that exceeds its budget shrink before hosts write. Every start opens a new segment regardless of
+// the budget, and destaging yields to hosts, so a machine that crashes repeatedly would otherwise fill its disk with segments.
 func awaitLogBudget(ctx context.Context, g *intercept.Group) {
 	ctx, cancel := context.WithTimeout(ctx, budgetPatience)
 	defer cancel()
 	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
-		if p := g.Pending(); p.LogUsed <= p.LogBudget || p.NoSpace != "" { // on a full disk only hosts can make room
+		if p := g.Pending(); p.LogUsed <= p.LogBudget || p.NoSpace != "" { // on a full disk, only hosts can free space
 			return
 		}
-		if _, err := g.Seal(ctx, ""); err != nil { // the time is up, or the group has failed and says so
+		if _, err := g.Seal(ctx, ""); err != nil { // the time is up, or the group has failed and reports that itself
 			return
 		}
 	}

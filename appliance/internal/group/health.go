@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// health looks at the write path and the shipper.
+// health returns the health of the write path and the shipper.
 func (s *groupStatus) health() api.Health {
 	switch err := s.group.Diverged.Get(); {
 	case s.group.Moved():
@@ -85,10 +85,10 @@ func (s *groupStatus) health() api.Health {
 
 const syncDegraded = "flushes are answered before they are committed, although the group is in mode sync"
 
-// fullGrace is how long writes may wait for room in the log before that is worth telling.
+// fullGrace is how long writes may wait for space in the log before the group counts as degraded.
 const fullGrace = 2 * time.Second
 
-// spaceHealth says what is wrong with the room for what hosts write; ok if nothing is.
+// spaceHealth returns degraded health if the disk or the write log has no space for writes.
 func (s *groupStatus) spaceHealth() api.Health {
 	switch p := s.pending; {
 	case p.NoSpace != "":
@@ -104,7 +104,7 @@ func (s *groupStatus) spaceHealth() api.Health {
 // errUnreached says that no provider has answered.
 var errUnreached = errors.New("none is reached")
 
-// stalled says why calls stall, nil while they are not.
+// stalled returns the reason why calls to the cluster have been failing for longer than an election takes, or nil.
 func stalled(t rpc.Trouble) error {
 	switch {
 	case t.Err == nil || time.Since(t.Since) < cluster.ElectionGrace:
@@ -115,7 +115,7 @@ func stalled(t rpc.Trouble) error {
 	return fmt.Errorf("%w: %s", errUnreached, rpc.Cause(t.Err))
 }
 
-// refusedHealth says why the provider takes in no points, and what can be done.
+// refusedHealth explains why the provider accepts no points, and what the operator can do.
 func refusedHealth(refused error) api.Health {
 	h := api.Health{State: api.HealthDegraded}
 	switch {
@@ -136,8 +136,8 @@ func refusedHealth(refused error) api.Health {
 
 const QuotaAdvice = "raise it with weir group quota, delete snapshots, or shorten retention; it goes on by itself"
 
-// grantedTerm is the newest term that the cluster has given to the gateway for a group. A cluster that does not know of it was put back to an earlier
-// state.
+// grantedTerm is the newest term that the cluster has granted this gateway for a group. A cluster that does not know this term was
+// restored to an earlier state.
 type grantedTerm struct {
 	Group ident.GroupID `json:"group"`
 	Term  uint64        `json:"term"`
@@ -159,7 +159,7 @@ func (g *Group) clusterWentBack(head, committed ident.Point) {
 		"and had committed %s. Hosts go on, and what it lacks is sent anew; snapshots of the time between are gone there", g.Name, head, committed))
 }
 
-// wentBackHealth tells of a cluster that went back until it has a point again that this gateway made since.
+// wentBackHealth reports a cluster that was restored to an earlier state, until it has committed a point that was sealed after that.
 func wentBackHealth(st replicate.Status) api.Health {
 	if w := st.WentBack; w != nil && !st.HeadSealed.After(w.At) {
 		return api.Health{State: api.HealthDegraded,

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Home is what a group has also while it is closed: name, record, settings, and where its files lie.
+// Home is the part of a group that also exists while the group is closed: its name, record, configuration and directories.
 type Home struct {
 	Shared     *Shared
 	Proc       *daemon.Process
@@ -25,15 +25,15 @@ type Home struct {
 	Name       string
 	Record     *Stored[Record]
 	configured config.Group
-	Traffic    rpc.Traffic // of its connections to the cluster
+	Traffic    rpc.Traffic // counts and limits the group's connections to the cluster
 }
 
-// Event tells operators of something that concerns this group.
+// Event publishes an event about this group.
 func (g *Home) Event(level, kind, text string) { g.Proc.EventsOf(g.Name)(level, kind, text) }
 
 func (g *Home) Dir() string { return g.Shared.GroupDir(g.Name) }
 
-// RestoringDir is the one that a restore or a failback fills.
+// RestoringDir returns the directory that a restore or a failback fills.
 func (g *Home) RestoringDir() string { return g.Dir() + ".restoring" }
 
 func (g *Home) RecordPath() string {
@@ -51,7 +51,7 @@ func (g *Home) weight() int {
 	return cmp.Or(g.Record.Get().Weight, g.configured.Weight, api.WeightDefault)
 }
 
-// Objective is the recovery point objective in force: the one that was set, or else the configured one; 0 is none.
+// Objective returns the recovery point objective: the one that an operator set, or else the configured one. Zero means none.
 func (g *Home) Objective() time.Duration {
 	if o := g.Record.Get().Objective; o != nil {
 		return *o
@@ -67,12 +67,12 @@ func (g *Home) configuredLimit() storedLimit {
 	return storedLimit{cmp.Or(g.configured.Limit, g.Proc.Config.Limit), g.Proc.Config.LimitZone, g.configured.Limit == ""}
 }
 
-// volumeHeadroom is what volumes leave free beside the reserve of a provider on the same disk, bytes.
+// volumeHeadroom is the space, in bytes, that volumes leave free in addition to the reserve of a provider on the same disk.
 const volumeHeadroom = 32 << 20
 
 func (g *Home) PathOptions() intercept.Options {
 	var leave int64
-	if g.Proc.Role == api.RoleAll { // its store, on the same disk, goes on when volumes have filled it: what hosts discard makes room there too
+	if g.Proc.Role == api.RoleAll { // the local store must keep working on a full disk, so that discards free space in it too
 		leave = raftstore.Reserve(g.Proc.Config.Data, daemon.PackReserve) + volumeHeadroom
 	}
 	return intercept.Options{
@@ -83,7 +83,7 @@ func (g *Home) PathOptions() intercept.Options {
 	}
 }
 
-// OpenPath opens the group's folder, or makes it at the first start.
+// OpenPath opens the group's write path, or creates it at the first start.
 func (g *Home) OpenPath() (*intercept.Group, error) {
 	dir, opt := g.Dir(), g.PathOptions()
 	there, err := daemon.Exists(filepath.Join(dir, "checkpoint"))
@@ -103,8 +103,8 @@ func (g *Home) OpenPath() (*intercept.Group, error) {
 	return path, err
 }
 
-// RecordedVolume is a volume that a group has or had. The write path knows best; the note answers while that is closed, and says where
-// the points of a volume are that was deleted or moved.
+// RecordedVolume is a volume that a group has or once had. The write path is authoritative. The record answers while the write path
+// is closed, and locates the points of deleted and moved volumes.
 type RecordedVolume struct {
 	ID   ident.UUID `json:"id"`
 	Name string     `json:"name"`
@@ -113,10 +113,11 @@ type RecordedVolume struct {
 
 func (v RecordedVolume) is(name string) bool { return v.Name == name || isUUID(name, v.ID) }
 
-// goneMax is how many former volumes of a group are remembered, beside those with access rules.
+// goneMax is how many former volumes a group remembers, in addition to those with access rules.
 const goneMax = 1024
 
-// RecordVolumes brings the notes up to date. A full disk must not keep the group from serving, so a failure is only told.
+// RecordVolumes updates the list of volumes in the group's record. A failure is only logged, because a full disk must not stop the
+// group.
 func (g *Group) RecordVolumes() {
 	var now []RecordedVolume
 	seen := make(map[ident.UUID]bool)
@@ -137,7 +138,8 @@ func (g *Group) RecordVolumes() {
 	}
 }
 
-// RecordRuledVolumes gives the only group of a folder without notes all volumes that have access rules: its points may have them.
+// RecordRuledVolumes fills a record that has no list of volumes yet with all volumes that have access rules, because the group's
+// points may contain them. It is for a data directory whose only group is main.
 func (g *Home) RecordRuledVolumes() {
 	ruled := g.Shared.Access.Volumes()
 	if len(ruled) == 0 || g.Record.Get().Volumes != nil {
@@ -153,12 +155,12 @@ func (g *Home) RecordRuledVolumes() {
 	}
 }
 
-// Has reports whether the group has a volume, given by name or UUID, by its notes.
+// Has reports whether the group's record lists a current volume with the given name or UUID.
 func (g *Home) Has(volume string) bool {
 	return slices.ContainsFunc(g.Record.Get().Volumes, func(v RecordedVolume) bool { return !v.Gone && v.is(volume) })
 }
 
-// Had is has, and counts volumes that have left.
+// Had is like Has, but includes volumes that were deleted or moved away.
 func (g *Home) Had(volume string) bool {
 	return slices.ContainsFunc(g.Record.Get().Volumes, func(v RecordedVolume) bool { return v.is(volume) })
 }

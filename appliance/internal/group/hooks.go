@@ -20,12 +20,12 @@ import (
 
 const (
 	hookTimeout = 5 * time.Minute
-	hookGrace   = 5 * time.Second // for what a hook that was ended leaves open
-	hookOutput  = 4 << 10         // bytes of its output that an error tells
+	hookGrace   = 5 * time.Second // how long to wait for a killed hook's output to close
+	hookOutput  = 4 << 10         // bytes of a hook's output that an error includes
 )
 
-// hooks runs the programs with which the operator of a group brings its applications to rest and back. The group owns it. It guards
-// that they rest for one reason at a time, and notes in the group's record what it owes them.
+// hooks runs the operator's programs that pause and resume a group's applications. It ensures that they are paused for only one
+// reason at a time, and stores in the group's record which hooks must still run.
 type hooks struct {
 	home      *Home
 	proc      *daemon.Process
@@ -33,7 +33,7 @@ type hooks struct {
 	exclusive sync.Mutex
 }
 
-// Path is where a hook lies. No group runs those of another: they stop servers.
+// Path returns the path of a hook. Groups never share hooks, because hooks stop servers.
 func (h *hooks) Path(name string) string {
 	if h.home.Name == api.DefaultGroup {
 		return filepath.Join(h.proc.Config.Data, "hooks", name)
@@ -41,8 +41,8 @@ func (h *hooks) Path(name string) string {
 	return filepath.Join(h.proc.Config.Data, "hooks", "groups", h.home.Name, name)
 }
 
-// Run runs a hook, if there is one, with env added to the environment, and waits for its end. Who
-// may write to the data folder decides what runs; no call of the API does.
+// Run runs a hook, if it exists, with env added to its environment, and waits for it. Only write access to the data directory
+// determines what runs; no API call does.
 func (h *hooks) Run(ctx context.Context, name string, env ...string) error {
 	path := h.Path(name)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
@@ -52,8 +52,8 @@ func (h *hooks) Run(ctx context.Context, name string, env ...string) error {
 	defer cancel()
 	c := daemon.HookCommand(ctx, path)
 	c.Env = append(append(os.Environ(), "WEIR_GROUP="+h.home.Name, "WEIR_HOOK="+name), env...)
-	// Of a group of its own: what the hook has started ends with it and can not freeze what is thawed by then, and a Ctrl-C at
-	// the terminal of weir ends no thaw.
+	// The hook gets its own process group. Its children are then killed with it and cannot freeze anything after the thaw, and Ctrl-C at
+	// the daemon's terminal does not interrupt a thaw.
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	c.Cancel = func() error {
 		if err := syscall.Kill(-c.Process.Pid, syscall.SIGKILL); !errors.Is(err, syscall.ESRCH) {
@@ -77,8 +77,8 @@ func (h *hooks) Quiesce(ctx context.Context) error {
 	return h.Run(ctx, HookQuiesce)
 }
 
-// HookLine is one line of a list in a hook's environment. New places have no line ends; one in the name of an older disk is
-// written as \n, so that it makes no entry of its own.
+// HookLine formats one line of a list in a hook's environment. The path of an older disk may contain a newline, which is escaped as
+// \n so that it does not start another entry.
 func HookLine(volume, value string) string {
 	return volume + "=" + strings.ReplaceAll(value, "\n", `\n`)
 }
@@ -90,18 +90,18 @@ func lastPart(out []byte) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Hooks of a cutover, programs in DATA/hooks: before writes are held, when they go on because nothing came of it, and to
-// start the destination.
+// The hooks of a cutover, which are programs in DATA/hooks. They run before writes are held, after a rollback, and to start the
+// destination.
 const (
 	HookQuiesce = "quiesce"
 	HookResume  = "resume"
 	HookStart   = "start"
 
-	HookReturned = "returned" // the group is back, and its volumes take writes
+	HookReturned = "returned" // runs after a failback, when the volumes accept writes
 )
 
-// MarkPending notes a hook that gives the source back to its applications, before something keeps them from it: whatever happens to
-// this process, the next one runs it. Durable on return.
+// MarkPending durably records that a thaw or resume hook must still run, even after a restart. Call it before the applications are
+// paused.
 func (h *hooks) MarkPending(hook string) error {
 	if slices.Contains(h.home.Record.Get().Owed, hook) {
 		return nil
@@ -109,7 +109,7 @@ func (h *hooks) MarkPending(hook string) error {
 	return h.home.Record.Change(func(f *Record) { f.Owed = append(slices.Clone(f.Owed), hook) })
 }
 
-// runPending runs a hook that is owed; it is owed until it has succeeded.
+// runPending runs a pending hook, which stays pending until it succeeds.
 func (h *hooks) runPending(ctx context.Context, hook string, env ...string) error {
 	if err := h.Run(ctx, hook, env...); err != nil {
 		h.home.Event("error", "hook."+hook, fmt.Sprintf("the applications of the source may still be at rest: %v", err))
@@ -120,7 +120,8 @@ func (h *hooks) runPending(ctx context.Context, hook string, env ...string) erro
 	})
 }
 
-// startPending runs the hooks that an earlier process has not come to. They may need the frontends, and take long: nobody waits for them.
+// startPending runs the hooks that an earlier process left pending. It does so in the background, because they may need the
+// frontends and may take long.
 func (h *hooks) startPending(c *daemon.Closers) {
 	owed := h.home.Record.Get().Owed
 	if len(owed) == 0 {
@@ -135,12 +136,12 @@ func (h *hooks) startPending(c *daemon.Closers) {
 				continue
 			}
 			h.home.Event("warning", "hook."+hook, "the process has ended while the applications of the source were at rest: running the hook "+hook)
-			_ = h.runPending(ctx, hook) // it has told of its failure, and stays owed
+			_ = h.runPending(ctx, hook) // a failure is published, and the hook stays pending
 		}
 	})
 }
 
-// runReturned runs the hook of a group that has come back, once its volumes can be attached and the group is the gateway's.
+// runReturned runs the returned hook after a failback, once the volumes can be attached and this gateway holds the group.
 func (h *hooks) runReturned(ctx context.Context) {
 	for h.proc.Phase() == api.HealthStarting || !h.home.Shared.Owner.Serves(h.home.Name) || h.home.Record.Get().Act != ActNone {
 		if backoff.Sleep(ctx, daemon.StartPoll) != nil {
@@ -151,16 +152,17 @@ func (h *hooks) runReturned(ctx context.Context) {
 		h.home.Event("warning", "hook."+HookReturned, fmt.Sprintf("the hook waits for the group, which is not back: %v", err))
 		return
 	}
-	_ = h.runPending(ctx, HookReturned) // it has told of its failure, and stays owed
+	_ = h.runPending(ctx, HookReturned) // a failure is published, and the hook stays pending
 }
 
-// Hooks of a consistent point, programs in DATA/hooks: before it is sealed, and after that in any case.
+// The hooks of a consistent snapshot, which are programs in DATA/hooks. Freeze runs before the seal, and thaw always runs
+// afterwards.
 const (
 	HookFreeze = "freeze"
 	HookThaw   = "thaw"
 )
 
-// CanFreeze refuses a group that lacks one of the hooks.
+// CanFreeze returns an error unless the group has both a freeze hook and a thaw hook.
 func (g *Group) CanFreeze() error {
 	for _, hook := range []string{HookFreeze, HookThaw} {
 		path := g.Hooks.Path(hook)
@@ -172,9 +174,9 @@ func (g *Group) CanFreeze() error {
 	return nil
 }
 
-// WhileFrozen calls seal between freeze and thaw. It thaws whatever came of the rest, for a freeze that failed may be half done. One
-// that does not thaw is an error, and the point is there all the same; it thaws again at the next start, as it does when the
-// process ends meanwhile. One at a time: the thaw of one would end the rest of another.
+// WhileFrozen calls seal between the freeze and thaw hooks. It always thaws, because a failed freeze may be half done. A failed thaw
+// is an error, although the point exists. It is repeated at the next start, as is a thaw that a crash prevented. Only one call runs
+// at a time, because its thaw would end another call's freeze.
 func (g *Group) WhileFrozen(ctx context.Context, name string, seal func() error) error {
 	return g.Hooks.whileFrozen(ctx, g.Gate, name, seal)
 }

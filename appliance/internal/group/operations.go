@@ -86,13 +86,14 @@ func (g *Group) MoveDestination(volume string) string {
 	return op.Target
 }
 
-// LeftCopy is what a volume has left in its former group, until its move is finished.
+// LeftCopy is the copy of a volume that remains in its former group until the move is finished.
 type LeftCopy struct {
 	intercept.Hidden
 	In *Group
 }
 
-// LeftCopies lists them. Those of a group that takes no writes wait for the decision about it.
+// LeftCopies lists the copies that moved volumes have left in the group. A read-only group lists none, because its copies wait for
+// the operator's decision.
 func (g *Group) LeftCopies() (list []LeftCopy) {
 	for _, h := range g.Path.Hidden() {
 		if h.Left && g.Path.Err() == nil {
@@ -109,7 +110,7 @@ func (s *Set) LeftCopies() (list []LeftCopy) {
 	return list
 }
 
-// LeftCopyOf returns what a volume, given by name or UUID, has left; nil: nothing.
+// LeftCopyOf returns the copy that the volume with the given name or UUID has left in a former group, or nil.
 func (s *Set) LeftCopyOf(volume string) *LeftCopy {
 	for _, c := range s.LeftCopies() {
 		if c.Name == volume || isUUID(volume, c.ID.UUID) {
@@ -119,13 +120,13 @@ func (s *Set) LeftCopyOf(volume string) *LeftCopy {
 	return nil
 }
 
-// strandedError is the error for a volume of which only this copy is found.
+// strandedError returns the error for a volume of which only this old copy can be found.
 func (c *LeftCopy) strandedError() error {
 	return api.Advise(fmt.Errorf("%w: volume %s has left group %s, and the group that it moved to is damaged or gone", api.ErrUnavailable, c.Name, c.In.Name),
 		"repair or restore that group; if it does not bring the volume, take it back as it left: weir volume move %s --group %s", c.Name, c.In.Name)
 }
 
-// AwaitDisksMoved returns when the standby disks of a volume belong to its present group.
+// AwaitDisksMoved waits until the standby disks of a moved volume belong to its new group.
 func (s *Set) AwaitDisksMoved(ctx context.Context, v *intercept.Volume) error {
 	for s.LeftCopyOf(v.ID().String()) != nil {
 		if backoff.Sleep(ctx, MovePoll) != nil {

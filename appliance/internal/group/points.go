@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MakePoint names what seal seals, and returns when it is committed.
+// MakePoint creates a named point by calling seal, and waits until the point is committed.
 func (g *Group) MakePoint(ctx context.Context, name string, seal func(context.Context, string) (ident.Seq, error)) (api.Snapshot, error) {
 	release, err := g.PreparePoint(ctx, name)
 	if err != nil {
@@ -29,7 +29,7 @@ func (g *Group) MakePoint(ctx context.Context, name string, seal func(context.Co
 	return g.AwaitPoint(ctx, name, end, err, release)
 }
 
-// PreparePoint claims a name, if a point can be made with it.
+// PreparePoint checks that a point with this name can be created, and reserves the name until release is called.
 func (g *Group) PreparePoint(ctx context.Context, name string) (release func(), err error) {
 	if err := CheckPointName(name); err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (g *Group) PreparePoint(ctx context.Context, name string) (release func(), 
 	return release, nil
 }
 
-// AwaitPoint takes the end and the error of a seal, and returns when its point is committed. It sees to release.
+// AwaitPoint waits until a sealed point is committed. end and err are the results of the seal. It takes over calling release.
 func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err error, release func()) (api.Snapshot, error) {
 	defer func() { release() }()
 	id := g.Path.ID()
@@ -64,7 +64,7 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 	if err == nil {
 		p, err = cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], name)
 	}
-	if err != nil { // it is sealed: that nobody waits any more does not end it
+	if err != nil { // the point is sealed, so it will be committed even though the caller stops waiting
 		g.late.follow(g, name, end, release)
 		release = func() {}
 		return api.Snapshot{}, api.Advise(err, "weir events says whether point %s is made all the same", name)
@@ -73,8 +73,8 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 	return describe.Snapshot(g.Name, p, false), nil
 }
 
-// ReservePointName keeps others from making a point of the same name until release is called: the cluster knows a name only when
-// its point is committed.
+// ReservePointName prevents another point with the same name until release is called. The cluster learns a name only when its point
+// is committed.
 func (g *Group) ReservePointName(name string) (release func(), err error) {
 	g.making.Lock()
 	defer g.making.Unlock()
@@ -96,7 +96,7 @@ func (g *Group) CheckPointNameFree(ctx context.Context, id ident.GroupID, name s
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
 	switch _, err := cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], name); {
-	case errors.Is(err, api.ErrNotFound): // or the first term of the group has not begun yet
+	case errors.Is(err, api.ErrNotFound): // also returned before the group's first term
 		return nil
 	case err != nil:
 		return fmt.Errorf("%w; point %s is not made", err, name)
@@ -104,10 +104,11 @@ func (g *Group) CheckPointNameFree(ctx context.Context, id ident.GroupID, name s
 	return api.Advise(fmt.Errorf("%w: point %q exists", api.ErrConflict, name), "take another name, or delete it first")
 }
 
-// pointName takes dates and times as date(1) and backup tools write them.
+// pointName also accepts dates and times as date(1) and backup tools write them.
 var pointName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:+-]{0,63}$`)
 
-// CheckPointName keeps names apart from end sequences, from volume names with an @, and from the escapes of target names.
+// CheckPointName refuses names that could be confused with an end sequence number, with VOLUME@POINT, or with an escape in an iSCSI
+// target name.
 func CheckPointName(name string) error {
 	switch {
 	case !pointName.MatchString(name) || strings.Contains(name, targetname.NameEscape):
@@ -120,11 +121,11 @@ func CheckPointName(name string) error {
 	return nil
 }
 
-// latePoints follows named points that are sealed and for which nobody waits any more: an event says what becomes of each.
+// latePoints tracks sealed snapshots whose callers have stopped waiting, and publishes an event with the outcome of each.
 type latePoints struct {
 	ctx    context.Context
 	cancel context.CancelFunc
-	mu     sync.Mutex // locked from the look at ctx until wg counts
+	mu     sync.Mutex // makes checking ctx and adding to wg atomic
 	wg     sync.WaitGroup
 }
 
@@ -134,7 +135,7 @@ func newLatePoints() *latePoints {
 	return l
 }
 
-// close ends the waiting. The points stay sealed in the log, and are sent after the next start.
+// close stops the tracking. The points stay sealed in the log, and are sent after the next start.
 func (l *latePoints) close() error {
 	l.mu.Lock()
 	l.cancel()
@@ -143,7 +144,7 @@ func (l *latePoints) close() error {
 	return nil
 }
 
-// follow waits in the background until the point called name, which ends at end, is made or can not be, and calls release then.
+// follow waits in the background until the named point, which ends at end, is committed or has failed. Then it calls release.
 func (l *latePoints) follow(g *Group, name string, end ident.Seq, release func()) {
 	wait := func() {
 		defer release()

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// divergence is why the group's history and the cluster's have parted; nil while they have not. Safe for concurrent use.
+// divergence holds the reason why the group's history has diverged from the cluster's, or nil. It is safe for concurrent use.
 type divergence struct {
 	mu  sync.Mutex
 	err error
@@ -29,17 +29,17 @@ func (p *divergence) Get() error {
 	return p.err
 }
 
-// readOnly is why a group is read-only, over restarts.
+// readOnly is the stored reason why a group is read-only.
 type readOnly struct {
-	Kind   string `json:"kind"` // of partings
+	Kind   string `json:"kind"` // a name from divergenceKinds
 	Reason string `json:"reason"`
 }
 
-// ErrMoved says that a group is read-only because it was cut over, as it was to be.
+// ErrMoved means that a group is read-only because it was cut over as planned.
 var ErrMoved = errors.New("the group was cut over")
 
-// divergenceKinds are the kinds of reasons that stay until something is decided, with the names that files have them under.
-// That the gateway asks the wrong cluster is none: it ends when it asks the right one.
+// divergenceKinds lists the reasons that persist until an operator decides, with their stored names. Connecting to the wrong cluster
+// is not among them, because it ends when the gateway connects to the right one.
 var divergenceKinds = []struct {
 	kind string
 	err  error
@@ -47,7 +47,7 @@ var divergenceKinds = []struct {
 	{"moved", ErrMoved}, {"taken", rpc.ErrStaleTerm}, {"owned", rpc.ErrOwned}, {"history", rpc.ErrHistory}, {"fork", rpc.ErrFork}, {"other", rpc.ErrOtherGroup},
 }
 
-// ReadOnlyOf returns what to remember of err; nil: nothing.
+// ReadOnlyOf returns the stored form of err, or nil if err does not persist.
 func ReadOnlyOf(err error) *readOnly {
 	for _, p := range divergenceKinds {
 		if errors.Is(err, p.err) {
@@ -57,7 +57,7 @@ func ReadOnlyOf(err error) *readOnly {
 	return nil
 }
 
-// err is the reverse of readOnlyOf.
+// err is the inverse of ReadOnlyOf.
 func (r *readOnly) err() error {
 	for _, p := range divergenceKinds {
 		if p.kind == r.Kind {
@@ -77,7 +77,7 @@ func (e *rememberedError) Error() string { return e.text + " (found in an earlie
 
 func (e *rememberedError) Unwrap() error { return e.kind }
 
-// fenceIfReadOnly keeps a group read-only over a restart until something is decided.
+// fenceIfReadOnly keeps a group read-only after a restart, until an operator decides.
 func (g *Group) fenceIfReadOnly() {
 	if f := g.Record.Get(); f.ReadOnly != nil && g.act(f) == replicate.None {
 		err := f.ReadOnly.err()
@@ -87,14 +87,14 @@ func (g *Group) fenceIfReadOnly() {
 	}
 }
 
-// shipperEnded tells of a shipper that has ended by itself. When the histories have parted the group stays read-only
-// until an operator decides, also after a restart; unless it is only that the gateway asks the wrong cluster.
+// shipperEnded reports a shipper that has ended by itself. If the histories have diverged, the group stays read-only until an
+// operator decides. That also holds after a restart, unless the gateway merely connected to the wrong cluster.
 func (g *Group) shipperEnded(err error) {
 	if !errors.Is(g.Path.Err(), target.ErrFenced) {
 		g.Event("error", "replication.stopped", "replication has stopped: "+err.Error())
 		return
 	}
-	if known := g.Diverged.Get(); known != nil { // since an earlier run, which has told of it
+	if known := g.Diverged.Get(); known != nil { // the reason has already been reported
 		return
 	}
 	g.Diverged.Set(err)
@@ -108,7 +108,7 @@ func (g *Group) shipperEnded(err error) {
 	}
 }
 
-// divergenceAdvice says what can be decided about histories that have parted.
+// divergenceAdvice lists the operator's options for a group whose history has diverged.
 func divergenceAdvice(group string, err error) string {
 	name := api.GroupArgument(group)
 	switch {

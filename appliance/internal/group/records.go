@@ -16,46 +16,46 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// GatewayFile is DATA/gateway.json: who this gateway is, what is chosen for its volumes, and the record of group main.
+// GatewayFile is the content of DATA/gateway.json: the gateway's identity, the per-volume settings, and the record of group main.
 type GatewayFile struct {
 	ID ident.UUID `json:"id"`
 	Record
 
-	Boot string `json:"boot,omitempty"` // run of the machine in which the gateway works; empty after an orderly end
+	Boot string `json:"boot,omitempty"` // the kernel's boot ID while the gateway runs; empty after a clean shutdown
 
-	Sensitivity map[ident.UUID]engine.Sensitivity `json:"sensitivity,omitempty"` // of volumes that have their own
-	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`      // the same
-	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`       // by volume: what iSCSI initiators have set
+	Sensitivity map[ident.UUID]engine.Sensitivity `json:"sensitivity,omitempty"` // per-volume overrides
+	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`      // per-volume overrides
+	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`       // by volume: the mode pages that iSCSI initiators have set
 }
 
-// Record is DATA/group-records/NAME.json: what was set for a group, and decided about it. It lies outside the group's folder,
-// which a restore replaces. A group exists exactly while it has one.
+// Record is the content of DATA/group-records/NAME.json: a group's settings and pending decisions. It is stored outside the group's
+// directory, which a restore replaces. A group exists exactly as long as it has a record.
 type Record struct {
-	Cluster ident.ClusterID  `json:"cluster"`           // of the first term; zero: none yet
-	Granted *grantedTerm     `json:"session,omitempty"` // the last with the cluster
+	Cluster ident.ClusterID  `json:"cluster"`           // the cluster of the first term; zero before that
+	Granted *grantedTerm     `json:"session,omitempty"` // the latest term
 	Volumes []RecordedVolume `json:"volumes,omitempty"`
 
 	Act      Act               `json:"act,omitempty"`
-	From     ident.GroupID     `json:"from,omitzero"`       // of the cluster, to restore
-	Disks    map[string]string `json:"disks,omitempty"`     // by volume: what a restore takes the content from
-	Filled   string            `json:"filled,omitempty"`    // the folder of the restore is the group already, and how that came about
-	Failback *ident.GroupID    `json:"failback,omitempty"`  // of the cluster, that comes back
-	ReadOnly *readOnly         `json:"read_only,omitempty"` // why the group must not be written to until something is decided
+	From     ident.GroupID     `json:"from,omitzero"`       // the cluster's group to restore from
+	Disks    map[string]string `json:"disks,omitempty"`     // by volume: the disk from which a restore takes the content
+	Filled   string            `json:"filled,omitempty"`    // if set, a failback has filled the restore directory, and this summarizes it
+	Failback *ident.GroupID    `json:"failback,omitempty"`  // the cluster's group that a failback is bringing back
+	ReadOnly *readOnly         `json:"read_only,omitempty"` // why the group is read-only until an operator decides
 	Branches []Branch          `json:"branches,omitempty"`
-	Owed     []string          `json:"owed,omitempty"` // hooks that give the source back to its applications, and have not done it yet
+	Owed     []string          `json:"owed,omitempty"` // hooks that must still run to resume the applications
 	Deleted  *Deletion         `json:"deleted,omitempty"`
 
 	Sync      *SyncMode      `json:"sync,omitempty"`
 	Throttle  bool           `json:"throttle,omitempty"`  // hosts are slowed down while the group lags
-	Limit     *storedLimit   `json:"limit,omitempty"`     // of the link; nil: the configured one
-	Objective *time.Duration `json:"objective,omitempty"` // ns, recovery point objective; nil: the configured one
-	Weight    int            `json:"weight,omitempty"`    // 0: the configured one
+	Limit     *storedLimit   `json:"limit,omitempty"`     // bandwidth limit; nil for the configured one
+	Objective *time.Duration `json:"objective,omitempty"` // recovery point objective in ns; nil for the configured one
+	Weight    int            `json:"weight,omitempty"`    // 0 for the configured one
 }
 
 const RecordsDir = "group-records"
 
-// Stored is a value on stable storage. Safe for concurrent use; readers do not wait for the disk, and share maps and slices, which
-// are therefore replaced and never changed.
+// Stored is a value on stable storage. It is safe for concurrent use. Readers do not wait for the disk, and they share the value's
+// maps and slices, which must therefore be replaced and never modified.
 type Stored[T any] struct {
 	store func(T) error
 	mu    sync.Mutex // one change at a time
@@ -70,7 +70,7 @@ func newRecord[T any](value T, store func(T) error) *Stored[T] {
 
 func (r *Stored[T]) Get() T { return *r.value.Load() }
 
-// Change changes the value by fn; it is on stable storage on return.
+// Change applies fn to the value. The result is on stable storage when Change returns.
 func (r *Stored[T]) Change(fn func(*T)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,7 +90,7 @@ func (r *Stored[T]) Refuse(err error) {
 	r.store = func(T) error { return err }
 }
 
-// readRecord returns a record also with an error: then with the zero value.
+// readRecord reads a stored value. Even with an error it returns a usable Stored, which then holds the zero value.
 func readRecord[T any](path string) (*Stored[T], error) {
 	var value, zero T
 	b, err := os.ReadFile(path)
@@ -102,7 +102,7 @@ func readRecord[T any](path string) (*Stored[T], error) {
 	return newRecord(value, func(v T) error { return durable.ReplaceJSON(path, v) }), err
 }
 
-// OpenGatewayFile reads the identity of the gateway in dir, or gives it one, durably.
+// OpenGatewayFile reads DATA/gateway.json in dir, or durably creates it with a new identity.
 func OpenGatewayFile(dir string) (*Stored[GatewayFile], error) {
 	path := filepath.Join(dir, "gateway.json")
 	r, err := readRecord[GatewayFile](path)
@@ -118,17 +118,18 @@ func OpenGatewayFile(dir string) (*Stored[GatewayFile], error) {
 	return r, nil
 }
 
-// mainRecord is the record of group main inside the gateway's.
+// mainRecord returns the record of group main, which is stored inside the gateway's file.
 func mainRecord(file *Stored[GatewayFile]) *Stored[Record] {
 	return newRecord(file.Get().Record, func(g Record) error { return file.Change(func(f *GatewayFile) { f.Record = g }) })
 }
 
-// Deletion is noted in a group's record before its first file goes; a start finishes what it finds noted.
+// Deletion is stored in a group's record before any of its files is removed, so that the next start can finish an interrupted
+// deletion.
 type Deletion struct {
-	Aside string `json:"aside,omitempty"` // name under which the folder is kept; empty: it has no volumes, and goes
+	Aside string `json:"aside,omitempty"` // new name of the directory; empty if it has no volumes and is removed
 }
 
-// Sensitivities are those of volumes that have their own.
+// Sensitivities returns the per-volume overrides of the packaging sensitivity.
 func (f *GatewayFile) Sensitivities() map[ident.VolumeID]engine.Sensitivity {
 	out := make(map[ident.VolumeID]engine.Sensitivity, len(f.Sensitivity))
 	for id, s := range f.Sensitivity {

@@ -15,7 +15,8 @@ import (
 // reservationBytesMax bounds the record of one unit.
 const reservationBytesMax = 16 << 20
 
-// reservations keeps persistent reservations (APTPL) in a folder, one file for each unit, named by its identifier.
+// reservations stores persistent SCSI reservations (APTPL) in a directory, in one file per unit that is named by the unit's
+// identifier.
 type reservations struct{ dir string }
 
 var _ scsi.Store = (*reservations)(nil)
@@ -51,7 +52,7 @@ func (r *reservations) Load(id [16]byte) ([]byte, error) {
 	return b, nil
 }
 
-// Save implements scsi.Store: what is there after a power loss is all of record, or what was there before.
+// Save implements scsi.Store. After a power loss the file holds either the new record or the old one.
 func (r *reservations) Save(id [16]byte, record []byte) error {
 	path := r.path(id)
 	if record == nil {

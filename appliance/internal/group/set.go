@@ -23,13 +23,13 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Set finds groups and volumes by the names that people and hosts give. The gateway adds to it and removes from it; at a provider
-// it is empty.
+// Set finds groups and volumes by the names that users and hosts give. The gateway adds and removes entries. At a provider node the
+// set is empty.
 type Set struct {
 	Proc    *daemon.Process
 	Cluster *cluster.Client
-	changes sync.Mutex               // one change of volumes, or of the set, at a time: a name is given once
-	lists   sync.RWMutex             // locked while a volume passes from one group to another, which who looks for it would miss
+	changes sync.Mutex               // serializes changes of the set and of volumes, so that names stay unique
+	lists   sync.RWMutex             // held while a volume switches groups, so that a lookup cannot miss it
 	entries atomic.Pointer[[]*Entry] // sorted by name; replaced, never changed
 }
 
@@ -50,7 +50,7 @@ func (s *Set) MoveVolume(ctx context.Context, v *intercept.Volume, to *Group, re
 	return v.MoveTo(ctx, to.Path, intercept.MoveOptions{Lists: &s.lists, Report: report})
 }
 
-// Up says why there are no groups to ask.
+// Up returns an error at a provider node, and while the system is starting.
 func (s *Set) Up() error {
 	if !s.Proc.HasGateway() {
 		return api.Advise(fmt.Errorf("%w: this is a provider", api.ErrUnsupported), "ask the gateway")
@@ -93,7 +93,7 @@ func (s *Set) ByID() map[ident.UUID]*Group {
 	return out
 }
 
-// Named returns the entry with a name or UUID; nil: there is none.
+// Named returns the entry with the given name or UUID, or nil.
 func (s *Set) Named(name string) *Entry {
 	for _, entry := range s.All() {
 		if id := entry.Current().ID; entry.Name == name || !id.IsZero() && isUUID(name, id.UUID) {
@@ -103,7 +103,7 @@ func (s *Set) Named(name string) *Entry {
 	return nil
 }
 
-// IsRestoring reports whether a restore or a failback is to bring the cluster's group with a UUID.
+// IsRestoring reports whether a restore or a failback is fetching the cluster's group with the given UUID.
 func (s *Set) IsRestoring(id string) bool {
 	return slices.ContainsFunc(s.All(), func(entry *Entry) bool {
 		f := entry.Record.Get()
@@ -111,7 +111,7 @@ func (s *Set) IsRestoring(id string) bool {
 	})
 }
 
-// Entry is named for a call from outside.
+// Entry is Named for API calls: it returns an error instead of nil.
 func (s *Set) Entry(name string) (*Entry, error) {
 	if err := s.Up(); err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (s *Set) Entry(name string) (*Entry, error) {
 	return nil, fmt.Errorf("%w: group %q", api.ErrNotFound, name)
 }
 
-// Find returns a group that serves, by name or UUID.
+// Find returns the serving group with the given name or UUID.
 func (s *Set) Find(name string) (*Group, error) {
 	entry, err := s.Entry(name)
 	if err != nil {
@@ -131,7 +131,8 @@ func (s *Set) Find(name string) (*Group, error) {
 	return entry.Serving()
 }
 
-// ID finds a group by name or UUID: the gateway's own, or, on a provider, any.
+// ID returns the ID and name of a group that is given by name or UUID. A gateway finds its own groups, and a provider node finds
+// any.
 func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error) {
 	if s.Proc.HasGateway() {
 		g, err := s.Find(name)
@@ -146,7 +147,7 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 	}
 	var found []*rpc.GroupStatus
 	for _, g := range st.GetGroups() {
-		if describe.UUID(g.GetGroup()) == name { // before names, which any gateway chooses
+		if describe.UUID(g.GetGroup()) == name { // a UUID takes precedence, because a gateway can choose any name
 			found = []*rpc.GroupStatus{g}
 			break
 		}
@@ -164,7 +165,8 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 	return ident.GroupID{UUID: id}, found[0].GetName(), err
 }
 
-// errSeveral tells groups of one name apart. A group that was deleted and made again shares GATEWAY/NAME too with the one before it.
+// errSeveral lists the UUIDs of groups that share a name. A group that was deleted and created again even shares GATEWAY/NAME with
+// its predecessor.
 func errSeveral(name string, found []*rpc.GroupStatus) error {
 	var told []string
 	for _, g := range found[:min(len(found), 4)] {
@@ -173,7 +175,7 @@ func errSeveral(name string, found []*rpc.GroupStatus) error {
 	return api.Advise(fmt.Errorf("%w: %d groups are called %q", api.ErrConflict, len(found), name), "give GATEWAY/NAME, or the group's UUID: %s", strings.Join(told, "; "))
 }
 
-// Volumes returns all that are served.
+// Volumes returns the volumes of all serving groups.
 func (s *Set) Volumes() (out []*intercept.Volume) {
 	for _, g := range s.Serving() {
 		out = append(out, g.Path.Volumes()...)
@@ -189,7 +191,8 @@ func (s *Set) Volume(name string) (*Group, *intercept.Volume, error) {
 	return s.LookUp(name)
 }
 
-// LookUp is volume, also before the start is over. Folders that were put back by hand can bring a name twice: then no host gets either.
+// LookUp is like Volume, but also works during the start. Directories that were restored by hand can contain the same name twice;
+// then neither volume is returned.
 func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error) {
 	s.lists.RLock()
 	defer s.lists.RUnlock()
@@ -219,11 +222,11 @@ func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error
 	return in, found, nil
 }
 
-// CheckNameFree refuses the name of a volume that a group other than except has, or is about to get.
+// CheckNameFree refuses a volume name that a group other than except has, or is about to get.
 func (s *Set) CheckNameFree(name string, except *Home) error {
 	s.lists.RLock()
 	defer s.lists.RUnlock()
-	if c := s.LeftCopyOf(name); except == nil && c != nil { // a group that is restored may bring it
+	if c := s.LeftCopyOf(name); except == nil && c != nil { // only a group that is being restored may bring such a name
 		return gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name}.Refusal(c.In.Name)
 	}
 	for _, entry := range s.All() {
@@ -240,8 +243,9 @@ func (s *Set) CheckNameFree(name string, except *Home) error {
 	return s.CheckRecordsReadable()
 }
 
-// CheckDuplicateNames refuses a recovered group that brings a volume whose name another group had first; recovered are those that are opened with
-// it. A restore can not always know before: the cluster hides the volumes of a group from a gateway that has not taken it.
+// CheckDuplicateNames refuses a recovered group that has a volume whose name another group had first. recovered are the groups that
+// are being opened with it. A restore cannot always check this in advance, because the cluster hides a group's volumes from a
+// gateway that has not taken it over.
 func (s *Set) CheckDuplicateNames(g *Group, recovered []*Group) error {
 	for _, v := range g.Path.Volumes() {
 		if g.Home.Has(v.Name()) {
@@ -252,7 +256,7 @@ func (s *Set) CheckDuplicateNames(g *Group, recovered []*Group) error {
 			if i := slices.IndexFunc(recovered, func(o *Group) bool { return o != nil && o.Name == entry.Name }); i >= 0 {
 				other = recovered[i]
 			}
-			// The notes of a closed group may still have a volume that has moved here.
+			// The record of a closed group may still list a volume that has moved here.
 			if entry.Home.Has(v.Name()) && (other == nil && !entry.Home.Has(v.ID().String()) || other != nil && VolumeIn(other.Path, v.Name()) != nil) {
 				return fmt.Errorf("%w: it has a volume %s, and so has group %s; a gateway has each name once", api.ErrConflict, v.Name(), entry.Name)
 			}
@@ -261,7 +265,7 @@ func (s *Set) CheckDuplicateNames(g *Group, recovered []*Group) error {
 	return nil
 }
 
-// CheckRecordsReadable says why it is not known which names are taken; nil if it is.
+// CheckRecordsReadable returns an error if a group's record is unreadable, so that it is unknown which volume names are taken.
 func (s *Set) CheckRecordsReadable() error {
 	for _, entry := range s.All() {
 		if entry.Unreadable {
@@ -272,7 +276,7 @@ func (s *Set) CheckRecordsReadable() error {
 	return nil
 }
 
-// PointDevice finds a volume at a point: in the group that has the volume, else in those that had it.
+// PointDevice finds a volume at a point. It searches the group that has the volume first, and then the groups that once had it.
 func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) {
 	var asked []*Entry
 	for _, entry := range s.All() {
@@ -282,7 +286,7 @@ func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) 
 			asked = append(asked, entry)
 		}
 	}
-	if len(asked) == 0 { // it was deleted before notes were kept
+	if len(asked) == 0 { // the volume was deleted before records listed volumes
 		asked = append(asked, s.Named(api.DefaultGroup))
 	}
 	for _, entry := range asked {
@@ -297,7 +301,7 @@ func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) 
 	return d, err
 }
 
-// WrapError names the group of an error, where there are several.
+// WrapError prefixes err with the group's name if the gateway has several groups.
 func (s *Set) WrapError(group string, err error) error {
 	if len(s.All()) == 1 {
 		return err
@@ -305,8 +309,8 @@ func (s *Set) WrapError(group string, err error) error {
 	return fmt.Errorf("group %s: %w", group, err)
 }
 
-// Health tells of the group that is worst off. The gateway has failed only when all groups with volumes have: who restarts a failed
-// gateway would take the others from their hosts.
+// Health returns the health of the group in the worst state. The gateway counts as failed only if all groups with volumes have
+// failed, because restarting it would interrupt the working groups.
 func (s *Set) Health() api.Health {
 	entries := s.All()
 	if len(entries) == 1 {
@@ -337,7 +341,8 @@ func (s *Set) Health() api.Health {
 	return worst
 }
 
-// VolumeAt is the volume whose own content a place of this machine is, as after the way back from a cutover; "" if there is none.
+// VolumeAt returns the volume that uses the local path of d as its own image, as it does after a return from a cutover. It returns
+// "" if there is none.
 func (s *Set) VolumeAt(d config.Disk) string {
 	if s.Proc.Role != api.RoleAll || d.Kind == "nbd" {
 		return ""
@@ -354,7 +359,7 @@ func (s *Set) VolumeAt(d config.Disk) string {
 	return ""
 }
 
-// PointDevice finds a point by name or end, and the volume in it by the name that it had there.
+// PointDevice finds a point by its name or end, and a volume in it by the name that the volume had at that point.
 func (g *Group) PointDevice(volume, point string) (*pointdev.Device, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), cluster.CallTimeout)
 	defer cancel()

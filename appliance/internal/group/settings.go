@@ -13,29 +13,29 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// LimitTick is how often the limit is looked up by the clock.
+// LimitTick is how often the bandwidth schedule is evaluated.
 const LimitTick = time.Second
 
-// storedLimit is a schedule as DATA/gateway.json has it.
+// storedLimit is a bandwidth schedule as the group's record stores it.
 type storedLimit struct {
 	Schedule string `json:"schedule"`
 	Zone     string `json:"zone,omitempty"`
 
-	common bool // the configured one of the gateway
+	common bool // it is the gateway's configured schedule
 }
 
-// limiter holds the group's connections to the limit that its schedule names at the time. Safe for concurrent use.
+// limiter applies a bandwidth schedule to the group's connections. It is safe for concurrent use.
 type limiter struct {
 	g *Group
 
 	mu       sync.Mutex
-	schedule *bandwidth.Schedule // nil: no limit
-	common   bool                // the schedule is the gateway's, for all groups together that have none
-	rate     bandwidth.Rate      // in force
-	until    time.Time           // zero: it does not change
+	schedule *bandwidth.Schedule // nil for no limit
+	common   bool                // the limit is the gateway's, shared by all groups without their own
+	rate     bandwidth.Rate      // the current limit
+	until    time.Time           // when the limit changes next; zero for never
 }
 
-// startLimiter takes up the schedule that is kept, or else the configured one.
+// startLimiter applies the stored schedule, or else the configured one.
 func startLimiter(g *Group) error {
 	l := &limiter{g: g}
 	g.limiter = l
@@ -46,7 +46,7 @@ func startLimiter(g *Group) error {
 	return l.set(kept)
 }
 
-// parse reads a schedule; an empty one is none.
+// parse parses the schedule. It returns nil for an empty one.
 func (k storedLimit) parse() (*bandwidth.Schedule, error) {
 	if k.Schedule == "" {
 		return nil, nil
@@ -58,7 +58,7 @@ func (k storedLimit) parse() (*bandwidth.Schedule, error) {
 	return s, nil
 }
 
-// set changes the schedule; what is on its way keeps to it at once.
+// set replaces the schedule. Transfers in progress adopt it immediately.
 func (l *limiter) set(k storedLimit) error {
 	s, err := k.parse()
 	if err != nil {
@@ -71,14 +71,14 @@ func (l *limiter) set(k storedLimit) error {
 	return nil
 }
 
-// step applies what the schedule says now, and tells when that is another limit.
+// step applies the limit for the time now, and publishes an event if the limit has changed.
 func (l *limiter) step(now time.Time) {
 	l.mu.Lock()
 	before := l.rate
 	if l.schedule.At(now) != before || !l.until.IsZero() && !now.Before(l.until) {
 		l.applyLocked(now)
 	}
-	after, tell := l.rate, !l.common || l.g.Name == api.DefaultGroup // once for all
+	after, tell := l.rate, !l.common || l.g.Name == api.DefaultGroup // a shared limit is reported only once
 	l.mu.Unlock()
 	if before != after && tell {
 		l.g.Event("info", "group.limit", fmt.Sprintf("group %s: the limit of the link is %s now, by its schedule", l.g.Name, after))
@@ -96,7 +96,7 @@ func (l *limiter) applyLocked(now time.Time) {
 	l.g.Home.Traffic.Common.Store(common)
 }
 
-// describe says which limit is in force; nil without a schedule.
+// describe returns the current limit, or nil if there is no schedule.
 func (l *limiter) describe() *api.Limit {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,7 +106,7 @@ func (l *limiter) describe() *api.Limit {
 	return &api.Limit{Schedule: l.schedule.String(), Zone: l.schedule.Zone(time.Now()), BitsPerSecond: int64(l.rate), InForce: l.rate.String(), Until: l.until}
 }
 
-// ChangeLimit keeps a schedule and applies it. "default" goes back to the configured one.
+// ChangeLimit stores and applies a schedule. "default" returns to the configured one.
 func (g *Group) ChangeLimit(change *api.LimitChange) error {
 	k := &storedLimit{Schedule: change.Schedule, Zone: change.Zone}
 	effective := *k
@@ -132,7 +132,7 @@ func (g *Group) ChangeLimit(change *api.LimitChange) error {
 	return nil
 }
 
-// ChangeObjective keeps a recovery point objective and holds the lag against it from now on; 0 is none.
+// ChangeObjective stores a recovery point objective, against which the lag is measured from now on. Zero means none.
 func (g *Group) ChangeObjective(seconds float64) error {
 	d := time.Duration(seconds * float64(time.Second))
 	if seconds < 0 || seconds != 0 && (d < time.Second || d > 30*24*time.Hour) {
@@ -152,7 +152,7 @@ func CheckWeight(weight int) error {
 	return nil
 }
 
-// ChangeWeight keeps the group's weight, and applies it.
+// ChangeWeight stores and applies the group's weight.
 func (g *Group) ChangeWeight(weight int) error {
 	if err := CheckWeight(weight); err != nil {
 		return err
@@ -168,16 +168,16 @@ func (g *Group) ChangeWeight(weight int) error {
 	return nil
 }
 
-// DegradeMax bounds how long a flush may be told to wait before its group degrades; longer is for ever.
+// DegradeMax is the longest configurable wait of a flush before its group degrades to asynchronous mode.
 const DegradeMax = 24 * time.Hour
 
-// SyncMode is a group's mode as DATA/gateway.json has it.
+// SyncMode is a group's replication mode as its record stores it.
 type SyncMode struct {
 	On           bool          `json:"on"`
 	DegradeAfter time.Duration `json:"degrade_after"` // ns
 }
 
-// ApplyMode gives the group the mode that is kept.
+// ApplyMode applies the stored replication mode to the write path.
 func (g *Group) ApplyMode() {
 	if m := g.Record.Get().Sync; m != nil {
 		after := m.DegradeAfter
@@ -191,7 +191,7 @@ func (g *Group) ApplyMode() {
 	}
 }
 
-// degraded tells operators that mode sync does not hold at present, or does again.
+// degraded publishes an event when synchronous mode stops or starts being honored.
 func (g *Home) degraded(on bool, why string) {
 	if on {
 		g.Event("warning", "group.degraded", fmt.Sprintf("group %s: flushes are answered before they are committed: %s", g.Name, why))

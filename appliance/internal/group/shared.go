@@ -23,8 +23,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Shared is all that a group may use beside what is its own. The gateway owns it and fills it before the first group is opened. Each
-// member is safe for concurrent use, and none leads to another group.
+// Shared holds the resources that all groups use. Open prepares it before the first group is opened. Every member is safe for
+// concurrent use.
 type Shared struct {
 	Proc     *daemon.Process
 	Cluster  *cluster.Client
@@ -41,11 +41,11 @@ type Shared struct {
 	Reservations *reservations
 	logs         *intercept.Pool
 	shippers     *replicate.Pool
-	limit        rpc.Limit // of all groups together that have none of their own
+	limit        rpc.Limit // shared by all groups without a limit of their own
 	codec        codec.Options
 }
 
-// Owner answers for a group what takes knowledge of all groups.
+// Owner does for a group the things that involve other groups. The gateway implements it.
 type Owner interface {
 	Reopen(*Group)
 	Serves(group string) bool
@@ -84,7 +84,7 @@ func (g *Shared) GroupDir(name string) string {
 	return filepath.Join(g.Proc.Config.Data, "groups", name)
 }
 
-// MakeDir makes a folder up to two levels below the data folder, durably.
+// MakeDir durably creates a directory at most two levels below the data directory.
 func (g *Shared) MakeDir(dir string) error {
 	if dir == g.Proc.Config.Data {
 		return nil
@@ -95,7 +95,7 @@ func (g *Shared) MakeDir(dir string) error {
 	return errors.Join(durable.SyncFolder(filepath.Dir(dir)), durable.SyncFolder(g.Proc.Config.Data))
 }
 
-// codecOptions are those of all groups: the model and the sensitivity of volumes without their own.
+// codecOptions returns the codec options of all groups: the model, and the default sensitivity.
 func (s *Shared) codecOptions() (codec.Options, error) {
 	opt := codec.Options{Sensitivity: s.Proc.Config.Sensitivity, IndexBytes: int64(s.Proc.Config.IndexBytes)}
 	if s.Proc.Config.Model == "" {
@@ -109,11 +109,11 @@ func (s *Shared) codecOptions() (codec.Options, error) {
 	return opt, nil
 }
 
-// bootFile names the run of the kernel that this process is in; proc_sys_kernel(5).
+// bootFile contains the kernel's boot ID; see proc_sys_kernel(5).
 const bootFile = "/proc/sys/kernel/random/boot_id"
 
-// RecordBoot notes in which run of the machine the gateway works, until it has ended in order. lostMemory says that the one
-// before ended with its machine: what it had in memory alone is gone.
+// RecordBoot stores the current boot ID until the gateway shuts down cleanly. lostMemory reports that the machine went down under
+// the previous gateway process, so that writes that were only in memory are lost.
 func (g *Shared) RecordBoot() (lostMemory bool, err error) {
 	b, err := os.ReadFile(bootFile)
 	if err != nil {
@@ -129,7 +129,8 @@ func (g *Shared) RecordBoot() (lostMemory bool, err error) {
 	return last != "" && last != boot, err
 }
 
-// WarnLostWrites names the volumes whose hosts may miss writes, if they went on while the machine did not.
+// WarnLostWrites warns about the volumes with cached writes, whose hosts may have lost writes if they kept running while this
+// machine was down.
 func (g *Group) WarnLostWrites() {
 	var names []string
 	for _, v := range g.Path.Volumes() {
@@ -143,7 +144,7 @@ func (g *Group) WarnLostWrites() {
 	}
 }
 
-// With returns a copy of m, which others may be reading, that has v under id.
+// With returns a copy of m with v stored under id. m is not modified, because others may be reading it.
 func With[V any](m map[ident.UUID]V, id ident.UUID, v V) map[ident.UUID]V {
 	out := make(map[ident.UUID]V, len(m)+1)
 	maps.Copy(out, m)
@@ -158,7 +159,7 @@ func without[V any](m map[ident.UUID]V, id ident.UUID) map[ident.UUID]V {
 	return out
 }
 
-// ForgetVolumeSettings drops what was chosen for a volume that is deleted.
+// ForgetVolumeSettings removes the per-volume settings of a deleted volume.
 func (g *Shared) ForgetVolumeSettings(id ident.UUID) error {
 	return g.File.Change(func(f *GatewayFile) {
 		f.Sensitivity, f.Writes, f.Modes = without(f.Sensitivity, id), without(f.Writes, id), without(f.Modes, id)

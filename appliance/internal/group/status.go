@@ -16,13 +16,13 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// groupStatus is one look at a group for people, so that all that is said of it is of the same moment. It takes no lock of the write
-// path and asks no other machine.
+// groupStatus is a snapshot of a group's state, so that a report describes one moment. It takes no lock of the write path and makes
+// no network call.
 type groupStatus struct {
 	group   *Group
 	now     time.Time
 	pending intercept.Pending
-	shipped replicate.Status // zero with replication off
+	shipped replicate.Status // zero if replication is off
 }
 
 func (g *Group) status() *groupStatus {
@@ -33,7 +33,7 @@ func (g *Group) status() *groupStatus {
 	return st
 }
 
-// describe returns what is known of the group on this gateway.
+// describe returns the group's status for the API.
 func (s *groupStatus) describe() api.Group {
 	p, l := s.pending, s.lag()
 	out := api.Group{
@@ -113,7 +113,7 @@ func (g *Group) ExplainLag() api.Lag { return g.status().lag() }
 
 func (s *groupStatus) lag() api.Lag { return lag.Explain(s.lagFacts(s.now)) }
 
-// lagFacts gathers what is known. It takes no lock of the write path and asks nobody.
+// lagFacts gathers the inputs of lag.Explain. It takes no lock of the write path and makes no network call.
 func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	p := s.pending
 	f := lag.Facts{
@@ -132,7 +132,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}
 	f.Stages, f.Trouble = s.group.Shipper.Stages(), s.group.client.Trouble()
-	if f.Waiting > 0 || !p.Oldest().IsZero() { // which takes a system call for each connection
+	if f.Waiting > 0 || !p.Oldest().IsZero() { // Queued costs a system call per connection
 		f.Queued = s.group.Home.Traffic.Queued()
 	}
 	if seen, _, _ := s.group.Cluster.Latest(); seen != nil {
@@ -147,7 +147,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	return f
 }
 
-// describeStages says where the time of replication went since the start.
+// describeStages returns the time spent in each replication stage since the start.
 func (s *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
 	t := s.group.Shipper.Stages().Totals
 	for _, stage := range stages.All {
@@ -156,7 +156,7 @@ func (s *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
 	return out, t.CPU.Seconds()
 }
 
-// Elsewhere is the same at the gateway that they have left.
+// Elsewhere returns where the group's servers run after a cutover or failover, or nil if they have not left this gateway.
 func (g *Group) Elsewhere() *api.Elsewhere {
 	if g.Diverged.Get() == nil {
 		return nil
@@ -176,13 +176,13 @@ func (g *Group) Elsewhere() *api.Elsewhere {
 	return out
 }
 
-// farewellTimeout is how long a gateway's end waits for the cluster to hear of it.
+// farewellTimeout bounds the call in which a stopping gateway notifies the cluster.
 const farewellTimeout = 2 * time.Second
 
-// SelfReport is what a gateway tells the cluster of itself with each look at it. Safe for concurrent use.
+// SelfReport builds the report that a gateway sends with each poll of the cluster. It is safe for concurrent use.
 type SelfReport struct {
 	groups  *Set
-	stopped atomic.Bool // by an operator; a gateway that fails or starts anew is still waited for
+	stopped atomic.Bool // by an operator; the cluster still expects a gateway that fails or restarts
 }
 
 // NewSelfReport returns the report on the groups in a set.
@@ -196,7 +196,7 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 	for _, entry := range entries {
 		st := entry.Current()
 		l := &rpc.GroupLag{Group: st.ID.UUID[:]}
-		if g := st.Group; g == nil { // what its log has is not known, and it must not pass for being up to date
+		if g := st.Group; g == nil { // the log's content is unknown, so the group must not appear up to date
 			l.LagMs = max(time.Since(st.Opened).Milliseconds(), 1)
 		} else {
 			l.Moved = g.Moved()
@@ -206,7 +206,7 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 		}
 		switch {
 		case st.ID.IsZero():
-		case entry.Name == api.DefaultGroup: // where nodes of every version look
+		case entry.Name == api.DefaultGroup: // nodes of every version read these fields
 			m.Group, m.LagMs, m.Moved = l.Group, l.LagMs, l.Moved
 		case l.LagMs > 0 || l.Moved:
 			m.More = append(m.More, l)
@@ -215,7 +215,7 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 	return &rpc.StatusRequest{Gateway: m}
 }
 
-// Farewell tells the cluster that the gateway was stopped, if it was. It has to be the last call.
+// Farewell notifies the cluster if an operator has stopped the gateway. It must be the last call to the cluster.
 func (r *SelfReport) Farewell(calls rpc.ProviderClient) {
 	if !r.stopped.Load() || len(r.groups.All()) == 0 {
 		return
@@ -224,7 +224,7 @@ func (r *SelfReport) Farewell(calls rpc.ProviderClient) {
 	defer cancel()
 	q := r.Request()
 	q.Gateway.Leaving = true
-	_, _ = calls.Status(ctx, q) // a cluster that does not hear it takes the gateway for silent, which is the safe side
+	_, _ = calls.Status(ctx, q) // if the call is lost, the cluster considers the gateway unreachable, which is safe
 }
 
 // MarkStopped records that an operator is stopping the gateway.

@@ -9,10 +9,10 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// Describe returns what is known of a volume on this gateway.
+// Describe returns the status of a volume for the API.
 func (g *Group) Describe(v *intercept.Volume) api.Volume { return g.describer()(v) }
 
-// describer returns a function that describes volumes as they are now. What they have in common is asked for once.
+// describer returns a function that describes volumes. It fetches the state that they share only once.
 func (g *Group) describer() func(*intercept.Volume) api.Volume {
 	var sent replicate.Status
 	if g.Shipper != nil {
@@ -72,7 +72,7 @@ var latencyBounds = func() (out []float64) {
 	return out
 }()
 
-// describeLatency says how long what hosts asked of a volume took.
+// describeLatency returns the latency of host requests to a volume, by operation.
 func describeLatency(v *intercept.Volume) []api.Latency {
 	out := make([]api.Latency, 0, intercept.NumOperations)
 	for op := range intercept.NumOperations {

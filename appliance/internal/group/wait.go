@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	commitPoll = 5 * time.Millisecond  // between two looks at the ledger
-	diskPause  = 20 * time.Millisecond // after a look, for the cluster may answer at once that it can not wait
+	commitPoll = 5 * time.Millisecond  // between two checks of the ledger
+	diskPause  = 20 * time.Millisecond // between two attempts, because the cluster may refuse to wait
 )
 
-// AwaitCommit returns a committed point that holds everything up to end.
+// AwaitCommit waits for a committed point that contains all writes up to end, and returns it.
 func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
 	if g.Shipper == nil {
 		return ident.Point{}, api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
@@ -54,7 +54,8 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 	}
 }
 
-// CommitObstacle says why no point is committed at present; "" when nothing is known. A refusal counts also while the shipper tries again.
+// CommitObstacle explains why no point is being committed, or returns "" if no reason is known. It includes a refusal that the
+// shipper is retrying.
 func (g *Group) CommitObstacle() string {
 	st := g.Shipper.Status()
 	if err := cmp.Or(st.Damage, st.Refused); st.Reason == "" && err != nil {
@@ -63,7 +64,7 @@ func (g *Group) CommitObstacle() string {
 	return g.Cluster.WaitReason(st.Reason)
 }
 
-// CheckCommitting returns why nothing will be committed without an operator.
+// CheckCommitting returns an error if nothing more will be committed until an operator acts.
 func (g *Group) CheckCommitting() error {
 	if err := g.Path.Err(); err != nil {
 		return err
@@ -76,10 +77,10 @@ func (g *Group) CheckCommitting() error {
 	return nil
 }
 
-// AwaitDisks returns the disks of a volume when each shows point or a later one. A disk that will not get there without an
-// operator is an error.
+// AwaitDisks waits until every standby disk of a volume has reached point or a later one, and returns the disks. It fails if a disk
+// needs an operator.
 func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
-	var failing time.Time // since when a disk is out of reach; zero: none is
+	var failing time.Time // since when a disk has been unreachable; zero if none is
 	var said lastRefusal
 	why := "disks have not caught up"
 	for {
@@ -89,7 +90,7 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 		switch {
 		case listErr == nil && all:
 			return disks, nil
-		case listErr == nil && cluster.LaggingDisk(disks, point) == "": // disks of other volumes keep nobody
+		case listErr == nil && cluster.LaggingDisk(disks, point) == "": // the disks of other volumes do not matter
 			err := g.confirm(ctx, point, false)
 			if err == nil {
 				return disks, nil
@@ -104,7 +105,7 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 			}
 			why = cluster.LaggingDisk(disks, point)
 			report(diskProgress(disks, point))
-		case ctx.Err() == nil && !errors.Is(listErr, context.DeadlineExceeded): // a busy cluster is asked again
+		case ctx.Err() == nil && !errors.Is(listErr, context.DeadlineExceeded): // a timeout of a busy cluster is retried
 			return nil, listErr
 		}
 		if backoff.Sleep(ctx, diskPause) != nil {
@@ -113,8 +114,9 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 	}
 }
 
-// confirm returns nil if the cluster says within diskWait that it has point, and with disks that all of the group's show it. The ledger
-// can not tell: an idle group learns only from the next check of its session that the cluster went back to an earlier state.
+// confirm returns nil if the cluster confirms within DiskWait that it has point and, if disks is set, that all of the group's disks
+// have reached it. The ledger is not enough: an idle group learns only at its next session check that the cluster was restored to an
+// earlier state.
 func (g *Group) confirm(ctx context.Context, point ident.Point, disks bool) error {
 	ctx, cancel := context.WithTimeout(ctx, DiskWait)
 	defer cancel()
@@ -122,10 +124,10 @@ func (g *Group) confirm(ctx context.Context, point ident.Point, disks bool) erro
 	return err
 }
 
-// lastRefusal is the last answer of the cluster that has not confirmed a point. A call that merely ran out of time is none.
+// lastRefusal remembers the cluster's last refusal to confirm a point. A timeout does not count as a refusal.
 type lastRefusal struct{ err error }
 
-// note takes the error of confirm, and returns why the wait goes on.
+// note takes an error of confirm, and returns the reason why the wait continues.
 func (r *lastRefusal) note(err error) string {
 	if !rpc.Unanswered(err) && !errors.Is(err, context.Canceled) {
 		r.err = err
@@ -137,7 +139,8 @@ func (r *lastRefusal) note(err error) string {
 	return why
 }
 
-// OrResent returns point, or the newest committed one if that is on another timeline: so a cluster that has lost point gets its content again.
+// OrResent returns point, or the newest committed point if that is on another timeline. A new timeline means that the cluster lost
+// point and was sent its content again.
 func (g *Group) OrResent(point ident.Point) ident.Point {
 	if now := g.Path.Ledger().Committed; now.Timeline != point.Timeline {
 		return now
@@ -166,7 +169,7 @@ func diskProgress(disks []api.Disk, point ident.Point) api.Progress {
 	return p
 }
 
-// SealAndCommit returns a committed point that holds everything written before the call.
+// SealAndCommit returns a committed point that contains everything written before the call.
 func (g *Group) SealAndCommit(ctx context.Context) (ident.Point, error) {
 	end, err := g.Path.Seal(ctx, "")
 	if err != nil {
@@ -175,11 +178,11 @@ func (g *Group) SealAndCommit(ctx context.Context) (ident.Point, error) {
 	return g.AwaitCommit(ctx, end, func(api.Progress) {})
 }
 
-const DiskWait = time.Second // of waiting for disks, between two looks at their state
+const DiskWait = time.Second // between two checks of the disks' states during a wait
 
-const firstSyncPoll = 100 * time.Millisecond // between two looks at how far it is
+const firstSyncPoll = 100 * time.Millisecond // between two checks of its progress
 
-// describeFirstSync returns how far the first sync of a volume is; nil when it is through.
+// describeFirstSync returns the progress of a volume's first sync, or nil if it is complete.
 func describeFirstSync(v *intercept.Volume) *api.FirstSync {
 	f, going := v.FirstSync()
 	if !going {
@@ -192,7 +195,7 @@ func describeFirstSync(v *intercept.Volume) *api.FirstSync {
 	return out
 }
 
-// AwaitFirstSync returns a committed point that holds all of a volume and everything up to end.
+// AwaitFirstSync waits for a committed point that contains the whole volume and all writes up to end, and returns it.
 func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
 	tick := time.NewTicker(firstSyncPoll)
 	defer tick.Stop()
@@ -217,7 +220,7 @@ func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ide
 	}
 }
 
-// CheckFirstSync refuses what needs all of each volume at the provider while a first sync is under way.
+// CheckFirstSync returns an error if the first sync of one of the volumes is still running, so that the provider lacks part of it.
 func (g *Group) CheckFirstSync(volumes ...*intercept.Volume) error {
 	for _, v := range volumes {
 		if f, going := v.FirstSync(); going {

@@ -20,13 +20,13 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// diffBlocks is how many leaves are compared, and how much content is read, at once: 1 MiB.
+// diffBlocks is the number of blocks that are compared and read at a time: 1 MiB.
 const diffBlocks = 256
 
 // diffSector is the unit, in bytes, in which changes are counted.
 const diffSector = 512
 
-// Diff implements admin.Differ. Both points are read from the provider; what their leaves say is equal is not read.
+// Diff implements admin.Differ. It reads both points from the provider, and skips blocks whose hashes are equal.
 func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
 	if err := s.groups.Up(); err != nil {
 		return api.SnapshotDiff{}, err
@@ -119,10 +119,10 @@ func (d *differ) compare(ctx context.Context) error {
 	}, d.old, d.new)
 }
 
-// diffLeaves is how many leaves one call asks for: 256 MiB of content.
+// diffLeaves is the number of block hashes that one call requests. They cover 256 MiB.
 const diffLeaves = 1 << 16
 
-// window compares the content of one range; new has its length.
+// window compares the content of the range at off whose length is len(new).
 func (d *differ) window(off int64, old, new []byte) error {
 	old = old[:len(new)]
 	clear(old)
@@ -141,7 +141,7 @@ func (d *differ) window(off int64, old, new []byte) error {
 	return nil
 }
 
-// sectors notes which sectors of a range of one class differ: blocks of a file system may be smaller than a leaf.
+// sectors records which sectors of a range differ, because file system blocks may be smaller than a hashed block.
 func (d *differ) sectors(old, new []byte, off int64, class classify.Class) {
 	for at := 0; at < len(new); at += diffSector {
 		end := min(at+diffSector, len(new))
@@ -157,7 +157,7 @@ func (d *differ) sectors(old, new []byte, off int64, class classify.Class) {
 	}
 }
 
-// describe fills the answer.
+// describe fills in the result.
 func (d *differ) describe(out *api.SnapshotDiff, found *origin.Difference, limit int) {
 	var classes [classify.NumClasses]int64
 	for _, r := range d.changed {

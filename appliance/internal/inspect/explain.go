@@ -24,15 +24,16 @@ import (
 )
 
 const (
-	explainParts   = 200  // regions that are listed
-	explainEpochs  = 5    // latest points that are listed
-	explainChunks  = 4096 // changes that are listed
+	explainParts   = 200  // maximum number of regions listed
+	explainEpochs  = 5    // number of recent points listed
+	explainChunks  = 4096 // maximum number of changes listed
 	explainTimeout = 30 * time.Second
 
 	explainDecisions = 40
 )
 
-// Inspector says what lies on a volume, what has changed, and what that has cost. It only reads, and guards the one trace.
+// Inspector explains what a volume contains, what has changed, and what replicating it cost. It only reads, and records at most one
+// trace at a time.
 type Inspector struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -82,7 +83,7 @@ func (s *Inspector) Explain(ctx context.Context, name string, off, n int64) (api
 	return out, s.explainChanges(ctx, point, id, &out)
 }
 
-// explained returns a volume, given by name or ID, or VOLUME@POINT; its group; and the volume's name.
+// explained resolves a volume name, a volume ID or VOLUME@POINT. It returns the group, the device and the volume's name.
 func (s *Inspector) explained(name string) (*group.Group, target.Device, string, error) {
 	if err := s.groups.Up(); err != nil {
 		return nil, nil, "", err
@@ -102,7 +103,7 @@ func (s *Inspector) explained(name string) (*group.Group, target.Device, string,
 	return g, v, v.Name(), nil
 }
 
-// explainFileSystem says what file system is on d, which of its regions lie in the range, and what files they belong to.
+// explainFileSystem adds to out the file system on d, its regions within the range, and the files that they belong to.
 func explainFileSystem(ctx context.Context, out *api.Explanation, d target.Device) {
 	t, err := readTree(ctx, d, []target.Range{{Off: out.Range.Off, Len: out.Range.Len}}, explainParts)
 	switch {
@@ -119,7 +120,7 @@ func explainFileSystem(ctx context.Context, out *api.Explanation, d target.Devic
 	}
 }
 
-// explainChanges asks the provider what a point, nil while there is none, changed in the range.
+// explainChanges asks the provider what point changed within the range. point is nil if nothing is committed yet.
 func (s *Inspector) explainChanges(ctx context.Context, point *rpc.PointInfo, volume ident.VolumeID, out *api.Explanation) error {
 	i := slices.IndexFunc(point.GetVolumes(), func(v *rpc.VolumeState) bool { return string(v.GetVolume()) == string(volume.UUID[:]) })
 	if i < 0 {
@@ -180,7 +181,7 @@ func explainRegions(t *origin.Tree, off, n int64) []api.ExplainPart {
 	return out
 }
 
-// latestEpochs returns what the latest points cost for a volume, newest first, and the newest point, nil if there is none.
+// latestEpochs returns what the latest points cost for a volume, newest first. head is the newest point, or nil.
 func (s *Inspector) latestEpochs(ctx context.Context, id ident.GroupID, volume string) (epochs []api.ExplainEpoch, head *rpc.PointInfo, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// TopFiles implements admin.TopFiler. What lies at a place is looked up now: what moved or was deleted since its bytes
-// were sent counts for what is there today.
+// TopFiles implements admin.TopFiler. It maps ranges to files by the volume's current content, so the cost of a moved or deleted
+// file is attributed to whatever occupies its blocks now.
 func (s *Inspector) TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error) {
 	g, v, err := s.groups.Volume(volume)
 	if err != nil {
@@ -50,19 +50,19 @@ func (s *Inspector) TopFiles(ctx context.Context, volume string, limit int) (api
 	return out, nil
 }
 
-// topSum is what one thing has cost.
+// topSum is the replication cost of one file or region.
 type topSum struct {
 	wire, changed int64
 	classes       [classify.NumClasses]int64
 }
 
-// topCount sums what chunks have cost by what lies there.
+// topCount sums the cost of chunks by file and region.
 type topCount struct {
 	files   map[*origin.File]*topSum
 	regions map[fs.Region]*topSum
 }
 
-// add shares what a place has cost among what lies there, by length.
+// add divides the cost of a range among the files and regions in it, in proportion to their length.
 func (t *topCount) add(tree *origin.Tree, x codec.Spent) {
 	share := func(sum, to int64) int64 { return int64(float64(sum) * (float64(to) / float64(x.Len))) }
 	tree.Spread(x.Off, x.Len, func(o origin.Origin, off, n int64) {
@@ -141,7 +141,8 @@ func orNothing(fileSystem string) string {
 	return fileSystem
 }
 
-// readTree reads the files that lie in ranges of a volume or a point; with first above 0, in the first so many parts of them.
+// readTree reads the files that occupy the given ranges of a volume or point. If first is positive, it reads only that many parts of
+// the ranges.
 func readTree(ctx context.Context, d target.Device, ranges []target.Range, first int) (*origin.Tree, error) {
 	t, err := origin.ReadRanges(ctx, pointdev.NewReadAhead(d), d.Size(), ranges, first)
 	if err != nil {

@@ -50,7 +50,7 @@ func (s *Inspector) RecordTrace(ctx context.Context, limit time.Duration, bytes 
 	return out, err
 }
 
-// watch reports on a trace until its time is up, it is full, or ctx ends, which ends it early.
+// watch reports the progress of a trace until its time is up, it is full, or ctx ends.
 func watch(ctx context.Context, limit time.Duration, w *trace.Writer, bytes int64, report func(api.Progress)) {
 	end := time.NewTimer(limit)
 	defer end.Stop()

@@ -22,11 +22,11 @@ import (
 const (
 	// transferTimeout bounds a change of the leader, which may need several attempts.
 	transferTimeout = 30 * time.Second
-	// removalTimeout bounds the removal of a node, which may wait for others to take in what was committed.
+	// removalTimeout bounds the removal of a node, which may wait for other nodes to ingest committed points.
 	removalTimeout = 30 * time.Second
 )
 
-// Membership steers who belongs to the cluster: nodes, tokens, certificates, groups. The cluster has all its state.
+// Membership manages the cluster's nodes, join tokens, certificates and groups. The cluster holds all of its state.
 type Membership struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -145,7 +145,7 @@ func (s *Membership) Autopilot(ctx context.Context, set *api.Autopilot) (api.Aut
 	return api.Autopilot{Cleanup: a.GetCleanup(), GraceSeconds: int64(time.Duration(a.GetGrace()) / time.Second), Keep: int64(a.GetKeep())}, nil
 }
 
-// Cluster implements admin.Cluster. Status is no older than its answer afterwards.
+// Cluster implements admin.Cluster. It also refreshes the cached status.
 func (s *Membership) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.cluster.Up()
 	if err != nil {
@@ -163,7 +163,7 @@ func (s *Membership) RemoveNode(ctx context.Context, name string, force bool) (a
 	own := s.proc.CheckStarted() == nil && s.cluster.LocalNode != nil && s.cluster.LocalNode.Name() == name
 	var before api.Cluster
 	if own {
-		before, _ = s.Cluster(ctx) // afterwards the others answer this node no more; an error is told by the removal
+		before, _ = s.Cluster(ctx) // the other nodes will not answer this one afterwards; the removal reports any error
 	}
 	_, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.RemoveReply, error) {
 		return rpc.NewProviderClient(c).Remove(ctx, &rpc.RemoveRequest{Name: name, Force: force})
@@ -178,7 +178,7 @@ func (s *Membership) RemoveNode(ctx context.Context, name string, force bool) (a
 	return s.Cluster(ctx)
 }
 
-// withoutNode is what is left of c when a node is removed.
+// withoutNode returns c without the named node.
 func withoutNode(c api.Cluster, name string) api.Cluster {
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(n api.Node) bool { return n.Name == name })
 	c.Faults = slices.DeleteFunc(c.Faults, func(f api.ClusterFault) bool { return f.Node == name })
@@ -188,11 +188,11 @@ func withoutNode(c api.Cluster, name string) api.Cluster {
 	return c
 }
 
-// majorityCheckInterval is how long a call waits before it is asked whether the cluster can answer it at all.
+// majorityCheckInterval is how long a call waits between checks that the cluster still has a majority.
 const majorityCheckInterval = 3 * time.Second
 
-// operate makes a call that steers the cluster; weir up makes it as its node, since its gateway may not. The call ends early, with
-// advice, when the cluster has no majority. Errors have the meaning that the API knows.
+// operate makes an administrative call to the cluster, and converts its error for the API. Role all calls with its node's
+// certificate, because its gateway lacks the right. The call ends early, with advice, if the cluster has no majority.
 func operate[T any](ctx context.Context, s *Membership, timeout time.Duration, call func(context.Context, *rpc.Client) (T, error)) (reply T, err error) {
 	c, err := s.cluster.Up()
 	if err != nil {
@@ -227,19 +227,19 @@ func awaitLostMajority(ctx context.Context, calls rpc.ProviderClient) error {
 		if backoff.Sleep(ctx, majorityCheckInterval) != nil {
 			return nil
 		}
-		st, _ := calls.Status(ctx, &rpc.StatusRequest{}) // no answer tells nothing of a majority
+		st, _ := calls.Status(ctx, &rpc.StatusRequest{}) // a failed call says nothing about the majority
 		if fault, lost := nodehealth.Majority(st); lost {
 			return api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, fault.Reason), "%s", fault.Action)
 		}
 	}
 }
 
-// CheckReplicas warns if a node's setting replicas is not what its cluster keeps. Only a leader knows that for sure, and the start
-// does not wait for one.
+// CheckReplicas warns if a node's replicas setting differs from the cluster's replication factor. It runs in the background, because
+// only a leader knows the factor for certain and the start does not wait for one.
 func (s *Membership) CheckReplicas() {
 	set := s.proc.Config.Replicas
 	if set == 0 || s.proc.Role == api.RoleGateway || s.proc.Role == api.RoleAll && s.cluster.LocalNode.Alone() {
-		return // a weir up that is alone applies it
+		return // a single-node weir up applies the setting
 	}
 	s.proc.Closers.Run("check of replicas", func(ctx context.Context) {
 		if kept := awaitReplicas(ctx, rpc.NewClusterClient(s.cluster.Conn)); kept != 0 && kept != set {

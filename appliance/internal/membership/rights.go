@@ -84,8 +84,8 @@ func describeKeys(r *rpc.KeysReply) api.CertificateList {
 	return l
 }
 
-// PurgeGroup implements admin.Groups. The cluster never takes a purged group again, so only a gateway can know that one of its groups
-// may go; a node decides for gateways that are gone, and for groups that have left theirs.
+// PurgeGroup implements admin.Groups. The cluster never accepts a purged group again, so a gateway's own groups can be purged only
+// there. A provider node can purge the groups of lost gateways, and groups that have left their gateway.
 func (s *Membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (out api.GroupPurged, err error) {
 	c, err := s.cluster.Up()
 	if err != nil {
@@ -112,7 +112,7 @@ func (s *Membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (
 	return out, nil
 }
 
-// purgeable finds the one group of a name that no gateway works with.
+// purgeable finds the single group with the given name that no gateway is using.
 func (s *Membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStatus, error) {
 	var found []string
 	why := fmt.Errorf("%w: the cluster has no group %q", api.ErrNotFound, name)

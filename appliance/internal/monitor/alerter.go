@@ -19,10 +19,10 @@ import (
 
 const (
 	alertsEvery = 5 * time.Second
-	filesEvery  = 10 * time.Minute // between two looks at certificates
+	filesEvery  = 10 * time.Minute // between two checks of the certificates
 )
 
-// Alerter watches the system in a goroutine of its own, and tells receivers what is wrong. It guards alerts and silences.
+// Alerter evaluates the alert rules in its own goroutine, and notifies the receivers. It owns the alerts and silences.
 type Alerter struct {
 	proc     *daemon.Process
 	groups   *group.Set
@@ -32,15 +32,15 @@ type Alerter struct {
 	rules  []alerts.Rule
 	Sender *alerts.Sender
 
-	histories map[counters]*alerts.History // of the goroutine, as are the next two
-	ends      map[string]time.Time         // of certificates
-	looked    time.Time                    // at them
+	histories map[counters]*alerts.History // used only by the goroutine, like the next two fields
+	ends      map[string]time.Time         // expiry times of certificates, by file
+	looked    time.Time                    // when the certificates were last checked
 
-	saving sync.Mutex // before mu
+	saving sync.Mutex // locked before mu
 	mu     struct {
 		sync.Mutex
 		engine   *alerts.Engine
-		groupOf  func(*alerts.Alert) string // as of the latest look
+		groupOf  func(*alerts.Alert) string // as of the latest evaluation
 		mismatch map[string]string
 	}
 }
@@ -70,7 +70,7 @@ func (a *Alerter) Start() error {
 	return nil
 }
 
-// Evaluate observes everything once, and tells what changed.
+// Evaluate evaluates all rules once, and sends and publishes the changes.
 func (a *Alerter) Evaluate(now time.Time) {
 	f := a.facts(now)
 	seen, groupOf := alerts.Look(f), alerts.GroupsOf(&f.Status)
@@ -79,7 +79,7 @@ func (a *Alerter) Evaluate(now time.Time) {
 	a.mu.engine.SetOwnRules(a.lagRules())
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Tell(now, changes)
-	for _, m := range a.mu.engine.Messages(a.proc.DisplayName(), now, told) { // with mu locked, so that what is saved has each either to be told or waiting
+	for _, m := range a.mu.engine.Messages(a.proc.DisplayName(), now, told) { // under mu, so that saved state has each message as either unsent or queued
 		a.Sender.Send(m)
 	}
 	a.mu.Unlock()
@@ -95,13 +95,13 @@ func (a *Alerter) Evaluate(now time.Time) {
 	}
 }
 
-// LagRule is the rule by which the lag of a group is judged: each has its own objective.
+// LagRule returns the lag rule of a group, which depends on the group's recovery point objective.
 func (a *Alerter) LagRule(group string) (alerts.Rule, bool) {
 	entry := a.groups.Named(group)
 	if entry == nil {
 		return alerts.Rule{}, false
 	}
-	rules, _ := alerts.Rules(a.proc.Config.Alerts, entry.Home.Objective()) // the start has checked them
+	rules, _ := alerts.Rules(a.proc.Config.Alerts, entry.Home.Objective()) // Start has validated them
 	i := slices.IndexFunc(rules, func(r alerts.Rule) bool { return r.Name == alerts.RuleLag })
 	if i < 0 {
 		return alerts.Rule{}, false
@@ -109,7 +109,7 @@ func (a *Alerter) LagRule(group string) (alerts.Rule, bool) {
 	return rules[i], true
 }
 
-// lagRules returns those that are not the configured one, by group.
+// lagRules returns the lag rules that differ from the configured one, by group.
 func (a *Alerter) lagRules() map[string]alerts.Rule {
 	out := make(map[string]alerts.Rule)
 	for _, entry := range a.groups.All() {
@@ -142,13 +142,13 @@ func (a *Alerter) facts(now time.Time) *alerts.Facts {
 	return f
 }
 
-// counters names those of a volume: they begin at zero when its group is opened, or becomes another.
+// counters identifies the counters of a volume. They restart at zero when its group is reopened or it moves to another group.
 type counters struct {
 	volume, group string
 	opened        time.Time
 }
 
-// sample notes what each volume has come to.
+// sample adds the current counters of each volume to its history.
 func (a *Alerter) sample(f *alerts.Facts) {
 	groups := make(map[string]*api.Group)
 	for i, g := range f.Status.Groups {
@@ -171,7 +171,7 @@ func (a *Alerter) sample(f *alerts.Facts) {
 	}
 }
 
-// certificates tells when those of this process end.
+// certificates returns the expiry times of this process's certificates.
 func (a *Alerter) certificates(now time.Time) map[string]time.Time {
 	if now.Sub(a.looked) < filesEvery && a.ends != nil {
 		return a.ends
@@ -203,7 +203,7 @@ func spaceOf(dir string) (alerts.Space, error) {
 	return alerts.Space{Used: (st.Blocks - st.Bavail) * unit, Size: st.Blocks * unit}, nil
 }
 
-// SetMismatch notes that both sides differ in content, or with "" that they do not any more.
+// SetMismatch records that the data of a subject is damaged or differs between gateway and provider. An empty text clears that.
 func (a *Alerter) SetMismatch(what, text string) {
 	if a.noteDifference(what, text) {
 		a.save()
@@ -224,7 +224,7 @@ func (a *Alerter) noteDifference(what, text string) (changed bool) {
 	return true
 }
 
-// Verified takes what a verification found of a volume.
+// Verified raises or clears the mismatch alert of a volume according to a verification result.
 func (a *Alerter) Verified(v api.VerifyVolume) {
 	if v.Equal {
 		a.SetMismatch("volume "+v.Volume, "")
@@ -272,7 +272,7 @@ func (a *Alerter) list() (out api.Alerts) {
 	return out
 }
 
-// firing lists what is wrong now, without what was.
+// firing lists the alerts that are firing now.
 func (a *Alerter) firing() (out []api.Alert) {
 	for _, x := range a.list().Items {
 		if x.State == alerts.StatusFiring {

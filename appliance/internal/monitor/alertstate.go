@@ -16,12 +16,13 @@ import (
 )
 
 const (
-	alertsFile      = "alerts.json" // below the admin folder; docs/format-admin.md
+	alertsFile      = "alerts.json" // in the admin directory; see docs/format-admin.md
 	alertsFileBytes = 8 << 20
 	asideSuffix     = ".damaged"
 )
 
-// restore takes what was kept of alerts. What can not be read is put aside and told of: hosts shall not wait for it.
+// restore loads the saved alert state. An unreadable file is renamed and reported, because it must not keep hosts from their
+// volumes.
 func (a *Alerter) restore() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -51,14 +52,14 @@ func (a *Alerter) restore() error {
 	return nil
 }
 
-// save keeps alerts, silences and messages that wait. A disk that does not take them is told of, and does not keep alerts from being sent.
+// save stores alerts, silences and queued messages. A failure is logged, and does not stop alerts from being sent.
 func (a *Alerter) save() {
 	if err := a.persist(); err != nil {
 		a.proc.Log.Error("alerts can not be kept over a restart", "room", "alerts", "error", err)
 	}
 }
 
-// persist makes what is now durable; the lock is not held meanwhile, for whoever asks how the system is.
+// persist writes the current state durably. It does not hold mu during the write, so that status requests are not blocked.
 func (a *Alerter) persist() error {
 	a.saving.Lock()
 	defer a.saving.Unlock()
@@ -76,7 +77,7 @@ func (a *Alerter) SilenceAlerts(_ context.Context, c api.SilenceCreate, by strin
 		return api.Silence{}, err
 	}
 	seconds := c.ForSeconds
-	if !(seconds >= 0 && seconds <= 10*alerts.SilenceMax.Seconds()) { // also what is no number
+	if !(seconds >= 0 && seconds <= 10*alerts.SilenceMax.Seconds()) { // also rejects NaN
 		return api.Silence{}, fmt.Errorf("%w: for_seconds is %v", api.ErrInvalid, seconds)
 	}
 	now := time.Now()

@@ -49,7 +49,7 @@ func (s *Overview) Counters() api.Status {
 	return st
 }
 
-// addCounters adds those of the group and of its volumes.
+// addCounters adds the counters of a group and its volumes to st.
 func addCounters(g *group.Group, st *api.Status) {
 	var sent replicate.Status
 	var wire api.Wire

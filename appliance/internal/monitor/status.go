@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Overview describes the whole from what the other parts know already. It has no state, and waits for nobody.
+// Overview describes the whole system from the cached state of other components. It has no state of its own.
 type Overview struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -94,7 +94,7 @@ func (s *Overview) Status() api.Status {
 			g, volumes := entry.Describe()
 			st.Groups, st.Volumes = append(st.Groups, g), append(st.Volumes, volumes...)
 		}
-		if len(st.Groups) == 1 { // programs that know one group see by these two how far a decision about it is
+		if len(st.Groups) == 1 { // clients that know only one group track a decision's progress by these two fields
 			if st.Started = st.Groups[0].Opened; st.Groups[0].Health.State == api.HealthStarting {
 				st.Health = st.Groups[0].Health
 			}
@@ -107,7 +107,7 @@ func (s *Overview) Status() api.Status {
 	return st
 }
 
-// describeBucket says what this process's provider node does with the bucket; nil if it has none.
+// describeBucket returns the bucket statistics of the local provider node, or nil if it has no bucket.
 func describeBucket(n *raftstore.Node) *api.Bucket {
 	u := n.BucketUse()
 	if u == nil {
@@ -132,7 +132,7 @@ func describeBucket(n *raftstore.Node) *api.Bucket {
 	return out
 }
 
-// bucketHealth says whether this process's provider node can use its bucket.
+// bucketHealth reports whether the local provider node can use its bucket.
 func bucketHealth(n *raftstore.Node) api.Health {
 	if n == nil {
 		return api.Health{State: api.HealthOK}
@@ -144,10 +144,10 @@ func bucketHealth(n *raftstore.Node) api.Health {
 	return api.Health{State: api.HealthOK}
 }
 
-// contactHealth tells of the first gateway that the cluster misses.
+// contactHealth returns degraded health for the first gateway that has stopped contacting the cluster.
 func contactHealth(c *cluster.Client, now time.Time) api.Health {
 	if h := c.FaultHealth(api.FaultMajority); h.State != api.HealthOK {
-		return h // a failover needs one
+		return h // this comes first, because a failover needs a majority
 	}
 	seen, _, _ := c.Latest()
 	groups, _ := describe.Groups(seen, now)
@@ -159,7 +159,7 @@ func contactHealth(c *cluster.Client, now time.Time) api.Health {
 	return api.Health{State: api.HealthOK}
 }
 
-// countStalled notes at each group how many of its disks do not follow: its lag says nothing of them.
+// countStalled sets for each group the number of its disks that are failed or in conflict, which its lag does not show.
 func countStalled(groups []api.Group, disks []*rpc.DiskStatus) {
 	stalled := make(map[string]int)
 	for _, d := range disks {
@@ -172,8 +172,7 @@ func countStalled(groups []api.Group, disks []*rpc.DiskStatus) {
 	}
 }
 
-// describeStore says what the data folder of this process's provider node holds, and what room is left for it; nil if it
-// runs none.
+// describeStore returns the space used by the local provider node and the free space on its disk, or nil if there is no local node.
 func describeStore(n *raftstore.Node, folder string) *api.Store {
 	if n == nil {
 		return nil
@@ -187,7 +186,7 @@ func describeStore(n *raftstore.Node, folder string) *api.Store {
 	}
 	out.Bucket = describeBucket(n)
 	var disk unix.Statfs_t
-	if err := unix.Statfs(folder, &disk); err == nil { // without it there is only no forecast
+	if err := unix.Statfs(folder, &disk); err == nil { // a failure only disables the capacity forecast
 		out.DiskBytes, out.FreeBytes = disk.Blocks*uint64(disk.Bsize), disk.Bavail*uint64(disk.Bsize)
 	}
 	return out

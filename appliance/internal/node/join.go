@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/enroll"
 )
 
-// Found makes folder dir that of the first node, called name, of a new cluster. The authority's key stays in it.
+// Found creates in dir the authority of a new cluster and the certificate of its first node. The authority's key stays in dir.
 func Found(dir, name string) (certs.Identity, error) {
 	id, err := certs.Found(dir, name, time.Now())
 	if errors.Is(err, os.ErrExist) {
@@ -26,8 +26,8 @@ func Found(dir, name string) (certs.Identity, error) {
 	return id, err
 }
 
-// Join enters a cluster: it makes a key in folder dir, shows the token to the cluster and keeps the certificate that it
-// gets. name may be empty: then it is the machine's. Called again after a failure it goes on with the same key.
+// Join creates a key in dir, presents the token to the cluster, and stores the certificate that it receives. An empty name defaults
+// to the host name. A retry after a failure reuses the same key.
 func Join(ctx context.Context, dir, token, name string) (certs.Identity, []string, error) {
 	t, err := enroll.Parse(token)
 	if err != nil {
@@ -56,7 +56,7 @@ func Join(ctx context.Context, dir, token, name string) (certs.Identity, []strin
 	return id, reply.Addresses, err
 }
 
-// joinError gives an error of joining the meaning that commands know.
+// joinError converts an enrollment error to an API error.
 func joinError(err error) error {
 	switch {
 	case errors.Is(err, enroll.ErrRefused):
@@ -67,7 +67,7 @@ func joinError(err error) error {
 	return fmt.Errorf("%w: no member of the cluster could be asked: %w", api.ErrUnavailable, err)
 }
 
-// enrollment gives a provider what it needs to admit others, and where it may join itself.
+// enrollment sets the options with which a provider node admits other machines, and the addresses at which it may join.
 func (s *Node) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
 	dir := daemon.CertsDir(s.proc.Config)
 	if s.proc.Role == api.RoleAll {

@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Node turns the settings into the node of the provider cluster that this process runs, and owns it.
+// Node owns the provider node that this process runs.
 type Node struct {
 	proc *daemon.Process
 	Raft *raftstore.Node // nil in role gateway
@@ -31,8 +31,8 @@ func New(p *daemon.Process) *Node {
 	return &Node{proc: p}
 }
 
-// Start opens the provider node and waits until its cluster works; a node that joins is waited for in the
-// background, since it may be started before the others.
+// Start opens the provider node. In role all it also waits until a single-node cluster works. A joining node connects in the
+// background, because it may be started before the others.
 func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clones, audited *audit.Log) error {
 	places, err := s.proc.Config.Places()
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 	return nil
 }
 
-// Advertised is the address that a node tells others; "" for the one that it listens at. It is never a wildcard.
+// Advertised returns the address that a node announces to others, or "" for its listen address. It is never a wildcard.
 func Advertised(cfg config.Config) string {
 	told := cmp.Or(cfg.Advertise, cfg.Listen)
 	if !config.Wildcard(told) {
@@ -103,26 +103,27 @@ func machineAddress() string {
 	return "127.0.0.1"
 }
 
-// bucketOf turns the settings into those of a node.
+// bucketOf converts the S3 settings to node options.
 func bucketOf(s config.S3) raftstore.Bucket {
 	if s.URL == "" {
 		return raftstore.Bucket{}
 	}
 	cache := int64(s.Cache)
 	if cache == 0 {
-		cache = -1 // of a node: none
+		cache = -1 // raftstore uses -1 for no cache
 	}
 	return raftstore.Bucket{Address: s.URL, Region: s.Region, Credentials: s.Credentials, CAFile: s.CAFile, CacheBytes: cache,
 		Role: s.Role, RoleEndpoint: s.RoleEndpoint, LiftAfter: time.Duration(s.LiftAfter), LocalMax: int64(s.LocalMax)}
 }
 
-// privateListen is where a node listens that only its own gateway calls.
+// privateListen is the listen address of a node that only its own gateway calls.
 const privateListen = "127.0.0.1:0"
 
-// ownNodeOptions makes opt those of the provider node inside weir up. Without an address to listen at, only its own gateway finds it.
+// ownNodeOptions adjusts opt for the provider node inside weir up. Without a listen address, only the local gateway can reach the
+// node.
 func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
-	members, _ := certs.Members(cfg.Data) // none were noted unless it has listened
-	// Once others have joined, a node that has lost its folder must not found a second cluster.
+	members, _ := certs.Members(cfg.Data) // none are stored unless the node has listened before
+	// Once other nodes have joined, a node that has lost its directory must not bootstrap a second cluster.
 	if opt.Bootstrap = len(members) <= 1; !opt.Bootstrap {
 		opt.Join = members
 	}
@@ -137,8 +138,8 @@ func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
 	return nil
 }
 
-// DropUnusableListen lets a weir up that has worked alone go on so when it can not listen: nobody needs the address yet, and hosts need
-// their volumes. Its configuration may be of a version in which listen had no effect.
+// DropUnusableListen lets an existing single-node weir up start even if its listen address is unusable: no other node needs the
+// address yet, and hosts need their volumes. The configuration may date from a version in which listen had no effect.
 func DropUnusableListen(s *daemon.Process) {
 	members, err := certs.Members(s.Config.Data)
 	used, _ := daemon.Exists(filepath.Join(s.Config.Data, "provider"))
@@ -162,7 +163,8 @@ func tryListen(cfg config.Config) error {
 	return l.Close()
 }
 
-// ownNodeTimeout is how long hosts wait for the node inside weir up. On a full disk it may never get the lead before they make room.
+// ownNodeTimeout is how long hosts wait for the node inside weir up. On a full disk the node may not become leader until hosts free
+// some space.
 const ownNodeTimeout = 20 * time.Second
 
 // ownNode is the provider node inside weir up.
@@ -172,8 +174,8 @@ type ownNode interface {
 	ApplyReplicationFactor(context.Context) error
 }
 
-// awaitOwnNode waits until the node inside weir up works, unless that depends on others: hosts need their volumes without those too.
-// Nor do they wait for the replication factor: even to compare it, the node must have written to its Raft log and replayed that.
+// awaitOwnNode waits until the node inside weir up works, unless it has peers: hosts need their volumes even if those are down. The
+// replication factor is applied in the background, because even reading it requires the node to write and replay its Raft log.
 func awaitOwnNode(ctx context.Context, s *daemon.Process, node ownNode) error {
 	if !node.Alone() {
 		return nil
@@ -190,7 +192,7 @@ func awaitOwnNode(ctx context.Context, s *daemon.Process, node ownNode) error {
 	return nil
 }
 
-// applyReplicas tries until the node has the configured replication factor, and warns once.
+// applyReplicas retries until the node has the configured replication factor, and warns once.
 func applyReplicas(ctx context.Context, s *daemon.Process, node ownNode) {
 	for first := true; node.Alone(); first = false {
 		err := node.ApplyReplicationFactor(ctx)

@@ -19,25 +19,25 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Bounds of what one caller writes to the audit log through the provider's port, so that nobody pushes out what others did: at
-// once, and each second from then on.
+// Rate limits on the audit entries that one caller causes through the provider's port, so that nobody can push other entries out of
+// the log. Each pair is a burst and a rate per second.
 const (
 	portChangesAtOnce, portChangesEach   = 10000, 2.0
 	portDetailAtOnce, portDetailEach     = 4 << 20, 1 << 10 // bytes of requests
-	portRefusalsAtOnce, portRefusalsEach = 10, 1.0 / 600    // of each action: a revoked gateway asks every second
+	portRefusalsAtOnce, portRefusalsEach = 10, 1.0 / 600    // per action, because a revoked gateway retries every second
 )
 
-// portAudit writes what is asked at the provider's port into the daemon's audit log.
+// portAudit writes requests at the provider's port to the daemon's audit log.
 type portAudit struct {
 	log   *audit.Log
 	event func(level, kind, text string)
-	alone bool // only this process reaches the port, and its admin port names who asked
+	alone bool // only this process reaches the port, and the admin port already logs the user
 
 	changes, detail, refusals audit.Rate
-	unseen                    atomic.Uint64 // refusals that are not in the log
+	unseen                    atomic.Uint64 // refusals that the rate limit has dropped
 }
 
-// newPortAudit uses the log of the admin port, and opens it where that is off.
+// newPortAudit uses the admin port's audit log, or opens the log itself if that port is off.
 func newPortAudit(s *daemon.Process, log *audit.Log) (*portAudit, error) {
 	a := &portAudit{log: log, event: s.Event, alone: s.Role == api.RoleAll && !s.Config.Listens(),
 		changes:  audit.Rate{Burst: portChangesAtOnce, Each: portChangesEach, Now: time.Now},
@@ -89,7 +89,7 @@ func (a *portAudit) Refused(c raftstore.Change, why error) {
 
 func callerOf(c raftstore.Change) string { return strings.TrimSuffix(c.Role+"/"+c.Name, "/") }
 
-// write begins an entry. A log that can not be written stops no change: on a full disk, deleting points is the way out.
+// write begins an audit entry. An unwritable log does not block the change, because deleting points is the way out of a full disk.
 func (a *portAudit) write(c raftstore.Change) (end func(status int, problem string)) {
 	host, _, _ := net.SplitHostPort(c.From)
 	e := api.AuditEntry{Who: callerOf(c), Role: c.Role, Via: "cluster", From: cmp.Or(host, "-"), Action: c.Action, Target: fmt.Sprintf("%.200s", c.Target)}

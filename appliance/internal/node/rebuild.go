@@ -16,18 +16,17 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// IndexRebuilt is what a rebuild of a snapshot index has found, for people.
+// IndexRebuilt is the result of rebuilding a snapshot index.
 type IndexRebuilt struct {
 	Packs   int      `json:"packs"`
 	Bytes   int64    `json:"bytes"`
 	Points  int      `json:"points"`
 	Left    []string `json:"left_out,omitempty"`
 	Damaged []string `json:"damaged,omitempty"`
-	Kept    string   `json:"kept,omitempty"` // folder with the packs as they were; "": nothing was left out
+	Kept    string   `json:"kept,omitempty"` // directory with the original packs; "" if nothing was left out
 }
 
-// RebuildIndex makes the snapshot index of a provider whose daemon does not run anew from its store packs, and from what
-// its bucket tells.
+// RebuildIndex rebuilds the snapshot index of a stopped provider from its store packs and its bucket.
 func RebuildIndex(ctx context.Context, cfg config.Config, log *slog.Logger, report func(api.Progress)) (IndexRebuilt, error) {
 	r, err := raftstore.RebuildIndex(ctx, filepath.Join(cfg.Data, "provider"), encryption(cfg.Encryption), bucketOf(cfg.S3), log, readingPacks(report))
 	if err != nil {
@@ -56,7 +55,7 @@ func describeRebuilt(cfg config.Config, r index.Rebuilt) IndexRebuilt {
 	return out
 }
 
-// wantedRebuild is a file in the provider's folder: its index is to be made anew at the next start.
+// wantedRebuild is a marker file in the provider's directory that requests an index rebuild at the next start.
 const wantedRebuild = "rebuild.wanted"
 
 // RebuildIndex implements admin.Scrubber.
@@ -75,7 +74,7 @@ func (s *Node) RebuildIndex(context.Context) error {
 	return nil
 }
 
-// rebuildWanted makes the index anew if RebuildIndex has asked for it. When that fails the old one stays, and the node starts with it.
+// rebuildWanted rebuilds the index if Node.RebuildIndex has requested it. If the rebuild fails, the node starts with the old index.
 func (s *Node) rebuildWanted(ctx context.Context) error {
 	file := filepath.Join(s.proc.Config.Data, "provider", wantedRebuild)
 	if there, err := daemon.Exists(file); err != nil || !there {

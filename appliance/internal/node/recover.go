@@ -18,14 +18,14 @@ import (
 	"github.com/weirstor/weir/raftstore"
 )
 
-// Recovery says how a provider cluster is made again of what is left of it.
+// Recovery holds the options of Recover.
 type Recovery struct {
-	Cluster string // UUID, for a folder without certificates; "": it has them
-	Name    string // of the node, likewise
-	Aside   bool   // put aside what Raft still has
+	Cluster string // cluster UUID; needed only if the certificates are lost
+	Name    string // node name; needed only if the certificates are lost
+	Aside   bool   // set aside the remaining Raft state
 }
 
-// Recovered is what was left of a provider cluster, for people.
+// Recovered describes what Recover found.
 type Recovered struct {
 	IndexRebuilt
 	Cluster string           `json:"cluster"`
@@ -35,16 +35,16 @@ type Recovered struct {
 // RecoveredGroup is a group of a Recovered.
 type RecoveredGroup struct {
 	ID     string    `json:"id"`
-	Name   string    `json:"name,omitempty"` // "": nobody knows; its gateway does
+	Name   string    `json:"name,omitempty"` // "" if only the group's gateway knows it
 	Points int       `json:"points"`
 	Newest api.Point `json:"newest"`
 
-	KeepsAll bool   `json:"keeps_all,omitempty"` // no rule is known: every point stays until somebody sets one
-	LockDays uint32 `json:"lock_days,omitempty"` // its locked points have their full time again
+	KeepsAll bool   `json:"keeps_all,omitempty"` // the retention policy is lost, so all points stay until one is set
+	LockDays uint32 `json:"lock_days,omitempty"` // the lock period of locked points starts again
 }
 
-// Recover makes a cluster of one node again whose agreement is lost, of the packs in its folder and of what its bucket tells. The daemon
-// must not run, and no other node of the cluster may come back.
+// Recover rebuilds a one-node cluster from a node's packs and bucket after the Raft state or majority is lost. The daemon must be
+// stopped, and no other node of the old cluster may come back.
 func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Logger, report func(api.Progress)) (Recovered, error) {
 	l, alone, err := recoveryCertificates(cfg, how)
 	if err != nil {
@@ -77,8 +77,8 @@ func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Log
 	return out, nil
 }
 
-// recoveryCertificates returns the certificate of the node; alone says that the folder is one of weir up. A folder without gets new ones
-// for the cluster that how names.
+// recoveryCertificates returns the node's certificate. alone reports that the directory belongs to weir up. If there are no
+// certificates, it creates new ones for the cluster that how names.
 func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alone bool, err error) {
 	dir, now := daemon.CertsDir(cfg), time.Now()
 	if there, err := daemon.Exists(filepath.Join(dir, "ca")); err != nil || there {
@@ -87,7 +87,7 @@ func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alo
 		}
 		return l, true, err
 	}
-	l, err = certs.Open(dir) // one of a backup may have ended: the node renews it when it starts
+	l, err = certs.Open(dir) // one from a backup may have expired; the node renews it at its start
 	if how.Cluster == "" || !errors.Is(err, os.ErrNotExist) {
 		return l, false, err
 	}
@@ -102,13 +102,13 @@ func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alo
 	return l, false, err
 }
 
-// encryption turns the settings into those of a node.
+// encryption converts the encryption settings to node options.
 func encryption(e config.Encryption) raftstore.Encryption {
 	return raftstore.Encryption{KeyFile: e.KeyFile, Command: e.Command, OlderKeyFiles: e.Older.KeyFiles,
 		OlderCommand: e.Older.Command, Off: !bool(e.NewPacks)}
 }
 
-// DataKey is a key of a provider's ring, for people.
+// DataKey describes one key of a provider's key ring.
 type DataKey struct {
 	Group   string    `json:"group"`
 	Key     string    `json:"key"`
@@ -117,8 +117,8 @@ type DataKey struct {
 	Wrapped string    `json:"wrapped_by"`
 }
 
-// Keys looks after the data keys of a provider whose daemon does not run: rotate gives each group, or the one named, a
-// new data key; rewrap wraps all anew with what is configured. It returns the keys as they are then.
+// Keys manages the data keys of a stopped provider, and returns the resulting keys. rotate gives each group, or only the named one,
+// a new data key. rewrap wraps all keys again with the configured master key.
 func Keys(ctx context.Context, cfg config.Config, rotate, rewrap bool, group string, log *slog.Logger) ([]DataKey, error) {
 	var only ident.GroupID
 	if group != "" {

@@ -23,7 +23,7 @@ import (
 // ReadTimeout bounds one request to the provider on behalf of a command.
 const ReadTimeout = 30 * time.Second
 
-// Device is a volume at a kept point, read from the provider cluster. It never changes.
+// Device is a volume at a recovery point, read from the provider cluster. Its content never changes.
 type Device struct {
 	calls     rpc.ProviderClient
 	Name      string // VOLUME@POINT
@@ -32,7 +32,7 @@ type Device struct {
 	size      int64
 	blockSize int
 
-	phase    func() string // of the system; set where hosts read, themselves or through a clone
+	phase    func() string // the system's phase; set if hosts read the device, directly or through a clone
 	attached bool          // ReadAt is called by hosts
 }
 
@@ -49,7 +49,7 @@ func (d *Device) AttachHosts(phase func() string) { d.phase, d.attached = phase,
 
 var _ target.Device = (*Device)(nil)
 
-// ID names the device for ever: a digest of volume and point.
+// ID returns a permanent identifier of the device: a digest of volume and point.
 func (d *Device) ID() [16]byte {
 	h := sha256.Sum256(append(append([]byte("weir point"), d.Volume.UUID[:]...), d.Point.GetDigest()...))
 	return [16]byte(h[:16])
@@ -90,7 +90,7 @@ func (d *Device) readError(off, n int64, err error) error {
 	return fmt.Errorf("%w: %s at %d+%d: %w", target.ErrIO, d.Name, off, n, err)
 }
 
-// Limits of what is asked for at a time of the extents of a point.
+// Limits of one request for the extents of a point.
 const (
 	pointExtentsMax   = 1 << 15
 	pointExtentsBytes = 1 << 40
@@ -113,7 +113,7 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 		if len(list) == 0 {
 			return nil, fmt.Errorf("%w: %s at %d: the provider names no extent", target.ErrIO, d.Name, off)
 		}
-		if len(list) == pointExtentsMax { // the last one may stand for more
+		if len(list) == pointExtentsMax { // the last extent may summarize several
 			list = list[:len(list)-1]
 		}
 		for _, e := range list {
@@ -145,7 +145,7 @@ func (d *Device) BlockSize() int { return d.blockSize }
 
 func (d *Device) ReadOnly() bool { return true }
 
-// At is a volume in a point that people call so.
+// At returns the device of a volume in the point that info describes. point is the name under which the user asked for it.
 func At(calls rpc.ProviderClient, info *rpc.PointInfo, volume, point string) (*Device, error) {
 	for _, v := range info.GetVolumes() {
 		if v.GetName() != volume && describe.UUID(v.GetVolume()) != volume {
@@ -190,11 +190,11 @@ func ComputeLeaves(ctx context.Context, p *Device, first, count int64) ([]leaf.L
 	return blockdiff.Decode(r.GetLeaves()), nil
 }
 
-// A file system answers one failed read by going read-only or shutting down, and bears a slow disk. So a host waits for a bucket or a
-// cluster that is away; a command is told at once.
+// A file system tolerates a slow disk, but goes read-only or shuts down after one failed read. A host's read therefore waits for an
+// unreachable bucket or cluster, whereas a command's read fails at once.
 const (
 	hostWaitMax  = 10 * time.Minute
-	hostWaitStep = time.Second // between two tries, and two looks whether anybody still waits
+	hostWaitStep = time.Second // between two attempts, and between two checks for a shutdown
 )
 
 var _ clone.AwaitedBase = (*Device)(nil)

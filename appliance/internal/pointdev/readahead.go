@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	aheadBytes  = 256 << 10 // of one read
-	aheadBlocks = 64        // that are kept: 16 MiB
+	aheadBytes  = 256 << 10 // size of one read
+	aheadBlocks = 64        // number of cached reads: 16 MiB
 )
 
-// readAhead reads a device in large steps and keeps the latest: the structures of a file system are many small reads near
-// each other, and a point is read over the network. It is for one goroutine.
+// readAhead reads a device in large blocks and caches the latest ones. Parsing a file system takes many small reads that are close
+// together, and a point is read over the network. It is not safe for concurrent use.
 type readAhead struct {
 	d      target.Device
 	blocks map[int64][]byte
@@ -24,7 +24,7 @@ type readAhead struct {
 
 func NewReadAhead(d target.Device) *readAhead { return &readAhead{d: d, blocks: map[int64][]byte{}} }
 
-// ReadAt fills p; beyond the volume there are zeroes.
+// ReadAt fills p. Bytes beyond the end of the volume are zero.
 func (r *readAhead) ReadAt(p []byte, off int64) error {
 	for len(p) > 0 {
 		if off >= r.d.Size() || off < 0 {
@@ -46,7 +46,7 @@ func (r *readAhead) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// block returns one step of the content; the last of a volume is short.
+// block returns block i. The last block of a volume may be short.
 func (r *readAhead) block(i int64) ([]byte, error) {
 	if b, ok := r.blocks[i]; ok {
 		return b, nil
@@ -63,7 +63,7 @@ func (r *readAhead) block(i int64) ([]byte, error) {
 	return b, nil
 }
 
-// inspect reads a device for Weir itself.
+// inspect reads a device without counting the read as a host's.
 func inspect(d target.Device, p []byte, off int64) error {
 	if v, ok := d.(*intercept.Volume); ok {
 		return v.Inspect(p, off)
@@ -71,7 +71,7 @@ func inspect(d target.Device, p []byte, off int64) error {
 	return d.ReadAt(p, off)
 }
 
-// OpenFiles looks at the file systems of a volume or a point.
+// OpenFiles opens the file systems of a volume or point.
 func OpenFiles(ctx context.Context, d target.Device) (*origin.Files, error) {
 	f, err := origin.OpenFiles(ctx, NewReadAhead(d), d.Size())
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Reader hands out the content of points: ranges, files, whole images. It guards which points are open for that.
+// Reader returns the content of recovery points as ranges, files or whole images, and pins the points while they are read.
 type Reader struct {
 	proc     *daemon.Process
 	cluster  *cluster.Client
@@ -32,38 +32,38 @@ func NewReader(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cl
 	return &Reader{proc: p, cluster: c, groups: groups, pins: pins}
 }
 
-// readingKept is how long a point is kept for one who reads it piece by piece, after the latest piece. Who is killed leaves nothing.
+// readingKept is how long a point stays pinned after a client's latest read. The pin of a client that is killed thus expires.
 const readingKept = time.Minute
 
 // pointContent is a volume at a point for the admin port.
 type pointContent struct {
 	target.Device
-	reading *reading // nil: the point is kept anyway
+	reading *reading // nil if the caller has pinned the point
 }
 
 var _ admin.Content = pointContent{}
 
-// readings are the points that are read over the admin port. The zero value is ready. Safe for concurrent use.
+// readings tracks the points that are being read over the admin port. The zero value is ready, and it is safe for concurrent use.
 type readings struct {
 	mu     sync.Mutex
 	open   map[string]*reading
 	closed bool
-	timers sync.WaitGroup // of all that are open, until they have been stopped or are through
+	timers sync.WaitGroup // counts the timers that have neither been stopped nor finished
 }
 
-// reading is one of them.
+// reading is one pinned point.
 type reading struct {
 	device  *pointdev.Device
 	release func()
 	until   atomic.Int64 // Unix time in nanoseconds
-	timer   *time.Timer  // that looks whether it is over; guarded by readings.mu
+	timer   *time.Timer  // checks for expiry; guarded by readings.mu
 
-	// An export lists the ranges that hold data from the first byte to the last, and reads them in that order.
-	begun, ended atomic.Int32 // exports
-	dataEnd      atomic.Int64 // of the last range, once that was listed
+	// An export lists the data ranges from the first byte to the last, and reads them in that order.
+	begun, ended atomic.Int32 // numbers of exports
+	dataEnd      atomic.Int64 // end of the last data range, once it has been listed
 }
 
-// exported reports whether the point was read by exports, and each of them has all of it.
+// exported reports whether the point was read by exports, and all of them have finished.
 func (r *reading) exported() bool { return r.begun.Load() > 0 && r.ended.Load() >= r.begun.Load() }
 
 func (r *reading) touch() { r.until.Store(time.Now().Add(readingKept).UnixNano()) }
@@ -74,7 +74,7 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 		return nil, err
 	}
 	if g, err := s.groups.Find(group); err == nil {
-		group = g.Path.ID().String() // after a restore the name may be another group's
+		group = g.Path.ID().String() // after a restore, the name may refer to another group
 	}
 	r, err := s.readings.get(group+"/"+volume+"@"+point, func() (*reading, error) {
 		d, _, err := s.volumeAt(ctx, group, point, volume)
@@ -114,7 +114,7 @@ func (x *readings) get(key string, begin func() (*reading, error)) (r *reading, 
 	return r, nil
 }
 
-// armLocked has end called for r after a while.
+// armLocked schedules a call of end for r.
 func (x *readings) armLocked(key string, r *reading, after time.Duration) {
 	x.timers.Add(1)
 	r.timer = time.AfterFunc(after, func() {
@@ -123,7 +123,7 @@ func (x *readings) armLocked(key string, r *reading, after time.Duration) {
 	})
 }
 
-// end lets a point go that nobody has read for long enough, and looks again otherwise.
+// end unpins a point whose time has expired, and otherwise schedules the next check.
 func (x *readings) end(key string) {
 	x.mu.Lock()
 	r := x.open[key]
@@ -142,7 +142,7 @@ func (x *readings) end(key string) {
 	}
 }
 
-// dropExported lets the points go whose exports have ended, without waiting for their time.
+// dropExported unpins the points whose exports have finished, without waiting for their expiry.
 func (x *readings) dropExported() {
 	var over []*reading
 	x.mu.Lock()
@@ -159,14 +159,14 @@ func (x *readings) dropExported() {
 	}
 }
 
-// stopLocked stops the timer of r; one that has fired already ends by itself.
+// stopLocked stops the timer of r. A timer that has already fired finishes by itself.
 func (x *readings) stopLocked(r *reading) {
 	if r.timer.Stop() {
 		x.timers.Done()
 	}
 }
 
-// close lets all points go. None is opened any more, and no timer runs on return.
+// close unpins all points and refuses new ones. No timer is running when it returns.
 func (x *readings) close() error {
 	x.mu.Lock()
 	open := x.open
@@ -182,7 +182,7 @@ func (x *readings) close() error {
 	return nil
 }
 
-// volumeAt finds a volume at a point of a group, both by the names that people give them.
+// volumeAt finds a volume at a point of a group. All three are given by the names that users use.
 func (s *Reader) volumeAt(ctx context.Context, group, point, volume string) (*pointdev.Device, *rpc.PointInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
@@ -198,7 +198,7 @@ func (s *Reader) volumeAt(ctx context.Context, group, point, volume string) (*po
 	return d, info, err
 }
 
-// rangeGap is how many bytes of zeroes are not worth a range of their own.
+// rangeGap is the largest run of zeroes that is merged into the surrounding data range.
 const rangeGap = 64 << 10
 
 // ReadAt implements admin.Content.
@@ -237,7 +237,7 @@ func (c pointContent) DataRanges(off, n int64) ([]api.Range, error) {
 	return out, nil
 }
 
-// listed takes note of the ranges that were found in n bytes at off.
+// listed records the data ranges that were listed for the n bytes at off, to detect the start and end of an export.
 func (r *reading) listed(off, n int64, data []api.Range) {
 	if off == 0 {
 		r.begun.Add(1)

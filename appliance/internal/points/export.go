@@ -56,7 +56,7 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 	return api.Exported{Volume: in.Volume, Point: describe.RPCPoint(d.Point), File: in.File, Format: in.Format, Size: v.Size, State: state}, nil
 }
 
-// checkExport fills in what is absent.
+// checkExport validates an export request and fills in its defaults.
 func (s *Reader) checkExport(in *api.Export) error {
 	switch {
 	case in.Format == "":
@@ -71,7 +71,7 @@ func (s *Reader) checkExport(in *api.Export) error {
 	return s.proc.CheckOutsideData(config.Disk{Kind: "raw", Place: in.File})
 }
 
-// exported finds what a volume has to hash to at a point.
+// exported returns the size and state hash that the exported volume must have.
 func exported(d *pointdev.Device, info *rpc.PointInfo) (v export.Volume, state string, err error) {
 	for _, x := range info.GetVolumes() {
 		if string(x.GetVolume()) == string(d.Volume.UUID[:]) {
@@ -104,7 +104,7 @@ func openSink(ctx context.Context, in api.Export) (to closingSink, err error) {
 	return to, nil
 }
 
-// existsError says what to do about a file that is there already.
+// existsError adds advice to the error for a file that already exists.
 func existsError(err error) error {
 	if errors.Is(err, os.ErrExist) {
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or remove the file first")
@@ -117,7 +117,7 @@ type contentSource struct{ from admin.Content }
 
 var _ export.Source = contentSource{}
 
-// rangesStep is how much of a volume is asked for at a time.
+// rangesStep is the length of the part of a volume whose data ranges are requested at a time.
 const rangesStep = 1 << 30
 
 // Ranges implements export.Source.
@@ -139,13 +139,13 @@ func (c contentSource) Content(ctx context.Context, off, n int64) (io.ReadCloser
 	return &contentReader{ctx: ctx, from: c.from, off: off, end: off + n}, nil
 }
 
-// contentReader reads a range a step at a time.
+// contentReader reads a range in steps of contentStep.
 type contentReader struct {
 	ctx      context.Context
 	from     admin.Content
 	off, end int64
 	buf      []byte
-	left     bytes.Reader // of buf
+	left     bytes.Reader // the unread part of buf
 }
 
 const contentStep = 1 << 20

@@ -17,10 +17,11 @@ import (
 	"github.com/weirstor/weir/classify/origin"
 )
 
-// filesKept is how long the file systems of a point stay open for one who walks through them: what its journals hold is read anew otherwise.
+// filesKept is how long the file systems of a point stay open between requests. Opening them again means reading their journals
+// again.
 const filesKept = 2 * time.Minute
 
-// fileSystemCache are the file systems of the point that was looked at last.
+// fileSystemCache holds the file systems of the most recently browsed point.
 type fileSystemCache struct {
 	mu struct {
 		sync.Mutex
@@ -30,7 +31,7 @@ type fileSystemCache struct {
 	}
 }
 
-// use calls look with the file systems of a point, and forgets those of another. One looks at a time.
+// use calls look with the file systems of a point, which replace those of any other point in the cache. Calls are serialized.
 func (r *fileSystemCache) use(ctx context.Context, d *pointdev.Device, look func(*origin.Files) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -46,7 +47,7 @@ func (r *fileSystemCache) use(ctx context.Context, d *pointdev.Device, look func
 	return look(r.mu.files)
 }
 
-// forget drops what nobody has looked at for long enough, and looks again otherwise.
+// forget empties the cache if it has expired, and otherwise schedules the next check.
 func (r *fileSystemCache) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -129,7 +130,7 @@ func listPoint(ctx context.Context, d *pointdev.Device, files *origin.Files, pat
 	return out, nil
 }
 
-// notInPoint says that nothing is found at a path, and why the machine may have something there all the same.
+// notInPoint returns the error for a missing path, with the reason why the path may exist on the machine nevertheless.
 func notInPoint(what, path string, d *pointdev.Device, files *origin.Files) error {
 	err := fmt.Errorf("%w: %s %q in %s", api.ErrNotFound, what, path, d.Name)
 	if why := cmp.Or(files.Absent(path), files.Cut()); why != "" {
@@ -144,7 +145,7 @@ func (s *Reader) PointFile(ctx context.Context, group, point, volume, path strin
 	if err != nil {
 		return nil, err
 	}
-	files, err := pointdev.OpenFiles(ctx, d) // its own: the content is read when others look at the point
+	files, err := pointdev.OpenFiles(ctx, d) // not from the cache, because the content is read while others browse
 	if err != nil {
 		return nil, err
 	}

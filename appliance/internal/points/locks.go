@@ -119,7 +119,7 @@ func lockText(l api.Lock) string {
 	return text
 }
 
-// roomText is the answer to a dry run.
+// roomText formats the space estimate of a dry run.
 func roomText(l api.Lock) string {
 	var b strings.Builder
 	row := func(what string, bytes *int64, otherwise string) {

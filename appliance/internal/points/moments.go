@@ -23,7 +23,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// A moment has no record: it is the points of several groups that have one name and were sealed with one time, to the nanosecond.
+// A moment has no record of its own. It consists of points in several groups that have the same name and the same seal time, to the
+// nanosecond.
 
 // CreateMoment implements admin.Moments.
 func (s *Catalog) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Moment, error) {
@@ -77,7 +78,7 @@ func firstFailure(groups []*group.Group, errs []error) error {
 	return nil
 }
 
-// momentGroups finds the groups, if each can commit a point.
+// momentGroups finds the requested groups, and checks that each can commit a point.
 func (s *Catalog) momentGroups(in api.MomentCreate) (groups []*group.Group, err error) {
 	if len(in.Groups) == 0 {
 		return nil, api.At("groups", fmt.Errorf("%w: no group is named", api.ErrInvalid))
@@ -101,13 +102,13 @@ func (s *Catalog) momentGroups(in api.MomentCreate) (groups []*group.Group, err 
 	return groups, api.At("name", group.CheckPointName(in.Name))
 }
 
-// groupPoint is a point, and what its group is called.
+// groupPoint is a point and the name of its group.
 type groupPoint struct {
 	group string
 	*rpc.PointInfo
 }
 
-// momentSiblings returns the other points of p's moment; at a gateway, those of its own groups.
+// momentSiblings returns the other points of p's moment. A gateway returns only those of its own groups.
 func (s *Catalog) momentSiblings(ctx context.Context, p *rpc.PointInfo) (others []groupPoint, err error) {
 	if p.GetName() == "" {
 		return nil, nil
@@ -133,7 +134,7 @@ func (s *Catalog) momentSiblings(ctx context.Context, p *rpc.PointInfo) (others 
 	return others, nil
 }
 
-// checkNotInMoment refuses to take a point out of its moment.
+// checkNotInMoment refuses to delete or rename a single point of a moment.
 func (s *Catalog) checkNotInMoment(ctx context.Context, group string, p *rpc.PointInfo) error {
 	others, err := s.momentSiblings(ctx, p)
 	if len(others) == 0 {
@@ -146,7 +147,7 @@ func (s *Catalog) checkNotInMoment(ctx context.Context, group string, p *rpc.Poi
 		"to delete them all: weir snapshot delete --group %s %s", group, p.GetName())
 }
 
-// momentOf returns all points of a moment, the one that is asked for last.
+// momentOf returns all points of a moment, with the requested point last.
 func (s *Catalog) momentOf(ctx context.Context, group, point string) ([]groupPoint, error) {
 	c, err := s.cluster.Up()
 	if err != nil {
@@ -164,7 +165,7 @@ func (s *Catalog) momentOf(ctx context.Context, group, point string) ([]groupPoi
 	return append(others, groupPoint{name, p}), err
 }
 
-// momentTimeout bounds the calls about a moment, some for each of its groups.
+// momentTimeout bounds all calls for one moment, of which there are several per group.
 const momentTimeout = 2 * time.Minute
 
 // Moment implements admin.Moments.
@@ -179,7 +180,7 @@ func (s *Catalog) Moment(ctx context.Context, group, point string) (out api.Mome
 	return out, err
 }
 
-// DeleteMoment implements admin.Moments. The point that names it goes last, so that a call that was cut off can be repeated.
+// DeleteMoment implements admin.Moments. It deletes the requested point last, so that an interrupted call can be repeated.
 func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
 	ctx, cancel := context.WithTimeout(ctx, momentTimeout)
 	defer cancel()

@@ -35,7 +35,7 @@ func (s *Policies) SetQuota(ctx context.Context, group string, in api.QuotaSet) 
 	return q, err
 }
 
-// withQuota sets the quota of a group, unless set is nil, and tells it.
+// withQuota sets the quota of a group unless set is nil, and returns the quota.
 func (s *Policies) withQuota(ctx context.Context, group string, set *api.QuotaSet) (api.Quota, error) {
 	c, err := s.cluster.Up()
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Policies) withQuota(ctx context.Context, group string, set *api.QuotaSe
 	}
 	if set != nil {
 		client := c.Conn
-		if s.proc.Role == api.RoleAll { // as a gateway it has no say in the quota of a locked group
+		if s.proc.Role == api.RoleAll { // a gateway may not change the quota of a locked group, so call as the node
 			if client, err = raftstore.DialAs(s.cluster.LocalNode); err != nil {
 				return api.Quota{}, err
 			}
@@ -69,14 +69,14 @@ func (s *Policies) withQuota(ctx context.Context, group string, set *api.QuotaSe
 		return api.Quota{}, fmt.Errorf("%w: the cluster has nothing of group %q yet", api.ErrNotFound, group)
 	}
 	q.Group = name
-	if set != nil { // the node that was asked may learn of it a moment later
+	if set != nil { // the node that answered may not have applied the change yet
 		q.Bytes = set.Bytes
 		q.Full = q.Bytes > 0 && q.Held >= q.Bytes
 	}
 	return *q, nil
 }
 
-// quotaOf finds in a status of the cluster what a group may hold and holds; nil if it does not name the group.
+// quotaOf returns a group's quota and usage from a cluster status, or nil if the status lacks the group.
 func quotaOf(st *rpc.StatusReply, id ident.GroupID) *api.Quota {
 	for _, g := range st.GetGroups() {
 		if describe.UUID(g.GetGroup()) == id.String() {
@@ -86,8 +86,8 @@ func quotaOf(st *rpc.StatusReply, id ident.GroupID) *api.Quota {
 	return nil
 }
 
-// QuotaWatcher returns a function that looks at the latest status of the cluster and makes an event of a group that has come to its
-// quota since the last call, or away from it, or whose lock has changed.
+// QuotaWatcher returns a function to call after each poll of the cluster. It publishes an event when a group reaches its quota,
+// drops below it, or has its lock changed.
 func (s *Policies) QuotaWatcher() func() {
 	full, kept := map[ident.UUID]bool{}, retentionWatch{}
 	return func() {

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Policies reads and sets what the cluster keeps of a group: retention, quota, lock. The cluster has all its state.
+// Policies reads and sets the retention policy, quota and lock of groups. The cluster holds all of its state.
 type Policies struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -45,7 +45,7 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
 		rule := &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
 		plan, err := s.retentionPlan(ctx, id, name, rule)
-		if err == nil && plan.Retention != r { // it would keep less than was asked for
+		if err == nil && plan.Retention != r { // the leader would keep fewer points than requested
 			return api.RetentionPlan{}, apierr.FromCluster(fmt.Errorf("%w: the leader knows no minutes in a rule", rpc.ErrTooOld))
 		}
 		if err != nil || in.DryRun {
@@ -72,7 +72,7 @@ func (s *Policies) withGroup(ctx context.Context, group string, do func(context.
 	return do(ctx, id, name)
 }
 
-// retentionPlan tells the rule of a group, or another one, and what it drops.
+// retentionPlan returns a group's retention policy, or the one given in instead, and the points that it would delete.
 func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name string, instead *rpc.RetentionRule) (api.RetentionPlan, error) {
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Rule(ctx, &rpc.RuleRequest{Group: id.UUID[:], Instead: instead})
 	if err != nil {
@@ -86,17 +86,17 @@ func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name str
 	out.Unlisted = all - len(numbers)
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout/2)
 	defer cancel()
-	if out.Drops, err = s.describeDrops(ctx, id, name, numbers); err != nil { // a rule that helps a busy provider must not wait for it
+	if out.Drops, err = s.describeDrops(ctx, id, name, numbers); err != nil { // a policy that would relieve a busy provider must not depend on this list
 		s.proc.Log.Warn("the points that a retention rule drops are not listed", "err", err)
 		out.Unlisted = all - len(out.Drops)
 	}
 	return out, nil
 }
 
-// dropsMax is how many of the points that a rule drops are described.
+// dropsMax is the maximum number of points that a retention plan lists.
 const dropsMax = 1000
 
-// describeDrops describes the points of which the numbers, ascending, are given: those that are still there, oldest first.
+// describeDrops describes the points with the given ascending numbers that still exist, oldest first.
 func (s *Policies) describeDrops(ctx context.Context, id ident.GroupID, name string, numbers []uint64) ([]api.Snapshot, error) {
 	var out []api.Snapshot
 	defer func() { slices.Reverse(out) }()
@@ -119,13 +119,14 @@ func (s *Policies) describeDrops(ctx context.Context, id ident.GroupID, name str
 	return out, nil
 }
 
-// DefaultRetention is the rule that reaches back a week.
+// DefaultRetention returns the retention policy that covers one week.
 func DefaultRetention() api.Retention {
 	r := raftstore.DefaultRule()
 	return api.Retention{Last: r.GetLast(), Minutely: r.GetMinutely(), Hourly: r.GetHourly(), Daily: r.GetDaily()}
 }
 
-// retentionWatch has what was seen last of each group, by UUID. With it every node, and the group's gateway, tells of a change, wherever that was made.
+// retentionWatch holds the last seen lock and retention state of each group, by UUID. It lets every node, and the group's gateway,
+// report a change that was made elsewhere.
 type retentionWatch map[string]*rpc.Kept
 
 func (w retentionWatch) look(g *rpc.GroupStatus, event func(level, kind, text string)) {

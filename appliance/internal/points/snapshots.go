@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Catalog lists, makes, names and deletes the points of any group. The cluster has all its state.
+// Catalog lists, creates, names and deletes the points of any group. The cluster holds all of its state.
 type Catalog struct {
 	proc     *daemon.Process
 	cluster  *cluster.Client
@@ -127,7 +127,7 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 	return s.drop(ctx, groupPoint{name, p}, point)
 }
 
-// checkDeletable says what keeps p, which the caller knows as point.
+// checkDeletable refuses to delete a point that is locked or pinned. point is the name under which the user asked for p.
 func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string) error {
 	if until := describe.Snapshot(p.group, p.PointInfo, false).LockedUntil; !until.IsZero() {
 		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, until.Format("2006-01-02 15:04")), "it can be deleted then")
@@ -150,8 +150,8 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint, point string) error {
 	return nil
 }
 
-// dropPoint takes a point's name away and deletes it. A named point that is still the head, or that a disk shows, stays
-// without its name until the retention rule drops it.
+// dropPoint removes a point's name and deletes the point. If a named point is still the newest, or a disk is at it, it stays without
+// its name until retention deletes it.
 func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo) error {
 	if p.GetName() != "" {
 		if _, err := calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint()}); err != nil {
@@ -208,7 +208,7 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 			out.Named++
 		}
 	}
-	// A node of an earlier build does not count: it sends all points.
+	// An older node sends all points instead of counting them.
 	out.All, out.Named = max(len(out.Points), int(r.GetKept())), max(out.Named, int(r.GetNamed()))
 	return out, nil
 }

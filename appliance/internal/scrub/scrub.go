@@ -19,14 +19,14 @@ import (
 // scrubTimeout bounds a scrub of the whole cluster.
 const scrubTimeout = 7 * 24 * time.Hour
 
-// Scrubber has the nodes read what they store, and mends from the gateway's volumes what no replica can. It owns the watch that
-// follows their own scrubs, for all groups at once.
+// Scrubber has the nodes verify their stored data, and repairs from the gateway's volumes the damage that no replica can repair. It
+// also watches the results of the nodes' scheduled scrubs.
 type Scrubber struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
 	groups  *group.Set
 	alerts  Alerts
-	watch   *scrubWatch // nil where nobody deals with what is found
+	watch   *scrubWatch // nil at a provider node, and if replication is off
 }
 
 // Alerts raises the alert for damage at a subject, or clears it if text is empty.
@@ -39,7 +39,7 @@ func New(p *daemon.Process, c *cluster.Client, groups *group.Set, alerts Alerts)
 	return &Scrubber{proc: p, cluster: c, groups: groups, alerts: alerts}
 }
 
-// Scrub implements admin.Scrubber. Each damage is an event too.
+// Scrub implements admin.Scrubber. It also publishes an event for each damaged range.
 func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
 	if _, err := s.cluster.Up(); err != nil {
 		return api.ScrubResult{}, err
@@ -112,12 +112,12 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 // repairBytes is how much content is offered at a time.
 const repairBytes = 1 << 20
 
-// repair offers a node this gateway's own content of what it can not read. The node takes what has the leaves that it lacks; what
-// stays in the list is gone: points of which neither a replica nor the gateway has the content. failed says that some of it could not
-// be offered now, and may be later.
+// repair offers a node the gateway's content of the ranges that the node cannot read. The node accepts the blocks whose hashes
+// match. The ranges that remain in n.Damages are lost, because neither a replica nor the gateway has their content. failed reports
+// that some ranges could not be offered now, and a retry may succeed.
 func (s *Scrubber) repair(ctx context.Context, n *api.ScrubNode, report func(api.Progress)) (failed bool) {
 	if !s.proc.HasGateway() || len(n.Damages) == 0 {
-		return false // volumes are mended when their own gateway has the cluster scrubbed
+		return false // only a volume's own gateway can repair it
 	}
 	damages := n.Damages
 	n.Damages = nil
@@ -143,7 +143,7 @@ func (s *Scrubber) repair(ctx context.Context, n *api.ScrubNode, report func(api
 	return failed
 }
 
-// mergeRanges returns what the ranges cover, ascending and in steps that can be offered.
+// mergeRanges sorts and merges ranges, and splits the result into steps of at most repairBytes.
 func mergeRanges(ranges []api.Range) []api.Range {
 	slices.SortFunc(ranges, func(a, b api.Range) int { return int(a.Off/4096) - int(b.Off/4096) })
 	var out []api.Range

@@ -10,13 +10,13 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// How a gateway follows the scrubs that the nodes begin by themselves.
+// Interval and timeout of polling the results of the nodes' scrubs.
 const (
 	scrubbedEvery   = 10 * time.Second
 	scrubbedTimeout = 30 * time.Second
 )
 
-// scrubWatch has a gateway learn what scrubs of the nodes have found, whoever began them, and offer its own content of what they
+// scrubWatch polls the results of the nodes' scrubs, whoever started them, and offers the gateway's content for damage that they
 // could not repair.
 type scrubWatch struct {
 	s *Scrubber
@@ -25,20 +25,20 @@ type scrubWatch struct {
 	handled map[string]handledScrub // by node
 }
 
-// handledScrub is the last scrub of a node that was dealt with.
+// handledScrub is the latest scrub of a node that the watch has handled.
 type handledScrub struct {
 	ended int64
-	wait  time.Duration // until it is dealt with again, because it could not be
-	again time.Time     // zero: it is done with
+	wait  time.Duration // current retry delay after a failed repair
+	again time.Time     // time of the next retry; zero if none is needed
 }
 
-// How long what could not be mended waits for the next try.
+// Bounds of the delay before a failed repair is retried.
 const (
 	repairWaitMin = time.Minute
 	repairWaitMax = time.Hour
 )
 
-// Start begins to follow the scrubs of the nodes.
+// Start begins to watch the results of the nodes' scrubs.
 func (s *Scrubber) Start() {
 	if s.proc.Config.Replication {
 		s.watch = &scrubWatch{s: s, handled: map[string]handledScrub{}}
@@ -46,10 +46,10 @@ func (s *Scrubber) Start() {
 	}
 }
 
-// poll asks once. Nodes that do not know the question have found nothing.
+// poll requests the results once. A node that does not support the request counts as having found nothing.
 func (w *scrubWatch) poll(ctx context.Context) {
 	if w.s.proc.CheckStarted() != nil {
-		return // it could not deal with what it learns
+		return // repairs are not possible before the start has finished
 	}
 	ask, cancel := context.WithTimeout(ctx, scrubbedTimeout)
 	defer cancel()
@@ -65,7 +65,7 @@ func (w *scrubWatch) poll(ctx context.Context) {
 	}
 }
 
-// take reports whether a scrub is to be dealt with now, and notes that it is. A nil watch notes nothing.
+// take reports whether a scrub must be handled now, and marks it as handled. A nil watch always returns true.
 func (w *scrubWatch) take(node string, ended int64, now time.Time) bool {
 	if w == nil {
 		return true
@@ -84,7 +84,7 @@ func (w *scrubWatch) take(node string, ended int64, now time.Time) bool {
 	return true
 }
 
-// postpone has the node's scrub dealt with again later, and reports whether that is the first time. A nil watch does not.
+// postpone schedules a retry of a node's scrub, and reports whether it is the first retry. A nil watch does nothing.
 func (w *scrubWatch) postpone(node string, now time.Time) (first bool) {
 	if w == nil {
 		return false
@@ -99,7 +99,7 @@ func (w *scrubWatch) postpone(node string, now time.Time) (first bool) {
 	return first
 }
 
-// handle mends what of this gateway's volumes a node can not read, and tells of it. Other volumes are for their gateways.
+// handle repairs and reports a node's damage in this gateway's volumes. Other gateways handle their own volumes.
 func (w *scrubWatch) handle(ctx context.Context, n *rpc.NodeScrub) {
 	own := w.s.groups.ByID()
 	node := describeScrub(n)
@@ -111,7 +111,7 @@ func (w *scrubWatch) handle(ctx context.Context, n *rpc.NodeScrub) {
 	}
 	failed := w.s.repair(ctx, &node, func(api.Progress) {})
 	if ctx.Err() != nil || failed && !w.postpone(n.GetNode(), time.Now()) && node.Mended == 0 {
-		return // told already
+		return // already reported
 	}
 	if node.Mended > 0 || len(node.Damages) > 0 || node.Repaired > 0 {
 		w.s.scrubEvents(node)

@@ -23,7 +23,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// DiskManager adds, compares, repairs and detaches the disks that follow volumes. The cluster has all its state.
+// DiskManager adds, verifies, repairs and detaches standby disks. The cluster holds all of its state.
 type DiskManager struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -107,7 +107,7 @@ func (s *DiskManager) VerifyDisk(ctx context.Context, id string, report func(api
 	return api.DiskReport{}, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
 }
 
-// detachTimeout is how long detaching may take: a change of the disk that is under way is finished.
+// detachTimeout bounds detaching a disk, which waits for a running update of the disk.
 const detachTimeout = 30 * time.Second
 
 // DetachDisk implements admin.Disks.
@@ -133,7 +133,7 @@ func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) err
 	return s.cluster.DetachResult(name, r, err)
 }
 
-// diskName is what people know a disk by: its place, or its ID if the latest look did not have it.
+// diskName returns a disk's path for messages, or its ID if the cached status lacks the disk.
 func diskName(c *cluster.Client, id string) string {
 	_, disks, _ := c.Latest()
 	for _, d := range disks {
@@ -144,9 +144,9 @@ func diskName(c *cluster.Client, id string) string {
 	return id
 }
 
-// CheckPlace refuses the volume itself, and a place inside the data folder. Places at other machines are theirs to judge.
+// CheckPlace refuses a disk that is the volume itself or lies inside the data directory. Paths on other machines are checked there.
 func (s *DiskManager) CheckPlace(d config.Disk) error {
-	frontends := strings.Split(cmp.Or(s.proc.Addresses().NBDListeners, s.proc.Config.NBD), ",") // disks of the configuration come before the frontends are open
+	frontends := strings.Split(cmp.Or(s.proc.Addresses().NBDListeners, s.proc.Config.NBD), ",") // configured disks are checked before the frontends are open
 	if d.Kind == "nbd" && slices.ContainsFunc(frontends, func(own string) bool { return ownExport(d, strings.TrimSpace(own)) }) {
 		return api.Advise(fmt.Errorf("%w: %s is volume %s itself, and would be overwritten with what it had before", api.ErrInvalid, d.Place, d.Volume),
 			"name an export of another server")
@@ -160,7 +160,7 @@ func (s *DiskManager) CheckPlace(d config.Disk) error {
 	return s.proc.CheckOutsideData(d)
 }
 
-// ownExport reports whether a disk is the volume that it is to follow, at the frontend that listens on own, HOST:PORT.
+// ownExport reports whether d is the NBD export of its own volume, at the server that listens on own, given as HOST:PORT.
 func ownExport(d config.Disk, own string) bool {
 	u, err := url.Parse(d.Place)
 	host, port, ownErr := net.SplitHostPort(own)
@@ -172,16 +172,16 @@ func ownExport(d config.Disk, own string) bool {
 	return u.Hostname() == host || at != nil && (here && at.IsLoopback() || at.IsUnspecified() && (here || ownAddress(asked)))
 }
 
-// ownAddress reports whether an interface of this machine has an address.
+// ownAddress reports whether a network interface of this machine has the address ip.
 func ownAddress(ip net.IP) bool {
-	all, _ := net.InterfaceAddrs() // without a list only loopback is known to be here
+	all, _ := net.InterfaceAddrs() // after an error, only loopback counts as local
 	return slices.ContainsFunc(all, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
 		return ok && n.IP.Equal(ip)
 	})
 }
 
-// nbdPort is where NBD servers listen unless a URI says otherwise.
+// nbdPort is the default port of an NBD URI.
 const nbdPort = "10809"
 
 // RepairDisk implements admin.DiskRepairer.

@@ -14,11 +14,12 @@ import (
 	"github.com/weirstor/weir/target/iscsi"
 )
 
-// pointMark stands for the @ of VOLUME@POINT in target names: iSCSI names have no @ (RFC 3722), and libiscsi takes the
-// one of a URL for the end of a user name. Volume names have no colon.
+// pointMark replaces the @ of VOLUME@POINT in target names. iSCSI names cannot contain @ (RFC 3722), and libiscsi treats it as the
+// end of a user name in a URL. Volume names contain no colon.
 const pointMark = ":point:"
 
-// NameEscape stands before what names of points have and iSCSI names do not (RFC 3722, section 3.2): "T" is "::t", "+" is "::-", "_" is "::.".
+// NameEscape introduces a character that point names allow and iSCSI names do not (RFC 3722, section 3.2): "T" is "::t", "+" is
+// "::-", and "_" is "::.".
 const NameEscape = "::"
 
 var escapeName, unescapeName = nameEscapes()
@@ -33,13 +34,12 @@ func nameEscapes() (to, from *strings.Replacer) {
 	return to, strings.NewReplacer(pairs...)
 }
 
-// markDigits is how much of a volume's ID stands in the names of its targets, in hexadecimal digits.
+// markDigits is the number of hexadecimal digits of a volume's ID in its target names.
 const markDigits = 16
 
-// IQN returns the name of the target that shows a volume, or VOLUME@POINT; volume is the ID of the former. It holds
-// a part of that ID, so that no other gateway has a target of the same name (RFC 7143, section 4.2.7.1), nor this one later.
-// An underscore, which iSCSI names do not have (RFC 3722, section 6.2), becomes a colon. Volumes that were made when names
-// did not tell them apart keep the names that hosts know them by.
+// IQN returns the target name for device, which is VOLUME or VOLUME@POINT. The name includes part of the volume's ID, so that it is
+// unique across gateways and over time (RFC 7143, section 4.2.7.1). An underscore, which iSCSI names do not allow (RFC 3722, section
+// 6.2), becomes a colon. Volumes that were created before names included the ID keep the names that their hosts know.
 func IQN(device string, volume ident.UUID) string {
 	name, of, isPart := strings.Cut(device, "@")
 	if volume.TellsApart() {
@@ -54,13 +54,13 @@ func IQN(device string, volume ident.UUID) string {
 	return iscsi.IQN(name)
 }
 
-// PointInTarget is what the name of the target of a point or clone has after that of its volume.
+// PointInTarget returns the suffix that the target name of a point or clone has after the name of its volume.
 func PointInTarget(point string) string { return pointMark + escapeName.Replace(point) }
 
 func markOf(volume ident.UUID) string { return hex.EncodeToString(volume[:])[:markDigits] }
 
-// Unit returns the name from which a target's unit has its own, or "" if that is the target's. id is what the unit shows:
-// what is put in the place of a clone is another disk.
+// Unit returns the name from which a logical unit derives its identifier, or "" to use the target name. id identifies the unit's
+// content, so that a clone that replaces another appears as a different disk.
 func Unit(device string, volume ident.UUID, id [16]byte) string {
 	if !volume.TellsApart() && !strings.Contains(device, "@") {
 		return ""
@@ -68,9 +68,8 @@ func Unit(device string, volume ident.UUID, id [16]byte) string {
 	return iscsi.IQN("unit:" + hex.EncodeToString(id[:]))
 }
 
-// Parse returns VOLUME or VOLUME@POINT for a target name, and the part of the volume's ID that it holds, if any. Every
-// volume can be reached without that part, and with its underscores as they are. Names are lower case, and those of targets
-// compare without regard to it.
+// Parse returns VOLUME or VOLUME@POINT for a target name, and the part of the volume's ID in it, if any. It also accepts names
+// without that part, and with unescaped underscores. Target names are case-insensitive, and volume names are lower case.
 func Parse(iqn string) (name, mark string, ok bool) {
 	rest, ok := iscsi.VolumeOf(iqn)
 	if !ok {
@@ -92,10 +91,10 @@ func isMark(s string) bool {
 	return err == nil && len(s) == markDigits
 }
 
-// Matches reports whether a target name with a mark may stand for a volume.
+// Matches reports whether a target name with the ID part mark can refer to volume.
 func Matches(mark string, volume ident.UUID) bool { return mark == "" || mark == markOf(volume) }
 
-// Attach says how a host reaches a volume, or what else the frontends serve under a name; id is the volume's.
+// Attach returns the URIs at which a host reaches an export. id is the ID of the export's volume.
 func Attach(a api.Addresses, volume string, id ident.UUID) api.Attach {
 	var out api.Attach
 	scheme := "nbd"
@@ -116,12 +115,12 @@ func Attach(a api.Addresses, volume string, id ident.UUID) api.Attach {
 	return out
 }
 
-// queryPath is a path as a value in a URI's query. A blank is %20: only forms read + as one.
+// queryPath escapes a path for a URI query. A space becomes %20, because only HTML forms read + as a space.
 func queryPath(path string) string {
 	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(path))
 }
 
-// reachable puts the name of this machine in the place of an address that stands for all of its addresses.
+// reachable replaces a wildcard address with this machine's host name.
 func reachable(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -22,12 +22,13 @@ import (
 )
 
 const (
-	verifyBlocks = 1024 // leaves that are compared at once: 4 MiB of content
-	verifyPasses = 5    // how often a range that is being written is looked at again
-	verifyRanges = 1024 // differing ranges that are listed
+	verifyBlocks = 1024 // blocks compared at a time: 4 MiB
+	verifyPasses = 5    // maximum number of passes over ranges that hosts are writing
+	verifyRanges = 1024 // maximum number of differing ranges listed
 )
 
-// Verifier waits until the standby side has what hosts wrote, and compares the two. It has no state.
+// Verifier waits until the provider and the standby disks have what hosts wrote, and compares their content with the gateway's. It
+// has no state.
 type Verifier struct {
 	cluster *cluster.Client
 	groups  *group.Set
@@ -44,9 +45,8 @@ func New(c *cluster.Client, groups *group.Set, alerts Alerts) *Verifier {
 	return &Verifier{cluster: c, groups: groups, alerts: alerts}
 }
 
-// Verify implements admin.Worker: it seals, waits for the commit, and compares leaves computed from the gateway's bytes
-// with leaves computed from the provider's, and each disk with its point. A range that a host writes meanwhile is looked
-// at again after the next commit.
+// Verify implements admin.Worker. It commits a point, compares block hashes that gateway and provider compute from their own data,
+// and verifies each disk against its point. A range that a host writes meanwhile is compared again after the next commit.
 func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error) {
 	out := api.VerifyResult{Equal: true}
 	if volume != "" {
@@ -72,7 +72,7 @@ func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Pr
 	return out, nil
 }
 
-// verifyGroup adds some volumes of a group, and their disks, to out.
+// verifyGroup verifies the given volumes of a group and their disks, and adds the results to out.
 func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*intercept.Volume, out *api.VerifyResult, report func(api.Progress)) error {
 	if err := s.comparable(ctx, g.Path.ID()); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*i
 	return nil
 }
 
-// comparable returns why the provider can not tell what it holds of a group. Comparing would wait for that without an end.
+// comparable returns an error if the provider cannot ingest the group's points, because a comparison would then wait forever.
 func (s *Verifier) comparable(ctx context.Context, group ident.GroupID) error {
 	c, err := s.cluster.Up()
 	if err != nil {
@@ -111,7 +111,8 @@ func (s *Verifier) comparable(ctx context.Context, group ident.GroupID) error {
 	return stuck(st, group)
 }
 
-// stuck returns why the only node of a cluster takes in no further point of a group; nil when it does, or another node may.
+// stuck returns the ingest error of a group in a single-node cluster. It returns nil if there is none, or if another node could
+// ingest the point.
 func stuck(st *rpc.StatusReply, group ident.GroupID) error {
 	for _, g := range st.GetGroups() {
 		if why := g.GetIngestError(); why != "" && len(st.GetNodes()) == 1 && describe.UUID(g.GetGroup()) == group.String() {
@@ -144,7 +145,7 @@ type verification struct {
 	sealedPoint func(context.Context) (ident.Point, error)
 }
 
-// verifyVolume compares one volume with the head.
+// verifyVolume compares one volume with the newest point.
 func (g *verification) verifyVolume(ctx context.Context, v *intercept.Volume, report func(api.Progress)) (api.VerifyVolume, error) {
 	out := api.VerifyVolume{Volume: v.Name()}
 	suspects := []leaf.Run{{Count: uint64(blockdiff.Blocks(v.Size()))}}
@@ -206,8 +207,8 @@ func (g *verification) compareStates(ctx context.Context, v *intercept.Volume, p
 	return nil
 }
 
-// differing returns the parts of ranges whose leaves differ between the volume as it is now and point. A part that the
-// provider can not read for damage counts as differing; res says so.
+// differing returns the parts of ranges in which the live volume differs from point. A part that is damaged at the provider counts
+// as differing, and sets res.Error.
 func (g *verification) differing(ctx context.Context, v *intercept.Volume, point ident.Point, ranges []leaf.Run,
 	res *api.VerifyVolume, report func(api.Progress)) ([]leaf.Run, error) {
 	var total, before int64
@@ -283,7 +284,7 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 		return api.WaitResult{}, err
 	}
 	disks, err := g.AwaitDisks(ctx, point, v.ID(), report)
-	if v.Handle().Volume() != v { // it has moved meanwhile, with its disks
+	if v.Handle().Volume() != v { // the volume has moved to another group, with its disks
 		return s.Wait(ctx, volume, report)
 	}
 	if err != nil {

@@ -55,7 +55,7 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 	return out, nil
 }
 
-// beginImport claims a name, against all groups, until end is called.
+// beginImport starts the import at the group's gate, which reserves the name in all groups until end is called.
 func (s *Service) beginImport(ctx context.Context, g *group.Group, name string) (_ context.Context, end func(), err error) {
 	defer s.groups.BeginChange()()
 	if err := s.groups.CheckNameFree(name, nil); err != nil {
@@ -64,7 +64,7 @@ func (s *Service) beginImport(ctx context.Context, g *group.Group, name string) 
 	return g.Gate.Begin(ctx, gate.Op{Kind: gate.Import, Subject: name})
 }
 
-// importVolume copies the content into a file that is not a volume, and makes one of it when it is whole.
+// importVolume copies the source into a temporary file, and turns that into a volume once it is complete.
 func (s *Service) importVolume(ctx context.Context, g *group.Group, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, trims []api.Trim, err error) {
 	report(api.Progress{What: "looking at the source"})
 	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.Proc.Config.Data}.Open(ctx, in.Source)
@@ -118,7 +118,7 @@ func trimImport(ctx context.Context, i *intercept.Import) (trims []api.Trim, err
 	return trims, err
 }
 
-// importError says what to do about a source that could not be brought in.
+// importError converts an importer error to an API error with advice.
 func importError(err error) error {
 	switch {
 	case errors.Is(err, importer.ErrTool):

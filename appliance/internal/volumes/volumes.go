@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/intercept"
 )
 
-// Service makes, imports, grows and deletes volumes in any group, and keeps what is chosen for each. It changes them under
-// groupSet.changes, so that a name is given once.
+// Service creates, imports, resizes and deletes volumes in any group, and stores their settings. It makes changes under
+// Set.BeginChange, so that names stay unique.
 type Service struct {
 	proc   *daemon.Process
 	groups *group.Set
@@ -129,8 +129,8 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, drop bool) erro
 	return nil
 }
 
-// reportSectorSize says which sectors a volume has that was made of other content, where that is not what is usual or not what the content
-// wants.
+// reportSectorSize publishes the sector size of an imported or adopted volume if it is not 512 bytes, and warns if it does not match
+// the content.
 func reportSectorSize(g *group.Group, v *intercept.Volume, of importer.Sectors) {
 	switch has := v.BlockSize(); {
 	case of.Size() != has:

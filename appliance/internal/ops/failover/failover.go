@@ -25,14 +25,14 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// The steps of a failover, as its progress names them.
+// The steps of a failover, as progress reports name them.
 const (
 	stepFence   = "fencing the gateway"
 	stepReady   = "bringing the disks to the newest point"
 	stepRelease = "releasing a disk"
 )
 
-// Coordinator lets a node go on with the group of a gateway that is gone. What it remembers is in DATA/failovers.
+// Coordinator runs failovers at a provider node. It stores its state in DATA/failovers.
 type Coordinator struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -44,15 +44,15 @@ func New(p *daemon.Process, c *cluster.Client) *Coordinator {
 	return &Coordinator{proc: p, cluster: c, gate: gate.New("")}
 }
 
-// failover is one attempt to go on with a group on its standby disks. Each step may be repeated, so the next attempt finishes one that
-// was cut off.
+// failover is one attempt to fail a group over to its standby disks. Every step can be repeated, so the next attempt finishes an
+// interrupted one.
 type failover struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
 	in      api.FailoverRequest
 	report  func(api.Progress)
 
-	// As of the latest look:
+	// As of the latest refresh:
 	site  standbySite
 	group *rpc.GroupStatus
 	id    ident.GroupID
@@ -100,7 +100,7 @@ func (f *failover) refresh(ctx context.Context) (err error) {
 	return err
 }
 
-// allowed refuses volumes that the group does not have, and a group whose servers may be running.
+// allowed refuses a request that names unknown volumes, and a group whose servers may still be running.
 func (f *failover) allowed(context.Context) error {
 	for _, name := range slices.AppendSeq(slices.Clone(f.in.Without), maps.Keys(f.in.Disks)) {
 		if !slices.ContainsFunc(f.group.GetVolumes(), func(v *rpc.VolumeState) bool { return v.GetName() == name }) {
@@ -124,7 +124,7 @@ func (f *failover) allowed(context.Context) error {
 		"see weir cluster status and try again; if you know that it is gone: --force")
 }
 
-// addDisks makes the places that are asked for standby disks of this node, unless they are some already.
+// addDisks adds the requested paths as standby disks at this node, unless they already are standby disks.
 func (f *failover) addDisks(ctx context.Context) error {
 	for _, v := range f.group.GetVolumes() {
 		d := config.Disk{Kind: "raw", Place: f.in.Disks[v.GetName()]}
@@ -155,7 +155,7 @@ func (f *failover) addDisk(ctx context.Context, v *rpc.VolumeState, d config.Dis
 	return f.cluster.AwaitDiskOpened(ctx, describe.UUID(r.GetDisk().GetId()), f.id)
 }
 
-// complete refuses while a volume that is wanted has no disk.
+// complete returns an error if a required volume has no disk.
 func (f *failover) complete(context.Context) error {
 	for _, v := range f.group.GetVolumes() {
 		wanted := !slices.Contains(f.in.Without, v.GetName()) && (f.plan.State != api.FailoverDone || f.in.Disks[v.GetName()] != "")
@@ -170,7 +170,7 @@ func (f *failover) complete(context.Context) error {
 	return nil
 }
 
-// fence takes the group from its gateway, which commits nothing from then on, and takes no writes once it hears of it.
+// fence takes the group from its gateway. The gateway cannot commit from then on, and refuses writes once it learns of this.
 func (f *failover) fence(ctx context.Context) error {
 	if describe.FailedOver(f.group) {
 		return nil
@@ -188,7 +188,7 @@ func (f *failover) fence(ctx context.Context) error {
 	return f.until(ctx, func() (bool, error) { return f.group.GetTerm() >= r.GetTerm(), nil }) // the node that answers may be behind
 }
 
-// until looks again and again, until done says so.
+// until refreshes the state repeatedly until done returns true or an error.
 func (f *failover) until(ctx context.Context, done func() (bool, error)) error {
 	for {
 		if err := f.refresh(ctx); err != nil {
@@ -203,7 +203,7 @@ func (f *failover) until(ctx context.Context, done func() (bool, error)) error {
 	}
 }
 
-// ready returns when each disk shows the newest point.
+// ready waits until every disk has reached the newest point.
 func (f *failover) ready(ctx context.Context) error {
 	return f.until(ctx, func() (bool, error) {
 		if !describe.FailedOver(f.group) {
@@ -222,7 +222,7 @@ func (f *failover) ready(ctx context.Context) error {
 	})
 }
 
-// compare reads the disks that others may have written to.
+// compare verifies the disks that another program may have written to.
 func (f *failover) compare(ctx context.Context) error {
 	for _, d := range f.plan.Disks {
 		if f.in.SkipCompare || !f.site.follows(d) {
@@ -235,7 +235,7 @@ func (f *failover) compare(ctx context.Context) error {
 	return nil
 }
 
-// release detaches the disks. Other standby disks of the group stay, for the gateway that goes on with it.
+// release detaches the chosen disks. The group's other standby disks stay attached for the gateway that takes the group next.
 func (f *failover) release(ctx context.Context) error {
 	term, disks := f.group.GetTerm(), f.plan.Disks
 	if f.plan.State == api.FailoverDone && !slices.ContainsFunc(disks, f.site.follows) {
@@ -253,8 +253,8 @@ func (f *failover) release(ctx context.Context) error {
 	return f.save(rec)
 }
 
-// releaseDisk detaches one disk and adds it to rec. A disk that is noted and follows no more counts as good. So it is noted only just
-// before it is detached, which a crash must not hide, and the note is taken back when the cluster refuses.
+// releaseDisk detaches one disk and adds it to rec. A disk that is recorded and detached is trusted by later attempts. It is
+// therefore recorded just before it is detached, so that a crash cannot hide it, and the record is reverted if the cluster refuses.
 func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) error {
 	if err := f.refresh(ctx); err != nil { // comparing may have taken hours
 		return err
@@ -281,7 +281,7 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 	return err
 }
 
-// forgetUndetached takes back the note of a disk that an earlier attempt did not come to detach.
+// forgetUndetached removes from the record any disk that an earlier attempt recorded but did not detach.
 func (f *failover) forgetUndetached(context.Context) error {
 	rec, err := f.site.released(f.group)
 	if err != nil || rec.Done || !slices.ContainsFunc(rec.Disks, f.site.follows) {
@@ -291,7 +291,7 @@ func (f *failover) forgetUndetached(context.Context) error {
 	return f.save(rec)
 }
 
-// save stores rec; durable on return.
+// save stores rec durably.
 func (f *failover) save(rec released) error {
 	path := f.site.releasedPath(f.group)
 	return errors.Join(durable.ReplaceJSON(path, rec), durable.SyncFolder(filepath.Dir(filepath.Dir(path))), durable.SyncFolder(f.site.data))

@@ -22,20 +22,21 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// released is what a node remembers of a failover, in DATA/failovers/GROUP/released.json: the cluster forgets a disk that is detached.
+// released is a node's record of a failover, in DATA/failovers/GROUP/released.json. It is needed because the cluster forgets
+// detached disks.
 type released struct {
-	Term  uint64     `json:"term"` // of the fence: it counts for no other failover
+	Term  uint64     `json:"term"` // the term of the fence; the record applies to no other failover
 	Disks []api.Disk `json:"disks"`
-	Done  bool       `json:"done"` // their nodes have let go of them
+	Done  bool       `json:"done"` // all disks have been released by their nodes
 }
 
 const releasedBytesMax = 4 << 20
 
-// standbySite is one look of a provider at all that a failover depends on.
+// standbySite is a snapshot of the cluster state that a failover depends on.
 type standbySite struct {
 	node, data string
 	now        time.Time
-	groups     []*rpc.GroupStatus // that have a point
+	groups     []*rpc.GroupStatus // only groups that have a point
 	disks      []api.Disk
 }
 
@@ -62,7 +63,8 @@ func readSite(ctx context.Context, s *daemon.Process, c *cluster.Client) (standb
 	return site, apierr.FromCluster(err)
 }
 
-// awaitLeader waits out an election. Without a leader a node tells what it knows, which just after its start is nothing.
+// awaitLeader waits for an election to finish. Without a leader a node answers from its own state, which is empty just after its
+// start.
 func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
 	defer cancel()
@@ -115,7 +117,7 @@ func (s standbySite) releasedPath(g *rpc.GroupStatus) string {
 	return filepath.Join(s.data, "failovers", describe.UUID(g.GetGroup()), "released.json")
 }
 
-// released returns what this node remembers of the group's present failover.
+// released returns this node's record of the group's current failover.
 func (s standbySite) released(g *rpc.GroupStatus) (rec released, err error) {
 	if !describe.FailedOver(g) {
 		return rec, nil
@@ -127,7 +129,7 @@ func (s standbySite) released(g *rpc.GroupStatus) (rec released, err error) {
 	return rec, err
 }
 
-// plan says where the failover of a group stands, and which disks it takes.
+// plan returns the state of a group's failover and the disks that it uses.
 func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failover, error) {
 	out := api.Failover{Name: describe.GroupName(g), ID: describe.UUID(g.GetGroup()), Gateway: g.GetGatewayName(), State: api.FailoverStandby,
 		Contact: cmp.Or(g.GetContact().GetState(), string(contact.Unknown)), Point: describe.RPCPoint(g.GetHead()), Disks: []api.Disk{}}
@@ -146,7 +148,7 @@ func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failo
 	case describe.Elsewhere(g) != nil:
 		out.State = api.FailoverMoved
 	}
-	// At the end of a move two groups have the volume, and one its disks.
+	// At the end of a move, two groups have the volume but only one has its disks.
 	s.disks = slices.DeleteFunc(slices.Clone(s.disks), func(d api.Disk) bool { return d.GroupID != out.ID })
 	for _, v := range g.GetVolumes() {
 		if d, ok := s.diskFor(v, in, rec); ok {
@@ -158,7 +160,8 @@ func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failo
 	return out, nil
 }
 
-// diskFor chooses the disk of a volume: the one that is asked for, else one that was released already, else one of this node, else any.
+// diskFor chooses the disk of a volume, in this order: the requested one, one that was already released, one at this node, any
+// other.
 func (s standbySite) diskFor(v *rpc.VolumeState, in api.FailoverRequest, rec released) (api.Disk, bool) {
 	place := in.Disks[v.GetName()]
 	fits := func(d api.Disk) bool {
@@ -183,7 +186,7 @@ func (s standbySite) follows(d api.Disk) bool {
 	return slices.ContainsFunc(s.disks, func(x api.Disk) bool { return x.ID == d.ID })
 }
 
-// missingDiskError says why a volume has no disk, and what can be done.
+// missingDiskError explains why a volume has no usable disk, and what the operator can do.
 func (s standbySite) missingDiskError(v *rpc.VolumeState) error {
 	name := v.GetName()
 	if v.GetPartial() {

@@ -24,11 +24,11 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// cutover does the steps of a migration on a gateway.
+// cutover performs the steps of a cutover on a gateway.
 type cutover struct {
 	g        *group.Group
-	to       *migrate.Clone // of an instant cutover; nil for others
-	handover bool           // the group over to another gateway
+	to       *migrate.Clone // destination of an instant cutover; otherwise nil
+	handover bool           // the destination is another gateway
 	report   func(api.Progress)
 }
 
@@ -37,28 +37,29 @@ func NewCutover(g *group.Group, m *migrate.Migration, report func(api.Progress))
 	return &cutover{g: g, to: m.Clone, handover: m.Handover, report: report}
 }
 
-// When what waits for the provider is little enough for writes to wait for it.
+// These values decide when the backlog is small enough to hold writes.
 const (
-	drained     = time.Second      // that it takes to come over
-	drainGain   = 0.75             // of what the round before took; a round that takes longer is the last, for more gain nothing
-	drainMax    = 30 * time.Minute // that hosts are slowed down
-	drainPoints = 64               // newest points that are looked at for one that the provider has taken in
+	drained     = time.Second      // a round that takes no longer than this is the last
+	drainGain   = 0.75             // so is a round that takes more than this share of the previous one
+	drainMax    = 30 * time.Minute // the longest time for which hosts are throttled
+	drainPoints = 64               // number of recent points that are searched for an ingested one
 )
 
 var errDrained = fmt.Errorf("hosts were slowed down for %s", drainMax)
 
-// Drain brings over what waits while hosts go on writing, in rounds: each brings what was written during the one before, as the
-// memory of a virtual machine is moved (pre-copy). Hosts that write faster than that comes over are slowed down meanwhile, up to
-// the end of the cutover or the hook that ends their work.
+// Drain replicates the backlog in rounds while hosts keep writing. Each round sends what was written during the previous one, like
+// the pre-copy phase of a VM migration. Hosts that write faster than the link are throttled, until the cutover ends or the quiesce
+// hook runs.
 //
-// Before that each disk is compared as a whole, unless its node knows that nobody else can have written to it: writes do not wait for it.
+// First, each disk is verified in full, unless its node knows that no other program can have written to it. Writes do not wait for
+// that.
 func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	if err := c.compare(ctx, disks); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, drainMax, errDrained)
 	defer cancel()
-	c.g.Path.Hurry(c.g.Path.Pending().Epochs > 1) // one is always under way
+	c.g.Path.Hurry(c.g.Path.Pending().Epochs > 1) // one epoch is always in flight
 	for last := time.Duration(math.MaxInt64); ; {
 		began := time.Now()
 		if err := c.drainRound(ctx, disks); err != nil {
@@ -90,8 +91,7 @@ func (c *cutover) covers(disks []migrate.Disk) error {
 	return c.g.CheckFirstSync(volumes...)
 }
 
-// drainRound returns when all that is written by now is where the cutover will want it: on the disks or, when there are none, taken in by
-// the provider.
+// drainRound waits until everything written so far is on the disks or, if there are none, has been ingested by the provider.
 func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 	end, err := c.g.Path.Seal(ctx, "")
 	if err != nil {
@@ -112,7 +112,7 @@ func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 	return nil
 }
 
-// awaitIngest returns when the provider has verified the point or a later one.
+// awaitIngest waits until the provider has verified point or a later one.
 func (c *cutover) awaitIngest(ctx context.Context, point ident.Point) error {
 	for {
 		r, err := c.g.Cluster.Calls.Points(ctx, &rpc.PointsRequest{Group: point.Group.UUID[:], Limit: drainPoints})
@@ -130,7 +130,7 @@ func (c *cutover) awaitIngest(ctx context.Context, point ident.Point) error {
 
 func (c *cutover) Quiesce(ctx context.Context) error {
 	if there, err := daemon.Exists(c.g.Hooks.Path(group.HookQuiesce)); err != nil || there {
-		c.g.Path.Hurry(false) // what it has applications write is the last there is, and the sooner it is written the better
+		c.g.Path.Hurry(false) // the hook triggers the applications' last writes, which should not be throttled
 	}
 	return c.g.Hooks.Quiesce(ctx)
 }
@@ -145,7 +145,7 @@ func (c *cutover) Hold(context.Context) error {
 	return c.g.Path.Err()
 }
 
-// Commit seals what the hold left as a named point and waits until it is committed and every disk shows it.
+// Commit seals the writes before the hold as a named point, and waits until that point is committed and on every disk.
 func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, holdMax, errHeld)
 	defer cancel()
@@ -153,7 +153,7 @@ func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, err
 	return point, explainTimeout(ctx, err)
 }
 
-// explainTimeout says of an error whether it came of a limit that a step sets for those who wait, which is then the cause of ctx's end.
+// explainTimeout adds the cause and advice to err if ctx ended because of drainMax or holdMax.
 func explainTimeout(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
 	if err == nil || !errors.Is(cause, errHeld) && !errors.Is(cause, errDrained) {
@@ -162,7 +162,7 @@ func explainTimeout(ctx context.Context, err error) error {
 	return api.Advise(fmt.Errorf("%w: %w", cause, err), "weir group lag says what holds it up; cut over when weir migrate status says that it takes less")
 }
 
-// holdMax is how long writes of the source wait for their last point: hosts give up disks that do not answer.
+// holdMax is how long writes are held for the last point. Hosts give up on disks that do not answer.
 const holdMax = 5 * time.Minute
 
 var errHeld = fmt.Errorf("writes have waited for %s", holdMax)
@@ -197,7 +197,7 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 	return fmt.Sprint(end), nil
 }
 
-// allShow reports a disk of the migration that does not show exactly the point.
+// allShow returns an error if one of the migration's disks of the volume is not exactly at point.
 func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.Point) error {
 	for _, d := range disks {
 		if d.Volume != volume {
@@ -214,8 +214,8 @@ func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.P
 	return nil
 }
 
-// Verify compares the state hash that each side has computed from its own bytes, and looks once more whether the node of an
-// instant cutover can serve: it does so beyond the fence.
+// Verify compares the state hashes of gateway and provider. For an instant cutover it also checks again that the node can serve the
+// clone, because serving begins only after the fence.
 func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) error {
 	id := c.g.Path.ID()
 	p, err := c.verifiedPoint(ctx, id, point)
@@ -245,8 +245,8 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 	return c.g.AccessSender.Prepare(ctx, c.to.Node)
 }
 
-// Fence ends writing here first, then takes the group in the cluster, under the migration's own ID, so that no gateway
-// commits to it without an operator's takeover.
+// Fence first stops local writes. It then takes the group in the cluster under the migration's own ID, so that no gateway can commit
+// to it without an operator's takeover.
 func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	why := fmt.Errorf("%w at point %s", group.ErrMoved, point)
 	c.g.Diverged.Set(why)
@@ -271,14 +271,13 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 		q.Gateway = chain.Successor(head)
 	}
 	_, err = c.g.Remote.OpenSession(ctx, q)
-	if c.handover && errors.Is(err, rpc.ErrOwned) { // an earlier attempt has left it, and another gateway has it by now
+	if c.handover && errors.Is(err, rpc.ErrOwned) { // an earlier attempt released the group, and another gateway has taken it
 		return nil
 	}
 	return err
 }
 
-// pointOf is the point of the cutover as the cluster knows it: what this gateway knows to be committed may be older after a
-// crash.
+// pointOf asks the cluster for the cutover's point, because the gateway's own ledger may be older after a crash.
 func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error) {
 	id := c.g.Path.ID()
 	p, err := cluster.FindPoint(ctx, c.g.Cluster.Calls, id.UUID[:], cluster.NewestAt(point))
@@ -288,8 +287,8 @@ func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error
 	return rpc.ToPoint(p.GetPoint())
 }
 
-// Promote makes the disks follow no more: each keeps the point that it shows. One that somebody has written to in the last moment stays
-// until an operator has decided.
+// Promote detaches the disks, so that each stays at its current point. If another program has just written to one, nothing is
+// detached until an operator resolves the conflict.
 func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
 	have, err := c.g.Disks(ctx)
 	if err != nil {
@@ -322,8 +321,7 @@ func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {
 		"WEIR_NBD="+strings.Join(nbd, "\n"), "WEIR_ISCSI="+strings.Join(iscsi, "\n"))
 }
 
-// compare has the nodes compare the disks of a migration with the points that they show. It ends when a disk is found to differ, or does
-// not answer for long.
+// compare has the nodes verify the migration's disks against their points. It fails as soon as a disk differs or stays unreachable.
 func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 	have, err := c.g.Disks(ctx)
 	if err != nil {
@@ -334,7 +332,7 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 	var comparing sync.WaitGroup
 	for _, d := range disks {
 		if slices.ContainsFunc(have, func(h api.Disk) bool { return h.ID == d.ID && h.Point == api.Point{} }) {
-			continue // it has shown nothing yet, and is waited for later
+			continue // the disk has no point yet; a later step waits for it
 		}
 		comparing.Go(func() {
 			if err := cluster.CompareDisk(ctx, c.g.Cluster.Calls, d, c.report); err != nil {
@@ -356,7 +354,7 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 			return context.Cause(ctx)
 		case <-tick.C:
 		}
-		if have, err := c.g.Disks(ctx); err == nil { // a busy cluster is asked again
+		if have, err := c.g.Disks(ctx); err == nil { // errors are retried at the next tick
 			if err := cluster.StalledDisk(have, &failing, time.Now()); err != nil {
 				cancel(err)
 			}

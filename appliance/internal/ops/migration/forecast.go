@@ -13,33 +13,33 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// forecast says how long a move will take, from what it sees at each look at the cluster. Safe for concurrent use.
+// forecast estimates how long a migration will take, from samples taken at each poll of the cluster. It is safe for concurrent use.
 type forecast struct {
 	g *group.Group
 
 	mu      sync.Mutex
 	sending migrate.Pace // first syncs of all volumes together
-	epochs  migrate.Seen // on their way, with what hosts wrote in them; those that had a piece of a first sync left out
-	epoch   time.Time    // when the latest ended
-	syncing bool         // a first sync was under way at the latest look
-	calls   migrate.Seen // until the cluster answers
+	epochs  migrate.Seen // duration and host bytes of recent epochs, excluding those with first-sync data
+	epoch   time.Time    // when the latest epoch ended
+	syncing bool         // a first sync was running at the latest sample
+	calls   migrate.Seen // response times of the cluster
 	disks   map[string]*diskForecast
 }
 
-// diskForecast is what was seen of one disk.
+// diskForecast holds the samples of one disk.
 type diskForecast struct {
-	change migrate.Pace // under way
-	total  int64        // bytes of it; 0: none is, or it is not known yet
+	change migrate.Pace // pace of the running update
+	total  int64        // size of the running update in bytes; 0 if there is none or it is unknown
 	left   int64
-	took   migrate.Seen // of changes that are done, the first left out: it wrote the whole disk
-	point  string       // that the latest of them led to; empty: the disk shows none
+	took   migrate.Seen // durations of finished updates, except the first, which wrote the whole disk
+	point  string       // the disk's current point; empty if it has none
 }
 
 func newForecast(g *group.Group) *forecast {
 	return &forecast{g: g, disks: map[string]*diskForecast{}}
 }
 
-// sample notes how far everything is.
+// sample records the current progress of first syncs, epochs and disks.
 func (f *forecast) sample() {
 	now := time.Now()
 	total, left := f.firstSyncs()
@@ -86,7 +86,7 @@ func (d *diskForecast) sample(now time.Time, st *rpc.DiskStatus) {
 	d.point = point
 }
 
-// firstSyncs is how many bytes of all volumes the provider is to get, and did not get yet.
+// firstSyncs returns the total and remaining bytes of all running first syncs.
 func (f *forecast) firstSyncs() (total, left int64) {
 	for _, v := range f.g.Path.Volumes() {
 		if s, going := v.FirstSync(); going {
@@ -96,14 +96,14 @@ func (f *forecast) firstSyncs() (total, left int64) {
 	return total, left
 }
 
-// plans returns what is left until the destination of a migration follows, or how long a cutover would take once it does.
+// plans estimates the time until the destination is in sync or, once it is, the duration of a cutover.
 func (f *forecast) plans(m *migrate.Migration, disks []api.MigrationDisk) (sync, cutover *api.MigrationPlan) {
 	total, left := f.firstSyncs()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
 	if total > 0 {
-		f.sending.Note(now, left) // at the latest look there may have been nothing to send
+		f.sending.Note(now, left) // the first sync may have started since the latest sample
 		sync = planOf(api.MigrationPart{Part: "sending", Done: total - left, Total: total, Time: estimateOf(f.sending.Left(now))})
 		if len(m.Disks) > 0 {
 			add(sync, api.MigrationPart{Part: "disks"})
@@ -116,7 +116,7 @@ func (f *forecast) plans(m *migrate.Migration, disks []api.MigrationDisk) (sync,
 	return nil, f.cutover(now, m)
 }
 
-// firstWrites is how far disks are that show no point yet; false: all do.
+// firstWrites returns the progress of the disks that have no point yet. ok is false if all disks have one.
 func (f *forecast) firstWrites(now time.Time, disks []api.MigrationDisk) (out api.MigrationPart, ok bool) {
 	out = api.MigrationPart{Part: "disks"}
 	left := migrate.Span{Known: true}
@@ -135,18 +135,19 @@ func (f *forecast) firstWrites(now time.Time, disks []api.MigrationDisk) (out ap
 	return out, ok
 }
 
-// Calls that a cutover makes one after the other: for comparing and fencing, and for each disk or volume that it lets go or serves. An
-// epoch in which next to nothing was written, of which none was seen yet, and a disk's change by it, count as some calls too.
+// The numbers of sequential cluster calls in a cutover: for verifying and fencing, and for each disk or volume that it detaches or
+// serves. Until an epoch or a disk update has been measured, a nearly empty one is estimated as callsOfEpoch calls.
 const (
 	cutoverCalls = 4
 	callsForEach = 2
 	callsOfEpoch = 3
 )
 
-// changeBytes is what a disk that follows writes at a time, about.
+// changeBytes is roughly how much a standby disk writes at a time.
 const changeBytes = 64 << 20
 
-// cutover is how long writes would wait, and for what; and, not in the sum, what is done before and beside it.
+// cutover estimates how long writes would be held, by part. It also lists the drain and the hooks, which are not included in the
+// total.
 func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPlan {
 	disks, each := migrate.Span{Known: true}, len(m.Disks)
 	for _, d := range m.Disks {
@@ -160,14 +161,14 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 	waiting := Of(f.g).waiting().Bytes
 	commit := f.commit(waiting)
 	draining := commit.Add(disks)
-	last := max(drained, f.epochs.Span().Low) // what is left after the step drain takes as long
+	last := max(drained, f.epochs.Span().Low) // the drain step leaves a backlog of at most this duration
 	commit, disks = commit.AtMost(last), disks.AtMost(last)
 	out := planOf(api.MigrationPart{Part: "commit", Time: estimateOf(commit)})
 	if len(m.Disks) > 0 {
 		add(out, api.MigrationPart{Part: "disks", Time: estimateOf(disks)})
 	}
 	agreeing := f.calls.Span().Times(cutoverCalls + callsForEach*each)
-	if len(m.Disks) == 0 { // which would have waited until the provider has taken the last epoch in; that takes about as long as sending it
+	if len(m.Disks) == 0 { // without disks, the cutover waits for the last epoch to be ingested, which takes about as long as sending it
 		agreeing = agreeing.Add(commit)
 	}
 	add(out, api.MigrationPart{Part: "cluster", Time: estimateOf(agreeing)})
@@ -183,7 +184,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 	return out
 }
 
-// follow is how long a disk takes to the next point, with the change that is under way.
+// follow estimates how long a disk needs to reach the next point, including its running update.
 func (f *forecast) follow(now time.Time, d *diskForecast) migrate.Span {
 	out := d.took.Span()
 	if !out.Known {
@@ -192,14 +193,14 @@ func (f *forecast) follow(now time.Time, d *diskForecast) migrate.Span {
 	switch {
 	case d.left > changeBytes:
 		return out.Add(d.change.Left(now))
-	case d.left > 0: // it is over before its rate is known
+	case d.left > 0: // a small update ends before its rate is known
 		return out.Times(2)
 	}
 	return out
 }
 
-// commit is how long it takes until the last epoch is committed, with what waits before it. It is not known what hosts' bytes take
-// while none were committed.
+// commit estimates how long committing the backlog and the last epoch takes. The estimate is unknown if there is a backlog and no
+// host bytes have been committed yet.
 func (f *forecast) commit(waiting int64) migrate.Span {
 	backlog, known := f.epochs.For(waiting)
 	out := f.epochs.Span()
@@ -217,7 +218,7 @@ func planOf(p api.MigrationPart) *api.MigrationPlan {
 	return &api.MigrationPlan{Time: p.Time, Parts: []api.MigrationPart{p}}
 }
 
-// add adds a part that comes after the others, and its time.
+// add appends a part to plan, and adds its time to the total.
 func add(plan *api.MigrationPlan, p api.MigrationPart) {
 	plan.Parts = append(plan.Parts, p)
 	plan.Time = plan.Time.Add(p.Time)

@@ -19,7 +19,8 @@ import (
 
 const fillPoll = 200 * time.Millisecond
 
-// checkInstant returns the destination of an instant cutover, if each volume has a place and the node can serve it.
+// checkInstant returns the destination of an instant cutover, after checking that each volume has a destination path and that the
+// node can serve it.
 func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*migrate.Clone, error) {
 	if err := x.g.CheckReplicating(); err != nil {
 		return nil, err
@@ -86,8 +87,8 @@ func (x *migration) unserve(to *migrate.Clone) error {
 	return apierr.FromCluster(err)
 }
 
-// WithdrawClone ends what an instant cutover serves at its destination before an operator takes the group back: two sides would be
-// written to. What somebody uses there is not ended, and the group is not taken. A node that does not answer is told of.
+// WithdrawClone deletes the clone of an instant cutover before an operator takes the group back, because otherwise both sides would
+// be writable. It fails if the clone is in use. If the node does not answer, it only publishes an event.
 func (x *migration) WithdrawClone(ctx context.Context) error {
 	m := x.current()
 	if m == nil || m.Clone == nil || m.Clone.NBD == nil || m.State == migrate.Aborted {
@@ -110,7 +111,7 @@ func (x *migration) WithdrawClone(ctx context.Context) error {
 	return nil
 }
 
-// Fill implements migrate.System. The node goes on filling when ctx ends.
+// Fill implements migrate.System. The node continues filling after ctx ends.
 func (c *cutover) Fill(ctx context.Context, to *migrate.Clone) error {
 	calls, q := Of(c.g).clones(), &rpc.FindCloneRequest{Node: to.Node, Name: to.Name}
 	ask := calls.FillClone
@@ -133,7 +134,7 @@ func (c *cutover) Fill(ctx context.Context, to *migrate.Clone) error {
 	}
 }
 
-// verifiedPoint returns a point once the provider has compared its state hash.
+// verifiedPoint waits until the provider has verified a point's state hash, and returns the point.
 func (c *cutover) verifiedPoint(ctx context.Context, id ident.GroupID, point string) (*rpc.PointInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
@@ -148,7 +149,7 @@ func (c *cutover) verifiedPoint(ctx context.Context, id ident.GroupID, point str
 	}
 }
 
-// describeClone shows the destination of an instant cutover, as far as its node answers.
+// describeClone describes the destination of an instant cutover, including its progress if its node answers.
 func (x *migration) describeClone(ctx context.Context, to *migrate.Clone) *api.MigrationClone {
 	out := &api.MigrationClone{Name: to.Name, Node: to.Node}
 	for _, name := range slices.Sorted(maps.Keys(to.Places)) {

@@ -129,8 +129,8 @@ func (x *migration) state() migrate.State {
 	return ""
 }
 
-// openMigration reads what an earlier process left. A cutover that was cut off before its point of no return is over, for
-// the writes that it held go on; beyond it the source stays fenced.
+// openMigration loads the state that an earlier process left. A cutover that was interrupted before its point of no return is rolled
+// back, because writes are no longer held. After that point, the source stays fenced.
 func openMigration(g *group.Group, dir string) (*migration, error) {
 	x := &migration{g: g, store: migrate.NewStore(dir), forecast: newForecast(g)}
 	var err error
@@ -157,7 +157,7 @@ func openMigration(g *group.Group, dir string) (*migration, error) {
 	return x, nil
 }
 
-// ID is the ID of the group's latest migration; empty when there never was one.
+// ID returns the ID of the group's latest migration, or "" if there never was one.
 func (x *migration) ID() string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -241,7 +241,7 @@ func (x *migration) start(m *migrate.Migration) error {
 	return nil
 }
 
-// check returns the disks that the group moves to, if each volume has one and all can follow.
+// check returns the destination disks, after checking that each volume has one and that none has failed or is in conflict.
 func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
 	if err := x.g.CheckReplicating(); err != nil {
 		return nil, err
@@ -311,8 +311,8 @@ func (x *migration) abort(ctx context.Context) error {
 	return nil
 }
 
-// AbortForDecision ends a migration that is beyond its point of no return, because an operator decided about the group: its
-// destination is given up, and the gateway may be written to again.
+// AbortForDecision aborts a migration that is past its point of no return, because an operator has decided to take the group back.
+// The destination is abandoned, and the gateway may become writable again.
 func (x *migration) AbortForDecision(act string) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -354,7 +354,7 @@ func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Pr
 	return x.show(ctx)
 }
 
-// cutoverError says where a failed cutover has left the group.
+// cutoverError adds to the error of a cutover the state in which it left the group.
 func cutoverError(m *migrate.Migration, err error) error {
 	if m.State == migrate.Fenced {
 		return api.Advise(fmt.Errorf("cutover: %w", err), "the source is fenced; remove the cause and go on with: weir migrate cutover")
@@ -369,7 +369,7 @@ func cutoverError(m *migrate.Migration, err error) error {
 	return api.Advise(fmt.Errorf("cutover: %w", err), "nothing was given away and the source goes on; remove the cause and try again")
 }
 
-// show shows the migration and what a cutover would wait for.
+// show describes the migration, and what a cutover would have to wait for.
 func (x *migration) show(ctx context.Context) (api.Migration, error) {
 	running, m := x.g.CutoverRunning(), x.current()
 	if m == nil {
@@ -408,7 +408,7 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 	return out, nil
 }
 
-// waiting is what is not committed.
+// waiting returns the size and age of the uncommitted writes.
 func (x *migration) waiting() api.MigrationLag {
 	p := x.g.Path.Pending()
 	out := api.MigrationLag{Bytes: p.Bytes + p.ActiveBytes}

@@ -27,7 +27,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// volumeMove is one volume on its way between two groups.
+// volumeMove is the move of one volume between two groups.
 type volumeMove struct {
 	groups   *group.Set
 	id       ident.VolumeID
@@ -66,7 +66,7 @@ func (m *volumeMove) begin(ctx context.Context, op gate.Op) (_ context.Context, 
 	}, nil
 }
 
-// move has all steps.
+// move performs all steps of a move.
 func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bool, out *api.VolumeMoved) error {
 	err := m.check(ctx, v, copyImage)
 	var moved intercept.Moved
@@ -114,15 +114,15 @@ func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage b
 		}
 	}
 	if err == nil {
-		_, err = m.from.Cluster.Refresh(ctx) // quotas and locks as they are now
+		_, err = m.from.Cluster.Refresh(ctx) // fetch the current quotas and locks
 	}
 	return err
 }
 
-// copy returns when the write path has moved the volume.
+// copy has the write path copy the volume and switch it to the new group.
 func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.Moved, error) {
 	for _, h := range m.to.Path.Hidden() {
-		if h.ID == m.id && !h.Left { // of an attempt that found no room to delete it
+		if h.ID == m.id && !h.Left { // left by an attempt that had no space to delete it
 			if err := h.Drop(); err != nil {
 				return intercept.Moved{}, err
 			}
@@ -161,7 +161,8 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 	return moved, err
 }
 
-// checkQuota refuses n more bytes that could fill the new group's quota, which would stop the points of its other volumes.
+// checkQuota refuses n more bytes if they could exhaust the new group's quota, which would also block the points of its other
+// volumes.
 func (m *volumeMove) checkQuota(n int64) error {
 	seen, _, _ := m.to.Cluster.LatestOf(m.to.Path.ID())
 	if q := describe.Quota(seen); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
@@ -171,7 +172,7 @@ func (m *volumeMove) checkQuota(n int64) error {
 	return nil
 }
 
-// arrived gives the new group what was chosen for the volume.
+// arrived updates both groups' records, and applies the volume's own settings in the new group.
 func (m *volumeMove) arrived() error {
 	defer m.groups.BeginChange()()
 	m.to.RecordVolumes()
@@ -181,7 +182,7 @@ func (m *volumeMove) arrived() error {
 	return m.to.ApplyWrites()
 }
 
-// warnings names the protection that the volume has lost.
+// warnings lists the protections that the volume has lost by moving.
 func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
 	lockDays := func(g *group.Group) uint32 {
 		seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
@@ -199,7 +200,8 @@ func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
 	return list
 }
 
-// finish lets the old group forget the volume, once the new one has it in a point. Each step may be repeated.
+// finish drops the volume from its old group, after the new group has committed a point that contains it. Every step can be
+// repeated.
 func (m *volumeMove) finish(ctx context.Context) error {
 	left := m.from.LeftCopies()
 	i := slices.IndexFunc(left, func(c group.LeftCopy) bool { return c.ID == m.id })
@@ -221,7 +223,7 @@ func (m *volumeMove) finish(ctx context.Context) error {
 	return err
 }
 
-// moveDisks tells the cluster of the volume's new group; with check, it only asks whether the cluster knows of moves.
+// moveDisks assigns the volume's standby disks to the new group. If check is set, it only tests whether the cluster supports moves.
 func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
 	from, to := m.from.Path.ID(), m.to.Path.ID()
 	_, err := rpc.NewPointsClient(m.to.Cluster.Conn).MoveDisks(ctx,
@@ -232,7 +234,7 @@ func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
 	return apierr.FromCluster(err)
 }
 
-// followed returns the volume's standby disks when they show a point of the new group.
+// followed waits until the volume's standby disks have reached a point of the new group, and returns them.
 func (m *volumeMove) followed(ctx context.Context) ([]api.Disk, error) {
 	point, err := m.to.SealAndCommit(ctx)
 	if err != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-const finishTime = 30 * time.Second // of one attempt at a move for which nobody waits
+const finishTime = 30 * time.Second // bounds one background attempt to finish a move
 
-// Mover moves volumes between groups, and finishes the moves that a crash or an interrupt has cut off. It keeps no record: the groups'
-// volume tables say how far each has come.
+// Mover moves volumes between groups, and finishes moves that a crash or a cancellation interrupted. It stores nothing, because the
+// groups' volume tables show the state of each move.
 type Mover struct {
 	groups *group.Set
 }
@@ -57,7 +57,7 @@ func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 	return out, nil
 }
 
-// awaitEarlier finds a volume, after the end of an earlier move that has only to be finished.
+// awaitEarlier looks up a volume. If an earlier move of it is being finished, it waits for that first.
 func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.Progress)) (*group.Group, *intercept.Volume, error) {
 	for told := false; ; told = true {
 		g, v, err := s.groups.Volume(name)
@@ -76,7 +76,7 @@ func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.P
 	}
 }
 
-// takeBack makes a volume again of what it left in a group, if it is certain that no other group has it.
+// takeBack turns the copy that a volume left in a group back into the volume, if no other group can have it.
 func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err error) {
 	defer s.groups.BeginChange()()
 	c := s.groups.LeftCopyOf(name)
@@ -97,7 +97,7 @@ func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err e
 	return []string{text}, to.ApplyWrites()
 }
 
-// FinishAll makes one attempt at each move whose volume has arrived and for which nobody waits.
+// FinishAll makes one attempt to finish each interrupted move whose volume has reached its new group.
 func (s *Mover) FinishAll(ctx context.Context) {
 	var finishing sync.WaitGroup
 	for _, c := range s.groups.LeftCopies() {

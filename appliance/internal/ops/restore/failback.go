@@ -36,34 +36,34 @@ func NewFailbackService(groups *group.Set) *FailbackService {
 }
 
 const (
-	failbackPoll  = 500 * time.Millisecond // between two looks at the group's newest point
-	failbackRound = 2 * time.Second        // at least, between the begins of two rounds
+	failbackPoll  = 500 * time.Millisecond // between two polls of the group's newest point
+	failbackRound = 2 * time.Second        // minimum time between the starts of two rounds
 )
 
-// What is said when the destination of a cutover writes where no gateway sees it.
+// The message and advice for a group whose servers write to disks that no gateway replicates.
 const (
 	nobodyHolds = "no gateway holds the group since it was cut over, or failed over: what the server writes on its disks is not in the cluster"
 	nobodyNext  = "have a gateway that reaches the disks go on with them, this one or another: weir group restore --from GATEWAY/NAME --disk VOLUME=PATH; " +
 		"or come back to how it was at the cutover: weir group takeover"
 )
 
-// failback brings the group back while another gateway goes on with it: it fills the folder that a restore would fill,
-// follows, and has the group opened anew with it once it was handed over. Safe for concurrent use.
+// failback brings a group back while another gateway still runs it. It fills the restore directory, keeps it up to date, and reopens
+// the group from it once the group is handed over. It is safe for concurrent use.
 type failback struct {
 	g      *group.Group
 	pins   pinKeeper
 	from   ident.GroupID
 	cancel context.CancelFunc
 	joined chan struct{}
-	wake   chan struct{} // something is to be done at once
+	wake   chan struct{} // requests an immediate poll
 
-	standby *replicate.Filling // of the goroutine
-	release func()             // the point that it holds may go; nil: it holds none
-	began   time.Time          // of the latest round
+	standby *replicate.Filling // used only by the goroutine, like the next two fields
+	release func()             // unpins the point that the directory holds; nil if there is none
+	began   time.Time          // start of the latest round
 
 	mu     sync.Mutex
-	holder ident.UUID // gateway, at the latest look
-	lost   bool       // an operator says that it is gone for good
+	holder ident.UUID // the gateway that held the group at the latest poll
+	lost   bool       // an operator has declared that gateway permanently lost
 	st     api.Failback
 }
 
@@ -72,31 +72,32 @@ type pinKeeper interface {
 	Pin(ctx context.Context, purpose string, points ...*rpc.Point) (release func(), err error)
 }
 
-// failbacks is a group's only failback. Safe for concurrent use.
+// failbacks holds a group's single failback. It is safe for concurrent use.
 type failbacks struct {
 	mu      sync.Mutex
-	current *failback // nil: there was none
+	current *failback // nil if there is none
 	closed  bool
 }
 
-// ResumeFailback goes on with a failback that an earlier process has begun, if there is still something to bring back.
+// ResumeFailback attaches the failback state to a group that is being started, and resumes an unfinished failback if the group is
+// still read-only.
 func ResumeFailback(g *group.Group) error {
 	g.Attach("failback", &failbacks{})
 	from := g.Record.Get().Failback
 	if from == nil {
 		return nil
 	}
-	if g.Diverged.Get() == nil { // something else was decided
+	if g.Diverged.Get() == nil { // an operator has made another decision
 		return errors.Join(g.Record.Change(func(f *group.Record) { f.Failback = nil }), os.RemoveAll(g.Home.RestoringDir()))
 	}
-	if g.Shipper == nil { // the next process may have one
+	if g.Shipper == nil { // replication may be on again at the next start
 		return nil
 	}
 	_, err := failbacksOf(g).begin(g, *from)
 	return err
 }
 
-// begin starts the goroutine of a failback; the one that is running is returned as it is.
+// begin starts a failback in the background, or returns the one that is already running.
 func (x *failbacks) begin(g *group.Group, from ident.GroupID) (*failback, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -139,7 +140,7 @@ func (x *failbacks) Describe(out *api.Group) {
 	}
 }
 
-// Stop ends a failback for this process; the next one goes on with it.
+// Stop implements group.Operation. The next process resumes the failback.
 func (x *failbacks) Stop() error {
 	x.mu.Lock()
 	x.closed = true
@@ -201,7 +202,7 @@ func heldByNobody(g *group.Group, h replicate.Head) bool {
 	return h.Gateway.String() == migration.Of(g).ID() || h.Gateway == chain.FailedOver(h.Point.Group)
 }
 
-// checkFailback refuses a failback that makes no sense now.
+// checkFailback refuses a failback that does not apply to the group's current state.
 func checkFailback(g *group.Group) error {
 	switch {
 	case g.Shipper == nil:
@@ -271,7 +272,7 @@ func (f *failback) change(fn func(*api.Failback)) {
 	fn(&f.st)
 }
 
-// wakeUp has the goroutine look at once.
+// wakeUp makes the goroutine poll immediately.
 func (f *failback) wakeUp(lost bool) {
 	f.mu.Lock()
 	f.lost = f.lost || lost
@@ -282,7 +283,7 @@ func (f *failback) wakeUp(lost bool) {
 	}
 }
 
-// run goes on until ctx ends, the group is taken, or trying again can not help.
+// run polls until ctx ends, the group is taken over, or an error is permanent.
 func (f *failback) run(ctx context.Context) {
 	g := f.g
 	old := intercept.OpenOldContent(vfs.OS{}, g.Home.Dir())
@@ -314,7 +315,7 @@ func (f *failback) run(ctx context.Context) {
 	f.fail(err)
 }
 
-// prepare makes a folder that was filled, and that the gateway did not come to start with, one that is filled on.
+// prepare makes the restore directory fillable again, in case an earlier attempt completed it but the gateway never opened it.
 func (f *failback) prepare() error {
 	return prepareDir(f.g.Home.RestoringDir(), group.Record{})
 }
@@ -340,7 +341,7 @@ func (f *failback) pause(ctx context.Context) {
 	}
 }
 
-// poll does what is to be done at the newest point; taken: the group is opened anew.
+// poll acts on the group's newest point. taken reports that the group has been taken over and is being reopened.
 func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	asking, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	h, err := f.g.Remote.Head(asking, f.from)
@@ -353,13 +354,13 @@ func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	if heldByNobody(f.g, h) {
 		f.st.Error = nobodyHolds + "; " + nobodyNext
 	}
-	if !f.holder.IsZero() && f.holder != h.Gateway { // it was said of the one before
+	if !f.holder.IsZero() && f.holder != h.Gateway { // the operator's declaration was about the previous gateway
 		f.lost = false
 	}
 	f.holder = h.Gateway
 	lost := f.lost
 	f.mu.Unlock()
-	own := h.Gateway == f.g.Shared.GatewayID // an earlier attempt has come so far
+	own := h.Gateway == f.g.Shared.GatewayID // an earlier attempt has already taken the group
 	switch {
 	case lost || own || h.HandedOver():
 		err := f.take(ctx, h.Gateway)
@@ -370,13 +371,13 @@ func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	return false, f.round(ctx, h)
 }
 
-// round brings the folder to a point.
+// round updates the directory to the point of h.
 func (f *failback) round(ctx context.Context, h replicate.Head) error {
 	f.began = time.Now()
 	keeping, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	release, err := f.pins.Pin(keeping, "return of group "+f.g.Name, rpc.FromPoint(h.Point))
 	cancel()
-	if errors.Is(err, rpc.ErrUnknown) { // its time was over since it was the newest; the next look finds the one that is
+	if errors.Is(err, rpc.ErrUnknown) { // retention has deleted the point; the next poll finds a newer one
 		return nil
 	}
 	if err != nil {
@@ -398,8 +399,8 @@ func (f *failback) round(ctx context.Context, h replicate.Head) error {
 	return nil
 }
 
-// take takes the group from the gateway that was seen to hold it, and has it opened anew with what was filled. When another
-// one was faster, that one is followed from now on; it is not lost because the one before was.
+// take takes the group from holder, and reopens it from the filled directory. If another gateway took the group first, the failback
+// tracks that one from now on, and does not consider it lost.
 func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 	if err := f.g.Shared.Owner.CheckRestorable(ctx, f.g.Home, f.from); err != nil {
 		return err
@@ -422,7 +423,7 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 	err = g.Record.Change(func(file *group.Record) {
 		file.Act, file.From, file.Disks, file.Filled, file.Failback = group.ActRestore, f.from, nil, what, nil
 		if there && !slices.Contains(file.Owed, group.HookReturned) {
-			file.Owed = append(slices.Clone(file.Owed), group.HookReturned) // not before: the group may not come back
+			file.Owed = append(slices.Clone(file.Owed), group.HookReturned) // only now is it certain that the group comes back
 		}
 	})
 	if err != nil {
@@ -433,8 +434,8 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 	return nil
 }
 
-// fail gives up; what the gateway holds is what it was. Another failback may begin in the same folder once this one is told
-// to have failed, so that comes last.
+// fail abandons the failback, and leaves the group's own data unchanged. It sets the failed state last, because that lets another
+// failback start in the same directory.
 func (f *failback) fail(err error) {
 	g := f.g
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
@@ -448,7 +449,7 @@ func (f *failback) fail(err error) {
 	}
 }
 
-// filledText says what filling a folder took.
+// filledText summarizes how much data was fetched and how much was reused.
 func filledText(f replicate.Filled) string {
 	return fmt.Sprintf("was filled from point %s: %d KiB were fetched, %d KiB of its old content had the right hashes",
 		f.Point, f.Fetched>>10, f.Near>>10)

@@ -25,8 +25,9 @@ import (
 
 const restoreRetry = 2 * time.Second
 
-// restorer replaces the folder of a closed group by one that it fills from the cluster. Its state is the folders and the group's record,
-// so the next one goes on wherever one was cut off: fill NAME.restoring, put NAME aside, rename, note it.
+// restorer replaces the directory of a closed group with one that it fills from the cluster. It fills NAME.restoring, renames NAME
+// to a branch, renames the new directory to NAME, and updates the record. The directories and the record are its only state, so an
+// interrupted restore resumes at any step.
 type restorer struct {
 	home   *group.Home
 	proc   *daemon.Process
@@ -38,8 +39,8 @@ func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what st
 	return (&restorer{home: home, proc: home.Proc, report: report}).run(ctx)
 }
 
-// run carries out an operator's decision to restore, before the group is opened. It tries until ctx ends
-// while trying again may help; when it can not help, the group stays as it was and an event says why.
+// run retries the restore until it succeeds or ctx ends. After a permanent error the group stays as it was, and an event gives the
+// reason.
 func (r *restorer) run(ctx context.Context) error {
 	f := r.home.Record.Get()
 	if f.Act != group.ActRestore {
@@ -64,19 +65,19 @@ func (r *restorer) run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return fmt.Errorf("restoring group %s: %w", r.home.Name, err)
 		case isPermanent(err):
-			if there, serr := daemon.Exists(r.home.Dir()); serr != nil || !there { // going on would make an empty group
+			if there, serr := daemon.Exists(r.home.Dir()); serr != nil || !there { // continuing would create an empty group
 				return errors.Join(fmt.Errorf("restoring group %s: %w", r.home.Name, err), serr)
 			}
-			_ = os.RemoveAll(r.home.RestoringDir()) // what stays takes room until the next restore
+			_ = os.RemoveAll(r.home.RestoringDir()) // leftovers only use space until the next restore
 			r.home.Event("error", "group.restore_failed", fmt.Sprintf("group %s was not restored and is what it was: %v", r.home.Name, err))
 			return r.home.Record.Change(func(f *group.Record) { f.Act, f.From, f.Disks = group.ActNone, ident.GroupID{}, nil })
 		}
 		r.home.Event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.home.Name, err))
-		_ = backoff.Sleep(ctx, restoreRetry) // the loop looks at ctx
+		_ = backoff.Sleep(ctx, restoreRetry) // the loop checks ctx
 	}
 }
 
-// isPermanent reports whether trying again can not help, or would fetch everything again only to fill the disk.
+// isPermanent reports whether a retry cannot succeed, or would fetch everything again only to fill the disk.
 func isPermanent(err error) bool {
 	if vfs.IsNoSpace(err) {
 		return true
@@ -90,8 +91,8 @@ func isPermanent(err error) bool {
 	return false
 }
 
-// restore fills a new folder, puts the group's own aside as a branch, and the new one in its place. It says for people what
-// was done.
+// restore fills a new directory, sets the old one aside as a branch, and puts the new one in its place. It returns a summary for
+// users.
 func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	f := r.home.Record.Get()
 	dir := r.home.RestoringDir()
@@ -134,8 +135,8 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	return done, r.putInPlace()
 }
 
-// prepareDir makes the folder of a restore one that can be filled. What an earlier attempt has filled in is used by hash, so it
-// stays, but for what made the folder a group; a restore that continues on disks has no use for it.
+// prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by hash, so only the checkpoint, which
+// makes the directory a group, is removed. A restore that continues on existing disks cannot reuse them, and removes everything.
 func prepareDir(dir string, f group.Record) error {
 	if len(f.Disks) > 0 {
 		return os.RemoveAll(dir)
@@ -146,7 +147,7 @@ func prepareDir(dir string, f group.Record) error {
 	return nil
 }
 
-// useFilled puts a folder in place that was filled while the group was still open.
+// useFilled installs a directory that a failback filled while the group was still open.
 func (r *restorer) useFilled() (done bool, err error) {
 	f := r.home.Record.Get()
 	if f.Filled == "" {
@@ -165,7 +166,7 @@ func (r *restorer) useFilled() (done bool, err error) {
 	return true, nil
 }
 
-// putInPlace makes the folder that was filled the group's.
+// putInPlace renames the filled directory to the group's directory, and records that.
 func (r *restorer) putInPlace() error {
 	dir := r.home.RestoringDir()
 	if err := durable.Rename(dir, r.home.Dir()); err != nil {
@@ -179,8 +180,8 @@ func (r *restorer) putInPlace() error {
 	})
 }
 
-// finishRestore goes on where a restore was cut off after it had put the group's folder aside: what was filled is
-// complete then. Without it a restore that fails from then on would leave no group at all.
+// finishRestore completes a restore that was interrupted after it had set the old directory aside. The new directory is complete at
+// that stage. Starting over instead could fail and leave no group at all.
 func (r *restorer) finishRestore() (done bool, err error) {
 	there, err := daemon.Exists(r.home.Dir())
 	if err != nil || there {
@@ -197,8 +198,8 @@ func (r *restorer) finishRestore() (done bool, err error) {
 	return true, nil
 }
 
-// putAside renames the group's folder, if there is one, so that what was never committed of it is kept. Its new name is
-// recorded before, so that no crash leaves it unknown.
+// putAside renames the group's directory, if it exists, to preserve uncommitted writes. It records the new name first, so that a
+// crash cannot lose it.
 func (r *restorer) putAside() error {
 	there, err := daemon.Exists(r.home.Dir())
 	if err != nil || !there {

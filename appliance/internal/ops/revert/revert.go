@@ -37,7 +37,7 @@ func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest
 		return api.Revert{}, err
 	}
 	x := revertRun{named, report}
-	if g, v, err := s.groups.LookUp(in.Volume); err == nil && named.Home.Had(v.ID().String()) { // it may have moved on
+	if g, v, err := s.groups.LookUp(in.Volume); err == nil && named.Home.Had(v.ID().String()) { // the volume may have moved to another group
 		x.g = g
 	}
 	if err := x.g.CheckReplicating(); err != nil {
@@ -79,7 +79,8 @@ type foundPoint struct {
 	*rpc.PointInfo
 }
 
-// revertPoint finds the point of a request in g; if that lacks the volume, the newest that fits in the groups that the volume has left.
+// revertPoint finds the requested point in g. If that point lacks the volume, it returns the newest matching point from the volume's
+// former groups.
 func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.RevertRequest) (foundPoint, error) {
 	p, err := revertRun{g: g}.choose(ctx, in)
 	v := group.VolumeIn(g.Path, in.Volume)
@@ -107,7 +108,7 @@ func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.Revert
 	return newest, nil
 }
 
-// revertRun is what one revert asks of the gateway and its cluster.
+// revertRun performs the parts of one revert that involve the gateway and the cluster.
 type revertRun struct {
 	g      *group.Group
 	report func(api.Progress)
@@ -120,7 +121,7 @@ func (x revertRun) find(ctx context.Context, point string) (*rpc.PointInfo, erro
 	return cluster.FindPoint(ctx, x.g.Cluster.Calls, id.UUID[:], point)
 }
 
-// choose finds the point that is meant: a name wins over a time.
+// choose finds the requested point. A name takes precedence over a time.
 func (x revertRun) choose(ctx context.Context, in api.RevertRequest) (*rpc.PointInfo, error) {
 	if in.Point == "" {
 		return x.newestBy(ctx, in.Time)
@@ -161,7 +162,7 @@ func (x revertRun) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, e
 		"choose one from weir snapshot list; weir snapshot retention keeps more from now on")
 }
 
-// pin keeps a point until release is called, and returns when the provider can read it.
+// pin pins a point until release is called, and waits until the provider can read it.
 func (x revertRun) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Kept, release func(), err error) {
 	if release, err = x.g.Shared.Pins.Pin(ctx, "a revert", p.GetPoint()); err != nil {
 		return kept, nil, err
@@ -172,7 +173,7 @@ func (x revertRun) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Ke
 	return kept, release, err
 }
 
-// readable waits until a replica has taken in a point, which it does some time after the commit.
+// readable waits until a replica has ingested a point, which happens some time after the commit.
 func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Kept, error) {
 	kept, err := replicate.KeptOf(p)
 	if err != nil || len(kept.Volumes) == 0 {
@@ -189,7 +190,7 @@ func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Ke
 	}
 }
 
-// snapshotPresent is revert.Request.KeepPresent.
+// snapshotPresent implements revert.Request.KeepPresent.
 func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept replicate.Kept, err error) {
 
 	for at := x.g.Proc.Clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
@@ -219,7 +220,7 @@ func (x revertRun) dryRun(ctx context.Context, q revert.Request) (api.Revert, er
 	return x.g.Reverter.DryRun(ctx, q, newest)
 }
 
-// run reverts, and waits for the standby side. The volumes are reverted whatever becomes of that.
+// run reverts the volumes and waits for the standby disks. The revert stays in effect even if that wait fails.
 func (x revertRun) run(ctx context.Context, q revert.Request) (api.Revert, error) {
 	out, end, err := x.g.Reverter.Run(ctx, q)
 	if err != nil {
