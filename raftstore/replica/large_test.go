@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
@@ -33,13 +34,13 @@ func (s *source) words(n int) []byte {
 }
 
 func inHurry(o *Options) {
-	o.hurryWireBytes, o.RepackAfter, o.CompactBytesPerSec = 1, time.Hour, 1<<40
+	o.fastWireBytes, o.RepackAfter, o.CompactBytesPerSec = 1, time.Hour, 1<<40
 }
 
 // framesOfType counts the frames of a type in the node's store.
 func (n *node) framesOfType(want uint8) (count int) {
-	for no := range n.stores.store.Packs() {
-		_ = n.stores.store.Scan(no, func(_ storepack.Ref, typ uint8, _ []byte) error { // the pack may go meanwhile
+	for no := range n.store.PackStore.Packs() {
+		_ = n.store.PackStore.Scan(no, func(_ storepack.Ref, typ uint8, _ []byte) error { // the pack may go meanwhile
 			if typ == want {
 				count++
 			}
@@ -88,10 +89,10 @@ func TestHurry(t *testing.T) {
 		if stored(); encrypted {
 			rebuild()
 		} else {
-			n.stores.haste.note(time.Time{})
-			n.compactor.signal()
+			n.policy.NoteActivity(time.Time{})
+			n.compactor.Signal()
 		}
-		testenv.Until(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+		testenv.Until(t, "the loose pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
 		if now := n.Usage().PackBytes; n.framesOfType(storepack.TypeLoose) > 0 || now > loose*9/10 || !encrypted && stored() > loose*9/10 {
 			t.Errorf("%d bytes, counted as %d; in a hurry %d", now, stored(), loose)
 		}
@@ -122,7 +123,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 			return ctx.Err()
 		}
 	})
-	for i := range 4 * waitersPerWorker {
+	for i := range 4 * ingest.WaitersPerWorker {
 		n.Advance(Entry{Number: 1, Commit: &chain.Commit{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: quiet.timeline, First: 1, End: 1,
 			Packs: []pack.Ref{{Size: uint32(i%2) * pack.MaxBytes}}, Volumes: []chain.VolumeState{{Volume: flood, Size: 1 << 30}}}})
 	}
@@ -157,19 +158,8 @@ func TestVolumeComesBack(t *testing.T) {
 		n.Advance(p.entry)
 	}
 	n.wait(last, false)
-	at := func(p *sourcePoint) *content {
-		q, err := n.Point(p.point)
-		if err != nil {
-			t.Fatal(err)
-		}
-		w, err := q.view(v.id)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return &content{view: *w}
-	}
 	var got []uint64
-	err := new(volume).Changed(at(first), at(last), func(first, count uint64) error {
+	err := n.viewAt(last, v.id).ChangedSince(n.viewAt(first, v.id), func(first, count uint64) error {
 		got = append(got, first, count)
 		return nil
 	})
@@ -182,7 +172,7 @@ func TestVolumeComesBack(t *testing.T) {
 func TestHurryCrash(t *testing.T) {
 	src := newSource(t, 2)
 	var content []byte
-	for len(content) <= smallChangeBytes {
+	for len(content) <= ingest.SmallChangeBytes {
 		content = append(content, bytes.Repeat(src.random(16), 256)...)
 	}
 	src.addVolume(int64(len(content))).write(0, content)
@@ -196,7 +186,7 @@ func TestHurryCrash(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	offered.Store(true)
-	testenv.Until(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+	testenv.Until(t, "the loose pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
 	crashes := rec.Stop()
 	t.Log(len(crashes), "crashes")
 	for _, c := range crashes {

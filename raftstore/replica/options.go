@@ -2,57 +2,55 @@ package replica
 
 import (
 	"cmp"
-	"context"
 	"log/slog"
 	"runtime"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/replica/internal/gc"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// DecodeFunc turns wire packs into chunks; it is codec.Decode.
-type DecodeFunc func(ctx context.Context, read func(i int) ([]byte, error), to codec.Target) error
-
-// Options configure a Set. Dir and Packs are needed.
+// Options configure a Set. Dir and Packs are required.
 type Options struct {
-	Dir   string       // folder of the node's store packs, index and sidecars
+	Dir   string       // directory for the node's store packs, index and sidecar files
 	Packs *packs.Store // wire packs
-	Fetch FetchFunc    // nil: there is nobody to fetch from
-	Peer  Peer         // nil: there is nobody to copy from
-	Node  string       // name for logs
-	Keys  *keys.Ring   // encrypts frames, and opens those that are; nil: all are in the clear
+	Fetch FetchFunc    // fetches missing wire packs; nil if there is no other node
+	Peer  Peer         // copies points from other replicas; nil if there are none
+	Node  string       // the node's name in logs
+	Keys  *keys.Ring   // encrypts and decrypts frames; nil for no encryption
 
-	HasQuota func(ident.GroupID) bool // nil: no group has one
+	HasQuota func(ident.GroupID) bool // nil if no group has a quota
 
-	Bucket    Bucket        // where store packs end up; nil: they stay in Dir
-	LiftAfter time.Duration // how long a store pack that is not full waits for the bucket; default 1 min
+	Bucket    Bucket        // receives the content of store packs; if nil, they stay in Dir
+	LiftAfter time.Duration // how long a partly filled store pack waits before its upload; default 1 min
 
-	LingerBytes int64 // of store packs that are not needed may stay until the bucket is told of their points; 0: none
+	LingerBytes int64 // size of dead store packs that may be kept until a manifest covers their points; 0 keeps none
 
 	Decode      DecodeFunc           // default codec.Decode
 	OpenBacking disk.OpenBackingFunc // default disk.OpenBacking
 	FS          vfs.FS               // default: the operating system's
 	Logger      *slog.Logger         // default: discard
-	Workers     int                  // cores that take points in; default: all
-	Nice        int                  // above 0: workers and followers of disks run on threads of their own with this niceness
-	MemoryBytes int64                // for caches, index and points that are being taken in; default 256 MiB, at least 96 MiB
+	Workers     int                  // cores used for ingesting points; default: all
+	Nice        int                  // if positive, background work runs on its own threads with this niceness
+	MemoryBytes int64                // for caches, the index and points being ingested; default 256 MiB, at least 96 MiB
 
-	ReserveBytes       int64         // space of the file system that new points leave free
-	CompactBytesPerSec int64         // pace at which store packs that are mostly dead are emptied; default 32 MiB/s
-	RepackAfter        time.Duration // without hurry, before what was stored in a hurry is compressed again; default 30 s
+	ReserveBytes       int64         // disk space that new points must leave free
+	CompactBytesPerSec int64         // rate limit of compaction; default 32 MiB/s
+	RepackAfter        time.Duration // idle time before data that was stored fast is recompressed; default 30 s
 
 	shares
-	hurryWireBytes int64 // for tests
+	fastWireBytes int64 // for tests
 }
 
-// cores is taken before a daemon raises GOMAXPROCS: what it adds is for the frontends.
+// cores is read before the daemon raises GOMAXPROCS, because the additional threads are meant for the frontends.
 var cores = runtime.GOMAXPROCS(0)
 
 func (o *Options) fill() {
@@ -84,14 +82,53 @@ func (o *Options) fill() {
 	o.RepackAfter = cmp.Or(o.RepackAfter, 30*time.Second)
 }
 
-// lowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so
-// nobody inherits it.
-func (o *Options) lowerPriority() {
-	if o.Nice <= 0 {
-		return
-	}
-	runtime.LockOSThread()
-	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), o.Nice); err != nil {
-		o.Logger.Warn("replica: lower the priority of a worker", "err", err)
-	}
+func (o *Options) forStore() store.Options {
+	return store.Options{Dir: o.Dir, FS: o.FS, Keys: o.Keys, Logger: o.Logger, Nice: o.Nice, ReserveBytes: o.ReserveBytes,
+		HasBucket: o.Bucket != nil, FrameCacheBytes: o.frameCacheBytes, IndexCacheBytes: o.indexCacheBytes, MemTableBytes: o.memTableBytes}
+}
+
+func (o *Options) forGC() gc.Options {
+	return gc.Options{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, LingerBytes: o.LingerBytes}
+}
+
+func (o *Options) forIngest() ingest.Options {
+	return ingest.Options{Packs: o.Packs, Fetch: o.Fetch, Peer: o.Peer, Decode: o.Decode, HasQuota: o.HasQuota,
+		SmallPoints: o.smallPoints, LargePoints: o.largePoints, PoolSize: o.poolSize, AssemblyBytes: o.assemblyBytes,
+		FastWireBytes: o.fastWireBytes}
+}
+
+// The default and minimum of Options.MemoryBytes, and the memory that its consumers need, in bytes.
+const (
+	memoryDefault = 256 << 20
+	memoryMin     = 96 << 20
+	cacheMax      = 64 << 20 // limit for each cache; beyond it, the page cache does just as well
+
+	smallPointMemory = 8 << 20  // the point's wire pack, columns and blocks
+	largePointMemory = 32 << 20 // a wire pack, the decoder's copy sources and the assembly
+	helperMemory     = 6 << 20  // for each goroutine on a large point: a frame's columns, blocks and a builder
+)
+
+// shares is the division of Options.MemoryBytes. Decoded frames, the index cache and small points get an eighth each, the index's
+// memtables up to an eighth, and large points three eighths. The rest is for standby disks, compaction and the bucket. Work waits
+// for its share instead of exceeding it.
+type shares struct {
+	frameCacheBytes int64
+	indexCacheBytes int64
+	memTableBytes   int64
+	assemblyBytes   int64 // changed blocks of one point
+	smallPoints     int   // points that are ingested at the same time
+	largePoints     int
+	poolSize        int // goroutines that work on one large point
+}
+
+// divide computes the shares, except those that a test has set.
+func (s *shares) divide(memory int64, cores int) {
+	memory = max(cmp.Or(memory, memoryDefault), memoryMin)
+	fit := func(budget, each int64) int { return int(max(1, min(budget/each, int64(cores)))) }
+	s.frameCacheBytes = cmp.Or(s.frameCacheBytes, min(memory/8, cacheMax))
+	s.indexCacheBytes, s.memTableBytes = min(memory/8, cacheMax), min(memory/16, 16<<20)
+	s.smallPoints = fit(memory/8, smallPointMemory)
+	s.poolSize = fit(memory*3/16-largePointMemory, helperMemory)
+	s.largePoints = fit(memory*3/8, largePointMemory+int64(s.poolSize)*helperMemory)
+	s.assemblyBytes = cmp.Or(s.assemblyBytes, int64(max(4, 2*s.poolSize))*store.BatchBytes)
 }

@@ -65,7 +65,7 @@ func (x *migration) unfinished() []gate.Op {
 	return nil
 }
 
-// Describe implements operation.
+// Describe implements group.Operation.
 func (x *migration) Describe(out *api.Group) {
 	if x.g.CutoverRunning() {
 		out.Migration = string(migrate.Cutting)
@@ -74,7 +74,7 @@ func (x *migration) Describe(out *api.Group) {
 	out.Migration = string(x.state())
 }
 
-// Stop implements operation. A cutover that was interrupted after its point of no return may not have fenced the group yet.
+// Stop implements group.Operation. A cutover that was interrupted after its point of no return may not have fenced the group yet.
 // stop fails the writes that it holds, because closing the frontends would wait for them.
 func (x *migration) Stop() error {
 	if m := x.current(); m != nil && m.State == migrate.Fenced {

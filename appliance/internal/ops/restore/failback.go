@@ -133,7 +133,7 @@ func (x *failbacks) forget() {
 	x.current = nil
 }
 
-// Describe implements operation.
+// Describe implements group.Operation.
 func (x *failbacks) Describe(out *api.Group) {
 	if f := x.get(); f != nil {
 		out.Failback = f.state()

@@ -1,0 +1,79 @@
+package replicate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"sync"
+
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/target"
+)
+
+// DamageAdvice tells an operator how to respond to Status.Damage.
+const DamageAdvice = "look at the gateway's disk; that range is lost, and replication goes on once a host has overwritten or discarded it. " +
+	"Take no snapshot until then"
+
+// damaged reports whether err means that the gateway's copy of some content is damaged.
+func damaged(err error) bool { return errors.As(err, new(*target.MediumError)) }
+
+// fallbackView is a view of an epoch's volume that falls back to the provider's previous point where the gateway's copy is
+// damaged. Packaging reads the content that a write replaces, so without it a write to a single damaged block would stop
+// replication.
+type fallbackView struct {
+	intercept.View
+	codec.Sparse
+	previous  *PointView
+	written   []intercept.Extent // ranges written since the previous point; only the gateway has them
+	logDamage func(damage error)
+}
+
+// withFallbacks returns volumes with their views wrapped in standIns that fall back to the point previous.
+func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVolume, previous ident.Point) []intercept.EpochVolume {
+	if s.opt.Content == nil || s.overwriting != nil {
+		return volumes
+	}
+	volumes = slices.Clone(volumes)
+	for i := range volumes {
+		v := &volumes[i]
+		remote, once := &PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize}, new(sync.Once)
+		tell := func(damage error) {
+			once.Do(func() {
+				s.opt.Logger.Error("the gateway's copy of a volume is damaged; the provider's is used for replication",
+					"group", s.opt.GroupName, "volume", v.Name, "reason", damage)
+			})
+		}
+		v.Old = &fallbackView{v.Old, v.Old.(codec.Sparse), remote, nil, tell}
+		v.New = &fallbackView{v.New, v.New.(codec.Sparse), remote, v.Extents, tell}
+	}
+	return volumes
+}
+
+func (v *fallbackView) ReadAt(p []byte, off int64) error {
+	damage := v.View.ReadAt(p, off)
+	if damage == nil || !damaged(damage) {
+		return damage
+	}
+	if err := v.previous.ReadAt(p, off); err != nil {
+		// Do not wrap the errors. The point may not be committed yet, and the provider's error about it must not be
+		// mistaken for an error of the session.
+		return fmt.Errorf("%s, and the provider's copy can not be had: %s", damage.Error(), err.Error())
+	}
+	end := off + int64(len(p))
+	first := sort.Search(len(v.written), func(i int) bool { return v.written[i].Off+v.written[i].Len > off })
+	for _, x := range v.written[first:] {
+		from, to := max(x.Off, off), min(x.Off+x.Len, end)
+		if from >= end {
+			break
+		}
+		if err := v.View.ReadAt(p[from-off:to-off], from); err != nil {
+			return err
+		}
+	}
+	v.logDamage(damage)
+	return nil
+}
