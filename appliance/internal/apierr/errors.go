@@ -90,6 +90,7 @@ func (e unreachedError) Unwrap() []error {
 	return []error{api.ErrUnavailable, e.call}
 }
 
+// ErrStopping refuses a request during shutdown.
 var ErrStopping = fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
 
 // FromVolume is Wrap for an error of the write path. It adds advice.

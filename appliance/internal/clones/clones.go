@@ -142,6 +142,7 @@ func (s *CloneManager) checkNameFree(ctx context.Context, spec clone.Spec) error
 	return nil
 }
 
+// Needs reports whether a clone uses the pin.
 func (s *CloneManager) Needs(pin ident.UUID) bool { return s.set.Needs(pin) }
 
 func (s *CloneManager) clonesUp() (*clone.Set, error) {

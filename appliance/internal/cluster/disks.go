@@ -106,6 +106,7 @@ func (c *Client) Disks(ctx context.Context, group []byte) ([]api.Disk, error) {
 	return describe.Disks(r.GetDisks(), st), nil
 }
 
+// VerifyDisk has a disk's node compare it with its recovery point, and returns the differences.
 func (c *Client) VerifyDisk(ctx context.Context, d api.Disk, report func(api.Progress)) (api.DiskReport, error) {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
@@ -134,6 +135,7 @@ func (c *Client) DetachResult(name string, r *rpc.RemoveDiskReply, err error) er
 	return nil
 }
 
+// AddDiskTimeout bounds adding a standby disk.
 const AddDiskTimeout = 30 * time.Second
 
 // StalledDisk returns an error if a disk needs an operator: another program has changed it, or it has been unreachable for longer

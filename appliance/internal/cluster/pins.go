@@ -88,6 +88,7 @@ func (s *Pinner) Pin(ctx context.Context, what string, points ...*rpc.Point) (re
 	return release, nil
 }
 
+// ForClones returns the pin store that a clone.Set uses.
 func (s *Pinner) ForClones() clonePins {
 	return clonePins{calls: rpc.NewPointsClient(s.cluster.Conn), readers: &s.readers}
 }

@@ -60,6 +60,7 @@ func (s *Process) Listeners(name, title, addresses string) ([]net.Listener, erro
 	return list, nil
 }
 
+// CloseAll closes all listeners and returns their errors.
 func CloseAll(list []net.Listener) error {
 	var errs []error
 	for _, l := range list {

@@ -58,6 +58,7 @@ func NewProcess(role api.Role, cfg config.Config, log *slog.Logger, clock *wallc
 // Failures delivers the errors that were passed to Fail.
 func (s *Process) Failures() <-chan error { return s.failed }
 
+// HasGateway reports whether the role serves volumes.
 func (s *Process) HasGateway() bool { return s.Role != api.RoleProvider }
 
 // CheckStarted returns api.ErrUnavailable while the system is starting.
@@ -82,12 +83,14 @@ func (s *Process) Addresses() api.Addresses {
 	return s.mu.addresses
 }
 
+// Phase returns api.HealthStarting, api.HealthOK or api.HealthStopping.
 func (s *Process) Phase() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.phase
 }
 
+// SetPhase advances the phase.
 func (s *Process) SetPhase(p string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,6 +104,7 @@ func (s *Process) SetStartProgress(what string, p *api.Progress) {
 	s.mu.opening, s.mu.progress = what, p
 }
 
+// StartProgress returns the current step of the start, and its progress or nil.
 func (s *Process) StartProgress() (what string, p *api.Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,6 +123,7 @@ func (s *Process) EventsOf(group string) func(level, kind, text string) {
 	}
 }
 
+// Publish writes an event to the journal and the log.
 func (s *Process) Publish(e api.Event) {
 	s.Journal.Publish(e)
 	at := map[string]slog.Level{"info": slog.LevelInfo, "warning": slog.LevelWarn, "error": slog.LevelError}[e.Level]
@@ -133,11 +138,13 @@ func (s *Process) Fail(err error) {
 	}
 }
 
+// StartPoll is the interval between checks of whether the start has finished.
 const StartPoll = 20 * time.Millisecond
 
 // parallelMax is how many calls InParallel runs at a time. Its users, such as opening groups, mostly wait for the disk.
 const parallelMax = 16
 
+// InParallel calls f for 0 to n-1, a limited number at a time, and waits for all calls.
 func InParallel(n int, f func(i int)) {
 	var running sync.WaitGroup
 	turns := make(chan struct{}, parallelMax)
@@ -158,7 +165,8 @@ var ErrRestart = errors.New("the role starts anew")
 // process.
 func (s *Process) DisplayName() string { return cmp.Or(s.Config.Name, s.CertName) }
 
-const ProgressInterval = time.Second / 4 // between two progress reports
+// ProgressInterval is the interval between two progress reports.
+const ProgressInterval = time.Second / 4
 
 // Closers closes components in the reverse order of their start. It is not safe for concurrent use.
 type Closers struct {

@@ -21,6 +21,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
+// Cluster converts the cluster's status: its nodes, leader and faults.
 func Cluster(st *rpc.StatusReply) api.Cluster {
 	c := api.Cluster{ID: UUID(st.GetCluster()), Leader: st.GetLeader(), Applied: st.GetAppliedIndex(), Faults: nodehealth.Faults(st)}
 	for _, n := range st.GetNodes() {
@@ -41,6 +42,7 @@ func plainError(text string) string {
 	return strings.TrimPrefix(text, "transport: Error while dialing: ")
 }
 
+// UUID formats the bytes of a UUID. It returns "" if they are malformed.
 func UUID(b []byte) string {
 	u, err := rpc.ToUUID(b)
 	if err != nil {
@@ -58,6 +60,7 @@ func RPCPoint(m *rpc.Point) api.Point {
 	return Point(p)
 }
 
+// Point converts a recovery point.
 func Point(p ident.Point) api.Point {
 	if p.IsZero() {
 		return api.Point{}
@@ -65,6 +68,7 @@ func Point(p ident.Point) api.Point {
 	return api.Point{Timeline: p.Timeline.String(), End: uint64(p.End), Digest: p.Digest.String()}
 }
 
+// DiskReport converts the result of verifying the disk d.
 func DiskReport(d api.Disk, r *rpc.VerifyDiskReply) api.DiskReport {
 	out := api.DiskReport{Disk: d, Point: RPCPoint(r.GetPoint()), Checked: int64(r.GetBlocks()) * 4096,
 		Differ: Ranges(r.GetDifferences()), Want: fmt.Sprintf("%x", r.GetStateHashWant()), Got: fmt.Sprintf("%x", r.GetStateHashGot())}
@@ -88,6 +92,7 @@ func Disks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
 	return out
 }
 
+// Disk converts the status of a standby disk.
 func Disk(d *rpc.DiskStatus) api.Disk {
 	spec := d.GetDisk()
 	out := api.Disk{
@@ -103,6 +108,7 @@ func Disk(d *rpc.DiskStatus) api.Disk {
 	return out
 }
 
+// Ranges converts a list of extents.
 func Ranges(list []*rpc.Extent) []api.Range {
 	var out []api.Range
 	for _, e := range list {
@@ -154,12 +160,14 @@ func Kept(g *rpc.GroupStatus) *api.Kept {
 	return out
 }
 
+// Quota returns a group's quota and usage.
 func Quota(g *rpc.GroupStatus) *api.Quota {
 	q := &api.Quota{Group: g.GetName(), Bytes: int64(min(g.GetQuotaBytes(), math.MaxInt64)), Held: int64(min(g.GetHeldBytes(), math.MaxInt64))}
 	q.Full = q.Bytes > 0 && q.Held >= q.Bytes
 	return q
 }
 
+// Snapshot converts a recovery point of the named group. head says that it is the group's newest.
 func Snapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
 	out := api.Snapshot{Group: group, GroupID: UUID(p.GetPoint().GetGroup()), Name: p.GetName(), Point: RPCPoint(p.GetPoint()), Number: p.GetNumber(),
 		Verified: p.GetVerified(), PackBytes: p.GetPackBytes(), KeptBy: "rule"}
@@ -194,6 +202,7 @@ func Counts(counts codec.ClassCounts) []api.ChunkCount {
 	return out
 }
 
+// ClassCounts extracts the per-class counters of a volume at a point.
 func ClassCounts(m *rpc.VolumeState) codec.ClassCounts {
 	var out codec.ClassCounts
 	for i, n := range m.GetClasses() {

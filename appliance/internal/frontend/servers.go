@@ -73,6 +73,7 @@ func (s *Servers) admit(rules *access.Table) {
 	s.admission = &admission{proc: s.proc, clones: s.clones, table: rules}
 }
 
+// DuplicateInitiators returns a message for each initiator name that several machines use, keyed by name and volume.
 func (s *Servers) DuplicateInitiators(now time.Time) map[string]string {
 	return s.admission.duplicates.current(s.admission, now)
 }

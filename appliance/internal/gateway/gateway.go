@@ -163,11 +163,13 @@ func (gw *Gateway) reopenLocked(entry *group.Entry, was *group.EntryState) {
 	}()
 }
 
+// Serves reports whether the named group is open and the system has started.
 func (gw *Gateway) Serves(group string) bool {
 	_, err := gw.groups.Find(group)
 	return err == nil
 }
 
+// VolumeAt implements group.Owner with group.Set.VolumeAt.
 func (gw *Gateway) VolumeAt(d config.Disk) string { return gw.groups.VolumeAt(d) }
 
 // finish waits until no entry is opening, and then calls end for each serving group.

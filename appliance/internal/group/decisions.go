@@ -176,6 +176,7 @@ type Branch struct {
 	Reason string        `json:"reason,omitempty"`
 }
 
+// BranchName returns the name under which a group's directory is set aside at the time now.
 func BranchName(group string, now time.Time) string {
 	return group + ".branch-" + now.UTC().Format("20060102T150405.000")
 }

@@ -35,6 +35,7 @@ type diskAdder struct {
 	}
 }
 
+// StartDiskAdder starts adding those of the configured disks that belong to the group's volumes.
 func StartDiskAdder(g *Group, configured []config.Disk) *diskAdder {
 	ctx, cancel := context.WithCancel(context.Background())
 	a := &diskAdder{g: g, cancel: cancel, joined: make(chan struct{})}

@@ -65,10 +65,12 @@ func (s *Entry) Report(what string, p *api.Progress) {
 	s.Home.Proc.SetStartProgress(what, p)
 }
 
+// Serve moves the entry from the opening state to serving.
 func (s *Entry) Serve(g *Group) {
 	s.state.Store(&EntryState{Group: g, ID: g.Path.ID(), Opened: g.Opened})
 }
 
+// SetFailed moves the entry to the failed state, and publishes err unless it is a cancellation.
 func (s *Entry) SetFailed(err error) {
 	was := s.state.Load()
 	s.state.Store(&EntryState{Err: err, ID: was.ID, Opened: was.Opened})

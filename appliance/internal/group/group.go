@@ -206,6 +206,7 @@ func (g *Group) Volume(name string) (*intercept.Volume, error) {
 	return nil, NoVolume(name)
 }
 
+// VolumeIn returns the volume of path with the given name or UUID, or nil.
 func VolumeIn(path *intercept.Group, name string) *intercept.Volume {
 	for _, v := range path.Volumes() {
 		if v.Name() == name || isUUID(name, v.ID().UUID) {
@@ -217,6 +218,7 @@ func VolumeIn(path *intercept.Group, name string) *intercept.Volume {
 
 func isUUID(text string, id ident.UUID) bool { return len(text) >= 2*len(id) && text == id.String() }
 
+// NoVolume returns the error for a volume that does not exist.
 func NoVolume(name string) error { return fmt.Errorf("%w: volume %q", api.ErrNotFound, name) }
 
 // closeGroup closes the write path. It ignores ErrFenced, which has already been reported.

@@ -134,6 +134,7 @@ func refusedHealth(refused error) api.Health {
 	return h
 }
 
+// QuotaAdvice is the advice for a group that has reached its quota.
 const QuotaAdvice = "raise it with weir group quota, delete snapshots, or shorten retention; it goes on by itself"
 
 // grantedTerm is the newest term that the cluster has granted this gateway for a group. A cluster that does not know this term was

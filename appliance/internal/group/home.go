@@ -31,15 +31,18 @@ type Home struct {
 // Event publishes an event about this group.
 func (g *Home) Event(level, kind, text string) { g.Proc.EventsOf(g.Name)(level, kind, text) }
 
+// Dir returns the directory of the group's write path.
 func (g *Home) Dir() string { return g.Shared.GroupDir(g.Name) }
 
 // RestoringDir returns the directory that a restore or a failback fills.
 func (g *Home) RestoringDir() string { return g.Dir() + ".restoring" }
 
+// RecordPath returns the file of the group's record. Group main does not use it.
 func (g *Home) RecordPath() string {
 	return filepath.Join(g.Proc.Config.Data, RecordsDir, g.Name+".json")
 }
 
+// MigrationDir returns the directory of the group's migration.json.
 func (g *Home) MigrationDir() string {
 	if g.Name == api.DefaultGroup {
 		return g.Proc.Config.Data
@@ -70,6 +73,7 @@ func (g *Home) configuredLimit() storedLimit {
 // volumeHeadroom is the space, in bytes, that volumes leave free in addition to the reserve of a provider on the same disk.
 const volumeHeadroom = 32 << 20
 
+// PathOptions returns the options with which the group's write path is opened.
 func (g *Home) PathOptions() intercept.Options {
 	var leave int64
 	if g.Proc.Role == api.RoleAll { // the local store must keep working on a full disk, so that discards free space in it too

@@ -103,6 +103,7 @@ func (g *Group) LeftCopies() (list []LeftCopy) {
 	return list
 }
 
+// LeftCopies lists the copies that moved volumes have left in all serving groups.
 func (s *Set) LeftCopies() (list []LeftCopy) {
 	for _, g := range s.Serving() {
 		list = append(list, g.LeftCopies()...)
@@ -148,4 +149,5 @@ func (s *Set) UnfinishedMoves(g *Group) (ops []gate.Op) {
 	return ops
 }
 
+// MovePoll is the interval between checks of whether a move has finished.
 const MovePoll = 20 * time.Millisecond

@@ -92,6 +92,7 @@ func (g *Group) ReservePointName(name string) (release func(), err error) {
 	}, nil
 }
 
+// CheckPointNameFree asks the cluster whether the group already has a point with the name, and refuses it if so.
 func (g *Group) CheckPointNameFree(ctx context.Context, id ident.GroupID, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()

@@ -52,6 +52,7 @@ type Record struct {
 	Weight    int            `json:"weight,omitempty"`    // 0 for the configured one
 }
 
+// RecordsDir is the subdirectory of the data directory that holds the groups' records.
 const RecordsDir = "group-records"
 
 // Stored is a value on stable storage. It is safe for concurrent use. Readers do not wait for the disk, and they share the value's

@@ -58,6 +58,7 @@ func (s *Set) Up() error {
 	return s.Proc.CheckStarted()
 }
 
+// All returns all entries, sorted by name. The caller must not modify the slice.
 func (s *Set) All() []*Entry {
 	if list := s.entries.Load(); list != nil {
 		return *list
@@ -65,17 +66,20 @@ func (s *Set) All() []*Entry {
 	return nil
 }
 
+// AddLocked adds an entry.
 func (s *Set) AddLocked(entry *Entry) {
 	list := append(slices.Clone(s.All()), entry)
 	slices.SortFunc(list, func(a, b *Entry) int { return strings.Compare(a.Name, b.Name) })
 	s.entries.Store(&list)
 }
 
+// RemoveLocked removes an entry.
 func (s *Set) RemoveLocked(entry *Entry) {
 	list := slices.DeleteFunc(slices.Clone(s.All()), func(x *Entry) bool { return x == entry })
 	s.entries.Store(&list)
 }
 
+// Serving returns the open groups, sorted by name.
 func (s *Set) Serving() (out []*Group) {
 	for _, entry := range s.All() {
 		if g := entry.Current().Group; g != nil {
@@ -85,6 +89,7 @@ func (s *Set) Serving() (out []*Group) {
 	return out
 }
 
+// ByID returns the open groups by their UUIDs.
 func (s *Set) ByID() map[ident.UUID]*Group {
 	out := make(map[ident.UUID]*Group)
 	for _, g := range s.Serving() {

@@ -145,6 +145,7 @@ func (g *Group) ChangeObjective(seconds float64) error {
 	return nil
 }
 
+// CheckWeight validates a group's weight.
 func CheckWeight(weight int) error {
 	if weight < 1 || weight > api.WeightMax {
 		return api.At("weight", fmt.Errorf("%w: a weight of %d: want 1 to %d", api.ErrInvalid, weight, api.WeightMax))

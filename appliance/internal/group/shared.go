@@ -61,6 +61,7 @@ func NewShared(p *daemon.Process, c *cluster.Client, pins *cluster.Pinner, renew
 	return &Shared{Proc: p, Cluster: c, Pins: pins, renewals: renewals, DropSessions: dropSessions, Cloned: cloned}
 }
 
+// Open loads the gateway's identity, access rules and reservations, and creates the pools that groups share.
 func (g *Shared) Open() (err error) {
 	if g.File, err = OpenGatewayFile(g.Proc.Config.Data); err != nil {
 		return err
@@ -80,6 +81,7 @@ func (g *Shared) Open() (err error) {
 	return nil
 }
 
+// GroupDir returns the directory with the given name below DATA/groups.
 func (g *Shared) GroupDir(name string) string {
 	return filepath.Join(g.Proc.Config.Data, "groups", name)
 }

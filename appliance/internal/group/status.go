@@ -190,6 +190,7 @@ func NewSelfReport(groups *Set) *SelfReport {
 	return &SelfReport{groups: groups}
 }
 
+// Request returns the status request for the next poll, with the lag of each group.
 func (r *SelfReport) Request() *rpc.StatusRequest {
 	entries := r.groups.All()
 	m := &rpc.GatewayReport{Complete: len(entries) > 0}

@@ -50,6 +50,7 @@ func describeVolume(v *intercept.Volume) api.Volume {
 	return out
 }
 
+// DescribeHost converts a volume's counters of host requests.
 func DescribeHost(st intercept.Stats) api.HostCounters {
 	return api.HostCounters{
 		ReadOps: st.Reads.Ops, ReadBytes: st.Reads.Bytes, WriteOps: st.Writes.Ops, WrittenBytes: st.Writes.Bytes,
@@ -57,6 +58,7 @@ func DescribeHost(st intercept.Stats) api.HostCounters {
 	}
 }
 
+// WritesOf returns the API's name for a volume's write mode.
 func WritesOf(v *intercept.Volume) string {
 	if v.Cached() {
 		return api.WritesCached

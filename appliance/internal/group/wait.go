@@ -148,6 +148,7 @@ func (g *Group) OrResent(point ident.Point) ident.Point {
 	return point
 }
 
+// DisksOf requests the standby disks of one volume from the cluster.
 func (g *Group) DisksOf(ctx context.Context, volume ident.VolumeID) ([]api.Disk, error) {
 	all, err := g.Disks(ctx)
 	var out []api.Disk
@@ -178,7 +179,8 @@ func (g *Group) SealAndCommit(ctx context.Context) (ident.Point, error) {
 	return g.AwaitCommit(ctx, end, func(api.Progress) {})
 }
 
-const DiskWait = time.Second // between two checks of the disks' states during a wait
+// DiskWait is the interval between two checks of the disks' states during a wait.
+const DiskWait = time.Second
 
 const firstSyncPoll = 100 * time.Millisecond // between two checks of its progress
 

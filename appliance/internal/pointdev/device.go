@@ -55,6 +55,7 @@ func (d *Device) ID() [16]byte {
 	return [16]byte(h[:16])
 }
 
+// ReadAt implements target.Device.
 func (d *Device) ReadAt(p []byte, off int64) error {
 	if d.attached {
 		return d.AwaitAt(p, off, func() bool { return false })
@@ -96,6 +97,7 @@ const (
 	pointExtentsBytes = 1 << 40
 )
 
+// Extents implements target.Device.
 func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 	if err := target.CheckRange(off, n, d.size); err != nil || n == 0 {
 		return nil, err
@@ -127,22 +129,29 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 	return out, nil
 }
 
+// WriteAt implements target.Device.
 func (d *Device) WriteAt(p []byte, off int64, _ bool) error { return d.refuse(off, int64(len(p))) }
 
+// WriteZeroes implements target.Device.
 func (d *Device) WriteZeroes(off, n int64, _ target.ZeroFlags) error { return d.refuse(off, n) }
 
+// Trim implements target.Device.
 func (d *Device) Trim(off, n int64, _ bool) error { return d.refuse(off, n) }
 
 func (d *Device) refuse(off, n int64) error {
 	return fmt.Errorf("%w: %s at %d+%d", target.ErrReadOnly, d.Name, off, n)
 }
 
+// Flush implements target.Device.
 func (d *Device) Flush() error { return nil }
 
+// Size implements target.Device.
 func (d *Device) Size() int64 { return d.size }
 
+// BlockSize implements target.Device.
 func (d *Device) BlockSize() int { return d.blockSize }
 
+// ReadOnly implements target.Device.
 func (d *Device) ReadOnly() bool { return true }
 
 // At returns the device of a volume in the point that info describes. point is the name under which the user asked for it.

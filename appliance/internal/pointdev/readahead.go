@@ -22,6 +22,7 @@ type readAhead struct {
 	order  []int64
 }
 
+// NewReadAhead returns a caching reader of d for one goroutine.
 func NewReadAhead(d target.Device) *readAhead { return &readAhead{d: d, blocks: map[int64][]byte{}} }
 
 // ReadAt fills p. Bytes beyond the end of the volume are zero.
