@@ -7,39 +7,39 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Disks is the destination side.
+// Disks manages the standby disks.
 type Disks interface {
 	Disks(ctx context.Context) ([]api.Disk, error)
 	AddDisk(ctx context.Context, d api.DiskAdd) (api.Disk, error)
 	// VerifyDisk reads the whole disk.
 	VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error)
-	// DetachDisk stops following; the disk keeps the point that it shows. api.ErrConflict when it may not have it, unless forced.
+	// DetachDisk stops updating a standby disk, which keeps its current recovery point. Unless forced, it returns api.ErrConflict if the
+	// disk may not match that point.
 	DetachDisk(ctx context.Context, id string, force bool) error
 }
 
-// DiskRepairer makes disks equal to their points.
+// DiskRepairer repairs standby disks.
 type DiskRepairer interface {
-	// RepairDisk reads the whole disk and writes the blocks that differ from the point that it shows; what they had is
-	// saved.
+	// RepairDisk reads the whole disk, then saves and rewrites the blocks that differ from its recovery point.
 	RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error)
 }
 
 func diskRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.ListDisks, func(ctx context.Context, _ calls.None) (api.DiskList, error) {
+		jsonRoute(calls.ListDisks, func(ctx context.Context, _ calls.None) (api.DiskList, error) {
 			items, err := b.Disks(ctx)
 			return api.DiskList{Items: items}, err
 		}),
-		answering(calls.AddDisk, func(ctx context.Context, in calls.With[api.DiskAdd]) (api.Disk, error) {
+		jsonRoute(calls.AddDisk, func(ctx context.Context, in calls.With[api.DiskAdd]) (api.Disk, error) {
 			return b.AddDisk(ctx, in.Body)
 		}),
-		reporting(calls.VerifyDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskReport, error) {
+		progressRoute(calls.VerifyDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskReport, error) {
 			return b.VerifyDisk(ctx, in.Disk, report)
 		}),
-		reporting(calls.RepairDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskRepair, error) {
+		progressRoute(calls.RepairDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskRepair, error) {
 			return b.RepairDisk(ctx, in.Disk, report)
 		}),
-		doing(calls.DetachDisk, func(ctx context.Context, in calls.DetachDiskIn) error {
+		emptyRoute(calls.DetachDisk, func(ctx context.Context, in calls.DetachDiskIn) error {
 			return b.DetachDisk(ctx, in.Disk, in.Force)
 		}),
 	}

@@ -1,0 +1,179 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/internal/cloud"
+	"github.com/weirstor/weir/raftstore/internal/store"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/pack"
+)
+
+// ReporterOptions configure a Reporter.
+type ReporterOptions struct {
+	DataDir      string
+	ReserveBytes int64         // space of the file system that packs leave free
+	OrphanAge    time.Duration // how long a wire pack must be unreferenced before it is reported; default 1 h
+	KeepLastSet  bool          // the node's configuration sets the number of points to keep
+}
+
+// Reporter reports what this node stores, to the leader and to nodes that build a status. It also tracks orphaned wire
+// packs.
+type Reporter struct {
+	raft     *consensus.Server
+	store    *store.Store
+	contacts *contact.Book
+	log      *slog.Logger
+	orphans  *orphanTracker
+	opt      ReporterOptions
+}
+
+// NewReporter returns a Reporter. st must be open before the first report.
+func NewReporter(raft *consensus.Server, st *store.Store, contacts *contact.Book, opt ReporterOptions, log *slog.Logger) *Reporter {
+	return &Reporter{raft: raft, contacts: contacts, opt: opt, log: log, store: st, orphans: newOrphanTracker()}
+}
+
+// Local returns this node's report.
+func (rp *Reporter) Local() *peer.ReportReply {
+	used := rp.store.Usage()
+	index, _ := rp.raft.Applied()
+	r := &peer.ReportReply{AppliedIndex: index, Packs: uint64(used.WirePacks + used.Packs), PackBytes: uint64(used.WirePackBytes + used.PackBytes),
+		Level: members.Level, WireFormat: members.FormatMax, KeepLastSet: rp.opt.KeepLastSet}
+	r.DiskBytes, r.FreeBytes = store.DiskSpace(rp.opt.DataDir)
+	for _, id := range rp.orphanPacks() {
+		r.Strays = append(r.Strays, id[:])
+	}
+	rp.reportObjects(r)
+	rp.reportFaults(r)
+	r.Calls, r.ListenedMs = members.FromCalls(rp.contacts.Calls()), proto.Int64(rp.contacts.Listened().Milliseconds())
+	pins := make(map[ident.GroupID][]uint64)
+	for _, d := range rp.store.Copies.Disks() {
+		if d.Number > 0 {
+			pins[d.Spec.Group] = append(pins[d.Spec.Group], d.Number)
+		}
+	}
+	for _, g := range rp.store.Followed() {
+		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g)}
+		addLack(m, rp.store.Copies.MissingPoints(g))
+		r.Groups = append(r.Groups, m)
+	}
+	return r
+}
+
+// reportedErrorMax limits the length of a group's error in characters, because a report must fit in one message.
+const reportedErrorMax = 500
+
+func addLack(m *peer.GroupReport, l replica.MissingPoints) {
+	m.Pinned, m.Behind = append(m.Pinned, l.Needs...), uint64(l.Behind)
+	if l.Err != nil {
+		m.Error = fmt.Sprintf("%.*s", reportedErrorMax, strings.ReplaceAll(strings.ToValidUTF8(l.Err.Error(), "?"), "\n", "; "))
+	}
+	for _, gap := range l.Gaps {
+		m.Gaps = append(m.Gaps, &peer.Gap{First: gap.First, Last: gap.Last})
+	}
+}
+
+// Report implements peer.PeerServer.
+func (rp *Reporter) Report(_ context.Context, r *peer.ReportRequest) (*peer.ReportReply, error) {
+	rp.contacts.Merge(members.ToCalls(r.GetCalls()))
+	return rp.Local(), nil
+}
+
+// reportFaults adds the problems that keep this node from storing points. r must already hold the disk's size and free
+// space.
+func (rp *Reporter) reportFaults(r *peer.ReportReply) {
+	// Packs that would use the reserve are refused, so a disk that Weir has filled stops slightly short of it.
+	reserve := uint64(max(rp.opt.ReserveBytes, 0))
+	r.Full = r.DiskBytes > 0 && r.FreeBytes <= reserve+reserve/16
+	if err := rp.store.BucketErr(); err != nil {
+		r.BucketError, r.BucketAdvice = strings.ToValidUTF8(err.Error(), "?"), cloud.Advice(err)
+	}
+}
+
+// reportObjects adds which objects of the bucket this node no longer references, and which condemned ones it still needs.
+func (rp *Reporter) reportObjects(r *peer.ReportReply) {
+	if !rp.store.HasBucket() {
+		return
+	}
+	follows := map[ident.GroupID]bool{}
+	for _, g := range rp.store.Followed() {
+		follows[g] = true
+	}
+	u, err := rp.store.Copies.ObjectUse(func(g ident.GroupID) bool { return follows[g] }, members.ObjectsPerReport)
+	if err != nil {
+		rp.log.Error("use of objects of the bucket", "err", err)
+		return
+	}
+	r.DeadObjects, r.ConfirmedObjects, r.NeededObjects = numbers(u.Dead), numbers(u.Confirmed), numbers(u.Needed)
+}
+
+func numbers(packs []uint32) []uint32 {
+	out := make([]uint32, len(packs))
+	for i, no := range packs {
+		out[i] = no &^ storepack.Shared
+	}
+	return out
+}
+
+const (
+	// packOrphanAge is how long an unreferenced pack is kept, because a gateway may be about to commit it. A gateway that takes
+	// longer is asked to send the pack again.
+	packOrphanAge = time.Hour
+)
+
+// orphanTracker finds wire packs that no point references: they were never committed, or their deletion was skipped. It is
+// safe for concurrent use.
+type orphanTracker struct {
+	mu   sync.Mutex
+	seen map[pack.ID]time.Time // unreferenced packs, and when each was first seen unreferenced
+}
+
+func newOrphanTracker() *orphanTracker { return &orphanTracker{seen: make(map[pack.ID]time.Time)} }
+
+// find returns up to limit packs that have been unreferenced for at least age.
+func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now time.Time, age time.Duration, limit int) []pack.ID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := make(map[pack.ID]time.Time)
+	var old []pack.ID
+	for _, ref := range have {
+		if needed(ref.ID) {
+			continue
+		}
+		since, known := s.seen[ref.ID]
+		if !known {
+			since = now
+		}
+		next[ref.ID] = since
+		if now.Sub(since) >= age && len(old) < limit {
+			old = append(old, ref.ID)
+		}
+	}
+	s.seen = next
+	return old
+}
+
+// orphanPacks lists this node's orphaned wire packs for the leader.
+func (rp *Reporter) orphanPacks() []pack.ID {
+	var old []pack.ID
+	have := rp.store.Packs.List()
+	rp.raft.Read(func(st *meta.State) {
+		old = rp.orphans.find(have, st.Packs.Referenced, time.Now(), cmp.Or(rp.opt.OrphanAge, packOrphanAge), members.OrphansPerReport)
+	})
+	return old
+}
