@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 )
 
 // TestOneRestAtATime: while the applications are at rest for one point no other one freezes, and above all none thaws them.
@@ -29,20 +30,20 @@ func TestOneRestAtATime(t *testing.T) {
 		}
 	}
 	note := "#!/bin/sh\necho $WEIR_HOOK $WEIR_POINT >> " + log + "\n"
-	for name, text := range map[string]string{hookFreeze: note + "echo > " + begun + "\ncat " + goOn + "\n", hookThaw: note} {
+	for name, text := range map[string]string{group.HookFreeze: note + "echo > " + begun + "\ncat " + goOn + "\n", group.HookThaw: note} {
 		if err := os.WriteFile(filepath.Join(hooks, name), []byte(text), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	first := make(chan error, 1)
 	go func() {
-		_, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "first")
+		_, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "first")
 		first <- err
 	}()
 	if _, err := os.ReadFile(begun); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "second"); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "second"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a second one: %v", err)
 	}
 	if err := os.WriteFile(goOn, nil, 0o600); err != nil {

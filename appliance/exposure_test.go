@@ -19,15 +19,13 @@ func TestOpenVolumesAreTold(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "open", Size: 1 << 20}, {Name: "ruled", Size: 1 << 20}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if _, err := s.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
+	if _, err := s.frontends.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
 		t.Fatal(err)
 	}
-	s.mu.Lock()
-	s.mu.addresses.NBDListeners = "0.0.0.0:10809"
-	s.mu.Unlock()
-	s.tellExposed()
+	s.proc.SetAddresses(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
+	s.frontends.WarnExposed()
 	for where, text := range map[string]string{
-		"events": fmt.Sprint(s.journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
+		"events": fmt.Sprint(s.proc.Journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
 		"pages": volumePage(t, s, "open") + volumePage(t, s, "ruled"),
 	} {
 		if !strings.Contains(text, "everybody who reaches 0.0.0.0:10809 may read and write volume open") || strings.Count(text, "may read and write volume") != 1 ||
@@ -43,7 +41,7 @@ func volumePage(t *testing.T, s *System, volume string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header.Set("Authorization", "Bearer "+s.adminPort.token)
+	r.Header.Set("Authorization", "Bearer "+s.adminPort.Token)
 	r.Close = true
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
@@ -63,15 +61,15 @@ func TestHugeVolumesAreRefusedPlainly(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	for _, size := range []int64{1 << 50, 1 << 62} {
-		_, created := s.CreateVolume(t.Context(), api.VolumeCreate{Name: fmt.Sprint(size), Size: size, BlockSize: 512})
-		_, grown := s.ResizeVolume(t.Context(), "v", size)
+		_, created := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: fmt.Sprint(size), Size: size, BlockSize: 512})
+		_, grown := s.volumes.ResizeVolume(t.Context(), "v", size)
 		for _, err := range []error{created, grown} {
 			if t.Log(err); err != nil && (!errors.Is(err, api.ErrInvalid) || strings.Contains(err.Error(), c.Data)) {
 				t.Errorf("%d bytes: %v", size, err)
 			}
 		}
 	}
-	if err := s.main().path.Err(); err != nil {
+	if err := s.main().Path.Err(); err != nil {
 		t.Error(err)
 	}
 }

@@ -3,7 +3,6 @@ package appliance
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -13,7 +12,7 @@ func TestLimit(t *testing.T) {
 	c := testConfig(t)
 	c.Limit, c.LimitZone = "unlimited", "UTC"
 	change := func(s *System, schedule, zone string) (*api.Limit, error) {
-		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: schedule, Zone: zone}})
+		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: schedule, Zone: zone}})
 		return g.Limit, err
 	}
 	s := start(t, api.RoleAll, c)
@@ -29,20 +28,6 @@ func TestLimit(t *testing.T) {
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
-	l := &limiter{g: s.main()} // one that no clock but this turns
-	if err := l.set(keptLimit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
-		t.Fatal(err)
-	}
-	noon := time.Date(2026, 11, 24, 11, 0, 0, 0, time.UTC) // a Tuesday
-	for _, tc := range []struct {
-		at   time.Time
-		want string
-	}{{noon, "20Mbit"}, {noon.Add(6 * time.Hour), "50Mbit"}, {noon.Add(24 * time.Hour), "20Mbit"}} {
-		l.step(tc.at)
-		if got := l.describe(); got.InForce != tc.want {
-			t.Errorf("at %s: %+v", tc.at, got)
-		}
-	}
 	if got, err := change(s, api.LimitDefault, ""); err != nil || got.Schedule != "unlimited" || got.BitsPerSecond != 0 || !got.Until.IsZero() {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -52,7 +37,7 @@ func TestLimit(t *testing.T) {
 func TestObjective(t *testing.T) {
 	c := testConfig(t)
 	limitOfLag := func(s *System) float64 {
-		for _, r := range s.Alerts().Rules {
+		for _, r := range s.alerting.Alerts().Rules {
 			if r.Name == "lag" {
 				return r.Limit
 			}
@@ -65,12 +50,12 @@ func TestObjective(t *testing.T) {
 			t.Errorf("start %d: the alert fires at %g s, want %g", round, got, want)
 		}
 		next := float64(20 * (round + 1))
-		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &next})
+		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &next})
 		if err != nil || g.ObjectiveSeconds != next || limitOfLag(s) != next {
 			t.Errorf("%+v, %v, the alert fires at %g s", g.ObjectiveSeconds, err, limitOfLag(s))
 		}
 		wrong := -1.0
-		if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &wrong}); !errors.Is(err, api.ErrInvalid) {
+		if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &wrong}); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("an objective of -1 s: %v", err)
 		}
 		stop(t, s)

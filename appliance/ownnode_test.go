@@ -1,12 +1,9 @@
 package appliance
 
 import (
-	"context"
 	"log/slog"
 	"net"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
@@ -34,10 +31,10 @@ func TestUpCanNotListen(t *testing.T) {
 	stop(t, start(t, api.RoleAll, plain))
 	s := start(t, api.RoleAll, c)
 	put(t, s, "v", make([]byte, 4096), 0)
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Error(err)
 	}
-	if _, err := s.CreateJoinToken(t.Context(), api.JoinTokenCreate{Role: "node"}); err == nil {
+	if _, err := s.membership.CreateJoinToken(t.Context(), api.JoinTokenCreate{Role: "node"}); err == nil {
 		t.Error("it invites nodes that can not reach it")
 	}
 	stop(t, s)
@@ -45,44 +42,4 @@ func TestUpCanNotListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused("a node of a cluster")
-}
-
-// fullNode is a node whose writes wait until it is told what becomes of them.
-type fullNode chan error
-
-func (fullNode) Alone() bool { return true }
-
-// WaitReady ends as it would, without taking the time.
-func (fullNode) WaitReady(ctx context.Context) error {
-	if end, ok := ctx.Deadline(); !ok || time.Until(end) > ownNodePatience {
-		<-ctx.Done()
-	}
-	return context.DeadlineExceeded
-}
-
-func (n fullNode) ApplyReplicationFactor(ctx context.Context) error {
-	select {
-	case err := <-n:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// The start neither waits for a node on a full disk nor fails with it, and the replication factor is applied when there is room.
-func TestUpDoesNotWaitForReplicas(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	s, node := start(t, api.RoleAll, testConfig(t)), make(fullNode)
-	defer stop(t, s)
-	if err := awaitOwnNode(ctx, s.process, node); err != nil {
-		t.Fatal(err)
-	}
-	for _, result := range []error{syscall.ENOSPC, nil} {
-		select {
-		case node <- result:
-		case <-ctx.Done():
-			t.Fatal("it has given up")
-		}
-	}
 }

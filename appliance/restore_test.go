@@ -1,158 +1,38 @@
 package appliance
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
-	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/migrate"
-	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept/vfs"
-	"github.com/weirstor/weir/replicate/chain"
-	"github.com/weirstor/weir/target"
 )
-
-// gatewayFolder is group main of a gateway that was not started, in a new data folder.
-func gatewayFolder(t *testing.T) *group { return groupIn(t, testConfig(t)) }
-
-func groupIn(t *testing.T, c config.Config) *group {
-	t.Helper()
-	gw := newParts(&process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}).gateway
-	if err := errors.Join(gw.common.open(), gw.loadEntries()); err != nil {
-		t.Fatal(err)
-	}
-	entry := gw.groups.named(api.DefaultGroup)
-	g := &group{groupHome: entry.groupHome, gate: gate.New(entry.name)}
-	g.hooks = &hooks{groupHome: g.groupHome, parted: &g.parted}
-	entry.state.Store(&entryState{group: g})
-	return g
-}
-
-// makeGroup makes a group with a volume of that name in a folder, and closes it.
-func makeGroup(t *testing.T, g *group, folder, volume string) *intercept.Group {
-	t.Helper()
-	if err := os.MkdirAll(g.groupFolder(""), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	group, err := intercept.Create(g.groupFolder(folder), g.pathOptions())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := group.CreateVolume(intercept.VolumeSpec{Name: volume, Size: 1 << 20}); err != nil {
-		t.Fatal(err)
-	}
-	return group
-}
-
-// A restore that was cut off after it had put the group aside goes on with what it had filled, and what was put aside is
-// known.
-func TestRestoreCutOff(t *testing.T) {
-	g := gatewayFolder(t)
-	old, filled := makeGroup(t, g, api.DefaultGroup, "old"), makeGroup(t, g, "main.restoring", "new")
-	if err := errors.Join(old.Close(), filled.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if err := g.record.change(func(f *groupFile) { f.Act, f.From = actRestore, filled.ID() }); err != nil {
-		t.Fatal(err)
-	}
-	r := &restorer{groupHome: g.groupHome}
-	if done, err := r.finishRestore(); done || err != nil {
-		t.Fatalf("with the group in its place: %v, %v", done, err)
-	}
-	if err := r.putAside(); err != nil {
-		t.Fatal(err)
-	}
-	next := &restorer{groupHome: groupIn(t, g.cfg).groupHome} // what the next process finds
-	if err := next.restoreIfDecided(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	group, err := g.openPath()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := group.Volume("new"); err != nil {
-		t.Errorf("the group is not what was filled: %v", err)
-	}
-	if err := group.Close(); err != nil {
-		t.Error(err)
-	}
-	if b := next.branches(); len(b) != 1 || b[0].Group != old.ID().String() {
-		t.Errorf("branches: %+v", b)
-	}
-	if f := next.record.get(); f.Act != actRestored {
-		t.Errorf("act %q after the restore", f.Act)
-	}
-}
-
-// Writes that a cutover holds without having come to its fence fail when the system stops, so that the frontends can close.
-func TestHeldWritesEndAtStop(t *testing.T) {
-	g := gatewayFolder(t)
-	g.path = makeGroup(t, g, api.DefaultGroup, "v")
-	defer g.closeGroup()
-	v, err := g.path.Volume("v")
-	if err != nil {
-		t.Fatal(err)
-	}
-	g.path.Hold()
-	x := &migration{g: g, m: &migrate.Migration{ID: "m", State: migrate.Fenced}}
-	written := make(chan error, 1)
-	go func() { written <- v.WriteAt(make([]byte, 4096), 0, false) }()
-	g.attach("migration", x)
-	if err := g.release(); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-written; !errors.Is(err, target.ErrFenced) {
-		t.Errorf("a held write: %v", err)
-	}
-	if _, _, _, err := x.begin(t.Context()); !errors.Is(err, api.ErrUnavailable) {
-		t.Errorf("a cutover after that: %v", err)
-	}
-}
 
 // What a running cutover serves is not withdrawn by a decision that is then refused.
 func TestWithdrawnWhileRunning(t *testing.T) {
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
 	g := s.main()
-	if _, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
+	if _, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
-	_, end, err := g.gate.Begin(t.Context(), gate.Op{Kind: gate.Cutover})
+	_, end, err := g.Gate.Begin(t.Context(), gate.Op{Kind: gate.Cutover})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer end()
-	_, err = s.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: g.path.ID().String()})
+	_, err = s.gateway.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: g.Path.ID().String()})
 	if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "cutover") {
 		t.Errorf("while a cutover runs: %v", err)
-	}
-}
-
-// A restore for which the disk has no room is given up instead of being fetched again and again.
-func TestHopeless(t *testing.T) {
-	for _, c := range []struct {
-		err  error
-		want bool
-	}{
-		{fmt.Errorf("base at 0: %w", syscall.ENOSPC), true}, {fmt.Errorf("volume: %w", chain.ErrPartial), true},
-		{fmt.Errorf("taking the group: %w", context.DeadlineExceeded), false},
-	} {
-		if got := hopeless(c.err); got != c.want {
-			t.Errorf("%v: %v, want %v", c.err, got, c.want)
-		}
 	}
 }
 
@@ -172,13 +52,13 @@ func TestRestoreOnUsedDisk(t *testing.T) {
 	}
 	defer used.Close()
 	for path, want := range map[string]error{disk: api.ErrConflict, disk + ".none": api.ErrInvalid} {
-		a := api.GroupAct{Act: api.ActRestore, From: s.main().path.ID().String(), Disks: map[string]string{"v": path}}
-		if _, err := s.DecideGroup(t.Context(), api.DefaultGroup, a); !errors.Is(err, want) {
+		a := api.GroupAct{Act: api.ActRestore, From: s.main().Path.ID().String(), Disks: map[string]string{"v": path}}
+		if _, err := s.gateway.DecideGroup(t.Context(), api.DefaultGroup, a); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", path, err, want)
 		}
 	}
 	put(t, s, "v", make([]byte, 4096), 0) // it holds the group still
-	if f := s.main().record.get(); f.Act != actNone {
+	if f := s.main().Record.Get(); f.Act != group.ActNone {
 		t.Errorf("it was decided to %s", f.Act)
 	}
 }
@@ -191,7 +71,7 @@ func TestRestoreOverUsedVolumes(t *testing.T) {
 	defer stop(t, s)
 	host := dial(t, s, "v")
 	defer func() { _ = host.Close() }()
-	_, err := s.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: "gw1/main"})
+	_, err := s.gateway.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: "gw1/main"})
 	if !errors.Is(err, api.ErrConflict) {
 		t.Errorf("restore over a volume in use: %v, want %v", err, api.ErrConflict)
 	}

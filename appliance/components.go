@@ -1,0 +1,98 @@
+package appliance
+
+import (
+	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/appliance/internal/adminport"
+	"github.com/weirstor/weir/appliance/internal/clones"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/frontend"
+	"github.com/weirstor/weir/appliance/internal/gateway"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/inspect"
+	"github.com/weirstor/weir/appliance/internal/membership"
+	"github.com/weirstor/weir/appliance/internal/monitor"
+	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/internal/ops/failover"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/appliance/internal/ops/move"
+	"github.com/weirstor/weir/appliance/internal/ops/restore"
+	"github.com/weirstor/weir/appliance/internal/ops/revert"
+	"github.com/weirstor/weir/appliance/internal/points"
+	"github.com/weirstor/weir/appliance/internal/scrub"
+	"github.com/weirstor/weir/appliance/internal/standby"
+	"github.com/weirstor/weir/appliance/internal/verify"
+	"github.com/weirstor/weir/appliance/internal/volumes"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+// backend adapts the services to admin.Backend: each call of the API goes to the service that has the method.
+// No service holds it.
+type backend struct {
+	*monitor.Overview
+	*monitor.Alerter
+	*frontend.Servers
+	*gateway.Gateway
+	*gateway.Settings
+	*volumes.Service
+	*points.Catalog
+	*points.Policies
+	*points.Reader
+	*inspect.Inspector
+	*verify.Verifier
+	*standby.DiskManager
+	*scrub.Scrubber
+	*clones.CloneManager
+	*cluster.Pinner
+	*membership.Membership
+	*move.Mover
+	*migration.Migrator
+	*restore.FailbackService
+	*failover.Coordinator
+	*revert.Handler
+	*node.Node
+}
+
+// API returns the calls of the admin API, for programs that run the system in their own process.
+func (s *System) API() admin.Backend {
+	return backend{s.overview, s.alerting, s.frontends, s.gateway, s.groupControl, s.volumes, s.points, s.policies, s.pointReader, s.inspector,
+		s.verifier, s.standbyDisks, s.scrubber, s.clones, s.pins, s.membership, s.mover, s.migrations, s.failbackService, s.failovers, s.reverts, s.clusterNode}
+}
+
+// newSystem connects the components. It opens and starts nothing.
+func newSystem(p *daemon.Process, l restartState) *System {
+	c := cluster.New(p)
+	groups := group.NewSet(p, c)
+	s := &System{proc: p, cluster: c, groups: groups}
+	s.adminPort = adminport.New(p, l.token, l.browsers)
+	s.clusterNode = node.New(p)
+	s.renewals = cluster.NewRenewer(p)
+	s.selfReport = group.NewSelfReport(groups)
+
+	s.pins = cluster.NewPinner(p, c, func(pin ident.UUID) bool { return s.clones.Needs(pin) })
+	s.clones = clones.New(p, c, groups, s.pins)
+	s.frontends = frontend.New(p, groups, s.clones)
+	s.clones.SetHosts(s.frontends)
+	s.shared = group.NewShared(p, c, s.pins, s.renewals, s.frontends.DropSessions, s.clones.Cloned)
+	s.gateway = gateway.New(groups, s.shared)
+	s.groupControl = gateway.NewSettings(groups)
+	s.volumes = volumes.New(p, groups)
+
+	s.pointReader = points.NewReader(p, c, groups, s.pins)
+	s.points = points.NewCatalog(p, c, groups, s.pins, s.pointReader)
+	s.policies = points.NewPolicies(p, c, groups)
+	s.inspector = inspect.New(p, c, groups, s.pins)
+	s.standbyDisks = standby.New(p, c, groups)
+	s.membership = membership.New(p, c, groups)
+
+	s.mover = move.New(groups)
+	s.migrations = migration.New(groups)
+	s.failbackService = restore.NewFailbackService(groups)
+	s.failovers = failover.New(p, c)
+	s.reverts = revert.New(groups)
+
+	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
+	s.verifier = verify.New(c, groups, s.alerting)
+	s.scrubber = scrub.New(p, c, groups, s.alerting)
+	return s
+}
