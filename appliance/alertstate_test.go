@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -41,19 +42,19 @@ func TestMessagesOverRestart(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	away.Store(true)
 	s := start(t, api.RoleAll, c)
-	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerting.look(time.Now())
+	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
+	s.alerting.Evaluate(time.Now())
 	<-tried
 	stop(t, s)
 
 	away.Store(false)
 	s = start(t, api.RoleAll, c)
-	testenv.Until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerting.sender.Waiting()) == 0 })
+	testenv.Until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerting.Sender.Waiting()) == 0 })
 	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring {
 		t.Errorf("told after the restart: %+v", m)
 	}
 	stop(t, s)
-	if kept, err := os.ReadFile(filepath.Join(c.Data, adminFolder, alertsFile)); err != nil || strings.Contains(string(kept), "waiting") {
+	if kept, err := os.ReadFile(filepath.Join(c.Data, daemon.AdminDir, "alerts.json")); err != nil || strings.Contains(string(kept), "waiting") {
 		t.Errorf("what was sent still waits: %s, %v", kept, err)
 	}
 }
@@ -67,39 +68,39 @@ func TestAlertsOverRestart(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	s := start(t, api.RoleAll, c)
 	now := time.Now()
-	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerting.look(now)
-	if _, err := s.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: alerts.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
+	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
+	s.alerting.Evaluate(now)
+	if _, err := s.alerting.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: alerts.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)
 
 	s = start(t, api.RoleAll, c)
-	s.alerting.look(now.Add(2 * alerts.ClearFor))
-	l := s.Alerts()
+	s.alerting.Evaluate(now.Add(2 * alerts.ClearFor))
+	l := s.alerting.Alerts()
 	if len(l.Items) != 1 || l.Items[0].State != "firing" || !l.Items[0].Since.Equal(now) || l.Items[0].SilencedUntil.IsZero() ||
 		len(l.Silences) != 1 || l.Silences[0].By != "ann" {
 		t.Errorf("after a restart: %+v", l)
 	}
-	if err := s.EndSilence(t.Context(), l.Silences[0].ID); err != nil {
+	if err := s.alerting.EndSilence(t.Context(), l.Silences[0].ID); err != nil {
 		t.Error(err)
 	}
 	stop(t, s)
 
-	file := filepath.Join(c.Data, adminFolder, alertsFile)
+	file := filepath.Join(c.Data, daemon.AdminDir, "alerts.json")
 	if err := os.WriteFile(file, []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if l := s.Alerts(); len(l.Items)+len(l.Silences) != 0 {
+	if l := s.alerting.Alerts(); len(l.Items)+len(l.Silences) != 0 {
 		t.Errorf("of a damaged file: %+v", l)
 	}
-	if b, err := os.ReadFile(file + asideSuffix); err != nil || string(b) != "{" {
+	if b, err := os.ReadFile(file + ".damaged"); err != nil || string(b) != "{" {
 		t.Errorf("put aside: %q, %v", b, err)
 	}
 	told := false
-	for _, e := range s.journal.Since(0) {
+	for _, e := range s.proc.Journal.Since(0) {
 		told = told || e.Kind == "alert.forgotten" && strings.Contains(e.Text, file)
 	}
 	if !told {

@@ -8,14 +8,13 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept"
-	"github.com/weirstor/weir/target/nbd"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // flagsOf asks a context for the status of every block of 4 KiB of [0, size).
 func flagsOf(t *testing.T, s *System, export, name string, size int64) []uint32 {
 	t.Helper()
-	_, info, err := exports{devices{s.groups, s.clones}}.Export(export)
+	_, info, err := s.frontends.VolumeExports().Export(export)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +49,7 @@ func TestDirtyContext(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: size, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	v, err := s.main().path.Volume("v")
+	v, err := s.main().Path.Volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +57,7 @@ func TestDirtyContext(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
 	scribble(t, rng, v, size)
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
 	old, now := make([]byte, size), make([]byte, size)
@@ -86,16 +85,16 @@ func TestDirtyContext(t *testing.T) {
 			}
 		}
 		check("in the log")
-		if _, err := s.main().path.Seal(t.Context(), ""); err != nil {
+		if _, err := s.main().Path.Seal(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
 		check("sealed")
-		if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+		if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 			t.Fatal(err)
 		}
 		check("committed")
 	}
-	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
+	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
 		t.Fatal(err)
 	}
 	for i, f := range flagsOf(t, s, "v@two", "weir:dirty:one", size) { // between two points, only real changes
@@ -104,7 +103,7 @@ func TestDirtyContext(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"weir:dirty:never", "weir:dirty:", "weir:", "weir:other", "weir:dirty:one:two"} {
-		_, info, _ := exports{devices{s.groups, s.clones}}.Export("v")
+		_, info, _ := s.frontends.VolumeExports().Export("v")
 		if _, ok := info.Contexts.Context(name); ok {
 			t.Errorf("there is a context %s", name)
 		}
@@ -140,7 +139,7 @@ func TestClassContext(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	v, err := s.main().path.Volume("v")
+	v, err := s.main().Path.Volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +159,7 @@ func TestClassContext(t *testing.T) {
 			t.Fatalf("in the log: block %d has %#x", i, f)
 		}
 	}
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	for i, f := range flagsOf(t, s, "v", "weir:class", 1<<20) {
@@ -169,7 +168,7 @@ func TestClassContext(t *testing.T) {
 		}
 	}
 	write([]byte("a few bytes"), 5*4096+100)
-	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
 	flags := flagsOf(t, s, "v", "weir:class", 1<<20)
@@ -183,5 +182,3 @@ func TestClassContext(t *testing.T) {
 		t.Errorf("trimmed: %#x, want ZeroBlock, pending", f)
 	}
 }
-
-var _ nbd.Context = dirty{}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -20,14 +21,14 @@ func TestGroupMode(t *testing.T) {
 		"unknown mode": {Mode: "half"}, "async with a limit": {Mode: api.ModeAsync, DegradeAfter: 1},
 		"negative limit": {Mode: api.ModeSync, DegradeAfter: -1}, "huge limit": {Mode: api.ModeSync, DegradeAfter: 1e9},
 	} {
-		if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, m); !errors.Is(err, api.ErrInvalid) {
+		if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, m); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := s.SetGroupMode(t.Context(), "other", api.GroupMode{Mode: api.ModeSync}); !errors.Is(err, api.ErrNotFound) {
+	if _, err := s.groupControl.SetGroupMode(t.Context(), "other", api.GroupMode{Mode: api.ModeSync}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("another group: %v", err)
 	}
-	if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
+	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
 	d := dial(t, s, "v")
@@ -35,22 +36,22 @@ func TestGroupMode(t *testing.T) {
 		if err := d.WriteAt([]byte{byte(i), 511: 1}, 4096, false); err != nil {
 			t.Fatal(err)
 		}
-		end := s.main().path.Pending().ActiveBytes
+		end := s.main().Path.Pending().ActiveBytes
 		if err := d.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		if p := s.main().path.Pending(); end == 0 || p.ActiveBytes != 0 || p.Epochs != 0 {
+		if p := s.main().Path.Pending(); end == 0 || p.ActiveBytes != 0 || p.Epochs != 0 {
 			t.Errorf("a flush was answered while %+v waits", p)
 		}
 	}
 	_ = d.Close()
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
-	if m := s.Status().Groups[0].Mode; m.Mode != api.ModeSync {
+	if m := s.overview.Status().Groups[0].Mode; m.Mode != api.ModeSync {
 		t.Errorf("after a restart: %+v", m)
 	}
 	// Without its provider the gateway ends all the same, and the flush that waits fails.
-	if err := s.raft.Close(); err != nil {
+	if err := s.clusterNode.Raft.Close(); err != nil {
 		t.Fatal(err)
 	}
 	d = dial(t, s, "v")
@@ -59,7 +60,7 @@ func TestGroupMode(t *testing.T) {
 	}
 	flushed := make(chan error, 1)
 	go func() { flushed <- d.Flush() }()
-	testenv.Until(t, "the flush waits", func() bool { return s.main().mode().Waiting > 0 })
+	testenv.Until(t, "the flush waits", func() bool { return s.main().Mode().Waiting > 0 })
 	stop(t, s)
 	if err := <-flushed; err == nil {
 		t.Error("a flush that was never committed was answered well")
@@ -79,7 +80,7 @@ func benchFlush(b *testing.B, mode string) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 64 << 20, BlockSize: 512}}
 	s := start(b, api.RoleAll, c)
 	defer stop(b, s)
-	if _, err := s.SetGroupMode(b.Context(), api.DefaultGroup, api.GroupMode{Mode: mode}); err != nil {
+	if _, err := s.groupControl.SetGroupMode(b.Context(), api.DefaultGroup, api.GroupMode{Mode: mode}); err != nil {
 		b.Fatal(err)
 	}
 	d := dial(b, s, "v")
@@ -99,17 +100,17 @@ func benchFlush(b *testing.B, mode string) {
 // A gateway that is started without replication says that mode sync, which was set before, does not hold.
 func TestSyncWithoutReplication(t *testing.T) {
 	c := testConfig(t)
-	file, err := openGatewayFile(c.Data)
+	file, err := group.OpenGatewayFile(c.Data)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := file.change(func(f *gatewayFile) { f.Sync = &syncMode{On: true} }); err != nil {
+	if err := file.Change(func(f *group.GatewayFile) { f.Sync = &group.SyncMode{On: true} }); err != nil {
 		t.Fatal(err)
 	}
 	c.Replication = false
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if m := s.Status().Groups[0].Mode; m.Mode != api.ModeSync || !m.Degraded {
+	if m := s.overview.Status().Groups[0].Mode; m.Mode != api.ModeSync || !m.Degraded {
 		t.Errorf("%+v", m)
 	}
 }

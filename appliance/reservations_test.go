@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"bytes"
 	"reflect"
 	"testing"
 
@@ -52,10 +51,10 @@ func TestReservationsAreKept(t *testing.T) {
 			t.Errorf("%s writes: %v, want %v", host, err, want)
 		}
 	}
-	if err := s.DeleteVolume(t.Context(), "v", true); err != nil {
+	if err := s.volumes.DeleteVolume(t.Context(), "v", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20, BlockSize: 512}); err != nil {
+	if _, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20, BlockSize: 512}); err != nil {
 		t.Fatal(err)
 	}
 	two, err := login(t, s, initiator.Options{Name: hostTwo})
@@ -64,33 +63,6 @@ func TestReservationsAreKept(t *testing.T) {
 	}
 	if err := two.WriteAt(block, 0, false); err != nil {
 		t.Errorf("the reservation of a deleted volume holds for another of its name: %v", err)
-	}
-}
-
-func TestReservationStore(t *testing.T) {
-	r, err := openReservations(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	id := [16]byte{1}
-	if b, err := r.Load(id); b != nil || err != nil {
-		t.Errorf("nothing was saved: %q, %v", b, err)
-	}
-	for _, want := range []string{"one", "another", ""} {
-		if err := r.Save(id, []byte(want)); err != nil {
-			t.Fatal(err)
-		}
-		if b, err := r.Load(id); err != nil || !bytes.Equal(b, []byte(want)) {
-			t.Errorf("%q, %v; want %q", b, err, want)
-		}
-	}
-	for range 2 {
-		if err := r.Save(id, nil); err != nil {
-			t.Error(err)
-		}
-	}
-	if b, err := r.Load(id); b != nil || err != nil {
-		t.Errorf("removed: %q, %v", b, err)
 	}
 }
 
@@ -105,8 +77,8 @@ func TestReservationAndRulesMoveWithTheVolume(t *testing.T) {
 		t.Fatal(err)
 	}
 	reserve(t, one)
-	before := s.Status().Volumes[0]
-	moved, err := s.MoveVolume(t.Context(), "v", api.VolumeMove{Group: api.DefaultGroup}, quiet)
+	before := s.overview.Status().Volumes[0]
+	moved, err := s.mover.MoveVolume(t.Context(), "v", api.VolumeMove{Group: api.DefaultGroup}, quiet)
 	if err != nil || moved.Volume.ID != before.ID || !reflect.DeepEqual(moved.Volume.Attach, before.Attach) {
 		t.Fatalf("%+v, before %+v: %v", moved.Volume, before, err)
 	}

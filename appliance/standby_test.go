@@ -11,12 +11,15 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// standby starts a system whose volume v has a standby disk with content, and returns the disk and its file.
-func standby(t *testing.T) (s *System, id, place string) {
+// withStandbyDisk starts a system whose volume v has a standby disk with content, and returns the disk and its file.
+func withStandbyDisk(t *testing.T) (s *System, id, place string) {
 	t.Helper()
 	c := testConfig(t)
 	place = filepath.Join(t.TempDir(), "disk.img")
@@ -25,7 +28,7 @@ func standby(t *testing.T) (s *System, id, place string) {
 	s = start(t, api.RoleAll, c)
 	t.Cleanup(func() { stop(t, s) })
 	put(t, s, "v", bytes.Repeat([]byte("content "), 8192), 0)
-	r, err := s.Wait(t.Context(), "v", quiet)
+	r, err := s.verifier.Wait(t.Context(), "v", quiet)
 	if err != nil || len(r.Disks) != 1 {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -48,14 +51,14 @@ func writeBeside(t *testing.T, place string) {
 // TestDiskInDoubtIsNotDetached: only by force. A file that is gone stays in doubt; one that was written to is in conflict soon after,
 // and may be detached then.
 func TestDiskInDoubtIsNotDetached(t *testing.T) {
-	s, id, place := standby(t)
+	s, id, place := withStandbyDisk(t)
 	if err := os.Remove(place); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.DetachDisk(t.Context(), id, false); !errors.Is(err, api.ErrConflict) {
+	if err := s.standbyDisks.DetachDisk(t.Context(), id, false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a disk whose file is gone is detached as if it held its point: %v", err)
 	}
-	if err := s.DetachDisk(t.Context(), id, true); err != nil {
+	if err := s.standbyDisks.DetachDisk(t.Context(), id, true); err != nil {
 		t.Error(err)
 	}
 }
@@ -63,27 +66,27 @@ func TestDiskInDoubtIsNotDetached(t *testing.T) {
 // TestChangedDiskIsNotHandedOver: somebody has written to a standby disk where the source does not write. A cutover does not
 // give it away as the volume's content; repaired, it goes.
 func TestChangedDiskIsNotHandedOver(t *testing.T) {
-	s, id, place := standby(t)
+	s, id, place := withStandbyDisk(t)
 	writeBeside(t, place)
-	c := &cutover{g: s.main(), report: quiet}
+	c := migration.NewCutover(s.main(), &migrate.Migration{}, quiet)
 	disks := []migrate.Disk{{ID: id, Volume: "v", Kind: "raw", Place: place}}
 	if err := c.Drain(t.Context(), disks); !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrDiffers) {
 		t.Errorf("a cutover takes a disk that was written to: %v", err)
 	}
-	if r, err := s.RepairDisk(t.Context(), id, quiet); err != nil || r.After == nil || !r.After.Equal {
+	if r, err := s.standbyDisks.RepairDisk(t.Context(), id, quiet); err != nil || r.After == nil || !r.After.Equal {
 		t.Fatalf("repair: %+v, %v", r, err)
 	}
 	if err := c.Drain(t.Context(), disks); err != nil {
 		t.Error(err)
 	}
-	if err := s.DetachDisk(t.Context(), id, false); err != nil {
+	if err := s.standbyDisks.DetachDisk(t.Context(), id, false); err != nil {
 		t.Error(err)
 	}
 }
 
 // TestPlaceThatCanNotBeUsed: a disk that its node can not open is refused, with the reason, and is not on the list afterwards.
 func TestPlaceThatCanNotBeUsed(t *testing.T) {
-	s, _, _ := standby(t)
+	s, _, _ := withStandbyDisk(t)
 	dir := t.TempDir()
 	used := filepath.Join(dir, "used")
 	f, err := os.Create(used)
@@ -92,33 +95,33 @@ func TestPlaceThatCanNotBeUsed(t *testing.T) {
 	}
 	defer f.Close()
 	for place, why := range map[string]string{filepath.Join(dir, "no", "such", "disk"): "no such file", dir: "directory", used: disk.ErrBusy.Error()} {
-		if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place, Policy: "overwrite"}); err == nil || !strings.Contains(err.Error(), why) {
+		if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place, Policy: "overwrite"}); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("%s: %+v, %v", place, d, err)
 		}
 	}
-	if list, err := s.Disks(t.Context()); err != nil || len(list) != 1 {
+	if list, err := s.standbyDisks.Disks(t.Context()); err != nil || len(list) != 1 {
 		t.Errorf("%+v, %v", list, err)
 	}
 }
 
 // TestDiskWhileNothingIsCommitted: a disk can be added while nothing new reaches the provider, as on a line that is busy for days.
 func TestDiskWhileNothingIsCommitted(t *testing.T) {
-	s, _, _ := standby(t)
-	if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
+	s, _, _ := withStandbyDisk(t)
+	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
 		t.Fatal(err)
 	}
 	noise := make([]byte, 1<<20)                    // a quarter of a minute's worth
 	_, _ = rand.NewChaCha8([32]byte{7}).Read(noise) // never fails
 	put(t, s, "v", noise, 0)
-	end, err := s.main().path.Seal(t.Context(), "")
+	end, err := s.main().Path.Seal(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	place := filepath.Join(t.TempDir(), "second")
-	if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil || d.Place != place {
+	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil || d.Place != place {
 		t.Errorf("%+v, %v", d, err)
 	}
-	if s.main().path.Ledger().Committed.End >= end {
+	if s.main().Path.Ledger().Committed.End >= end {
 		t.Error("it was added when the line was free again")
 	}
 }
@@ -131,20 +134,20 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 	}
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
-	if _, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
+	if _, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: image}); !errors.Is(err, api.ErrInvalid) {
+	if _, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: image}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("added: %v", err)
 	}
-	a := addMissingDisks(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
-	if err := a.wait(t.Context(), "v", quiet); err != nil {
+	a := group.StartDiskAdder(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
+	if err := a.Wait(t.Context(), "v", quiet); err != nil {
 		t.Error(err)
 	}
-	if err := a.close(); err != nil {
+	if err := a.Close(); err != nil {
 		t.Error(err)
 	}
-	if list, err := s.Disks(t.Context()); err != nil || len(list) != 0 {
+	if list, err := s.standbyDisks.Disks(t.Context()); err != nil || len(list) != 0 {
 		t.Errorf("%+v, %v", list, err)
 	}
 }
@@ -155,7 +158,7 @@ func TestDiskURIs(t *testing.T) {
 		"nbd+unix:///x": false, "http://host/x": false, "/a/file": false,
 	} {
 		d := config.Disk{Volume: "v", Kind: "nbd", Place: place}
-		if err := checkDisk(&d, true); (err == nil) != good {
+		if err := daemon.CheckDisk(&d, true); (err == nil) != good {
 			t.Errorf("%s: %v", place, err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
-	"time"
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
@@ -14,42 +13,92 @@ import (
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/adminport"
+	"github.com/weirstor/weir/appliance/internal/clones"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/frontend"
+	"github.com/weirstor/weir/appliance/internal/gateway"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/inspect"
+	"github.com/weirstor/weir/appliance/internal/membership"
+	"github.com/weirstor/weir/appliance/internal/monitor"
+	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/internal/ops/failover"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/appliance/internal/ops/move"
+	"github.com/weirstor/weir/appliance/internal/ops/restore"
+	"github.com/weirstor/weir/appliance/internal/ops/revert"
+	"github.com/weirstor/weir/appliance/internal/points"
+	"github.com/weirstor/weir/appliance/internal/scrub"
+	"github.com/weirstor/weir/appliance/internal/standby"
+	"github.com/weirstor/weir/appliance/internal/verify"
+	"github.com/weirstor/weir/appliance/internal/volumes"
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/replicate"
-	"github.com/weirstor/weir/replicate/codec"
 )
 
-// System is one running role: it starts the parts and ends them. Safe for concurrent use; Close is called once.
+// System is one running role. It starts and closes the components. It is safe for concurrent use, but Close must be called only
+// once.
 type System struct {
-	*process
-	*parts
-	adminPort *adminPort
+	proc *daemon.Process
+
+	adminPort   *adminport.Port
+	clusterNode *node.Node
+	cluster     *cluster.Client
+	renewals    *cluster.Renewer
+	groups      *group.Set
+	selfReport  *group.SelfReport
+	shared      *group.Shared
+
+	// The services of the admin API. They exist in every role, also before the start; one that does not apply to the role refuses its calls.
+	overview        *monitor.Overview
+	alerting        *monitor.Alerter
+	frontends       *frontend.Servers
+	gateway         *gateway.Gateway
+	groupControl    *gateway.Settings
+	volumes         *volumes.Service
+	points          *points.Catalog
+	policies        *points.Policies
+	pointReader     *points.Reader
+	inspector       *inspect.Inspector
+	verifier        *verify.Verifier
+	standbyDisks    *standby.DiskManager
+	scrubber        *scrub.Scrubber
+	clones          *clones.CloneManager
+	pins            *cluster.Pinner
+	membership      *membership.Membership
+	mover           *move.Mover
+	migrations      *migration.Migrator
+	failbackService *restore.FailbackService
+	failovers       *failover.Coordinator
+	reverts         *revert.Handler
 }
 
-// backgroundWorkers is how many locked threads pack, compress and scrub beside the frontends. They are locked to threads
-// of low priority, so that a write of a host does not wait until Go takes the processor from them.
+// backgroundWorkers is the number of goroutines that pack, compress and scrub alongside the frontends. They are locked to
+// low-priority threads, so that a host's write does not have to wait for Go to preempt them.
 const backgroundWorkers = 2
 
 // Start starts a role and returns when its frontends are open. ctx bounds the start only.
 func Start(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger) (*System, error) {
-	return startWith(ctx, role, cfg, log, newLasting())
+	return startWith(ctx, role, cfg, log, newRestartState())
 }
 
-// lasting is what stays the same when a role starts anew.
-type lasting struct {
+// restartState is the state that survives a restart of the role within one process.
+type restartState struct {
 	token    string // of the admin port
 	journal  *admin.Journal
 	browsers *auth.Sessions
 
-	ownsProcess bool // nothing else runs in it
+	ownsProcess bool // nothing else runs in this process
 }
 
-func newLasting() lasting {
-	return lasting{token: runfile.NewToken(), journal: admin.NewJournal(), browsers: auth.NewSessions()}
+func newRestartState() restartState {
+	return restartState{token: runfile.NewToken(), journal: admin.NewJournal(), browsers: auth.NewSessions()}
 }
 
-func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, l lasting) (*System, error) {
-	if err := learnt(role, &cfg); err != nil {
+func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, l restartState) (*System, error) {
+	if err := applyLearnedAddresses(role, &cfg); err != nil {
 		return nil, err
 	}
 	if err := check(role, &cfg); err != nil {
@@ -60,135 +109,138 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err != nil {
 		return nil, err
 	}
-	p := &process{role: role, cfg: cfg, log: log, clock: clock, journal: l.journal, started: time.Now(), failed: make(chan error, 4)}
-	p.warnAboutSettings()
-	if p.memory, err = divideMemory(role, cfg, codec.MachineBytes()); err != nil {
+	p, err := daemon.NewProcess(role, cfg, log, clock, l.journal)
+	if err != nil {
 		return nil, err
 	}
+	warnAboutSettings(p)
 	if l.ownsProcess {
-		p.memory.limitRuntime()
-		log.Info("memory is bounded", "memory", config.Size(p.memory.total))
+		p.Memory.LimitRuntime()
+		log.Info("memory is bounded", "memory", config.Size(p.Memory.Total))
 	}
-	p.mu.phase = api.HealthStarting
-	s := &System{process: p, parts: newParts(p), adminPort: &adminPort{process: p, token: l.token, browsers: l.browsers}}
+
+	s := newSystem(p, l)
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), explainStart(cfg, err)), s.Close())
 	}
 	return s, nil
 }
 
-// start starts the parts in the order of the package comment.
+// start starts the components in the order that the package comment gives.
 func (s *System) start(ctx context.Context) error {
-	lock, err := lockFolder(s.cfg.Data)
+	lock, err := daemon.LockDataDir(s.proc.Config.Data)
 	if err != nil {
 		return err
 	}
-	s.closing.add("data folder", lock.Close)
-	if err := s.takeSockets(); err != nil {
+	s.proc.Closers.Add("data folder", lock.Close)
+	if err := s.proc.TakeSockets(); err != nil {
 		return err
 	}
-	for i, d := range s.cfg.Disks {
-		if err := s.standbyDisks.checkPlace(d); err != nil {
-			return s.cfg.At(fmt.Sprint("disks.", i), err)
+	for i, d := range s.proc.Config.Disks {
+		if err := s.standbyDisks.CheckPlace(d); err != nil {
+			return s.proc.Config.At(fmt.Sprint("disks.", i), err)
 		}
 	}
-	dropUnusableListen(s.process)
+	node.DropUnusableListen(s.proc)
 	node, gateway, err := s.certificates()
 	if err != nil {
 		return err
 	}
-	if err := s.renewals.start(ctx, node, gateway); err != nil {
+	if err := s.renewals.Start(ctx, node, gateway); err != nil {
 		return err
 	}
-	if err := s.adminPort.start(s.parts); err != nil {
+	if err := s.adminPort.Start(s.API()); err != nil {
 		return err
 	}
-	if s.role != api.RoleGateway {
-		if err := s.clusterNode.start(ctx, node, nodeClones{s.clones, s.frontends, node.Identity.Name}, s.adminPort.audit); err != nil {
+	if s.proc.Role != api.RoleGateway {
+		if err := s.clusterNode.Start(ctx, node, clones.NewNodeService(s.clones, frontend.NewNodeAccess(s.frontends), node.Identity.Name), s.adminPort.Audit); err != nil {
 			return err
 		}
 	}
-	if s.role == api.RoleProvider {
-		gateway = node // a node looks at its cluster as itself
+	if s.proc.Role == api.RoleProvider {
+		gateway = node // a node polls the cluster with its own certificate
 	}
-	if err := s.cluster.start(gateway); err != nil {
+	if err := s.cluster.Start(gateway, s.clusterNode.Raft, s.selfReport); err != nil {
 		return err
 	}
-	s.cluster.onLook(s.policies.tellQuotas(s.cluster))
-	s.renewals.keep(s.cluster.client, s.groups)
-	s.membership.checkReplicas()
-	if err := s.clones.start(); err != nil {
+	s.cluster.OnPoll(s.policies.QuotaWatcher())
+	s.renewals.RunInBackground(s.cluster.Conn, s.groups.ApplyModes)
+	s.membership.CheckReplicas()
+	if err := s.clones.Start(); err != nil {
 		return err
 	}
-	s.closing.add("points that are read", s.pointReader.readings.close)
-	if s.hasGateway() {
-		if err := s.gateway.start(ctx); err != nil {
+	s.proc.Closers.Add("points that are read", s.pointReader.Close)
+	if s.proc.HasGateway() {
+		if err := s.gateway.Start(ctx); err != nil {
 			return err
 		}
-		s.scrubber.start()
+		s.scrubber.Start()
 	}
-	if err := s.alerting.start(); err != nil {
+	if err := s.alerting.Start(); err != nil {
 		return err
 	}
 	return s.open()
 }
 
-// certificates loads what the role needs; role all makes its own.
+// certificates loads the role's certificates. Role all creates its own.
 func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
-	dir := CertsDir(s.cfg)
-	if s.role == api.RoleAll {
-		s.certName = localGateway
-		return ownCertificates(dir, s.clock.Now())
+	dir := daemon.CertsDir(s.proc.Config)
+	if s.proc.Role == api.RoleAll {
+		s.proc.CertName = daemon.LocalGateway
+		return daemon.OwnCertificates(dir, s.proc.Clock.Now())
 	}
 	l, err := certs.Open(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.clock.Shifted() {
-		l.At(s.clock.Now)
+	if s.proc.Clock.Shifted() {
+		l.At(s.proc.Clock.Now)
 	}
-	if s.cfg.Name != "" && s.cfg.Name != l.Identity.Name {
-		return nil, nil, s.cfg.At("name", fmt.Errorf("%w: --name is %q and the certificate in %s is of %q", api.ErrInvalid, s.cfg.Name, dir, l.Identity.Name))
+	if s.proc.Config.Name != "" && s.proc.Config.Name != l.Identity.Name {
+		return nil, nil, s.proc.Config.At("name", fmt.Errorf("%w: --name is %q and the certificate in %s is of %q", api.ErrInvalid, s.proc.Config.Name, dir, l.Identity.Name))
 	}
 	want := certs.Node
-	if s.role == api.RoleGateway {
+	if s.proc.Role == api.RoleGateway {
 		want = certs.Gateway
 	}
 	if l.Identity.Role != want {
 		return nil, nil, fmt.Errorf("%w: the certificate in %s is of a %s, want a %s", api.ErrInvalid, dir, l.Identity.Role, want)
 	}
-	s.certName = l.Identity.Name
+	s.proc.CertName = l.Identity.Name
 	return l, l, nil
 }
 
-// open opens the frontends, says so, and leaves the run files.
+// open opens the frontends, writes the run files, and publishes that the system is ready.
 func (s *System) open() error {
-	if s.hasGateway() {
-		if err := s.frontends.startForVolumes(s.gateway.common); err != nil {
+	if s.proc.HasGateway() {
+		if err := s.frontends.StartForVolumes(s.shared); err != nil {
 			return err
 		}
-		s.closing.add("what hosts wait for", s.gateway.release)
-	} else if err := s.frontends.startForClones(); err != nil {
+		s.proc.Closers.Add("what hosts wait for", s.gateway.Release)
+	} else if err := s.frontends.StartForClones(); err != nil {
 		return err
 	}
-	run, err := s.adminPort.announce()
+	run, err := s.adminPort.Announce()
 	if err != nil {
 		return err
 	}
-	s.setPhase(api.HealthOK)
-	s.closing.add("run files", func() error {
-		s.setPhase(api.HealthStopping)
+	s.proc.SetPhase(api.HealthOK)
+	s.proc.Closers.Add("run files", func() error {
+		s.proc.SetPhase(api.HealthStopping)
 		run.Withdraw()
 		return nil
 	})
-	s.event("info", "system.ready", fmt.Sprintf("the %s is ready", s.role.Words()))
+	s.proc.Event("info", "system.ready", fmt.Sprintf("the %s is ready", s.proc.Role.Words()))
 	return nil
 }
 
-// Close ends all parts in the reverse order of their start.
+// Close closes all components in the reverse order of their start.
 func (s *System) Close() error {
-	if s.up() == nil { // after a start that failed, calls stay out: some parts were never opened
-		s.setPhase(api.HealthStopping)
+	if s.proc.CheckStarted() == nil { // after a failed start, API calls must stay refused, because some components were never opened
+		s.proc.SetPhase(api.HealthStopping)
 	}
-	return s.closing.close()
+	return s.proc.Closers.Close()
 }
+
+// Addresses returns the addresses at which the system listens.
+func (s *System) Addresses() api.Addresses { return s.proc.Addresses() }

@@ -2,6 +2,7 @@ package intercept
 
 import (
 	"fmt"
+	"iter"
 	"log/slog"
 	"slices"
 	"sync"
@@ -14,46 +15,48 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// baseWriter writes layers to the bases: first what shadows need of the old content (saving.go), then the redo file (redo.go), then
-// step by step the new content (window.go). The destager owns it and is its only caller.
+// baseWriter writes a layer to the bases in three phases. It copies the old content that is still needed to a shadow
+// (shadowcopy.go), writes the redo file (redo.go), and then writes the new content in steps of destageStep bytes. Only the
+// destager uses it.
 type baseWriter struct {
-	folder  *folder
-	log     *wal.Log
-	bases   *bases
-	shadows *shadows
-	content *content
-	logger  *slog.Logger
-	disk    *fair.User
-	breathe func(done float64) // between steps, with the fraction of the layer that is done
-	leisure func() bool        // destaging has time to spare
+	dir      *groupDir
+	log      *wal.Log
+	bases    *bases
+	shadows  *shadows
+	content  *contentReader
+	logger   *slog.Logger
+	disk     *fair.User
+	progress func(done float64) // called between steps with the completed fraction of the layer
+	hasSlack func() bool        // reports whether destaging has time to spare
 
-	redoFiles redoFiles
-	redo      redo // what the layer that is being destaged makes of blocks that it overwrites in part
-	halves    []*half
-	intending bool // redo is being made
+	redoFiles     redoFiles
+	redo          redo // new leaves of the blocks that the current layer overwrites in part
+	partials      []*partialBlocks
+	preparingRedo bool // prepareRedo is running
 
-	work, done   int64 // bytes that the layer has to be saved and written for; those that it was
-	outflow      outflow
-	passing      passing
-	ahead        *prefetcher // for the volume at hand
+	work, done   int64 // total and completed bytes to save and write for the layer
+	pacer        writebackPacer
+	evictor      cacheEvictor
+	ahead        *prefetcher // for the current volume
 	*stepScratch             // nil between layers
 }
 
-// stepScratch is what one step needs.
+// stepScratch holds the reusable buffers for one step.
 type stepScratch struct {
 	buf    [destageStep]byte
-	blocks []int64     // that were written
-	leaves []leaf.Leaf // of those
+	blocks []int64     // numbers of the blocks written
+	leaves []leaf.Leaf // their leaves
 	bad    []int64     // damaged blocks of the run being composed
 }
 
 var stepPool = sync.Pool{New: func() any { return new(stepScratch) }}
 
-// begin makes ready for l, with or without saving the old content first; end follows. awaited: l will be packaged from the base.
+// begin prepares to write l and must be followed by end. saves is true if old content is copied to a shadow first. awaited is
+// true if replication will later read l's data from the base.
 func (d *baseWriter) begin(l *layer, saves, awaited bool) {
 	d.stepScratch, d.work, d.done = stepPool.Get().(*stepScratch), 1, 0
-	d.outflow.begin()
-	d.passing = passing{on: l.large >= passingLeast && !awaited}
+	d.pacer.begin()
+	d.evictor = cacheEvictor{on: l.large >= evictLayerBytesMin && !awaited}
 	for i := range l.after.volumes {
 		for e := range l.sealed(l.after.volumes[i].Number).All() {
 			d.work += workOf(e)
@@ -69,7 +72,7 @@ func (d *baseWriter) end() {
 	d.stepScratch = nil
 }
 
-// workOf is what e counts as for the progress of a layer, in bytes.
+// workOf returns the number of bytes that e contributes to the progress of a layer.
 func workOf(e extent.Entry) int64 {
 	if e.Zero() {
 		return leaf.BlockSize
@@ -77,22 +80,22 @@ func workOf(e extent.Entry) int64 {
 	return int64(e.Len)
 }
 
-// sync makes the file at hand durable, and then leaves the disk to the neighbours whom that has kept waiting.
+// sync makes b durable and then pauses, to give the disk to the other groups that the sync has delayed.
 func (d *baseWriter) sync(b *base) error {
-	err := d.outflow.sync(b)
+	err := d.pacer.sync(b)
 	if err == nil {
-		d.passing.drop(b)
+		d.evictor.drop(b)
 	}
 	time.Sleep(d.disk.Pause())
 	return err
 }
 
-// write takes l to the bases; durable on return.
+// write durably writes l to the bases.
 func (d *baseWriter) write(l *layer) error {
-	if err := d.finishTry(l); err != nil {
+	if err := d.finishAttempt(l); err != nil {
 		return err
 	}
-	if err := d.intend(l); err != nil {
+	if err := d.prepareRedo(l); err != nil {
 		return err
 	}
 	for i := range l.after.volumes {
@@ -103,7 +106,7 @@ func (d *baseWriter) write(l *layer) error {
 	return nil
 }
 
-// volume destages what l wrote to one volume; durable on return.
+// volume durably writes l's changes to one volume.
 func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	b := d.bases.get(info.Number)
 	sealed := l.sealed(info.Number)
@@ -123,15 +126,15 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	steps, from := 0, int64(0)
 	for w := range windows(sealed, info.Size) {
 		if b.path == "" && steps%destageWriteback == 0 {
-			if err := d.room(b, sealed, info.Size); err != nil {
+			if err := d.ensureSpace(b, sealed, info.Size); err != nil {
 				return err
 			}
 		}
-		d.outflow.beginStep(d.leisure())
+		d.pacer.beginStep(d.hasSlack())
 		if err := d.window(b, w, info.Size); err != nil {
 			return err
 		}
-		if steps++; d.outflow.piled() {
+		if steps++; d.pacer.syncDue() {
 			if err := d.sync(b); err != nil {
 				return err
 			}
@@ -142,7 +145,7 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 		for _, e := range w.entries {
 			d.done += workOf(e)
 		}
-		d.breathe(float64(d.done) / float64(d.work))
+		d.progress(float64(d.done) / float64(d.work))
 		if d.log.Err() != nil {
 			return d.log.Err()
 		}
@@ -153,10 +156,10 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	return latchSync(d.log, b.syncLeaves())
 }
 
-// room fails when there is no room for what m, which is being destaged, writes to b. On a full disk it first gives back what m discards,
-// wherever in the volume that lies: that may be all that makes room.
-func (d *baseWriter) room(b *base, m *extent.Sealed, size int64) error {
-	err := d.folder.room()
+// ensureSpace returns an error if the disk has no free space for writing m to b. If the disk is full, it first applies the
+// discards of m throughout the volume, because they may be the only way to free space.
+func (d *baseWriter) ensureSpace(b *base, m *extent.Sealed, size int64) error {
+	err := d.dir.checkSpace()
 	if err == nil {
 		return nil
 	}
@@ -171,5 +174,153 @@ func (d *baseWriter) room(b *base, m *extent.Sealed, size int64) error {
 	if !data {
 		return nil
 	}
-	return d.folder.room()
+	return d.dir.checkSpace()
+}
+
+// window is the range of whole blocks that one destage step covers, with the layer's writes to them.
+type window struct {
+	off, end int64 // bytes, multiples of leaf.BlockSize
+	entries  []extent.Entry
+	zero     bool // a single entry zeroes the whole window, which may then be longer than a step
+}
+
+// windows splits the entries of m below size into steps, in address order.
+func windows(m *extent.Sealed, size int64) iter.Seq[window] {
+	return func(yield func(window) bool) {
+		var scratch []extent.Entry
+		for at := int64(0); at < size; {
+			next, ok := m.Next(at)
+			if !ok || next >= size {
+				return
+			}
+			w := window{off: max(at, next/leaf.BlockSize*leaf.BlockSize)}
+			w.end = (w.off/destageStep + 1) * destageStep
+			w.entries = m.Append(scratch[:0], w.off, min(w.end, size))
+			scratch = w.entries
+			if end, ok := m.ZeroUntil(w.off); ok && end/leaf.BlockSize*leaf.BlockSize > w.end {
+				w.zero, w.end = true, end/leaf.BlockSize*leaf.BlockSize
+			}
+			if !yield(w) {
+				return
+			}
+			at = w.end
+		}
+	}
+}
+
+// window writes one step: each run of touched blocks, then the leaves of all.
+func (d *baseWriter) window(b *base, w window, size int64) error {
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	if w.zero {
+		if err := b.file.Punch(w.off, min(w.end, size)-w.off); err != nil {
+			return fmt.Errorf("base at %d: %w", w.off, err)
+		}
+		return b.leaves.StoreZero(w.off/leaf.BlockSize, (w.end-w.off)/leaf.BlockSize)
+	}
+	d.blocks, d.leaves = d.blocks[:0], d.leaves[:0]
+	for i := 0; i < len(w.entries); {
+		off, end := w.entries[i].Off/leaf.BlockSize*leaf.BlockSize, alignUp(w.entries[i].End())
+		j := i + 1
+		for ; j < len(w.entries) && w.entries[j].Off < end+leaf.BlockSize && w.entries[j].Off/leaf.BlockSize*leaf.BlockSize <= end; j++ {
+			end = alignUp(w.entries[j].End())
+		}
+		if err := d.run(b, off, end, size, w.entries[i:j]); err != nil {
+			return err
+		}
+		i = j
+	}
+	if err := b.leaves.StoreEach(d.blocks, d.leaves); err != nil {
+		return err
+	}
+	return d.pacer.stored(b)
+}
+
+func alignUp(n int64) int64 { return (n + leaf.BlockSize - 1) / leaf.BlockSize * leaf.BlockSize }
+
+// run writes the blocks in [off, end), all of which entries touch, and collects their leaves.
+func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) error {
+	p := d.buf[:end-off]
+	if err := d.fill(b, p, off, size, entries); err != nil {
+		return err
+	}
+	zero := true
+	for i := range len(p) / leaf.BlockSize {
+		block, l := off/leaf.BlockSize+int64(i), leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize])
+		zero = zero && l == 0
+		if slices.Contains(d.bad, block) {
+			l = leaf.Bad
+		}
+		d.blocks, d.leaves = append(d.blocks, block), append(d.leaves, l)
+	}
+	d.evictor.note(b, p, off)
+	p = p[:min(int64(len(p)), size-off)]
+	var err error
+	if zero {
+		err = b.file.Punch(off, int64(len(p)))
+	} else {
+		_, err = b.file.WriteAt(p, off)
+	}
+	if err != nil {
+		return fmt.Errorf("base at %d: %w", off, err)
+	}
+	return d.pacer.wrote(b, len(p))
+}
+
+// fill builds the new content of whole blocks by applying entries on top of the base. Bytes beyond the volume's size are zero,
+// so a short last block that is fully overwritten needs nothing from the base.
+func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.Entry) error {
+	d.bad = d.bad[:0]
+	end := min(off+int64(len(p)), size)
+	clear(p[end-off:])
+	at, next := off, off
+	for i := 0; i <= len(entries); i++ {
+		gap := end
+		if i < len(entries) {
+			gap = entries[i].Off
+		}
+		if at < gap { // read the partly covered blocks first; the entries are applied on top below
+			from := max(next, at/leaf.BlockSize*leaf.BlockSize)
+			next = alignUp(gap)
+			if err := d.readExisting(b, p[from-off:next-off], from); err != nil {
+				return err
+			}
+		}
+		if i < len(entries) {
+			at = entries[i].End()
+		}
+	}
+	for _, e := range entries {
+		began := clock()
+		if err := d.content.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
+			return err
+		}
+		d.ahead.read(e.Off, int(e.Len), began)
+	}
+	return nil
+}
+
+// readExisting reads whole blocks of the base at off into p, and adds the damaged ones to d.bad.
+func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
+	for ; len(p) > 0; p, off = p[leaf.BlockSize:], off+leaf.BlockSize {
+		block, data := off/leaf.BlockSize, p[:leaf.BlockSize]
+		var entry [1]leaf.Entry
+		if err := b.leaves.Load(entry[:], block); err != nil {
+			return err
+		}
+		damage := b.readBlocks(data, off)
+		switch {
+		case damage == nil && entry[0].Matches(leaf.Of(data)):
+			continue
+		case damage == nil:
+			damage = errLeaf
+		case unreadable(damage) && d.treatAsDamaged(b, block):
+			clear(data)
+		default:
+			return fmt.Errorf("base at %d: %w", off, damage)
+		}
+		d.bad = append(d.bad, block)
+		d.logger.Error("damaged block of the base is partly overwritten; it stays unreadable until all of it is", "volume", b.id, "offset", off, "reason", damage)
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package intercept
 import (
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
@@ -11,8 +12,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// destager decides when the oldest layer goes to the base, has its writer take it there, and frees the log that it took. It is one
-// goroutine, whose own its state is, but for space.
+// destager decides when to move the oldest layer to the base, has the baseWriter write it, and frees its part of the log. It
+// runs in one goroutine, which owns all its state except space.
 type destager struct {
 	log        *wal.Log
 	ledger     *ledger
@@ -22,24 +23,24 @@ type destager struct {
 	shadows    *shadows
 	catalog    *catalog
 	arrivals   *arrivals
-	brake      *brake
+	throttle   *destageThrottle
 	writer     *baseWriter
 	logger     *slog.Logger
-	recordCost int64 // as in Pool
+	recordCost int64 // see Pool.recordCost
 	retry      time.Duration
 	foreground bool
 	done       <-chan struct{}
 
 	overflowing bool
-	began       time.Time // with the layer at hand
+	began       time.Time // when destaging of the current layer began
 	pace        hostLoad
-	space       space
+	space       spaceStatus
 }
 
 const (
 	destageStep      = 1 << 20 // bytes of a volume that one step covers
-	destageWriteback = 8       // steps after which write-back of what they wrote is begun
-	shadowsReserved  = 3       // shadows that named points leave for the last commit and the epoch being sent
+	destageWriteback = 8       // number of steps after which writeback is started
+	shadowsReserved  = 3       // shadows that named points must leave free for the last commit and the epoch in flight
 )
 
 // run moves committed layers to the base, the oldest first.
@@ -60,7 +61,7 @@ func (d *destager) run() {
 			d.logger.Info("there is room on the disk again")
 		}
 		if vfs.IsNoSpace(err) && d.log.Err() == nil {
-			d.leave(l)
+			d.abandon(l)
 		}
 		if err != nil && (d.log.Err() != nil || !d.pause(d.retry)) {
 			return
@@ -68,7 +69,7 @@ func (d *destager) run() {
 	}
 }
 
-// pause waits; false when the group is closed meanwhile.
+// pause sleeps for the given time. It returns false if the group is closed meanwhile.
 func (d *destager) pause(wait time.Duration) bool {
 	t := time.NewTimer(wait)
 	defer t.Stop()
@@ -80,20 +81,20 @@ func (d *destager) pause(wait time.Duration) bool {
 	}
 }
 
-// await waits for the oldest layer to be complete, and committed unless the log overflows, and for every reader
-// of an older state to be gone. kept is the point before it whose state must stay readable beside it, 0 if there is
-// none. nil: the group is closed or has failed.
+// await waits until the oldest layer can be destaged: it is complete, it is committed or the log overflows, and no reader of an
+// older state remains. kept is the end of an earlier point that must stay readable, or 0 if there is none. l is nil if the
+// group is closed or has failed.
 func (d *destager) await() (l *layer, kept ident.Seq) {
 	for {
 		changed := d.stacks.next()
 		overflow := d.overflow()
 		var again <-chan time.Time
-		if d.yields() {
+		if d.shouldYield() {
 			again = time.After(paceTick)
 		} else {
 			l, kept = d.destageable(overflow)
 		}
-		if d.log.Err() != nil || d.closing() { // what waits is as safe in the log
+		if d.log.Err() != nil || d.closing() { // the remaining layers are safe in the log
 			return nil, 0
 		}
 		if l != nil {
@@ -119,7 +120,7 @@ func (d *destager) closing() bool {
 	}
 }
 
-// destageable returns the oldest layer if it may be destaged now, and takes it out of the reach of merging.
+// destageable returns the oldest layer if it may be destaged now, and marks it busy so that it is not merged.
 func (d *destager) destageable(overflow bool) (l *layer, kept ident.Seq) {
 	d.stacks.Lock()
 	defer d.stacks.Unlock()
@@ -147,12 +148,13 @@ func (d *destager) recycle() {
 	d.log.Free(floor, seq)
 }
 
-// destage moves l, the oldest layer, to the base: what it changes of the point kept is saved; content and leaves
-// durable, then the checkpoint, then the layer is dropped. It may be repeated after a failure or a crash at any step.
+// destage moves l, the oldest layer, to the base. It first saves the blocks of the point kept that l overwrites. It then makes
+// the content and leaves durable, updates the checkpoint, and drops the layer. It can be repeated after a failure or crash at
+// any step.
 func (d *destager) destage(l *layer, kept ident.Seq) error {
 	d.began = time.Now()
-	d.brake.begin(d.logBytes(l), d.began)
-	defer func() { d.brake.end(time.Now()) }()
+	d.throttle.begin(d.logBytes(l), d.began)
+	defer func() { d.throttle.end(time.Now()) }()
 	d.writer.begin(l, kept != 0, l.end > d.ledger.committedEnd() && d.ledger.replicating.Load())
 	defer d.writer.end()
 	if err := d.log.Sync(l.end); err != nil {
@@ -172,29 +174,30 @@ func (d *destager) destage(l *layer, kept ident.Seq) error {
 	if err := d.moveStart(l); err != nil {
 		return err
 	}
-	d.brake.advance(1)
-	d.writer.whole()
+	d.throttle.advance(1)
+	d.writer.clearPartial()
 	d.stacks.drop(l)
 	d.shadows.prune()
-	d.forgetDeleted(l.after)
+	d.removeDeleted(l.after)
 	d.recycle()
 	return nil
 }
 
-// leave gives up l, which found no room, so that it can be merged. What it wrote to the base so far stays covered by the log.
-func (d *destager) leave(l *layer) {
-	if d.writer.finishTry(l) != nil {
-		return // it is tried again as it is
+// abandon stops destaging l after the disk ran full, so that l can be merged with later layers. The log still covers the ranges
+// that were already written to the base.
+func (d *destager) abandon(l *layer) {
+	if d.writer.finishAttempt(l) != nil {
+		return // l is retried unmerged
 	}
-	d.writer.whole()
+	d.writer.clearPartial()
 	d.stacks.Lock()
 	l.busy = false
 	d.stacks.Unlock()
-	d.merger.squeeze()
+	d.merger.mergeOldest()
 }
 
-// moveStart records that the base has l; durable on return. A named point that no commit names yet gets a shadow with
-// it, so that it can still be one.
+// moveStart durably records in the checkpoint that the base includes l. If l ends at a named point that is not committed yet,
+// the same update creates a shadow, so that the point can still be committed.
 func (d *destager) moveStart(l *layer) error {
 	change := func(s *checkpoint.State) {
 		s.Start.Pos, s.Start.Seq = l.endPos, l.end+1
@@ -213,33 +216,34 @@ func (d *destager) moveStart(l *layer) error {
 		change)
 }
 
-// forgetDeleted removes the files of volumes that are not in t, the table at the base, and are older than it.
-func (d *destager) forgetDeleted(t *table) {
+// removeDeleted removes the files of deleted volumes: those that were created before t, the volume table of the base, and are
+// no longer in it.
+func (d *destager) removeDeleted(t *table) {
 	for _, b := range d.bases.all() {
 		if b.number < t.next && t.find(b.number) == nil && !d.shadows.keptVolume(b.number) {
-			d.catalog.forget(b)
+			d.catalog.removeBase(b)
 		}
 	}
 }
 
-// overflowAt and overflowTo say, in quarters of the log's budget, when epochs that are not committed are destaged, and
-// until when; while hosts go on flooding it, until one quarter.
+// Overflow starts when the log uses overflowAt quarters of its budget and ends at overflowTo quarters. While hosts are still
+// being throttled, it continues down to one quarter.
 const (
 	overflowAt = 3
 	overflowTo = 2
 )
 
-// overflow reports whether epochs are destaged that are not committed.
+// overflow reports whether epochs must be destaged before they are committed.
 func (d *destager) overflow() bool {
 	if !d.ledger.replicating.Load() {
 		return true
 	}
 	used, budget := d.log.Used()
-	on := used >= budget/4*overflowAt || d.overflowing && (used > budget/4*overflowTo || used > budget/4 && d.brake.bites(time.Now()))
-	if full, reason := d.log.Full(); !full.IsZero() && reason == nil { // the budget is with neighbours, or in the ends of segments
+	on := used >= budget/4*overflowAt || d.overflowing && (used > budget/4*overflowTo || used > budget/4 && d.throttle.delayedRecently(time.Now()))
+	if full, reason := d.log.Full(); !full.IsZero() && reason == nil { // other groups hold the budget, or it is lost in the unused ends of segments
 		on = true
 	}
-	// The room of a layer comes back all at once, so what is left has to last until then.
+	// A layer's log space is freed only when the whole layer is done, so the free space must last until then.
 	if l := d.stacks.current.Load().layers[0]; d.busy() && l.complete.Load() && used+d.logBytes(l) > budget {
 		on = true
 	}
@@ -251,7 +255,104 @@ func (d *destager) overflow() bool {
 	return on
 }
 
-// logBytes is how much of the log a complete layer takes.
+// logBytes returns the amount of log space that a complete layer uses.
 func (d *destager) logBytes(l *layer) int64 {
 	return max(d.log.Between(l.start, l.endPos), int64(l.end-l.first+1)*d.recordCost)
+}
+
+// These constants control when destaging yields to the frontends. Data is as safe in the log as in the base, while destaging
+// competes with the frontends for memory bandwidth, page cache and the disk. As long as the log has free space, destaging
+// therefore waits until the hosts are quiet.
+const (
+	paceTick   = 20 * time.Millisecond
+	paceBusy   = 40 << 20 // write rate, in bytes per second, above which the frontends count as busy
+	paceLayers = 8        // most layers that may wait, because every read searches all of them
+
+	slackTimeMax = 2 * time.Second // per layer; bounds the delay for callers that wait for an image or a move
+)
+
+// hostLoad tracks how busy the frontends are. Only the destager uses it.
+type hostLoad struct {
+	at   time.Time // time of the last sample
+	tail int64     // bytes that were logged by then
+	busy bool
+}
+
+// sample records the number of bytes logged so far, and reports whether the frontends are busy.
+func (p *hostLoad) sample(tail int64, now time.Time) bool {
+	passed := now.Sub(p.at)
+	if passed < paceTick {
+		return p.busy
+	}
+	grown := float64(tail - p.tail)
+	p.busy = !p.at.IsZero() && grown > paceBusy*passed.Seconds()
+	p.at, p.tail = now, tail
+	return p.busy
+}
+
+// shouldYield reports whether destaging should pause in favour of the frontends. The pause always ends: either the hosts become
+// quiet, or their writes fill half of the log.
+func (d *destager) shouldYield() bool {
+	if d.log.Err() != nil {
+		return false
+	}
+	if used, budget := d.log.Used(); used >= budget/2 {
+		return false
+	}
+	return d.busy() && len(d.stacks.current.Load().layers) <= paceLayers
+}
+
+func (d *destager) busy() bool { return !d.foreground && d.pace.sample(d.log.Logged(), time.Now()) }
+
+// hasSlack reports whether the current layer may be destaged slowly, because the log is mostly free and the next layer is not
+// due yet.
+func (d *destager) hasSlack() bool {
+	next := d.stacks.current.Load().layers[1]
+	due := next.complete.Load() && (next.end <= d.ledger.committedEnd() || !d.ledger.replicating.Load())
+	used, budget := d.log.Used()
+	return !due && used < budget/4 && time.Since(d.began) < slackTimeMax && !d.closing()
+}
+
+// progress records the completed fraction of the layer, and blocks while destaging should yield.
+func (d *destager) progress(share float64) {
+	d.throttle.advance(share)
+	for d.shouldYield() {
+		began := time.Now()
+		if !d.pause(paceTick) {
+			return
+		}
+		d.throttle.excludePause(time.Since(began))
+	}
+}
+
+// spaceStatus records whether destaging is blocked by a full disk.
+type spaceStatus struct {
+	sync.Mutex
+	base error // the error of the last destage attempt if the disk was full; otherwise nil
+}
+
+// note records the result of a destage attempt, and reports whether the disk changed between full and not full.
+func (s *spaceStatus) note(err error) (news bool) {
+	s.Lock()
+	defer s.Unlock()
+	if !vfs.IsNoSpace(err) {
+		err = nil
+	}
+	news = (err == nil) != (s.base == nil)
+	s.base = err
+	return news
+}
+
+// noSpace returns the error text if the disk is full, and the time since which writes have been waiting for log space.
+func (d *destager) noSpace() (what string, fullSince time.Time) {
+	full, reason := d.log.Full()
+	d.space.Lock()
+	defer d.space.Unlock()
+	switch {
+	case d.space.base != nil:
+		what = d.space.base.Error()
+	case reason != nil:
+		what = reason.Error()
+	}
+	return what, full
 }

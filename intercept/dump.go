@@ -1,12 +1,16 @@
 package intercept
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -14,16 +18,16 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// Dump prints for people what path holds: a segment of a write log, a checkpoint, a leaf table (of a base or a shadow), a
-// map of a first sync, a redo file, or the folder of a group, all of whose files it prints. It only reads, and may run
-// beside the process that has the group open.
+// Dump prints path in human-readable form. path may be a log segment, a checkpoint, the leaf table of a base or shadow, a
+// first-sync map or a redo file. If it is a group's directory, Dump prints all such files in it. Dump only reads, so it may run
+// while another process has the group open.
 func Dump(w io.Writer, path string) error {
 	st, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
 	if st.IsDir() {
-		return dumpFolder(w, path)
+		return dumpGroupDir(w, path)
 	}
 	if strings.HasSuffix(path, leafSuffix) {
 		err = dumpLeaves(w, path)
@@ -71,14 +75,14 @@ func dumpRedo(w io.Writer, b []byte) error {
 	return nil
 }
 
-// folderFiles are the names of the files of a group that have a format, in the order in which they are printed.
-var folderFiles = []string{checkpoint.FileName, "log-*.seg", redoName + "-*", todoPrefix + "*" + todoSuffix, "*" + leafSuffix}
+// dumpPatterns matches the files of a group that Dump can decode, in the order in which they are printed.
+var dumpPatterns = []string{checkpoint.FileName, "log-*.seg", redoName + "-*", todoPrefix + "*" + todoSuffix, "*" + leafSuffix}
 
-func dumpFolder(w io.Writer, dir string) error {
+func dumpGroupDir(w io.Writer, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, checkpoint.FileName)); err != nil {
 		return fmt.Errorf("%s: %w", dir, ErrNotGroup)
 	}
-	for _, pattern := range folderFiles {
+	for _, pattern := range dumpPatterns {
 		paths, err := filepath.Glob(filepath.Join(dir, pattern))
 		if err != nil {
 			return err
@@ -92,4 +96,39 @@ func dumpFolder(w io.Writer, dir string) error {
 		}
 	}
 	return nil
+}
+
+// readOnlyTable is a leaf.TableFile that rejects writes.
+type readOnlyTable struct{ *os.File }
+
+var _ leaf.TableFile = readOnlyTable{}
+
+func (readOnlyTable) WriteAt([]byte, int64) (int, error) { return 0, syscall.EROFS }
+func (readOnlyTable) Datasync() error                    { return syscall.EROFS }
+func (readOnlyTable) Punch(_, _ int64) error             { return syscall.EROFS }
+
+// NextData implements leaf.TableFile.
+func (f readOnlyTable) NextData(off int64) (int64, error) {
+	at, err := unix.Seek(int(f.Fd()), off, unix.SEEK_DATA)
+	switch {
+	case errors.Is(err, unix.ENXIO):
+		return 0, io.EOF
+	case errors.Is(err, unix.EINVAL): // the file system does not support SEEK_DATA
+		return off, nil
+	}
+	return at, err
+}
+
+// dumpLeaves prints the leaf table at path. The file is sparse and may be too large to read into memory.
+func dumpLeaves(w io.Writer, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	st, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	return leaf.Dump(w, readOnlyTable{f}, (st.Size()-leaf.TableHeaderBytes+leaf.EntryBytes-1)/leaf.EntryBytes)
 }

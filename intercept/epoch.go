@@ -1,74 +1,83 @@
 package intercept
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
-// Epoch is a sealed interval of the log on its way to the provider. It pins what its views need until Release.
+// Epoch is a sealed interval of the log that is being replicated to the provider. It pins the data that its views need until
+// Release is called.
 type Epoch struct {
 	shadows  *shadows
 	first    ident.Seq
 	end      ident.Seq
 	name     string
 	sealedAt time.Time
-	layer    *layer // what of it the base did not have when it was taken; nil: nothing
+	layer    *layer // the part that was not destaged when the epoch was taken; nil if none
 	before   *table // the volume table at the last committed point
-	after    *table // and at the end
-	old, new *pinned
+	after    *table // the volume table at the end of the epoch
+	old, new *pinnedPoint
 	vols     []EpochVolume
-	pieces   map[uint32]*piece // of volumes that the provider does not have in full, by number
+	pieces   map[uint32]*piece // first-sync pieces, by volume number
 	taken    time.Time
 }
 
-// EpochVolume is one volume as it is at the end of an epoch, changed or not. Volumes that were deleted are absent.
+// EpochVolume describes one volume at the end of an epoch, whether or not it changed. Deleted volumes are omitted.
 type EpochVolume struct {
 	ID        ident.VolumeID
 	Name      string
 	Size      int64 // bytes
-	OldSize   int64 // at the last committed point; 0: it was not there
+	OldSize   int64 // size at the last committed point; 0 if the volume did not exist
 	BlockSize int   // bytes
 	Created   bool  // it did not exist at the last committed point
-	Partial   bool  // at the end of the epoch the provider does not have all of it: what is missing reads as zeroes
+	Partial   bool  // the provider lacks part of the volume even after this epoch; that part reads as zeroes
 	Extents   []Extent
 	Old       View  // at the last committed point
 	New       View  // at the end of the epoch
-	HostBytes int64 // that the host wrote in the epoch
+	HostBytes int64 // bytes that the host wrote during the epoch
 }
 
-// Extent is a range that an epoch wrote, with the in-path tag of what was written last in it. Extents are sorted by
-// Off, do not overlap, and neighbours differ in Zero or Tag.
+// Extent is a range that an epoch wrote, with the tag of the last write to it. Extents are sorted by Off and do not overlap.
+// Adjacent extents differ in Zero or Tag.
 type Extent struct {
 	Off, Len int64 // bytes; Len > 0
 	Zero     bool  // the range reads as zeroes
 	Tag      classify.Tag
 }
 
-// First is the first sequence of the epoch, End the last.
+// First and End return the first and the last sequence number of the epoch.
 func (e *Epoch) First() ident.Seq { return e.first }
 func (e *Epoch) End() ident.Seq   { return e.end }
 
-// Name is that of the named point that the epoch ends with; "" if it has none.
+// Name returns the name of the point at which the epoch ends, or "" if the point has no name.
 func (e *Epoch) Name() string { return e.name }
 
-// SealedAt is the gateway's time at its end.
+// SealedAt returns the time at which the epoch was sealed, by the gateway's clock.
 func (e *Epoch) SealedAt() time.Time { return e.sealedAt }
 
-// Volumes returns the volumes at the end of the epoch, in the order of their creation. The slice and what it refers to
-// must not be changed.
+// Volumes returns the volumes at the end of the epoch, in the order of their creation. The caller must not modify the slice or
+// anything that it refers to.
 func (e *Epoch) Volumes() []EpochVolume { return e.vols }
 
-// Release gives up the views; reads through them fail afterwards. An epoch must be released after Committed before it
-// can be destaged; Return releases it.
+// Release releases the views; later reads through them fail. A committed epoch is not destaged until it is released. Return
+// releases the epoch itself.
 func (e *Epoch) Release() {
 	e.old.release()
 	e.new.release()
 	e.shadows.prune()
 }
 
-// appendExtent appends x, joined to the last extent where that differs in nothing.
+// appendExtent appends x to list, or extends the last extent if x is adjacent and has the same attributes.
 func appendExtent(list []Extent, x Extent) []Extent {
 	if n := len(list); n > 0 {
 		if last := &list[n-1]; last.Off+last.Len == x.Off && last.Zero == x.Zero && last.Tag == x.Tag {
@@ -79,11 +88,199 @@ func appendExtent(list []Extent, x Extent) []Extent {
 	return append(list, x)
 }
 
-// hostBytes is what hosts wrote in the epoch.
+// hostBytes returns the number of bytes that hosts wrote during the epoch.
 func (e *Epoch) hostBytes() int64 {
 	var n int64
 	for i := range e.vols {
 		n += e.vols[i].HostBytes
 	}
 	return n
+}
+
+// take waits for the epoch that Next returns.
+func (o *outbox) take(ctx context.Context) (*Epoch, error) {
+	e, err := o.await(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return o.describe(e, nil)
+}
+
+// describe makes the pinned epoch e durable and lists its changes. before is the preceding epoch if that is not committed yet,
+// and otherwise nil.
+func (o *outbox) describe(e, before *Epoch) (*Epoch, error) {
+	if err := o.log.Sync(e.end); err != nil {
+		o.returnEpoch(e)
+		return nil, deviceError(err)
+	}
+	e.taken = o.now()
+	if err := o.firstSyncs.choosePieces(e, before); err != nil {
+		o.returnEpoch(e)
+		return nil, err
+	}
+	for i := range e.after.volumes {
+		v, err := o.epochVolume(e, &e.after.volumes[i])
+		if err != nil {
+			o.returnEpoch(e)
+			return nil, err
+		}
+		e.vols = append(e.vols, v)
+	}
+	return e, nil
+}
+
+// await waits for a sealed, uncommitted epoch and pins it.
+func (o *outbox) await(ctx context.Context) (*Epoch, error) {
+	for {
+		if err := o.log.Err(); err != nil {
+			return nil, deviceError(err)
+		}
+		e, changed, err := o.gather()
+		if e != nil || err != nil {
+			return e, err
+		}
+		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) { // the first sync has data to send even if no host writes
+			if err := o.sealer.sealEmpty(ctx); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-o.done:
+			return nil, errors.New("group is being closed")
+		case <-changed:
+		}
+	}
+}
+
+// gather builds an epoch from the sealed, uncommitted layers, up to the first named point. If it returns no epoch, the caller
+// should retry after changed is closed.
+func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
+	o.merger.Lock()
+	defer o.merger.Unlock()
+	end := o.bulkEnd(o.ledger.committedEnd())
+	for {
+		o.stacks.Lock()
+		changed = o.stacks.changed
+		run := upTo(o.stacks.runLocked(o.ledger.committedEnd()), end)
+		if len(run) > 1 && run[0].busy {
+			run = run[:1]
+		}
+		if len(run) <= 1 || o.shadows.keptPointLocked() != nil || o.sealer.currentSpan().splits(run[len(run)-1].end) {
+			e, err = o.epochLocked(run)
+			o.stacks.Unlock()
+			return e, changed, err
+		}
+		o.stacks.Unlock()
+		o.stacks.replace(run, mergeLayers(run)) // if the destager took a layer first, the next iteration sees fewer
+	}
+}
+
+// bulkEnd returns the position at which the epoch that follows after must end to limit its large data, or 0 if it can include
+// all sealed layers. The merger must be locked.
+func (o *outbox) bulkEnd(after ident.Seq) ident.Seq {
+	o.stacks.Lock()
+	run := o.stacks.runLocked(after)
+	o.stacks.Unlock()
+	if bulk := o.merger.bulkOf(run); len(bulk) < len(run) && !o.sealer.currentSpan().splits(bulk[len(bulk)-1].end) {
+		return bulk[len(bulk)-1].end
+	}
+	return 0
+}
+
+// upTo returns the prefix of run through the layer that ends at end, or all of run if there is no such layer.
+func upTo(run []*layer, end ident.Seq) []*layer {
+	if i := slices.IndexFunc(run, func(l *layer) bool { return l.end == end }); i >= 0 {
+		return run[:i+1]
+	}
+	return run
+}
+
+// epochLocked pins the epoch that starts after the last commit, or returns nil if there is none. The epoch ends at the first of
+// these that exists: a point that a shadow preserves, the end of the first layer of run, or, after an overflow, the position of
+// the base.
+func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
+	committed := o.ledger.committedEnd()
+	bottom := o.stacks.current.Load().layers[0]
+	e := &Epoch{shadows: o.shadows, first: committed + 1}
+	switch s := o.shadows.keptPointLocked(); {
+	case s != nil && s.name == "": // the time of the seal is no longer known
+		e.end, e.sealedAt, e.after = s.end, o.now(), s.table
+	case s != nil:
+		e.end, e.name, e.sealedAt, e.after = s.end, s.name, s.sealedAt, s.table
+	case len(run) > 0:
+		e.layer = run[0]
+		e.end, e.name, e.sealedAt, e.after = e.layer.end, e.layer.name, e.layer.sealedAt, e.layer.after
+	case bottom.first-1 > committed:
+		e.end, e.sealedAt, e.after = bottom.first-1, o.now(), bottom.before
+	default:
+		return nil, nil
+	}
+	if o.sealer.currentSpan().splits(e.end) {
+		return nil, nil
+	}
+	var err error
+	if e.before, err = o.shadows.tableAtLocked(committed); err != nil {
+		return nil, err
+	}
+	if e.layer != nil {
+		e.layer.handedOut.Store(true)
+	}
+	e.old, e.new = o.content.pinLocked(committed, e.before), o.content.pinLocked(e.end, e.after)
+	return e, nil
+}
+
+func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, error) {
+	b := o.bases.get(info.Number)
+	v := EpochVolume{
+		ID: info.ID, Name: nameInPoints(info.Name), Size: info.Size, OldSize: e.before.size(info.Number), BlockSize: info.BlockSize,
+		Created: e.before.find(info.Number) == nil,
+		Partial: ident.Arriving(info.Name),
+		Old:     &view{pin: e.old, base: b, size: e.before.size(info.Number)},
+		New:     &view{pin: e.new, base: b, size: info.Size},
+	}
+	pc := e.pieces[info.Number]
+	if pc != nil {
+		v.Old.(*view).unsent, v.New.(*view).unsent = pc.before, pc.next
+	}
+	written := new(extent.Sealed)
+	if e.layer != nil {
+		written = e.layer.sealed(info.Number)
+		if w := e.layer.volume(info.Number); w != nil {
+			v.HostBytes = w.hostBytes.Load()
+		}
+	}
+	if o.bases.get(info.Number) != nil && e.first <= ident.Seq(o.ledger.baseEnd.Load()) {
+		passed, err := o.destagedChanges(e, info)
+		if err != nil {
+			return v, fmt.Errorf("volume %q: %w", info.Name, err)
+		}
+		v.HostBytes += passed.Bytes()
+		written = extent.Merge(written, passed)
+	}
+	if pc != nil {
+		written = extent.Merge(written, pc.ranges)
+	}
+	for x := range written.All() {
+		v.Extents = appendExtent(v.Extents, Extent{Off: x.Off, Len: int64(x.Len), Zero: x.Zero() && x.Pos != 0, Tag: classify.Tag(x.Tag)})
+	}
+	if pc != nil {
+		v.Extents, v.Partial = visible(v.Extents, pc.next), pc.next.Bytes() > 0
+	}
+	v.Old.(*view).prefetching(written, v.Extents)
+	v.New.(*view).prefetching(written, v.Extents)
+	return v, nil
+}
+
+// destagedChanges returns the blocks of a volume that e may have changed and that are already destaged. The entries refer to no
+// log record.
+func (o *outbox) destagedChanges(e *Epoch, info *checkpoint.Volume) (*extent.Sealed, error) {
+	var list extent.Blocks
+	err := o.shadows.dirty(o.bases.get(info.Number), target.Range{Len: info.Size}, e.first-1, e.end, func(block int64) {
+		off := block * leaf.BlockSize
+		list.Add(off, min(leaf.BlockSize, info.Size-off), unknownTag)
+	})
+	return list.Sealed(), err
 }

@@ -1,21 +1,27 @@
 package intercept
 
-import "sync"
+import (
+	"runtime"
+	"sync"
 
-// merger makes one layer of several that follow each other. Its lock lets one merge run at a time, the outbox's too.
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/extent"
+)
+
+// merger merges consecutive layers. Its lock serializes all merges, including those of the outbox.
 type merger struct {
 	sync.Mutex
 	ledger *ledger
 	stacks *stacks
 
-	bulkBytes int64 // of large writes that are an epoch of their own
+	bulkBytes int64 // amount of large writes that forms an epoch of its own
 }
 
-// waitingMax is how many layers wait for a commit at most, unless named points or bulk (bulk.go) stand between them: every read looks
-// through all of them.
+// waitingMax is the most layers that wait for a commit, unless named points or large writes (see bulkPerCore) keep them apart.
+// The limit exists because every read searches all layers.
 const waitingMax = 3
 
-// compact merges layers that wait, those first that cost least.
+// compact merges waiting layers, cheapest pair first.
 func (m *merger) compact() {
 	m.Lock()
 	defer m.Unlock()
@@ -24,7 +30,7 @@ func (m *merger) compact() {
 	}
 }
 
-// cheapestPair returns the two neighbours to merge next; nil when few enough layers wait.
+// cheapestPair returns the two adjacent layers to merge next, or nil if no merge is needed or allowed.
 func (m *merger) cheapestPair() []*layer {
 	m.stacks.Lock()
 	defer m.stacks.Unlock()
@@ -50,20 +56,22 @@ func (m *merger) cheapestPair() []*layer {
 	return []*layer{layers[best-1], layers[best]}
 }
 
-// mayJoin reports whether no commit needs the state between two neighbours. An epoch is handed out, then sent, then committed, and
-// those overlap: asked in the same order, one of them is seen whenever it goes on.
+// mayJoin reports whether no commit needs the state between two adjacent layers. An epoch is handed out, then sent, then
+// committed, and these states overlap. Checking them in that order sees at least one of them, even if the epoch advances
+// concurrently.
 func (m *merger) mayJoin(a, b *layer) bool {
-	handed := a.handed.Load() || b.handed.Load()
+	handed := a.handedOut.Load() || b.handedOut.Load()
 	sent, committed := m.ledger.ends()
 	return b.end <= committed || a.end > committed && !handed && sent == 0
 }
 
 // mergeable reports whether l may be merged with a neighbour; called with the stacks locked.
-func (l *layer) mergeable() bool { return l.complete.Load() && !l.busy && !l.handed.Load() }
+func (l *layer) mergeable() bool { return l.complete.Load() && !l.busy && !l.handedOut.Load() }
 
-// squeeze merges the oldest layers, as far as nobody needs the state between them. On a full disk the oldest one can not go to the
-// base, and what hosts discard stands in later ones: merged with those it may need no room any more.
-func (m *merger) squeeze() {
+// mergeOldest merges the oldest layers for as long as nothing needs the state between them. On a full disk the oldest layer
+// cannot be destaged, while the discards that would free space are in later layers. The merged layer may need no additional
+// space.
+func (m *merger) mergeOldest() {
 	m.Lock()
 	defer m.Unlock()
 	for pair := m.oldestPair(); pair != nil; pair = m.oldestPair() {
@@ -71,7 +79,7 @@ func (m *merger) squeeze() {
 	}
 }
 
-// oldestPair returns the two oldest layers if they may be one; nil if not.
+// oldestPair returns the two oldest layers if they may be merged, and otherwise nil.
 func (m *merger) oldestPair() []*layer {
 	m.stacks.Lock()
 	defer m.stacks.Unlock()
@@ -89,4 +97,69 @@ func (m *merger) oldestPair() []*layer {
 		}
 	}
 	return []*layer{a, b}
+}
+
+// Merging queued epochs avoids sending data that has been overwritten. Large writes are seldom overwritten, however, and a
+// burst of them in a single epoch would reach the provider's store and the standby disks only after its last byte. Writes
+// tagged as LargeData are therefore sent in epochs of bounded size, so that the provider ingests one epoch while the next is
+// packaged.
+const (
+	bulkPerCore = 48 << 20 // epoch bytes per core: enough pieces that few workers wait for the last one
+	bulkLayers  = 32       // most layers to keep unmerged, because every read searches all of them
+	bulkStale   = 8        // an epoch is merged anyway if 1/8 of it has been overwritten
+)
+
+func bulkBytesDefault() int64 { return bulkPerCore * int64(min(max(runtime.NumCPU(), 2), 16)) }
+
+// largeBytes returns the number of bytes of m that came from large writes.
+func largeBytes(m *extent.Sealed) (n int64) {
+	for e := range m.All() {
+		if isLarge(e) {
+			n += int64(e.Len)
+		}
+	}
+	return n
+}
+
+func isLarge(e extent.Entry) bool {
+	return !e.Zero() && classify.Tag(e.Tag).Class() == classify.LargeData
+}
+
+// bulkOf returns the shortest prefix of run that has enough large data for an epoch of its own, or all of run.
+func (m *merger) bulkOf(run []*layer) []*layer {
+	var large int64
+	for i, l := range run {
+		if large += l.large; large < m.bulkBytes {
+			continue
+		}
+		var stale int64
+		for _, l := range run[:i+1] {
+			stale += l.overwrittenBy(run[i+1:])
+		}
+		if stale*bulkStale < large {
+			return run[:i+1]
+		}
+		break
+	}
+	return run
+}
+
+// overwrittenBy returns the number of bytes of l's large data that later layers have overwritten. All layers must be complete.
+func (l *layer) overwrittenBy(later []*layer) (n int64) {
+	var over []extent.Entry
+	for number := range uint32(len(*l.volumes.Load())) {
+		for e := range l.sealed(number).All() {
+			if !isLarge(e) {
+				continue
+			}
+			over = over[:0]
+			for _, o := range later {
+				over = o.sealed(number).Append(over, e.Off, e.End())
+			}
+			for _, x := range over {
+				n += int64(x.Len)
+			}
+		}
+	}
+	return n
 }

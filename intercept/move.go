@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,39 +15,42 @@ import (
 )
 
 const (
-	moveRestBytes = 1 << 20                // so little is copied while writes are held
-	moveHoldMax   = 250 * time.Millisecond // of one hold, but for the two records that end the last one
+	moveRestBytes = 1 << 20                // remainder that is small enough to copy while writes are blocked
+	moveHoldMax   = 250 * time.Millisecond // longest hold, not counting the two log records that complete the move
 	movePause     = 50 * time.Millisecond  // between two holds
 )
 
-// MoveOptions are what MoveTo needs of who keeps the groups.
+// MoveOptions holds the lock and the callback that MoveTo needs from the owner of the groups.
 type MoveOptions struct {
-	Lists  sync.Locker              // locked while the volume passes from one group's list to the other's
-	Report func(copied, left int64) // bytes; never called while writes are held
+	Lists  sync.Locker              // held while the volume passes from one group's list to the other's
+	Report func(copied, left int64) // reports progress in bytes; never called while writes are blocked
 }
 
-// Moved is what a move took.
+// Moved holds the statistics of a move.
 type Moved struct {
 	Copied int64         // bytes
-	Held   time.Duration // the longest that writes waited
+	Held   time.Duration // longest time for which writes were blocked
 }
 
-// move is one run of MoveTo.
+// move is the state of one call of MoveTo.
 type move struct {
-	opt    MoveOptions
-	id     string
-	from   *Volume
-	to     *Group
-	entry  checkpoint.Volume // of the copy
-	copier *copier
-	held   time.Duration
-	doubt  bool // a log that has failed may say that the volume has left
+	opt     MoveOptions
+	id      string
+	from    *Volume
+	to      *Group
+	entry   checkpoint.Volume // table entry of the copy
+	copier  *copier
+	held    time.Duration
+	inDoubt bool // the source log has failed and may record that the volume has left
 }
 
-// MoveTo makes v a volume of another group, with its ID and its Handle, through which hosts go on meanwhile. Both groups' epochs must be
-// committed by somebody. Its content is written to a hidden copy there, as fast as that group commits; its writes are held for the rest.
-// When MoveTo returns nil the move is durable, calls on v fail, and its last content is a Hidden of its former group. After an error it is
-// where it was, unless a log has failed: then RecoverMoves decides. ErrBusy, ErrExists, ErrArgument, target.ErrNoSpace.
+// MoveTo moves v to another group while hosts continue to use it. The volume keeps its ID and its Handle. Both groups must be
+// replicating, because the move waits for their commits. The content is written to a hidden copy in the destination as fast as
+// that group commits, and writes are blocked only while the last part is copied.
+//
+// On success the move is durable, calls on v fail, and v's last content remains in the former group as a Hidden. After an error
+// the volume stays where it was, unless a log has failed; in that case RecoverMoves decides. Errors include ErrBusy, ErrExists,
+// ErrArgument and target.ErrNoSpace.
 func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (Moved, error) {
 	todo, err := v.group.catalog.beginMove(v, to)
 	if err != nil {
@@ -58,17 +62,17 @@ func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (Moved,
 		return Moved{}, err
 	}
 	err = m.run(ctx)
-	if err != nil && !m.doubt && to.Err() == nil {
+	if err != nil && !m.inDoubt && to.Err() == nil {
 		err = errors.Join(err, to.catalog.hidden(m.entry).Drop())
 	}
 	return Moved{Copied: m.copier.copied, Held: m.held}, err
 }
 
-// beginMove has the writes of v noted, and keeps its size and its existence from changing.
-func (c *catalog) beginMove(v *Volume, to *Group) (*uncopied, error) {
+// beginMove starts tracking the writes to v, and prevents v from being resized or deleted.
+func (c *catalog) beginMove(v *Volume, to *Group) (*dirtyBlocks, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
-	if err := errors.Join(v.checkWrite(0, 0), v.staying()); err != nil {
+	if err := errors.Join(v.checkWrite(0, 0), v.checkNotMoving()); err != nil {
 		return nil, err
 	}
 	if _, partial := v.FirstSync(); partial {
@@ -77,33 +81,33 @@ func (c *catalog) beginMove(v *Volume, to *Group) (*uncopied, error) {
 	if slices.ContainsFunc(to.stacks.table.Load().volumes, func(o checkpoint.Volume) bool { return o.ID == v.id }) {
 		return nil, fmt.Errorf("volume %q in the group that it is to move to: %w", v.name, ErrExists)
 	}
-	todo := &uncopied{size: v.Size()}
+	todo := &dirtyBlocks{size: v.Size()}
 	v.handle.moving.Store(todo)
 	return todo, nil
 }
 
-// staying refuses a volume that moves.
-func (v *Volume) staying() error {
+// checkNotMoving returns ErrBusy if the volume is being moved.
+func (v *Volume) checkNotMoving() error {
 	if v.handle.moving.Load() != nil {
 		return fmt.Errorf("volume %q moves to another group: %w", v.name, ErrBusy)
 	}
 	return nil
 }
 
-// prepare makes the hidden copy, of zeroes.
+// prepare creates the empty hidden copy.
 func (m *move) prepare(ctx context.Context) error {
 	v := m.from
 	spec := VolumeSpec{ID: v.id, Name: hiddenName(ident.ArrivingPrefix, m.id, v.name), Size: v.Size(), BlockSize: v.blockSize}
 	if len(spec.Name) > checkpoint.NameBytesMax {
 		return fmt.Errorf("the name of volume %q is too long for a move: %w", v.name, ErrArgument)
 	}
-	if err := m.copier.survey(ctx); err != nil {
+	if err := m.copier.markAllocated(ctx); err != nil {
 		return err
 	}
-	if err := m.awaitForgotten(ctx); err != nil {
+	if err := m.awaitOldCopyRemoved(ctx); err != nil {
 		return err
 	}
-	if err := roomForCopy(m.to, m.copier.todo.bytes()); err != nil {
+	if err := checkSpaceForCopy(m.to, m.copier.todo.bytes()); err != nil {
 		return err
 	}
 	to, err := m.to.catalog.make(spec)
@@ -114,9 +118,10 @@ func (m *move) prepare(ctx context.Context) error {
 	return nil
 }
 
-// awaitForgotten returns when nothing of an earlier stay of the volume is left in the group: files are named by its ID, and the provider builds
-// on what the point before has under it. A restored group does not know what that point has, so one is committed in any case.
-func (m *move) awaitForgotten(ctx context.Context) error {
+// awaitOldCopyRemoved waits until the destination holds nothing from an earlier time when the volume was in that group. Files
+// are named by the volume's ID, and the provider builds on the content that the previous point has under that ID. A restored
+// group does not know the content of its previous point, so at least one point is always committed.
+func (m *move) awaitOldCopyRemoved(ctx context.Context) error {
 	again := backoff.Policy{First: time.Millisecond, Max: time.Second}
 	for pause := again.First; ; pause = again.Next(pause) {
 		if err := m.to.sealer.sealEmpty(ctx); err != nil {
@@ -134,7 +139,7 @@ func (m *move) awaitForgotten(ctx context.Context) error {
 	}
 }
 
-// Commit seals, and returns when all that was acknowledged before the call is committed.
+// Commit seals the current epoch and waits until all previously acknowledged writes are committed.
 func (g *Group) Commit(ctx context.Context) error {
 	end, err := g.Seal(ctx, "")
 	if err != nil {
@@ -144,7 +149,7 @@ func (g *Group) Commit(ctx context.Context) error {
 }
 
 func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
-	failed := time.NewTicker(time.Second) // a log that fails wakes nobody here
+	failed := time.NewTicker(time.Second) // a log failure does not wake this loop, so poll for it
 	defer failed.Stop()
 	for {
 		changed := g.stacks.next()
@@ -163,8 +168,8 @@ func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
 	}
 }
 
-// run copies in rounds while that leaves less each time: first at the pace of commits, then, for a host that is faster than the link, at that
-// of the disk. A host that is faster still is slowed down by the holds.
+// run copies in rounds for as long as each round shrinks the remainder. It first copies at the commit rate and then, for a host
+// that writes faster than the link, at the speed of the disk. A host that is faster still is slowed down by repeated holds.
 func (m *move) run(ctx context.Context) error {
 	c := m.copier
 	for _, paced := range []bool{true, false} {
@@ -180,7 +185,7 @@ func (m *move) run(ctx context.Context) error {
 		}
 	}
 	for {
-		if done, err := m.tryToEnd(ctx); done || err != nil {
+		if done, err := m.tryFinish(ctx); done || err != nil {
 			return err
 		}
 		m.opt.Report(c.copied, c.todo.bytes())
@@ -188,9 +193,9 @@ func (m *move) run(ctx context.Context) error {
 	}
 }
 
-// tryToEnd holds the volume's writes, and ends the move if the rest is copied in time. A timer ends the hold, since the copy may get stuck at
-// the other group's log.
-func (m *move) tryToEnd(ctx context.Context) (done bool, err error) {
+// tryFinish blocks the volume's writes and completes the move if the remainder is copied in time. A timer ends the hold,
+// because the copy may stall on the destination's log.
+func (m *move) tryFinish(ctx context.Context) (done bool, err error) {
 	defer lockCatalogs(m.from.group, m.to)()
 	gate, began := &m.from.handle.gate, time.Now()
 	empty, released := gate.hold(), make(chan struct{})
@@ -214,10 +219,11 @@ func (m *move) tryToEnd(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return true, m.pass()
+	return true, m.switchGroups()
 }
 
-// lockCatalogs keeps the tables of two groups as they are. Moves in opposite directions lock in the same order.
+// lockCatalogs locks the volume tables of two groups. It uses a fixed order, so that moves in opposite directions cannot
+// deadlock.
 func lockCatalogs(a, b *Group) (unlock func()) {
 	if byID(a, b) > 0 {
 		a, b = b, a
@@ -232,8 +238,9 @@ func lockCatalogs(a, b *Group) (unlock func()) {
 
 func byID(a, b *Group) int { return slices.Compare(a.id.UUID[:], b.id.UUID[:]) }
 
-// pass hides the volume in its group and shows the copy, which is equal, in the other. Each step is durable before the next.
-func (m *move) pass() error {
+// switchGroups hides the volume in the source group and makes its identical copy visible in the destination. Each step is
+// durable before the next begins.
+func (m *move) switchGroups() error {
 	v, from := m.from, m.from.group
 	if _, err := m.to.Volume(v.name); err == nil {
 		return fmt.Errorf("volume %q: %w", v.name, ErrExists)
@@ -241,7 +248,7 @@ func (m *move) pass() error {
 	if err := errors.Join(from.Err(), m.to.Err(), m.to.log.Sync(m.to.log.Watermark())); err != nil {
 		return deviceError(err)
 	}
-	defer func() { m.doubt = from.Err() != nil }()
+	defer func() { m.inDoubt = from.Err() != nil }()
 	left, arrived := *from.stacks.table.Load().find(v.number), m.entry
 	if err := from.catalog.rename(&left, hiddenName(leftPrefix, m.id, v.name)); err != nil {
 		return err
@@ -249,15 +256,15 @@ func (m *move) pass() error {
 	err := m.to.catalog.rename(&arrived, v.name)
 	if err != nil && m.to.Err() == nil { // it did not reach the log
 		if back := from.catalog.rename(&left, v.name); back != nil {
-			from.log.Fail(back) // what hosts wrote from here on would not move with it
+			from.log.Fail(back) // later writes by hosts would otherwise be missing from the moved volume
 		}
 		return err
 	}
-	m.relist(&arrived) // also into a log that has failed: the next start finds it there
+	m.relist(&arrived) // even if the log has failed, because the next start finds the volume there
 	return err
 }
 
-// relist gives the volume's handle to its entry in the new group.
+// relist points the volume's handle at its entry in the new group.
 func (m *move) relist(entry *checkpoint.Volume) {
 	m.opt.Lists.Lock()
 	defer m.opt.Lists.Unlock()
@@ -268,4 +275,126 @@ func (m *move) relist(entry *checkpoint.Volume) {
 	v.handle.volume.Store(v)
 	old.group.catalog.unlist(old)
 	old.gone.Store(true)
+}
+
+// While a volume moves, the volume tables of both groups contain its ID, but hosts see at most one of the entries. The other
+// has a hidden name, which encodes the stage and the ID of the move. See docs/format-write-log.md, section 5.5.
+
+// leftPrefix starts the name of the copy that a moved volume leaves in its former group.
+const leftPrefix = "left/"
+
+func hiddenName(prefix, move, name string) string { return prefix + move + "/" + name }
+
+// splitName splits a stored name into the ID of the move and the volume's own name. The ID is empty if the entry is not hidden.
+func splitName(stored string) (move, name string) {
+	if parts := strings.SplitN(stored, "/", 3); len(parts) == 3 {
+		return parts[1], parts[2]
+	}
+	return "", stored
+}
+
+// nameInPoints returns the name under which an entry is committed. A copy that a move left behind appears as an ordinary
+// volume, with the content that it had at the move.
+func nameInPoints(stored string) string {
+	if ident.Arriving(stored) {
+		return stored
+	}
+	_, name := splitName(stored)
+	return name
+}
+
+// Hidden is the copy of a volume that is moving into a group or has moved out of it.
+type Hidden struct {
+	ID   ident.VolumeID
+	Name string // the volume's own name
+	Left bool   // true for the copy left behind, false for the copy that is being filled
+
+	catalog *catalog
+	move    string
+	entry   checkpoint.Volume
+}
+
+// Hidden returns the copies that moves keep in the group. Volumes does not list them.
+func (g *Group) Hidden() (list []Hidden) {
+	for _, entry := range g.stacks.table.Load().volumes {
+		if strings.Contains(entry.Name, "/") {
+			list = append(list, g.catalog.hidden(entry))
+		}
+	}
+	return list
+}
+
+func (c *catalog) hidden(entry checkpoint.Volume) Hidden {
+	move, name := splitName(entry.Name)
+	return Hidden{ID: entry.ID, Name: name, Left: !ident.Arriving(entry.Name), catalog: c, move: move, entry: entry}
+}
+
+// stillLocked returns ErrNotFound if the copy was dropped or shown after it was listed.
+func (h Hidden) stillLocked() error {
+	if now := h.catalog.stacks.table.Load().find(h.entry.Number); now == nil || now.Name != h.entry.Name {
+		return fmt.Errorf("copy of volume %q: %w", h.Name, ErrNotFound)
+	}
+	return nil
+}
+
+// Drop deletes the copy in the same way as DeleteVolume. A copy that was left behind keeps the volume in its former group's
+// recovery points, so drop it only after the new group has committed the volume.
+func (h Hidden) Drop() error {
+	c := h.catalog
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if err := h.stillLocked(); err != nil {
+		return err
+	}
+	if b := c.bases.get(h.entry.Number); b.path != "" {
+		if err := c.awaitImage(b); err != nil {
+			return err
+		}
+	}
+	return c.change(tableChange{op: tableDelete, volume: h.entry})
+}
+
+// Show durably turns the copy into a visible volume of its group. No other group may have the volume.
+func (h Hidden) Show() error {
+	c := h.catalog
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if err := h.stillLocked(); err != nil {
+		return err
+	}
+	if _, err := c.find(h.Name); err == nil {
+		return fmt.Errorf("volume %q: %w", h.Name, ErrExists)
+	}
+	if err := c.rename(&h.entry, h.Name); err != nil {
+		return err
+	}
+	c.add(&h.entry)
+	return nil
+}
+
+// rename changes the name in entry and in the volume table.
+func (c *catalog) rename(entry *checkpoint.Volume, name string) error {
+	entry.Name = name
+	return c.change(tableChange{op: tableRename, volume: *entry})
+}
+
+// RecoverMoves resolves the moves that a crash interrupted, among groups that were just opened. If a volume had already left
+// its source group, the move is completed. Every other move is rolled back, and its volume's name is returned. No data is lost
+// even if a group is missing, because hosts never write to a hidden copy. Copies that were left behind remain until Drop is
+// called.
+func RecoverMoves(groups []*Group) (stayed []string, err error) {
+	var all []Hidden
+	for _, g := range groups {
+		all = append(all, g.Hidden()...)
+	}
+	for _, h := range all {
+		switch {
+		case h.Left:
+		case slices.ContainsFunc(all, func(o Hidden) bool { return o.Left && o.move == h.move }):
+			err = errors.Join(err, h.Show())
+		default:
+			stayed, err = append(stayed, h.Name), errors.Join(err, h.Drop())
+		}
+	}
+	return stayed, err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/checkpoint"
@@ -20,30 +21,30 @@ var (
 
 // Volume is one volume of a group. It is a target.Device; every mutating call goes to the group's log.
 type Volume struct {
-	group     *Group
-	number    uint32
-	id        ident.VolumeID
-	name      string
-	blockSize int
-	size      atomic.Int64
-	base      *base
-	tagger    *classify.Tagger
-	handle    *Handle
-	writers   sync.Pool
-	braked    schedule // guarded by the brake
-	stats     stats
-	latency   latency
-	gone      atomic.Bool // deleted
-	cached    atomic.Bool // plain writes are answered before they are on stable storage
+	group            *Group
+	number           uint32
+	id               ident.VolumeID
+	name             string
+	blockSize        int
+	size             atomic.Int64
+	base             *base
+	tagger           *classify.Tagger
+	handle           *Handle
+	writers          sync.Pool
+	throttleSchedule schedule // guarded by destageThrottle.mu
+	stats            stats
+	latency          latency
+	gone             atomic.Bool // deleted
+	cached           atomic.Bool // writes without FUA are acknowledged before they are on stable storage
 }
 
-// ID names the volume for its whole life.
+// ID returns the volume's permanent identifier.
 func (v *Volume) ID() ident.VolumeID { return v.id }
 
-// Name is unique in the group.
+// Name returns the volume's name, which is unique in the group.
 func (v *Volume) Name() string { return v.name }
 
-// Tagger is what tags the writes of the volume in their path.
+// Tagger returns the classifier that tags the volume's writes.
 func (v *Volume) Tagger() *classify.Tagger { return v.tagger }
 
 // Size implements target.Device.
@@ -55,7 +56,7 @@ func (v *Volume) BlockSize() int { return v.blockSize }
 // ReadOnly implements target.Device.
 func (v *Volume) ReadOnly() bool { return false }
 
-// check refuses a range outside the volume, and anything after the volume was deleted.
+// check returns an error if the range is outside the volume or the volume has been deleted.
 func (v *Volume) check(off, n int64) error {
 	if v.gone.Load() {
 		return fmt.Errorf("%w: volume %q was deleted", target.ErrClosed, v.name)
@@ -73,7 +74,7 @@ func (v *Volume) checkWrite(off, n int64) error {
 	return nil
 }
 
-// ReadAt implements target.Device. What it returns has been checked; damage is a *target.MediumError.
+// ReadAt implements target.Device. The data is verified, and damage is reported as a *target.MediumError.
 func (v *Volume) ReadAt(p []byte, off int64) error {
 	began := clock()
 	if err := v.Inspect(p, off); err != nil || len(p) == 0 {
@@ -81,11 +82,11 @@ func (v *Volume) ReadAt(p []byte, off int64) error {
 	}
 	v.group.activity.note()
 	v.stats.read(int64(len(p)))
-	v.latency.watches[OpRead].add(began, 1)
+	v.latency.histograms[OpRead].add(began, 1)
 	return nil
 }
 
-// Inspect is ReadAt for work of Weir's own, such as comparing with the provider: it does not count among what hosts read.
+// Inspect is ReadAt for Weir's own reads, such as comparisons with the provider. They do not count in the volume's statistics.
 func (v *Volume) Inspect(p []byte, off int64) error {
 	if err := v.check(off, int64(len(p))); err != nil || len(p) == 0 {
 		return err
@@ -109,8 +110,8 @@ func (v *Volume) writeAt(at *turn, p []byte, off int64, fua bool) error {
 	return w.one[0].Err
 }
 
-// WriteBatch implements target.BatchWriter: all ops that fit are reserved together and appended with one vectored
-// write. With one op that asks for FUA the whole batch is made durable.
+// WriteBatch implements target.BatchWriter. All ops that fit are reserved together and appended with one vectored write. If any
+// op requests FUA, the whole batch is made durable.
 func (v *Volume) WriteBatch(ops []target.WriteOp) { v.writeBatch(nil, ops) }
 
 func (v *Volume) writeBatch(at *turn, ops []target.WriteOp) {
@@ -147,7 +148,7 @@ func (v *Volume) trim(at *turn, off, n int64, fua bool) error {
 	return err
 }
 
-// Flush implements target.Device: one fdatasync of the log serves all who wait.
+// Flush implements target.Device. Concurrent flushes share one fdatasync of the log.
 func (v *Volume) Flush() error { return v.flush(nil) }
 
 func (v *Volume) flush(hungUp func() bool) error {
@@ -160,11 +161,11 @@ func (v *Volume) flush(hungUp func() bool) error {
 	if err := v.group.durable(v.group.log.Watermark(), hungUp); err != nil {
 		return deviceError(err)
 	}
-	v.latency.watches[OpFlush].add(began, 1)
+	v.latency.histograms[OpFlush].add(began, 1)
 	return nil
 }
 
-// Image is the path of the image that was adopted as the volume's base; "" when the base is the group's own.
+// Image returns the path of the adopted image, or "" if the base belongs to the group.
 func (v *Volume) Image() string { return v.base.path }
 
 func (g *Group) newVolume(info *checkpoint.Volume, b *base) *Volume {
@@ -175,3 +176,76 @@ func (g *Group) newVolume(info *checkpoint.Volume, b *base) *Volume {
 	v.cached.Store(g.opt.Cached != nil && g.opt.Cached(v.id))
 	return v
 }
+
+// turn implements target.Turn, through which a frontend submits several requests that arrived together. Reads go directly to
+// the embedded Volume.
+type turn struct {
+	*Volume
+	queued      wal.Turn
+	last        ident.Seq // sequence number of the last write
+	unthrottled int64     // bytes that are not charged to the throttles yet
+
+	began      time.Duration // clock reading at the start of the oldest write that is not awaited yet
+	plain, fua int           // numbers of writes that are not awaited yet
+}
+
+// Turn implements target.Queuer.
+func (v *Volume) Turn(hungUp func() bool) target.Turn {
+	return &turn{Volume: v, queued: wal.Turn{HungUp: hungUp}}
+}
+
+// Waiting implements target.Queuer.
+func (v *Volume) Waiting() bool { return v.group.log.Waiting() }
+
+// Intakes implements target.Queuer.
+func (v *Volume) Intakes() *target.Intakes { return v.handle.Intakes() }
+
+// Take implements target.Turn.
+func (p *turn) Take() { p.group.log.Take(&p.queued) }
+
+// Leave implements target.Turn.
+func (p *turn) Leave() { p.group.log.Leave(&p.queued) }
+
+// Await implements target.Turn.
+func (p *turn) Await(fua bool) error {
+	if p.last == 0 {
+		return nil
+	}
+	owed := p.unthrottled
+	p.unthrottled = 0
+	if err := p.awaitAck(p.last, owed, fua, p.queued.HungUp); err != nil {
+		return err
+	}
+	if fua {
+		p.plain, p.fua = p.plain+p.fua, 0
+	}
+	p.latency.histograms[OpWrite].add(p.began, p.plain)
+	p.plain = 0
+	return nil
+}
+
+// stored records writes that Await has yet to acknowledge.
+func (p *turn) stored(began time.Duration, ops []target.WriteOp) {
+	if p.plain+p.fua == 0 {
+		p.began = began
+	}
+	plain, fua := succeeded(ops)
+	p.plain, p.fua = p.plain+plain, p.fua+fua
+}
+
+// WriteAt implements target.Device.
+func (p *turn) WriteAt(b []byte, off int64, fua bool) error { return p.writeAt(p, b, off, fua) }
+
+// WriteBatch implements target.BatchWriter.
+func (p *turn) WriteBatch(ops []target.WriteOp) { p.writeBatch(p, ops) }
+
+// WriteZeroes implements target.Device.
+func (p *turn) WriteZeroes(off, n int64, flags target.ZeroFlags) error {
+	return p.writeZeroes(p, off, n, flags)
+}
+
+// Trim implements target.Device.
+func (p *turn) Trim(off, n int64, fua bool) error { return p.trim(p, off, n, fua) }
+
+// Flush implements target.Device.
+func (p *turn) Flush() error { return p.flush(p.queued.HungUp) }

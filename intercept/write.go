@@ -3,9 +3,11 @@ package intercept
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/extent"
+	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/wal"
@@ -13,23 +15,23 @@ import (
 )
 
 const (
-	// recordBytesMax is the longest write that is one record, so one step of the group's order; a longer write is
-	// several, and a crash may keep a prefix of them.
+	// recordBytesMax is the largest write that is logged atomically as one record. A longer write is split into several records,
+	// and a crash may keep only a prefix of them.
 	recordBytesMax = 4 << 20
-	batchRecords   = 256  // records of one batch at most
-	zeroRecordMin  = 4096 // bytes; an all-zero write from here on is logged without its payload
+	batchRecords   = 256  // most records in one batch
+	zeroRecordMin  = 4096 // an all-zero write of at least this many bytes is logged without its payload
 )
 
-// writer is the scratch of one call that writes.
+// writer holds the reusable state of one write call.
 type writer struct {
 	batch wal.Batch
 	one   [1]target.WriteOp
 	ops   []*target.WriteOp // the op of each record of the batch
-	bytes int64             // of the batch
-	turn  *turn             // of the frontend that calls; nil: the call has a turn of its own
-	fua   bool              // all of the call is to be on stable storage
+	bytes int64             // size of the batch
+	turn  *turn             // the calling frontend's turn; nil if the call takes its own
+	fua   bool              // the whole call must reach stable storage
 
-	last   ident.Seq // of what the call has logged
+	last   ident.Seq // last sequence number that the call has logged
 	logged int64     // bytes
 }
 
@@ -50,7 +52,7 @@ func (w *writer) reset() {
 	w.batch.Records, w.ops, w.bytes = w.batch.Records[:0], w.ops[:0], 0
 }
 
-// done gives w back, without what it refers to.
+// done clears w's references and returns it to the pool.
 func (w *writer) done(v *Volume) {
 	w.reset()
 	w.one[0] = target.WriteOp{}
@@ -59,7 +61,7 @@ func (w *writer) done(v *Volume) {
 	v.writers.Put(w)
 }
 
-// write stores ops of v as WriteBatch says.
+// write logs ops for v. See Volume.WriteBatch.
 func (w *writer) write(v *Volume, ops []target.WriteOp) {
 	began := clock()
 	for i := range ops {
@@ -80,7 +82,7 @@ func (w *writer) write(v *Volume, ops []target.WriteOp) {
 		return
 	}
 	plain, fua := succeeded(ops)
-	v.latency.watches[OpWrite].add(began, plain+fua)
+	v.latency.histograms[OpWrite].add(began, plain+fua)
 }
 
 // succeeded counts the ops without an error.
@@ -127,7 +129,7 @@ func (w *writer) append(v *Volume, rec wal.Record, op *target.WriteOp, fua bool)
 	w.fua = w.fua || fua
 }
 
-// submit logs the batch and sets the error of the ops that it belongs to. While more of the call follows, it keeps its turn.
+// submit logs the batch and, on failure, sets the error of its ops. If more is true, the call keeps its turn in the log.
 func (w *writer) submit(v *Volume, more bool) {
 	if len(w.ops) == 0 {
 		return
@@ -144,7 +146,7 @@ func (w *writer) submit(v *Volume, more bool) {
 	w.reset()
 }
 
-// log takes the batch through the log: order, content, map, acknowledgement.
+// log reserves the batch's place in the log, writes it, inserts it into the active layer, and marks it complete.
 func (w *writer) log(v *Volume) error {
 	g, b := v.group, &w.batch
 	if err := g.log.Reserve(b); err != nil {
@@ -156,7 +158,7 @@ func (w *writer) log(v *Volume) error {
 	}
 	g.activity.note()
 	if most := g.log.Limit() / 4; b.Since.Bytes >= min(g.opt.EpochBytes, most) || b.Since.Records*g.opt.Pool.recordCost >= most {
-		g.sealer.soon()
+		g.sealer.requestSeal()
 	}
 	if cerr := g.log.Complete(b); err == nil {
 		err = cerr
@@ -164,20 +166,19 @@ func (w *writer) log(v *Volume) error {
 	return err
 }
 
-// await waits for what the answer to the call has to wait for although all of it is in the log. A frontend that has a turn asks
-// for that itself.
+// await waits until the logged writes may be acknowledged. If the frontend has a turn, the wait is deferred to turn.Await.
 func (w *writer) await(v *Volume) error {
 	if w.last == 0 {
 		return nil
 	}
 	if w.turn != nil {
-		w.turn.last, w.turn.owed = w.last, w.turn.owed+w.logged
+		w.turn.last, w.turn.unthrottled = w.last, w.turn.unthrottled+w.logged
 		return nil
 	}
-	return v.answerable(w.last, w.logged, w.fua, nil)
+	return v.awaitAck(w.last, w.logged, w.fua, nil)
 }
 
-// insert makes readers of l find the records of one volume.
+// insert adds the records of one volume to l, which makes them visible to readers.
 func insert(l *layer, number uint32, recs []wal.Record) {
 	v := l.writable(number)
 	m := v.active.Load()
@@ -209,7 +210,7 @@ func (v *Volume) zero(p *turn, off, n int64, flags wal.Flags, fua bool) error {
 	return w.await(v)
 }
 
-// deviceError turns an error of the log into one of those that a Device returns.
+// deviceError maps an error of the log to the errors that a target.Device returns.
 func deviceError(err error) error {
 	switch {
 	case errors.Is(err, wal.ErrFull):
@@ -220,4 +221,69 @@ func deviceError(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: %w", target.ErrIO, err)
+}
+
+// A host cannot detect that the gateway has lost its page cache. It treats every acknowledged write as stored, and its next
+// flush succeeds because there is nothing left to sync. Writes are therefore made durable before they are acknowledged, unless
+// the user has enabled cached writes for the volume.
+
+// Cached reports whether writes without FUA are acknowledged before they are on stable storage.
+func (v *Volume) Cached() bool { return v.cached.Load() }
+
+// SetCached turns cached writes on or off; they are off by default. When they are on, a write without FUA is acknowledged as
+// soon as it is in the log's page cache. It then survives a crash of the process, but survives a power loss only after a later
+// Flush has returned. When they are off, every acknowledged write is on stable storage, including those acknowledged before
+// this call. The setting is not persistent; see Options.Cached.
+func (v *Volume) SetCached(on bool) error {
+	v.cached.Store(on)
+	if on {
+		return nil
+	}
+	// A writer that saw the old value had already completed its write, so the watermark covers it.
+	if err := v.group.log.Sync(v.group.log.Watermark()); err != nil {
+		return fmt.Errorf("volume %q: %w", v.name, deviceError(err))
+	}
+	return nil
+}
+
+// awaitAck blocks until n bytes of writes that end at seq may be acknowledged: they are as durable as promised, and all
+// throttling delays have passed. hungUp may be nil.
+func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) (err error) {
+	g, large := v.group, n >= largeWriteBytes
+	switch {
+	case fua:
+		err = g.durable(seq, hungUp)
+	case !v.cached.Load():
+		if n < fair.LargeBytes {
+			g.disk.Flushes()
+		}
+		err = g.log.Sync(seq)
+	case g.log.Piled():
+		large, err = true, g.log.SyncOldest()
+	}
+	if err != nil {
+		return deviceError(err)
+	}
+	var wait time.Duration
+	if large {
+		wait = g.disk.Pause()
+	}
+	if g.destageThrottle.on.Load() {
+		wait = max(wait, g.destageThrottle.wait(n, &v.throttleSchedule, len(g.stacks.table.Load().volumes), time.Now()))
+	}
+	time.Sleep(wait)
+	g.replicationThrottle.delay(n)
+	return v.check(0, 0) // if the volume was deleted meanwhile, its image may have been released without these writes
+}
+
+// largeWriteBytes is the size from which a batch of writes is subject to the pauses that share the disk fairly between groups.
+const largeWriteBytes = 64 << 10
+
+// durable waits until all records up to seq are on stable storage and, in sync mode, committed.
+func (g *Group) durable(seq ident.Seq, hungUp func() bool) error {
+	g.disk.Flushes()
+	if err := g.log.Sync(seq); err != nil {
+		return err
+	}
+	return g.commitWaits.await(seq, hungUp)
 }

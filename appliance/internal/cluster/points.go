@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// FindPoint returns the newest point of a group that has the given name or end sequence number. Among points with the same end, a
+// locked one takes precedence.
+func FindPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (*rpc.PointInfo, error) {
+	p, _, err := FindPointAndHead(ctx, calls, group, point)
+	return p, err
+}
+
+// NewestAt turns an end sequence number into the form that selects the newest point with that end, even if an earlier timeline has a
+// locked point with the same end. A name is returned unchanged.
+func NewestAt(point string) string {
+	if _, err := strconv.ParseUint(point, 10, 64); err != nil {
+		return point
+	}
+	return "0" + point
+}
+
+// ByEnd returns the digits with which FindPoint finds exactly p.
+func ByEnd(ctx context.Context, calls rpc.ProviderClient, p *rpc.Point) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	end := strconv.FormatUint(p.GetEnd(), 10)
+	first, err := FindPoint(ctx, calls, p.GetGroup(), end)
+	if err == nil && !proto.Equal(first.GetPoint(), p) {
+		end = NewestAt(end)
+	}
+	return end, err
+}
+
+// FindPointAndHead is FindPoint, and also reports whether the point is the group's newest.
+func FindPointAndHead(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (p *rpc.PointInfo, head bool, err error) {
+	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: group, Called: point, Paged: true})
+	if err != nil {
+		return nil, false, apierr.FromCluster(err)
+	}
+	p, head, err = pickPoint(r.GetPoints(), point)
+	if newest := r.GetNewest(); newest != 0 {
+		head = p.GetNumber() == newest
+	}
+	return p, head, err
+}
+
+// pickPoint returns the newest of points that has the given name or end, and whether it is the last in the list. points is ordered
+// oldest first.
+func pickPoint(points []*rpc.PointInfo, point string) (p *rpc.PointInfo, head bool, err error) {
+	end, noEnd := strconv.ParseUint(point, 10, 64)
+	for i := len(points) - 1; i >= 0; i-- {
+		if points[i].GetName() == point || noEnd == nil && points[i].GetPoint().GetEnd() == end {
+			return points[i], i == len(points)-1, nil
+		}
+	}
+	return nil, false, fmt.Errorf("%w: point %q", api.ErrNotFound, point)
+}
+
+// pointPage is one page of a group's points, newest first.
+type pointPage struct {
+	Points []*rpc.PointInfo
+	Newest uint64 // number of the group's newest point
+	More   bool   // older points exist
+}
+
+// PointsBefore returns a group's newest points with a number below before, or the newest of all if before is 0. It returns at most
+// limit points, and no more than fit into one reply.
+func PointsBefore(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID, before uint64, limit int, brief bool) (pointPage, error) {
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: uint32(limit), Before: before, Brief: brief, Paged: true})
+	if err != nil {
+		return pointPage{}, err
+	}
+	out := pointPage{Points: r.GetPoints(), Newest: r.GetNewest(), More: r.GetMore()}
+	if n := len(out.Points); out.Newest == 0 && n > 0 && before != 0 { // an older node ignores before, and returns the newest points
+		if r, err = calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:]}); err != nil {
+			return pointPage{}, err
+		}
+		out.Points = slices.DeleteFunc(r.GetPoints(), func(p *rpc.PointInfo) bool { return p.GetNumber() >= before })
+		out.More = len(out.Points) > limit
+		out.Points = out.Points[max(0, len(out.Points)-limit):]
+	} else if out.Newest == 0 && n > 0 {
+		out.Newest, out.More = out.Points[n-1].GetNumber(), n == limit
+	}
+	slices.Reverse(out.Points)
+	return out, nil
+}
+
+// PointsMax is the number of points that one request asks for.
+const PointsMax = 1000

@@ -1,0 +1,199 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// A moment has no record of its own. It consists of points in several groups that have the same name and the same seal time, to the
+// nanosecond.
+
+// CreateMoment implements admin.Moments.
+func (s *Catalog) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Moment, error) {
+	out := api.Moment{Name: in.Name}
+	groups, err := s.momentGroups(in)
+	if err != nil {
+		return out, err
+	}
+	n := len(groups)
+	paths, releases, errs := make([]*intercept.Group, n), make([]func(), n), make([]error, n)
+	daemon.InParallel(n, func(i int) {
+		paths[i] = groups[i].Path
+		releases[i], errs[i] = groups[i].PreparePoint(ctx, in.Name)
+	})
+	ends, held := make([]ident.Seq, n), time.Duration(0)
+	seal := func() (err error) {
+		ends, held, err = intercept.SealTogether(paths, in.Name)
+		return err
+	}
+	if in.Consistent {
+		for _, g := range slices.Backward(groups) {
+			inner := seal
+			seal = func() error { return g.WhileFrozen(ctx, in.Name, inner) }
+		}
+	}
+	if err := firstFailure(groups, errs); err != nil {
+		for _, release := range releases {
+			if release != nil {
+				release()
+			}
+		}
+		return out, err
+	}
+	sealErr := seal()
+	out.Held, out.Points = held.Seconds(), make([]api.Snapshot, n)
+	daemon.InParallel(n, func(i int) {
+		out.Points[i], errs[i] = groups[i].AwaitPoint(ctx, in.Name, ends[i], sealErr, releases[i])
+	})
+	if sealErr != nil {
+		return out, cmp.Or(errs...)
+	}
+	return out, firstFailure(groups, errs)
+}
+
+func firstFailure(groups []*group.Group, errs []error) error {
+	for i, err := range errs {
+		if err != nil {
+			return fmt.Errorf("group %s: %w", groups[i].Name, err)
+		}
+	}
+	return nil
+}
+
+// momentGroups finds the requested groups, and checks that each can commit a point.
+func (s *Catalog) momentGroups(in api.MomentCreate) (groups []*group.Group, err error) {
+	if len(in.Groups) == 0 {
+		return nil, api.At("groups", fmt.Errorf("%w: no group is named", api.ErrInvalid))
+	}
+	for _, name := range in.Groups {
+		g, err := s.groups.Find(name)
+		if err != nil {
+			return nil, api.At("groups", err)
+		}
+		if slices.Contains(groups, g) {
+			return nil, api.At("groups", fmt.Errorf("%w: group %s is named twice", api.ErrInvalid, g.Name))
+		}
+		if err = g.CheckReplicating(); err == nil && in.Consistent {
+			err = g.CanFreeze()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("group %s: %w", g.Name, err)
+		}
+		groups = append(groups, g)
+	}
+	return groups, api.At("name", group.CheckPointName(in.Name))
+}
+
+// groupPoint is a point and the name of its group.
+type groupPoint struct {
+	group string
+	*rpc.PointInfo
+}
+
+// momentSiblings returns the other points of p's moment. A gateway returns only those of its own groups.
+func (s *Catalog) momentSiblings(ctx context.Context, p *rpc.PointInfo) (others []groupPoint, err error) {
+	if p.GetName() == "" {
+		return nil, nil
+	}
+	r, err := rpc.NewPointsClient(s.cluster.Conn).Together(ctx, &rpc.TogetherRequest{Point: p.GetPoint()})
+	if err != nil && status.Code(err) != codes.Unimplemented {
+		return nil, apierr.FromCluster(err)
+	}
+	for _, id := range r.GetGroups() {
+		_, name, err := s.groups.ID(ctx, describe.UUID(id))
+		if errors.Is(err, api.ErrNotFound) {
+			continue
+		}
+		var o *rpc.PointInfo
+		if err == nil {
+			o, err = cluster.FindPoint(ctx, s.cluster.Calls, id, p.GetName())
+		}
+		if err != nil {
+			return nil, err
+		}
+		others = append(others, groupPoint{name, o})
+	}
+	return others, nil
+}
+
+// checkNotInMoment refuses to delete or rename a single point of a moment.
+func (s *Catalog) checkNotInMoment(ctx context.Context, group string, p *rpc.PointInfo) error {
+	others, err := s.momentSiblings(ctx, p)
+	if len(others) == 0 {
+		return err
+	}
+	for _, o := range others {
+		group += "," + o.group
+	}
+	return api.Advise(fmt.Errorf("%w: point %s is one moment of the groups %s, whose points are kept together", api.ErrConflict, p.GetName(), group),
+		"to delete them all: weir snapshot delete --group %s %s", group, p.GetName())
+}
+
+// momentOf returns all points of a moment, with the requested point last.
+func (s *Catalog) momentOf(ctx context.Context, group, point string) ([]groupPoint, error) {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return nil, err
+	}
+	id, name, err := s.groups.ID(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	p, err := cluster.FindPoint(ctx, c.Calls, id.UUID[:], point)
+	if err != nil {
+		return nil, err
+	}
+	others, err := s.momentSiblings(ctx, p)
+	return append(others, groupPoint{name, p}), err
+}
+
+// momentTimeout bounds all calls for one moment, of which there are several per group.
+const momentTimeout = 2 * time.Minute
+
+// Moment implements admin.Moments.
+func (s *Catalog) Moment(ctx context.Context, group, point string) (out api.Moment, err error) {
+	ctx, cancel := context.WithTimeout(ctx, momentTimeout)
+	defer cancel()
+	all, err := s.momentOf(ctx, group, point)
+	for _, p := range all {
+		out.Name, out.Points = p.GetName(), append(out.Points, describe.Snapshot(p.group, p.PointInfo, false))
+	}
+	slices.SortFunc(out.Points, func(a, b api.Snapshot) int { return strings.Compare(a.Group, b.Group) })
+	return out, err
+}
+
+// DeleteMoment implements admin.Moments. It deletes the requested point last, so that an interrupted call can be repeated.
+func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
+	ctx, cancel := context.WithTimeout(ctx, momentTimeout)
+	defer cancel()
+	all, err := s.momentOf(ctx, group, point)
+	if err != nil {
+		return err
+	}
+	for _, step := range []func(context.Context, groupPoint, string) error{s.checkDeletable, s.drop} {
+		for _, p := range all {
+			if err := step(ctx, p, point); err != nil {
+				return fmt.Errorf("group %s: %w", p.group, err)
+			}
+		}
+	}
+	return nil
+}
