@@ -15,35 +15,35 @@ import (
 	"github.com/weirstor/weir/admin/jobs"
 )
 
-// jobBoard shows long work: the jobs of its manager, and first syncs, which the status tells of. The Server owns it.
-type jobBoard struct {
+// jobService serves the list of jobs: those of the manager, and the first syncs in the status. The Server owns it.
+type jobService struct {
 	manager *jobs.Manager
 	status  *statusCache
 }
 
-func (b jobBoard) routes() []*route {
+func (b jobService) routes() []*route {
 	return []*route{
-		following(calls.ListJobs, b.page, b.followAll),
-		following(calls.GetJob, b.get, b.followOne),
-		answering(calls.CancelJob, b.cancel),
+		streamRoute(calls.ListJobs, b.page, b.followAll),
+		streamRoute(calls.GetJob, b.get, b.followOne),
+		jsonRoute(calls.CancelJob, b.cancel),
 	}
 }
 
-func (b jobBoard) page(_ context.Context, in calls.Page) (api.JobList, error) {
-	items, next, err := cut(in, b.list(), func(j api.Job) string { return j.ID }, jobAfter)
+func (b jobService) page(_ context.Context, in calls.Page) (api.JobList, error) {
+	items, next, err := paginate(in, b.list(), func(j api.Job) string { return j.ID }, jobAfter)
 	return api.JobList{Items: items, Next: next}, err
 }
 
-func (b jobBoard) followAll(w http.ResponseWriter, r *http.Request, _ calls.Page) error {
+func (b jobService) followAll(w http.ResponseWriter, r *http.Request, _ calls.Page) error {
 	return b.follow(w, r, func(out *stream) (bool, error) { return false, out.send("jobs", 0, api.JobList{Items: b.list()}) })
 }
 
-func (b jobBoard) get(ctx context.Context, in calls.OfJob) (api.Job, error) {
+func (b jobService) get(ctx context.Context, in calls.OfJob) (api.Job, error) {
 	j, err := b.job(in.Job)
 	return jobFor(ctx, j), err
 }
 
-func (b jobBoard) followOne(w http.ResponseWriter, r *http.Request, in calls.OfJob) error {
+func (b jobService) followOne(w http.ResponseWriter, r *http.Request, in calls.OfJob) error {
 	if _, err := b.job(in.Job); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (b jobBoard) followOne(w http.ResponseWriter, r *http.Request, in calls.OfJ
 	})
 }
 
-func (b jobBoard) cancel(_ context.Context, in calls.OfJob) (api.Job, error) {
+func (b jobService) cancel(_ context.Context, in calls.OfJob) (api.Job, error) {
 	if !strings.HasPrefix(in.Job, firstSyncPrefix) {
 		return b.manager.Cancel(in.Job)
 	}
@@ -66,8 +66,8 @@ func (b jobBoard) cancel(_ context.Context, in calls.OfJob) (api.Job, error) {
 	return api.Job{}, fmt.Errorf("%w: a first sync ends with its volume or its group's replication", api.ErrConflict)
 }
 
-// jobFor is a job as the caller may see it: results have what the calls that make them are for operators for, such as the
-// names of the files that differ.
+// jobFor returns the view of a job that the caller may see. Results can hold data that only operators may read, such as the names of
+// changed files.
 func jobFor(ctx context.Context, j api.Job) api.Job {
 	if !auth.From(ctx).Role.May(auth.Operator) {
 		j.Result = nil
@@ -78,12 +78,12 @@ func jobFor(ctx context.Context, j api.Job) api.Job {
 // jobsPause is the least time between two events of a stream of jobs.
 const jobsPause = 200 * time.Millisecond
 
-// follow calls send at once and after each change, not too often, until it is done or the reader is gone.
-func (b jobBoard) follow(w http.ResponseWriter, r *http.Request, send func(*stream) (done bool, err error)) error {
+// follow calls send immediately and, rate-limited, after each change, until send is done or the client disconnects.
+func (b jobService) follow(w http.ResponseWriter, r *http.Request, send func(*stream) (done bool, err error)) error {
 	changed, stop := b.manager.Watch()
 	defer stop()
 	out := openStream(w)
-	tick := time.NewTicker(statusDefault) // first syncs are not told of
+	tick := time.NewTicker(statusDefault) // first syncs send no notifications
 	defer tick.Stop()
 	pause := time.NewTicker(jobsPause)
 	defer pause.Stop()
@@ -105,7 +105,7 @@ func (b jobBoard) follow(w http.ResponseWriter, r *http.Request, send func(*stre
 	}
 }
 
-// jobAfter says whether a job comes after the cursor: first syncs come first, then numbers, the highest first.
+// jobAfter reports whether a job comes after the cursor. First syncs come first, then the numbered jobs in descending order.
 func jobAfter(cursor string, j api.Job) (bool, error) {
 	sync, syncCursor := strings.HasPrefix(j.ID, firstSyncPrefix), strings.HasPrefix(cursor, firstSyncPrefix)
 	switch {
@@ -122,11 +122,11 @@ func jobAfter(cursor string, j api.Job) (bool, error) {
 	return n < at, err
 }
 
-// firstSyncPrefix begins the ID of a job that nobody asked for: the first sending of an adopted image.
+// firstSyncPrefix is the prefix of the job ID for the first sync of an adopted image, which starts without a request.
 const firstSyncPrefix = "first-sync-"
 
-// list is all jobs, what goes on by itself first.
-func (b jobBoard) list() []api.Job {
+// list returns all jobs, with the first syncs at the front.
+func (b jobService) list() []api.Job {
 	var out []api.Job
 	for _, v := range b.status.get().Volumes {
 		if v.FirstSync != nil {
@@ -142,7 +142,7 @@ func firstSyncJob(v api.Volume) api.Job {
 		Progress: &api.Progress{What: "sending", Done: v.FirstSync.TotalBytes - v.FirstSync.LeftBytes, Total: v.FirstSync.TotalBytes, Unit: "bytes"}}
 }
 
-func (b jobBoard) job(id string) (api.Job, error) {
+func (b jobService) job(id string) (api.Job, error) {
 	name, first := strings.CutPrefix(id, firstSyncPrefix)
 	if !first {
 		return b.manager.Get(id)

@@ -12,43 +12,43 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Packaging is how changes are packaged.
+// Packaging controls how changes are encoded for replication.
 type Packaging interface {
 	Packaging(ctx context.Context, volume string) (api.Packaging, error)
 	// SetPackaging takes effect with the next epoch, and is on stable storage when it returns.
 	SetPackaging(ctx context.Context, volume string, p api.Packaging) (api.Packaging, error)
-	// Decisions lists what was decided last for [off, off+n) of a volume, at most limit; n = 0 means to the end.
+	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n = 0 means to the end.
 	Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error)
-	// RecordTrace records the decisions of the next epochs, for a time, into a file of at most so many bytes.
+	// RecordTrace records the encoding decisions for a period, into a file of limited size.
 	RecordTrace(ctx context.Context, limit time.Duration, bytes int64, report func(api.Progress)) (api.TraceRecorded, error)
 }
 
-// TopFiler knows what replication costs by file.
+// TopFiler attributes replication traffic to files.
 type TopFiler interface {
-	// TopFiles lists the files of a volume that cost the most bytes on the wire since the gateway's start, at most limit.
+	// TopFiles lists at most limit files of a volume that have caused the most replication traffic since the gateway started.
 	TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error)
 }
 
 func packagingRoutes(b Backend) []*route {
 	return []*route{
-		answering(calls.ExplainVolume, func(ctx context.Context, in calls.ExplainVolumeIn) (api.Explanation, error) {
+		jsonRoute(calls.ExplainVolume, func(ctx context.Context, in calls.ExplainVolumeIn) (api.Explanation, error) {
 			e, err := b.Explain(ctx, in.Volume, in.Off, in.Len)
 			return explanationFor(ctx, e), err
 		}),
-		answering(calls.ListTopFiles, func(ctx context.Context, in calls.ListTopFilesIn) (api.TopFiles, error) {
+		jsonRoute(calls.ListTopFiles, func(ctx context.Context, in calls.ListTopFilesIn) (api.TopFiles, error) {
 			return b.TopFiles(ctx, in.Volume, in.Limit)
 		}),
-		answering(calls.GetPackaging, func(ctx context.Context, in calls.OfVolume) (api.Packaging, error) {
+		jsonRoute(calls.GetPackaging, func(ctx context.Context, in calls.OfVolume) (api.Packaging, error) {
 			return b.Packaging(ctx, in.Volume)
 		}),
-		answering(calls.SetPackaging, func(ctx context.Context, in calls.ToVolume[api.Packaging]) (api.Packaging, error) {
+		jsonRoute(calls.SetPackaging, func(ctx context.Context, in calls.ToVolume[api.Packaging]) (api.Packaging, error) {
 			return b.SetPackaging(ctx, in.Volume, in.Body)
 		}),
-		answering(calls.ListDecisions, func(ctx context.Context, in calls.ListDecisionsIn) (api.DecisionList, error) {
+		jsonRoute(calls.ListDecisions, func(ctx context.Context, in calls.ListDecisionsIn) (api.DecisionList, error) {
 			items, err := b.Decisions(ctx, in.Volume, in.Off, in.Len, in.Limit)
 			return api.DecisionList{Items: items}, err
 		}),
-		reporting(calls.RecordTrace, func(ctx context.Context, in calls.RecordTraceIn, report func(api.Progress)) (api.TraceRecorded, error) {
+		progressRoute(calls.RecordTrace, func(ctx context.Context, in calls.RecordTraceIn, report func(api.Progress)) (api.TraceRecorded, error) {
 			limit, size := cmp.Or(in.For, time.Minute), cmp.Or(in.Bytes, 16<<20)
 			if size < 4096 || size > traceBytesMax || limit > traceTimeMax {
 				return api.TraceRecorded{}, fmt.Errorf("%w: want 4096 to %d bytes and at most %v", api.ErrInvalid, traceBytesMax, traceTimeMax)
@@ -60,10 +60,10 @@ func packagingRoutes(b Backend) []*route {
 
 const (
 	traceTimeMax  = 24 * time.Hour
-	traceBytesMax = 1 << 30 // it is written into the data folder
+	traceBytesMax = 1 << 30 // the trace is written to the data directory
 )
 
-// explanationFor leaves out the files of a volume for viewers: their names are content.
+// explanationFor removes the file names for viewers, who may not read a volume's content.
 func explanationFor(ctx context.Context, e api.Explanation) api.Explanation {
 	if auth.From(ctx).Role.May(auth.Operator) || !slices.ContainsFunc(e.Parts, func(p api.ExplainPart) bool { return p.Path != "" }) {
 		return e

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/backup"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
 // TestBackupMakesTheSame: a system that begins with the backup of another is the same one to others, by its certificate.
@@ -16,7 +17,7 @@ func TestBackupMakesTheSame(t *testing.T) {
 	c := testConfig(t)
 	certificate := func() []byte {
 		t.Helper()
-		b, err := os.ReadFile(filepath.Join(CertsDir(c), "gateway", "node.crt"))
+		b, err := os.ReadFile(filepath.Join(daemon.CertsDir(c), "gateway", "node.crt"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -25,7 +26,7 @@ func TestBackupMakesTheSame(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	want := certificate()
 	var b bytes.Buffer
-	err := s.Backup(&b)
+	err := s.overview.Backup(&b)
 	stop(t, s)
 	c.Data = filepath.Join(t.TempDir(), "new")
 	if _, lerr := backup.Load(&b, c.Data); err != nil || lerr != nil {

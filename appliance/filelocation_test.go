@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
 // TestPlaces: no disk in the data folder, no relative path of an unknown folder, and one name for one file.
@@ -24,7 +25,7 @@ func TestPlaces(t *testing.T) {
 	}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	added, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: filepath.Join(dir, "v.img")})
+	added, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: filepath.Join(dir, "v.img")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,11 +39,11 @@ func TestPlaces(t *testing.T) {
 		{"w", dir + "/./v.img", api.ErrConflict},
 		{"w", link, api.ErrConflict},
 	} {
-		if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: x.volume, Kind: "raw", Place: x.place}); !errors.Is(err, x.want) {
+		if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: x.volume, Kind: "raw", Place: x.place}); !errors.Is(err, x.want) {
 			t.Errorf("disk %s for volume %s: %+v, %v, want %v", x.place, x.volume, d, err, x.want)
 		}
 	}
-	if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: link}); err != nil || d.ID != added.ID {
+	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: link}); err != nil || d.ID != added.ID {
 		t.Errorf("the same disk again: %+v, %v, want %s", d, err, added.ID)
 	}
 }
@@ -57,7 +58,7 @@ func TestStartErrors(t *testing.T) {
 	}
 	defer l.Close()
 	locked := testConfig(t)
-	lock, err := lockFolder(locked.Data)
+	lock, err := daemon.LockDataDir(locked.Data)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +88,7 @@ func TestSnapshotNames(t *testing.T) {
 	errs := make(chan error, tries)
 	for range tries {
 		go func() {
-			_, err := s.CreateSnapshot(context.WithoutCancel(t.Context()), api.DefaultGroup, "one")
+			_, err := s.points.CreateSnapshot(context.WithoutCancel(t.Context()), api.DefaultGroup, "one")
 			errs <- err
 		}()
 	}
@@ -99,7 +100,7 @@ func TestSnapshotNames(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if list, err := s.Snapshots(t.Context(), api.DefaultGroup); made != 1 || err != nil {
+	if list, err := s.points.Snapshots(t.Context(), api.DefaultGroup); made != 1 || err != nil {
 		t.Errorf("%d points were made, %+v, %v; want one", made, list, err)
 	}
 }

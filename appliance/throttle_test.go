@@ -11,22 +11,23 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/apierr"
 )
 
 // The throttle is off at the start and can be switched while the system runs.
 func TestChangeGroup(t *testing.T) {
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
-	if s.Status().Groups[0].Rates.Throttle {
+	if s.overview.Status().Groups[0].Rates.Throttle {
 		t.Error("the throttle is on from the start")
 	}
 	for _, on := range []bool{true, false} {
-		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &on})
-		if err != nil || g.Rates.Throttle != on || s.Status().Groups[0].Rates.Throttle != on {
+		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &on})
+		if err != nil || g.Rates.Throttle != on || s.overview.Status().Groups[0].Rates.Throttle != on {
 			t.Errorf("switch %v: %+v, %v", on, g.Rates, err)
 		}
 	}
-	if _, err := s.ChangeGroup(t.Context(), "other", api.GroupChange{}); !errors.Is(err, api.ErrNotFound) {
+	if _, err := s.groupControl.ChangeGroup(t.Context(), "other", api.GroupChange{}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("another group: %v", err)
 	}
 }
@@ -36,11 +37,11 @@ func TestThrottleIsKept(t *testing.T) {
 	c := testConfig(t)
 	for round, want := range []bool{false, true, false} {
 		s := start(t, api.RoleAll, c)
-		if got := s.Status().Groups[0].Rates.Throttle; got != want {
+		if got := s.overview.Status().Groups[0].Rates.Throttle; got != want {
 			t.Errorf("start %d: throttle %v, want %v", round, got, want)
 		}
 		next := !want
-		if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &next}); err != nil {
+		if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &next}); err != nil {
 			t.Error(err)
 		}
 		stop(t, s)
@@ -68,7 +69,7 @@ func TestWaitErrorSaysWhy(t *testing.T) {
 	ctx, cancel := context.WithTimeoutCause(t.Context(), time.Nanosecond, fmt.Errorf("%w: not done after 5s", api.ErrTimeout))
 	defer cancel()
 	<-ctx.Done()
-	if got := waitError(ctx, "no session").Error(); got != "timed out: not done after 5s: no session" {
+	if got := apierr.Timeout(ctx, "no session").Error(); got != "timed out: not done after 5s: no session" {
 		t.Error(got)
 	}
 }

@@ -11,21 +11,22 @@ import (
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/diskimage"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/todo"
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// makeBase makes the files of a new volume: all zero, what was imported, or the image to adopt, whose size info gets if it
-// has none. Durable on return.
+// makeBase durably creates the base of a new volume: an empty file, an import or an adopted image. If info has no size, it gets
+// the size of the import or image.
 func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, error) {
 	path := spec.Adopt
 	if spec.Import != nil {
 		return c.takeImport(info, spec.Import)
 	}
 	if path == "" {
-		return createBase(c.folder.fs, c.folder.path, info.Number, info.ID, info.Size)
+		return createBase(c.dir.fs, c.dir.path, info.Number, info.ID, info.Size)
 	}
-	image, err := c.folder.claimImage(info, path)
+	image, err := c.dir.claimImage(info, path)
 	if err != nil {
 		return nil, err
 	}
@@ -34,20 +35,20 @@ func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, er
 		image.Close()
 		return nil, err
 	}
-	b, err := c.folder.adopt(info, image, path)
+	b, err := c.dir.adopt(info, image, path)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.firstSyncs.add(b, m); err != nil {
 		b.close()
-		b.remove(c.folder.fs, c.folder.path)
+		b.remove(c.dir.fs, c.dir.path)
 		return nil, err
 	}
 	return b, nil
 }
 
-// claimImage opens an image that nobody else uses and checks that it can be a volume.
-func (dir *folder) claimImage(info *checkpoint.Volume, path string) (vfs.File, error) {
+// claimImage opens an image exclusively and checks that it can be used as a volume.
+func (dir *groupDir) claimImage(info *checkpoint.Volume, path string) (vfs.File, error) {
 	if rel, err := filepath.Rel(dir.path, path); err == nil && !strings.HasPrefix(rel, "..") {
 		return nil, fmt.Errorf("%w: %s lies in the folder of the group", ErrImage, path)
 	}
@@ -67,7 +68,7 @@ func (dir *folder) claimImage(info *checkpoint.Volume, path string) (vfs.File, e
 	return f, nil
 }
 
-// checkImage refuses what is not the plain content of a disk, and sizes that do not fit.
+// checkImage rejects an image that is not a raw disk or has an unsuitable size, and sets info.Size.
 func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 	size, err := f.Size()
 	if err != nil {
@@ -93,9 +94,9 @@ func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 	return nil
 }
 
-// adopt makes the image the base of a volume: the group's folder gets a name for it and a leaf table that knows nothing
-// yet. The image is closed if that fails.
-func (dir *folder) adopt(info *checkpoint.Volume, image vfs.File, path string) (*base, error) {
+// adopt makes the image the base of a volume. It creates a link to the image and a leaf table with no known entries in the
+// group's directory. On failure it closes the image.
+func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string) (*base, error) {
 	raw, leaves := baseNames(dir.path, info.ID)
 	b := &base{number: info.Number, id: info.ID, file: image, path: path}
 	err := rememberDevice(dir.fs, path, deviceName(dir.path, info.ID))
@@ -104,13 +105,13 @@ func (dir *folder) adopt(info *checkpoint.Volume, image vfs.File, path string) (
 	}
 	b, err = b.addLeaves(dir.fs, dir.path, raw, leaves, false, err)
 	if err != nil {
-		_ = dir.fs.Remove(deviceName(dir.path, info.ID)) // what stays is removed when the group is next opened
+		_ = dir.fs.Remove(deviceName(dir.path, info.ID)) // leftover files are removed when the group is next opened
 		return nil, fmt.Errorf("base: %w", err)
 	}
 	return b, nil
 }
 
-// firstTodo is what of an image the provider must get: all but holes.
+// firstTodo returns the map of the ranges that the first sync must send, which is the whole image except its holes.
 func firstTodo(image vfs.File, info *checkpoint.Volume) (*todo.Map, error) {
 	m := todo.New(info.Size)
 	for at := int64(0); at < info.Size; {
@@ -127,7 +128,7 @@ func firstTodo(image vfs.File, info *checkpoint.Volume) (*todo.Map, error) {
 	return m, nil
 }
 
-// nextData returns the first run of f from at on that is no hole; at size there is none.
+// nextData returns the first allocated range of f at or after the offset at. If there is none, both results are size.
 func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 	data, err = f.NextData(at)
 	if errors.Is(err, io.EOF) || err == nil && data >= size {
@@ -139,9 +140,9 @@ func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 	return data, min(hole, size), err
 }
 
-// awaitImage seals and returns when the base has everything.
+// awaitImage seals the current epoch and waits until it has been destaged, so that the adopted image holds every write.
 func (c *catalog) awaitImage(b *base) error {
-	ctx, cancel := context.WithTimeout(context.Background(), c.patience)
+	ctx, cancel := context.WithTimeout(context.Background(), c.imageWait)
 	defer cancel()
 	end, err := c.sealer.seal(ctx, "")
 	if err != nil {
@@ -163,4 +164,48 @@ func (c *catalog) awaitImage(b *base) error {
 			return fmt.Errorf("%w: its image, %s, does not hold everything that was written to it", ErrBusy, b.path)
 		}
 	}
+}
+
+// deviceSuffix ends the name of the link that records which block device a volume has adopted. The link's target is the
+// device's identity.
+const deviceSuffix = ".device"
+
+// byPath is the prefix of the device names that udev keeps stable across reboots.
+const byPath = "/dev/disk/by-"
+
+func deviceName(dir string, id ident.VolumeID) string {
+	raw, _ := baseNames(dir, id)
+	return strings.TrimSuffix(raw, rawSuffix) + deviceSuffix
+}
+
+// rememberDevice stores the identity of the block device at path in the link name, because a name such as /dev/sdb can refer to
+// another disk after a reboot. It does nothing for a regular file. The link becomes durable with the next sync of the
+// directory.
+func rememberDevice(fs vfs.FS, path, name string) error {
+	id, device, err := fs.Identity(path)
+	switch {
+	case err != nil || !device:
+		return err
+	case id == "" && !strings.HasPrefix(path, byPath):
+		return fmt.Errorf("%w: %s has no serial number or WWN by which it could be known again when the machine has started anew; give it by its name in /dev/disk/by-path", ErrImage, path)
+	case id == "":
+		return nil
+	}
+	return fs.Link(id, name)
+}
+
+// sameDevice returns an error if the device at path is not the one that rememberDevice recorded.
+func sameDevice(fs vfs.FS, path, name string) error {
+	want, err := fs.LinkedTo(name)
+	if err != nil || want == "" {
+		return err
+	}
+	got, _, err := fs.Identity(path)
+	if err != nil {
+		return err
+	}
+	if got != want {
+		return fmt.Errorf("%s is another device than the volume has adopted: it is %q, adopted was %q", path, got, want)
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,12 +11,13 @@ import (
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// Create makes a new group without volumes in dir, which is made if it does not exist; durable on return. ErrExists
-// when dir holds a group, ErrInUse when another process has it open.
+// Create durably creates an empty group in dir, and creates dir if necessary. It returns ErrExists if dir holds a group, and
+// ErrInUse if another process has it open.
 func Create(dir string, opt Options) (*Group, error) {
 	opt = opt.withDefaults()
 	if opt.SegmentBytes < 16*wal.PageBytes || opt.SegmentBytes%wal.PageBytes != 0 {
@@ -25,7 +27,7 @@ func Create(dir string, opt Options) (*Group, error) {
 	if err := opt.FS.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("group folder: %w", err)
 	}
-	f, err := lockFolder(dir, opt)
+	f, err := lockGroupDir(dir, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -37,21 +39,22 @@ func Create(dir string, opt Options) (*Group, error) {
 	return g, nil
 }
 
-// newGroup returns a group with the parts that need no log.
-func newGroup(f *folder, opt Options) *Group {
-	return &Group{opt: opt, folder: f, stacks: newStacks(), bases: newBases(), meter: new(meter), activity: newActivity(),
+// newGroup returns a group with only the components that do not need the log.
+func newGroup(f *groupDir, opt Options) *Group {
+	return &Group{opt: opt, dir: f, stacks: newStacks(), bases: newBases(), meter: new(rateMeter), activity: newActivity(),
 		disk: opt.Pool.disk.Join(), done: make(chan struct{})}
 }
 
-// create fills an empty folder. What a creation left that a crash ended is removed first; it had no volumes yet, so where there
-// are some the checkpoint was lost, and their content and the log are all that is left of them.
+// create initializes the directory. It first removes the log segments of an earlier Create that crashed. Such an attempt had no
+// volumes, so if volume files exist, the checkpoint of a real group was lost. Those files and the log are then the only copy of
+// the data, and create fails without touching them.
 func (g *Group) create() error {
-	f := g.folder
-	names, err := f.unfounded()
+	f := g.dir
+	names, err := f.listIfNotGroup()
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(names, ownName.MatchString); i >= 0 {
+	if i := slices.IndexFunc(names, volumeFilePattern.MatchString); i >= 0 {
 		return &DamageError{Path: filepath.Join(f.path, checkpoint.FileName), Err: fmt.Errorf("%w, and %s is there", fs.ErrNotExist, names[i])}
 	}
 	if err := f.remove(names, isSegment); err != nil {
@@ -74,12 +77,12 @@ func (g *Group) create() error {
 	return nil
 }
 
-// Open opens the group in dir: it reads the log that the base does not have yet, and goes on in a new segment. What a
-// power loss may have left behind the last complete record is cut off; damage before it is a *DamageError and the
-// group does not open. ErrNotGroup, ErrInUse.
+// Open opens the group in dir. It replays the part of the log that is not destaged and continues in a new segment. Data that a
+// power loss left after the last complete record is discarded. Damage before that point makes Open fail with a *DamageError.
+// Other errors include ErrNotGroup and ErrInUse.
 func Open(dir string, opt Options) (*Group, error) {
 	opt = opt.withDefaults()
-	f, err := lockFolder(dir, opt)
+	f, err := lockGroupDir(dir, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -92,9 +95,9 @@ func Open(dir string, opt Options) (*Group, error) {
 }
 
 func (g *Group) open() error {
-	f := g.folder
+	f := g.dir
 	written := onClock(logWritten(f.fs, f.path), g.opt.Now())
-	if err := durable.Reread(f.fs, f.path, inPlace.MatchString); err != nil {
+	if err := durable.Reread(f.fs, f.path, inPlaceFilePattern.MatchString); err != nil {
 		return err
 	}
 	store, state, err := checkpoint.Open(f.fs, f.path)
@@ -120,15 +123,16 @@ func (g *Group) open() error {
 	}
 	g.opt.Logger.Info("write log read", "group", g.id, "records", found.Records, "bytes", found.Bytes,
 		"dropped", found.Dropped, "took", time.Since(began))
-	r.date(g.arrivals, state.Committed.End, written)
+	r.restoreWriteTimes(g.arrivals, state.Committed.End, written)
 	g.begin(r)
 	return nil
 }
 
-// resume opens the files of the volumes, finishes what the last process was writing to them, and makes the cuts durable.
+// resume opens the volumes' files, finishes the block writes that the previous process left incomplete, and durably records
+// where the log was cut.
 func (g *Group) resume(r *replay, cuts []wal.Cut) (err error) {
 	for number, id := range r.bases {
-		b, err := openBase(g.folder.fs, g.folder.path, number, id)
+		b, err := openBase(g.dir.fs, g.dir.path, number, id)
 		if err != nil {
 			return err
 		}
@@ -166,25 +170,99 @@ func (g *Group) begin(r *replay) {
 	g.workers.Go(g.destager.run)
 }
 
-// removeOrphans removes the files of volumes and shadows that are in no table: left by what a crash cut off.
+// removeOrphans removes the files of volumes and shadows that are in no table. A crash can leave such files behind.
 func (g *Group) removeOrphans() error {
-	names, err := g.folder.fs.List(g.folder.path)
+	names, err := g.dir.fs.List(g.dir.path)
 	if err != nil {
 		return fmt.Errorf("base: %w", err)
 	}
 	keep := make(map[string]bool)
 	for _, b := range g.bases.all() {
-		raw, leaves := baseNames(g.folder.path, b.id)
-		keep[raw], keep[leaves], keep[deviceName(g.folder.path, b.id)] = true, true, true
+		raw, leaves := baseNames(g.dir.path, b.id)
+		keep[raw], keep[leaves], keep[deviceName(g.dir.path, b.id)] = true, true, true
 	}
 	g.firstSyncs.files(keep)
 	for _, s := range *g.shadows.chain.Load() {
 		for i := range s.table.volumes {
-			raw, leaves := shadowNames(g.folder.path, s.id, s.table.volumes[i].ID)
+			raw, leaves := shadowNames(g.dir.path, s.id, s.table.volumes[i].ID)
 			keep[raw], keep[leaves] = true, true
 		}
 	}
-	return g.folder.remove(names, func(name string) bool {
-		return ownName.MatchString(name) && !keep[filepath.Join(g.folder.path, name)]
+	return g.dir.remove(names, func(name string) bool {
+		return volumeFilePattern.MatchString(name) && !keep[filepath.Join(g.dir.path, name)]
 	})
+}
+
+// replay builds the layers from the log.
+type replay struct {
+	table  *table // after the last record
+	layers []*layer
+	since  wal.Usage                 // log usage of the last layer
+	bases  map[uint32]ident.VolumeID // IDs of all volumes that appear in any table
+}
+
+// newReplay begins with the state of the checkpoint.
+func newReplay(s *checkpoint.State) *replay {
+	r := &replay{table: &table{next: s.NextNumber, volumes: s.Volumes}, bases: make(map[uint32]ident.VolumeID)}
+	r.layers = []*layer{newLayer(s.Start.Seq, s.Start.Pos, r.table)}
+	for i := range s.Shadows {
+		for _, v := range s.Shadows[i].Volumes {
+			r.bases[v.Number] = v.ID
+		}
+	}
+	for _, v := range s.Volumes {
+		r.bases[v.Number] = v.ID
+	}
+	return r
+}
+
+func (r *replay) top() *layer { return r.layers[len(r.layers)-1] }
+
+// record applies one log record.
+func (r *replay) record(rec *wal.Record) error {
+	l := r.top()
+	r.since.Records++
+	r.since.Bytes += wal.RecordBytes(int64(len(rec.Payload)))
+	switch rec.Kind {
+	case wal.KindWrite, wal.KindZero:
+		v := l.writable(rec.Volume)
+		v.active.Load().Insert(extent.Entry{Pos: rec.Pos, Payload: uint32(len(rec.Payload)), Tag: rec.Tag}, rec.Off, rec.Len)
+		v.hostBytes.Add(rec.Len)
+	case wal.KindTable:
+		c, err := decodeTableChange(rec.Payload)
+		if err != nil {
+			return fmt.Errorf("record %d: %w", rec.Seq, err)
+		}
+		r.table = r.table.with(c)
+		r.bases[c.volume.Number] = c.volume.ID
+	case wal.KindSeal:
+		end := rec.Pos + wal.Pos(wal.RecordBytes(int64(len(rec.Payload))))
+		l.seal(rec.Seq, end, r.table, string(rec.Payload), time.Unix(0, int64(rec.Aux)))
+		l.finish()
+		r.since = wal.Usage{}
+		r.layers = append(r.layers, newLayer(rec.Seq+1, end, r.table))
+	}
+	return nil
+}
+
+// restoreWriteTimes estimates when the first write of each replayed layer arrived. Records carry no time. Unless arrivals has
+// an entry, a sealed layer uses the time of its seal, and the open layer uses written, the time of the last write to the log.
+// Both are at most one epoch too late.
+func (r *replay) restoreWriteTimes(a *arrivals, committed ident.Seq, written time.Time) {
+	if err := a.load(); err != nil {
+		a.logger.Warn("the age of writes that wait is not known: the lag may be too short", "reason", err)
+	}
+	for _, l := range r.layers {
+		switch known := a.upTo(l.first); {
+		case l.end == 0 && r.since.Records == 0:
+		case known.Seq == l.first:
+			l.began = known.At
+		case l.end == 0:
+			l.began = written
+			a.note(committed, l.first, written)
+		}
+	}
+	if next, bottom := committed+1, r.layers[0]; bottom.first > next && a.upTo(next).At.IsZero() {
+		a.note(committed, next, cmp.Or(bottom.began, written)) // the best estimate without the arrivals file
+	}
 }

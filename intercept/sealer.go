@@ -3,8 +3,10 @@ package intercept
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,7 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// sealer ends epochs: by time and size in a goroutine of its own, and for whoever asks. Its lock lets one seal run at a time.
+// sealer ends epochs on request, and by time and size in its own goroutine. Its lock serializes seals.
 type sealer struct {
 	log         *wal.Log
 	stacks      *stacks
@@ -27,18 +29,18 @@ type sealer struct {
 	kick        chan struct{}
 	done        <-chan struct{}
 
-	span  atomic.Pointer[Span] // nil: there never was one
+	span  atomic.Pointer[Span] // nil if no span was ever set
 	count atomic.Uint64        // epochs since the group was opened
 
 	sync.Mutex
-	batch wal.Batch // of the seal under way
-	end   ident.Seq // of the newest sealed epoch
+	batch wal.Batch // the batch of the seal in progress
+	end   ident.Seq // end of the newest sealed epoch
 }
 
-// Seal ends the current epoch and returns its last sequence; every write that was acknowledged before the call is in it
-// or in an earlier one. With a name the epoch becomes a named point, even an empty one; without, an empty epoch is not
-// sealed and the end of the one before is returned. ErrArgument for a name of more than 255 bytes, ErrBusy for any name
-// while a Span is open.
+// Seal ends the current epoch and returns its last sequence number. Every write that was acknowledged before the call is in
+// that epoch or an earlier one. With a name, the epoch becomes a named point even if it is empty. Without one, an empty epoch
+// is not sealed, and the end of the previous epoch is returned. Seal returns ErrArgument for a name longer than 255 bytes, and
+// ErrBusy for any name while a Span is open.
 func (g *Group) Seal(ctx context.Context, name string) (ident.Seq, error) {
 	return g.sealer.seal(ctx, name)
 }
@@ -62,7 +64,7 @@ func (s *sealer) seal(ctx context.Context, name string) (ident.Seq, error) {
 	return s.sealLocked(name)
 }
 
-// readyLocked says why no epoch can end with that name now.
+// readyLocked returns an error if an epoch with this name cannot be sealed now.
 func (s *sealer) readyLocked(name string) error {
 	if err := s.log.Err(); err != nil {
 		return deviceError(err)
@@ -89,7 +91,7 @@ func (s *sealer) sealLocked(name string) (ident.Seq, error) {
 	return s.finishLocked(s.logSeal(name, s.now()))
 }
 
-// finishLocked takes what logSeal returned, and lets the epoch be handed out.
+// finishLocked takes the results of logSeal and makes the epoch available to the outbox.
 func (s *sealer) finishLocked(ended *layer, err error) (ident.Seq, error) {
 	if err != nil {
 		return 0, fmt.Errorf("seal: %w", deviceError(err))
@@ -122,17 +124,17 @@ func (s *sealer) logSeal(name string, now time.Time) (*layer, error) {
 	return ended, err
 }
 
-// soon asks the sealer to end the current epoch now.
-func (s *sealer) soon() {
+// requestSeal asks the sealer to end the current epoch now.
+func (s *sealer) requestSeal() {
 	select {
 	case s.kick <- struct{}{}:
 	default:
 	}
 }
 
-// pressure makes room in a log that runs full: the current epoch is sealed, and the destager looks again.
-func (s *sealer) pressure() {
-	s.soon()
+// onLogFull frees space in a full log by sealing the current epoch and waking the destager.
+func (s *sealer) onLogFull() {
+	s.requestSeal()
 	s.stacks.notify()
 }
 
@@ -152,7 +154,7 @@ func (s *sealer) run() {
 
 // runTimers returns when the group has become idle, or is closed.
 func (s *sealer) runTimers() {
-	if !s.activity.used.Load() { // the signal is of a use that was seen
+	if !s.activity.used.Load() { // the wake-up was for a use that has been handled
 		return
 	}
 	s.sampleMeter(true)
@@ -166,7 +168,7 @@ func (s *sealer) runTimers() {
 			if idle++; s.activity.used.Swap(false) {
 				idle = 0
 			} else if !s.due() {
-				if !s.fade() {
+				if !s.sampleWhileIdle() {
 					return
 				}
 				idle = 0
@@ -181,9 +183,10 @@ func (s *sealer) runTimers() {
 	}
 }
 
-// fade takes the remaining samples of a group that is not used any more, and reports whether it is used again before the last. All
-// groups take them at one time, and end no epochs: waking the process costs more than a sample.
-func (s *sealer) fade() (used bool) {
+// sampleWhileIdle takes the remaining samples of a group that has become idle, and reports whether the group is used again
+// before the last one. It runs no epoch timer, and all groups sample at the same instant, because waking the process costs more
+// than a sample.
+func (s *sealer) sampleWhileIdle() (used bool) {
 	for idle := 1; idle < idleSamples; {
 		select {
 		case <-s.done:
@@ -202,7 +205,7 @@ func (s *sealer) fade() (used bool) {
 	return false
 }
 
-// skip drops a tick that nobody has waited for.
+// skip discards a pending tick.
 func skip(tick <-chan time.Time) {
 	select {
 	case <-tick:
@@ -210,7 +213,7 @@ func skip(tick <-chan time.Time) {
 	}
 }
 
-// due reports whether the open epoch has anything that is to be sealed by time.
+// due reports whether the open epoch has writes that the epoch timer must seal.
 func (s *sealer) due() bool {
 	since, _ := s.log.Since()
 	return s.interval > 0 && since.Records > 0 && s.log.Err() == nil
@@ -220,4 +223,120 @@ func (s *sealer) sealOrWarn() {
 	if _, err := s.seal(context.Background(), ""); err != nil && s.log.Err() == nil {
 		s.logger.Warn("epoch not sealed; trying again", "reason", err)
 	}
+}
+
+// Span is an interval of the log that is committed atomically: Next hands out no epoch that ends inside it, however long it is.
+// While a span is open, nothing after its start is committed, and Seal rejects names. The zero value means no span.
+type Span struct {
+	After ident.Seq `json:"after"` // end of the epoch before it
+	End   ident.Seq `json:"end"`   // 0 while the span is open
+}
+
+// Open reports whether the span has begun and has no end yet.
+func (s Span) Open() bool { return s.After != 0 && s.End == 0 }
+
+// splits reports whether an epoch that ends at end would commit only part of the span.
+func (s Span) splits(end ident.Seq) bool { return end > s.After && (s.Open() || end < s.End) }
+
+// committedBy reports whether nothing of the span lies after end.
+func (s Span) committedBy(end ident.Seq) bool { return !s.Open() && s.End <= end }
+
+// BeginSpan durably seals the current epoch and opens a span after it. A group has only one span, so the previous one must be
+// committed.
+func (g *Group) BeginSpan() (Span, error) { return g.sealer.beginSpan() }
+
+func (s *sealer) beginSpan() (Span, error) {
+	s.Lock()
+	defer s.Unlock()
+	after, err := s.sealLocked("")
+	if err != nil {
+		return Span{}, err
+	}
+	if err := s.log.Sync(after); err != nil {
+		return Span{}, deviceError(err)
+	}
+	s.setSpan(Span{After: after})
+	return Span{After: after}, nil
+}
+
+// SealSpan durably seals the current epoch and returns the open span with its End set. The group's span stays open until
+// SetSpan is called, so that the caller can persist the result first.
+func (g *Group) SealSpan(ctx context.Context) (Span, error) { return g.sealer.sealSpan(ctx) }
+
+func (s *sealer) sealSpan(ctx context.Context) (Span, error) {
+	end, err := s.seal(ctx, "")
+	if err != nil {
+		return Span{}, err
+	}
+	if err := s.log.Sync(end); err != nil {
+		return Span{}, deviceError(err)
+	}
+	return Span{After: s.currentSpan().After, End: end}, nil
+}
+
+// SetSpan replaces the group's span. Spans are not persistent: after a restart, the owner of a span must set it again before
+// the first call of Next.
+func (g *Group) SetSpan(s Span) { g.sealer.setSpan(s) }
+
+func (s *sealer) setSpan(span Span) {
+	s.span.Store(&span)
+	s.stacks.notify()
+}
+
+func (s *sealer) currentSpan() Span {
+	if span := s.span.Load(); span != nil {
+		return *span
+	}
+	return Span{}
+}
+
+// SealTogether seals the current epochs of several groups at the same instant, as named points with the same time. The points
+// are consistent across the groups: if one includes a write, then every write to any of the groups that was acknowledged before
+// that write was issued is included too. It returns the ends of the points, which are durable, and the longest time for which
+// writes were blocked. After an error, the nonzero ends are still consistent. The errors are those of Seal.
+func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Duration, err error) {
+	ends = make([]ident.Seq, len(groups))
+	ordered := slices.Compact(slices.SortedFunc(slices.Values(groups), byID))
+	if name == "" || len(name) > checkpoint.NameBytesMax || len(groups) == 0 || len(ordered) < len(groups) {
+		return ends, 0, fmt.Errorf("point %q of %d groups, %d different ones: %w", name, len(groups), len(ordered), ErrArgument)
+	}
+	if err := lockSealers(ordered, name); err != nil {
+		return ends, 0, err
+	}
+	now, began := groups[0].sealer.now(), time.Now()
+	for _, g := range groups {
+		g.log.Pause()
+	}
+	// All logs are paused now, which fixes the instant. Each group resumes after its own seal, so that a group with a full log does
+	// not delay the others.
+	errs, waits := make([]error, len(groups)), make([]time.Duration, len(groups))
+	var sealing sync.WaitGroup
+	for i, g := range groups {
+		sealing.Go(func() {
+			ended, err := g.sealer.logSeal(name, now)
+			g.log.Resume()
+			waits[i] = time.Since(began)
+			ends[i], errs[i] = g.sealer.finishLocked(ended, err)
+			g.sealer.Unlock()
+			if errs[i] == nil {
+				errs[i] = g.log.Sync(ends[i])
+			}
+		})
+	}
+	sealing.Wait()
+	return ends, slices.Max(waits), errors.Join(errs...)
+}
+
+// lockSealers locks the sealers of all groups. If one of them cannot create a named point, it leaves none locked.
+func lockSealers(groups []*Group, name string) error {
+	for i, g := range groups {
+		g.sealer.Lock()
+		if err := g.sealer.readyLocked(name); err != nil {
+			for _, locked := range groups[:i+1] {
+				locked.sealer.Unlock()
+			}
+			return err
+		}
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/raftstore/rights"
@@ -73,7 +74,7 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 			w.sameEverywhere(c, head)
 			c.thinned(w.group, 4)
 			for _, e := range consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []meta.Entry { return s.PointsOf(w.group).List(0) }) {
-				r, err := n.store.copies.Point(e.Point)
+				r, err := n.store.Copies.Point(e.Point)
 				got := make([]byte, len(w.now))
 				if err == nil {
 					err = r.ReadAt(w.volume, got, 0)
@@ -88,19 +89,19 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 
 // lacking is a node's content that says of each group what it is told to.
 type lacking struct {
-	copies
-	lack atomic.Pointer[replica.Lack]
+	store.Copies
+	lack atomic.Pointer[replica.MissingPoints]
 }
 
-func (l *lacking) Lack(ident.GroupID) replica.Lack { return *l.lack.Load() }
+func (l *lacking) MissingPoints(ident.GroupID) replica.MissingPoints { return *l.lack.Load() }
 
 // startLacking starts a node that says that it has these gaps.
 func (c *testCluster) startLacking(name string, gaps ...replica.Gap) *lacking {
 	c.t.Helper()
 	opt, content := c.options(name), &lacking{}
-	content.lack.Store(&replica.Lack{Gaps: gaps})
-	opt.copies = func(n *store) (_ copies, err error) {
-		content.copies, err = c.openFakeCopies(n)
+	content.lack.Store(&replica.MissingPoints{Gaps: gaps})
+	opt.copies = func(n *Node) (_ store.Copies, err error) {
+		content.Copies, err = c.openFakeCopies(n)
 		return content, err
 	}
 	if err := c.openWith(name, opt).WaitReady(c.t.Context()); err != nil {
@@ -116,14 +117,14 @@ func TestPointThatIsCopiedStays(t *testing.T) {
 	copier := c.startLacking("n3")
 	g := c.gateway()
 	g.mustOpen()
-	copier.lack.Store(&replica.Lack{Needs: []uint64{2}})
+	copier.lack.Store(&replica.MissingPoints{Needs: []uint64{2}})
 	for range 4 {
 		g.commit("")
 	}
-	testenv.Until(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.Shown(g.group, 2) })
+	testenv.Until(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.PointInUse(g.group, 2) })
 	g.keepLast(1)
 	c.thinned(g.group, 2)
-	copier.lack.Store(&replica.Lack{})
+	copier.lack.Store(&replica.MissingPoints{})
 	c.thinned(g.group, 1)
 }
 
@@ -147,7 +148,7 @@ func shortfalls(t *testing.T, cl *rpc.Client) (out []string) {
 func TestGapsAreToldAndGuarded(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
-	c.startLacking("n1").lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 3}}, Behind: 7})
+	c.startLacking("n1").lack.Store(&replica.MissingPoints{Gaps: []replica.Gap{{First: 1, Last: 3}}, Behind: 7})
 	c.startLacking("n2", replica.Gap{First: 1, Last: 2})
 	c.startLacking("n3", replica.Gap{First: 1, Last: 1})
 	g := c.gateway()
@@ -187,7 +188,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	testenv.Until(t, "all else has moved", func() bool {
 		return consensus.View(leader.raft, func(s *meta.State) bool {
 			return !slices.ContainsFunc(s.Groups(), func(g meta.Group) bool {
-				r := s.Relief(g.ID)
+				r := s.SurplusRemoval(g.ID)
 				return len(g.Joining) > 0 || r != nil && slices.Contains(r.After, "n3")
 			})
 		})
@@ -206,7 +207,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	c.stop("n3")
 	delete(c.addrs, "n3")
 	leader = c.nodes[c.leader()]
-	testenv.Until(t, "the leader notices", func() bool { return leader.members.Reports.Silent(id) })
+	testenv.Until(t, "the leader notices", func() bool { return leader.members.Reports.IsUnreachable(id) })
 	removed := func() bool {
 		_, known := consensus.Try(leader.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named("n3") })
 		return !known
@@ -216,8 +217,8 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 		t.Fatalf("the autopilot removes the node: %v", err)
 	}
 	for _, n := range c.nodes {
-		if l, ok := n.store.copies.(*lacking); ok {
-			l.lack.Store(&replica.Lack{})
+		if l, ok := n.store.Copies.(*lacking); ok {
+			l.lack.Store(&replica.MissingPoints{})
 		}
 	}
 	testenv.Until(t, "the node is removed once others have all", removed)
@@ -257,7 +258,7 @@ func TestNowhereTakesAllAnswers(t *testing.T) {
 	w.sameEverywhere(c, unknown)
 	unknown.End++
 	ask := func() error {
-		_, err := c.nodes["n1"].store.remote.Extents(t.Context(), unknown, w.volume, 0, 1)
+		_, err := c.nodes["n1"].remote.Extents(t.Context(), unknown, w.volume, 0, 1)
 		return err
 	}
 	wantErr(t, ask(), replica.ErrNowhere)
@@ -280,7 +281,7 @@ func TestPeerListsChanges(t *testing.T) {
 	w.sameEverywhere(c, last)
 	c.balanced()
 	size := int64(len(w.now))
-	x, err := c.nodes["n1"].store.remote.Changes(t.Context(), last, first, w.volume, 0, size)
+	x, err := c.nodes["n1"].remote.Changes(t.Context(), last, first, w.volume, 0, size)
 	if err != nil || x.End != size || x.Omitted != 0 {
 		t.Fatalf("%+v, %v", x, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/raftstore/port/porttest"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -52,7 +53,7 @@ type testCluster struct {
 	real  bool         // nodes take points in really
 
 	// Of nodes started from here on:
-	strayAge       time.Duration
+	orphanAge      time.Duration
 	voterGoneAfter time.Duration
 	encryption     func(name string) Encryption
 	bucket         func(name string) Bucket
@@ -60,8 +61,8 @@ type testCluster struct {
 	signers        []string // nodes that have the authority's key
 
 	mu     sync.Mutex
-	faults map[string]func(step) error // by node
-	fakes  map[string]*fakeDisk        // by server ID
+	faults map[string]func(fault.Step) error // by node
+	fakes  map[string]*fakeDisk              // by server ID
 }
 
 func newTestCluster(t testing.TB) *testCluster {
@@ -108,9 +109,9 @@ func (c *testCluster) start(name string) *Node {
 func (c *testCluster) options(name string) Options {
 	opt := Options{
 		Name: name, DataDir: filepath.Join(c.dir, name), TLS: c.ca.Issue(rights.Node, name),
-		Logger: testLogger(c.t), strayAge: c.strayAge, voterGoneAfter: c.voterGoneAfter, copies: c.openFakeCopies,
+		Logger: testLogger(c.t), orphanAge: c.orphanAge, voterGoneAfter: c.voterGoneAfter, copies: c.openFakeCopies,
 		clock: func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) },
-		fault: func(s step) error {
+		fault: func(s fault.Step) error {
 			c.mu.Lock()
 			f := c.faults[name]
 			c.mu.Unlock()
@@ -192,12 +193,12 @@ func (c *testCluster) close() {
 }
 
 // arm makes a node die at a step: the call there is not answered, and died is closed so that the test stops the node.
-func (c *testCluster) arm(name string, at step) (died chan struct{}) {
+func (c *testCluster) arm(name string, at fault.Step) (died chan struct{}) {
 	died = make(chan struct{})
 	var once sync.Once
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.faults = map[string]func(step) error{name: func(s step) error {
+	c.faults = map[string]func(fault.Step) error{name: func(s fault.Step) error {
 		if s != at {
 			return nil
 		}

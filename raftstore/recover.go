@@ -5,36 +5,37 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
+	"log/slog"
 	"slices"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/internal/recovery"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/port"
 )
 
-// ErrRaftThere says that a node still has what its cluster has agreed on.
+// ErrRaftThere means that a node still has its Raft state.
 var ErrRaftThere = errors.New("what the cluster has agreed on is there")
 
-// ErrBucketNeeded says that Recover was not given the bucket of a cluster that has one: it would go on without the points there.
+// ErrBucketNeeded means that the cluster uses a bucket and Recover was not given it. The points in the bucket would be lost.
 var ErrBucketNeeded = errors.New("the cluster keeps its packs in a bucket, and none is given")
 
-// ErrOwnKeyRevoked says that Recover was given a certificate that no node which joins would accept.
+// ErrOwnKeyRevoked means that Recover was given a revoked certificate, which no joining node would accept.
 var ErrOwnKeyRevoked = errors.New("the cluster has revoked this node's certificate")
 
-// Recovered is what Recover has found.
+// Recovered is the result of Recover.
 type Recovered struct {
 	index.Rebuilt
 	Groups []meta.Group // with their newest points
 }
 
-// Recover makes a cluster of one node out of what is left of one whose agreement is lost: the node's store packs, and what the bucket
-// tells, if there is one. All other nodes of the cluster must be gone for good. Of opt what Open takes counts. The node must not run;
-// DataDir may be empty when there is a bucket. ErrRaftThere, unless aside says that Raft's folder is to be put aside. No pack is removed;
-// a call that was cut off is made again.
+// Recover creates a cluster of one node from the remains of a cluster that has lost its Raft state: the node's store packs
+// and, if there is a bucket, the manifests in it. All other nodes must be permanently gone, and this node must be stopped.
+// opt is the same as for Open. The data directory may be empty if there is a bucket.
+//
+// If the node still has Raft state, Recover returns ErrRaftThere, unless aside is set to move that state aside. It removes
+// no pack, and can be called again after an interruption.
 func Recover(ctx context.Context, opt Options, aside bool, report func(done, of int64)) (out Recovered, err error) {
 	if err := opt.complete(); err != nil {
 		return out, err
@@ -43,79 +44,57 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	if err != nil {
 		return out, err
 	}
-	f, err := consensus.OpenFolder(opt.DataDir, self, aside, opt.Logger)
+	f, err := consensus.OpenDataDir(opt.DataDir, self, aside, opt.Logger)
 	if err != nil {
 		return out, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if there, err := f.RaftThere(); err != nil || there && !aside {
+	if there, err := f.HasRaftState(); err != nil || there && !aside {
 		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, f.Path("raft")))
 	}
-	known := f.Notes()
-	if !opt.Bucket.set() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Objects.Bucket().IsZero() }) {
+	known := f.SavedStates()
+	if !opt.Bucket.Enabled() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Objects.Bucket().IsZero() }) {
 		return out, ErrBucketNeeded
 	}
-	r, err := openRemains(ctx, opt.DataDir, f.Identity, opt.Encryption, opt.Bucket, opt.Logger)
+	r, err := recovery.Open(ctx, opt.DataDir, f.Identity, opt.Encryption, opt.Bucket, opt.Logger)
 	if err != nil {
 		return out, err
 	}
-	defer r.close()
-	if r.pasts != nil {
-		known = slices.Concat(r.pasts.told, known)
-	}
+	defer r.Close()
+	known = slices.Concat(r.States(), known)
 	if k, _ := meta.NewestRoster(known).Find(self.Key); k.Standing == meta.Revoked {
 		return out, ErrOwnKeyRevoked
 	}
-	if out.Rebuilt, err = r.rebuildIndex(ctx, true, report); err != nil {
+	if out.Rebuilt, err = r.RebuildIndex(ctx, true, report); err != nil {
 		return out, err
 	}
 	address := cmp.Or(opt.Advertise, opt.Listen)
-	s, err := r.state(ctx, &meta.Remnant{Cluster: f.Identity.Cluster, Replicas: uint32(opt.ReplicationFactor), KeepLast: uint32(opt.KeepLast),
-		Node: meta.Node{Name: opt.Name, ID: f.Identity.Server(), Address: address}, KeepLastSet: opt.keepLastSet, Noted: f.Notes(), Key: self.Key})
+	s, err := r.State(ctx, &meta.RecoveryInput{Cluster: f.Identity.Cluster, Replicas: uint32(opt.ReplicationFactor), KeepLast: uint32(opt.KeepLast),
+		Node: meta.Node{Name: opt.Name, ID: f.Identity.Server(), Address: address}, KeepLastSet: opt.keepLastSet, Saved: f.SavedStates(), Key: self.Key})
 	if err != nil {
 		return out, err
 	}
 	out.Groups = s.Groups()
-	return out, f.FoundFrom(s, address)
+	return out, f.BootstrapFrom(s, address)
 }
 
-// state is what the node goes on with: the points that its index has.
-func (r *remains) state(ctx context.Context, left *meta.Remnant) (*meta.State, error) {
-	left.Objects = map[uint32]bool{}
-	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: r.opt.Logger})
+// RebuildIndex rebuilds the snapshot index of a stopped node from the store packs in its data directory and, if it has a
+// bucket, from the manifests there. The old index is kept next to the new one (replica.IndexBefore). report is called with
+// the bytes of packs read so far and their total.
+func RebuildIndex(ctx context.Context, dataDir string, e Encryption, b Bucket, log *slog.Logger, report func(done, of int64)) (out index.Rebuilt, err error) {
+	f, err := consensus.ReadIdentity(dataDir)
 	if err != nil {
-		return nil, err
+		return out, fmt.Errorf("%s is not the folder of a provider node: %w", dataDir, err)
 	}
-	left.Points, err = leftPoints(db)
-	for no, u := range db.Packs.All() {
-		if storepack.IsShared(no) && u.Live > 0 {
-			left.Objects[no&^storepack.Shared] = true
-		}
+	lock, err := consensus.LockDataDir(dataDir)
+	if err != nil {
+		return out, err
 	}
-	if err = errors.Join(err, db.Close()); err != nil {
-		return nil, err
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	r, err := recovery.Open(ctx, dataDir, f, e, b, log)
+	if err != nil {
+		return out, err
 	}
-	if r.pasts != nil {
-		left.Told, left.Bucket = r.pasts.told, ident.NewUUID()
-		// From here on nodes of the old cluster, should one still run, find a bucket that is not theirs.
-		if err := r.pasts.bucket.Rename(ctx, left.Bucket); err != nil {
-			return nil, err
-		}
-	}
-	return left.State()
-}
-
-func leftPoints(db *index.DB) ([]meta.LeftPoint, error) {
-	groups, err := db.Points.Groups()
-	var out []meta.LeftPoint
-	for _, g := range groups {
-		err = errors.Join(err, db.Points.Numbers(g, func(number uint64, _ bool) error {
-			p, err := db.Points.Point(g, number)
-			if err == nil {
-				out = append(out, meta.LeftPoint{Group: g, Number: number, Commit: string(p.Commit)})
-			}
-			return err
-		}))
-	}
-	return out, err
+	defer r.Close()
+	return r.RebuildIndex(ctx, false, report)
 }

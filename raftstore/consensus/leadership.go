@@ -60,10 +60,10 @@ func (l *leadership) run() {
 	}
 }
 
-// lead retries takeOffice until it succeeds, and then runs the Lead hook until ctx is canceled.
+// lead retries initLeader until it succeeds, and then runs the Lead hook until ctx is canceled.
 func (l *leadership) lead(ctx context.Context) {
 	for {
-		err := l.server.takeOffice()
+		err := l.server.initLeader()
 		if err == nil {
 			break
 		}
@@ -97,15 +97,15 @@ func (l *leadership) ready() bool {
 	return led && l.server.Elected()
 }
 
-// takeOffice applies all entries committed by earlier leaders and then runs the TakeOffice hook.
-func (s *Server) takeOffice() error {
+// initLeader applies all entries committed by earlier leaders and then runs the InitLeader hook.
+func (s *Server) initLeader() error {
 	if err := s.Barrier(); err != nil {
 		return fmt.Errorf("catching up: %w", err)
 	}
-	s.present.lead()
+	s.progress.lead()
 	s.fsm.deliver()
-	s.trustFolder()
-	return s.hooks.TakeOffice()
+	s.releaseVoteHold()
+	return s.hooks.InitLeader()
 }
 
 // RequireLeader returns a NotLeader error unless this node is the leader. On a new leader it waits until the node is
@@ -130,10 +130,10 @@ func (s *Server) RequireLeader(ctx context.Context) error {
 	}
 }
 
-// Refusal returns err, a rejection based on the local State, after verifying that this node is still the leader.
+// ConfirmRefusal returns err, a rejection based on the local State, after verifying that this node is still the leader.
 // Otherwise it returns NotLeader. A paused former leader could reject a request based on stale state, and a gateway
 // that is told that it was replaced or has diverged stops accepting writes until an operator intervenes.
-func (s *Server) Refusal(err error) error {
+func (s *Server) ConfirmRefusal(err error) error {
 	if err != nil && s.verifyLeader() != nil {
 		return s.NotLeader()
 	}

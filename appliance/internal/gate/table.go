@@ -45,7 +45,8 @@ type row struct {
 
 const (
 	retrySoon    = "try again in a moment"
-	cancelJob    = "wait for it to finish, or cancel it: find it with weir job list, then run weir job cancel JOB"
+	interrupt    = "wait for it to finish, or cancel it by interrupting the command that started it"
+	cancelJob    = interrupt + "; if it runs as a job, find it with weir job list and run: weir job cancel JOB"
 	waitForMove  = "the move finishes by itself; wait for it with: weir wait {subject}"
 	moveInFlight = "volume {subject} is moving between groups"
 )
@@ -66,7 +67,7 @@ var table = [numKinds]row{
 		blockedBy: []Kind{Cutover, AbortMigration, Decide, Replace, Revert, UnfinishedRevert, Import, CreateVolume, ChangeVolume},
 	},
 	Failover: {
-		state: "a failover of group {subject} is running", advice: cancelJob,
+		state: "a failover of group {subject} is running", advice: interrupt,
 		blockedBySame: []Kind{Failover},
 	},
 	Failback: {
@@ -83,15 +84,15 @@ var table = [numKinds]row{
 		blockedBy: []Kind{Cutover, Move, FinishMove, UnfinishedMoveOut},
 	},
 	Revert: {
-		state: "a revert in group {group} is running", advice: cancelJob,
+		state: "a revert in group {group} is running", advice: interrupt,
 		blockedBy: []Kind{Cutover, Revert, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
 	},
 	PreviewRevert: {
-		state: "a dry run of a revert in group {group} is running", advice: cancelJob,
+		state: "a dry run of a revert in group {group} is running", advice: interrupt,
 		blockedBy: []Kind{Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
 	},
 	Move: {
-		state: moveInFlight, advice: cancelJob, stopOnClose: true,
+		state: moveInFlight, advice: interrupt, stopOnClose: true,
 		blockedBy:     []Kind{StartMigration, ActiveMigration, Failback, Decide, Replace, PendingDecision, Revert, PreviewRevert, UnfinishedRevert},
 		blockedBySame: []Kind{Move, FinishMove, ChangeVolume},
 	},

@@ -1,0 +1,147 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/durable"
+)
+
+// DeleteGroup implements admin.Groups. It destroys no data: points stay at the provider. If the group's volumes cannot be deleted
+// because it is read-only or damaged, its directory is renamed and kept.
+func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
+	entry, err := gw.groups.Entry(name)
+	if err != nil {
+		return err
+	}
+	if entry.Name == api.DefaultGroup {
+		return fmt.Errorf("%w: group %s takes the volumes for which no group is named, and stays", api.ErrConflict, entry.Name)
+	}
+	defer entry.BeginDecision()()
+	was := entry.Current()
+	if _, err := entry.Serving(); err != nil && (was.Err == nil || entry.Unreadable) {
+		return err
+	}
+	if g := was.Group; g != nil {
+		if err := lastCommit(g, ctx); err != nil {
+			return err
+		}
+	}
+	if !gw.enter() {
+		return apierr.ErrStopping
+	}
+	defer gw.working.Done()
+	if err := gw.recordDeletion(entry, was); err != nil {
+		return err
+	}
+	if g := was.Group; g != nil {
+		if err := g.Stop("is being deleted with its group"); err != nil {
+			gw.proc.Log.Warn("a group that is deleted was not closed in order", "group", g.Name, "error", err)
+		}
+	}
+	defer gw.groups.BeginChange()()
+	return gw.eraseLocked(entry)
+}
+
+// checkDeletable refuses to delete a group that still has writable or attached volumes.
+func checkDeletable(g *group.Group) error {
+	volumes := g.Path.Volumes()
+	if len(volumes) > 0 && g.Diverged.Get() == nil {
+		return api.Advise(fmt.Errorf("%w: group %s has volumes, such as %s", api.ErrConflict, g.Name, volumes[0].Name()), "delete them, or move them to another group")
+	}
+	for _, v := range volumes {
+		if g.CheckDetached(v.ID().UUID, v.Name()) != nil {
+			return api.Advise(fmt.Errorf("%w: volume %s of group %s is attached", api.ErrConflict, v.Name(), g.Name), "detach it; weir session list says where")
+		}
+	}
+	return nil
+}
+
+// lastCommit checks that a group can be deleted, and waits until the cluster has all of its points, including the deletion of its
+// volumes.
+func lastCommit(g *group.Group, ctx context.Context) error {
+	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g)); err != nil || g.Shipper == nil || g.CheckCommitting() != nil || len(g.Record.Get().Volumes) == 0 {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*cluster.ElectionGrace)
+	defer cancel()
+	if _, err := g.SealAndCommit(ctx); err != nil {
+		return api.Advise(fmt.Errorf("group %s is not deleted before its last changes are committed: %w", g.Name, err), "try again when it has no lag")
+	}
+	return nil
+}
+
+// recordDeletion is the point of no return.
+func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState) error {
+	defer gw.groups.BeginChange()()
+	if entry.Current() != was {
+		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.Name)
+	}
+	d := &group.Deletion{Aside: group.BranchName(entry.Name, time.Now())}
+	if g := was.Group; g != nil {
+		_, end, err := g.Gate.Begin(gw.life, gate.Op{Kind: gate.DeleteGroup})
+		if err != nil {
+			return err
+		}
+		defer end()
+		if err := checkDeletable(g); err != nil {
+			return err
+		}
+		if len(g.Path.Volumes()) == 0 {
+			d.Aside = ""
+		}
+	}
+	if entry.Record.Get().Deleted == nil {
+		if err := entry.Record.Change(func(f *group.Record) { f.Deleted = d }); err != nil {
+			return err
+		}
+	}
+	entry.Begin(was, "")
+	return nil
+}
+
+// eraseLocked removes the files of a closed group whose deletion is recorded.
+func (gw *Gateway) eraseLocked(entry *group.Entry) error {
+	entry.Record.Refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.Name)) // a late call must not recreate the record
+	text, gone := "group "+entry.Name+" was deleted", []string{entry.Home.RestoringDir(), entry.Home.MigrationDir(), entry.Home.RecordPath()}
+	var err error
+	if aside := entry.Record.Get().Deleted.Aside; aside == "" {
+		gone = slices.Insert(gone, 0, entry.Home.Dir())
+	} else {
+		text += "; the content of its volumes is kept in " + gw.shared.GroupDir(aside) + " until you remove that"
+		err = unlessMissing(durable.Rename(entry.Home.Dir(), gw.shared.GroupDir(aside)))
+	}
+	for _, path := range gone {
+		if err == nil {
+			err = errors.Join(os.RemoveAll(path), unlessMissing(durable.SyncFolder(filepath.Dir(path))))
+		}
+	}
+	if err != nil {
+		entry.SetFailed(fmt.Errorf("its deletion is not finished: %w", err))
+		return err
+	}
+	gw.groups.RemoveLocked(entry)
+	if slices.Contains(gw.proc.Config.GroupNames(), entry.Name) {
+		text += "; the configuration names it, so a start makes it anew"
+	}
+	entry.Home.Event("info", "group.deleted", text)
+	return nil
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,140 @@
+package group
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/classify/engine"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+// GatewayFile is the content of DATA/gateway.json: the gateway's identity, the per-volume settings, and the record of group main.
+type GatewayFile struct {
+	ID ident.UUID `json:"id"`
+	Record
+
+	Boot string `json:"boot,omitempty"` // the kernel's boot ID while the gateway runs; empty after a clean shutdown
+
+	Sensitivity map[ident.UUID]engine.Sensitivity `json:"sensitivity,omitempty"` // per-volume overrides
+	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`      // per-volume overrides
+	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`       // by volume: the mode pages that iSCSI initiators have set
+}
+
+// Record is the content of DATA/group-records/NAME.json: a group's settings and pending decisions. It is stored outside the group's
+// directory, which a restore replaces. A group exists exactly as long as it has a record.
+type Record struct {
+	Cluster ident.ClusterID  `json:"cluster"`           // the cluster of the first term; zero before that
+	Granted *grantedTerm     `json:"session,omitempty"` // the latest term
+	Volumes []RecordedVolume `json:"volumes,omitempty"`
+
+	Act      Act               `json:"act,omitempty"`
+	From     ident.GroupID     `json:"from,omitzero"`       // the cluster's group to restore from
+	Disks    map[string]string `json:"disks,omitempty"`     // by volume: the disk from which a restore takes the content
+	Filled   string            `json:"filled,omitempty"`    // if set, a failback has filled the restore directory, and this summarizes it
+	Failback *ident.GroupID    `json:"failback,omitempty"`  // the cluster's group that a failback is bringing back
+	ReadOnly *readOnly         `json:"read_only,omitempty"` // why the group is read-only until an operator decides
+	Branches []Branch          `json:"branches,omitempty"`
+	Owed     []string          `json:"owed,omitempty"` // hooks that must still run to resume the applications
+	Deleted  *Deletion         `json:"deleted,omitempty"`
+
+	Sync      *SyncMode      `json:"sync,omitempty"`
+	Throttle  bool           `json:"throttle,omitempty"`  // hosts are slowed down while the group lags
+	Limit     *storedLimit   `json:"limit,omitempty"`     // bandwidth limit; nil for the configured one
+	Objective *time.Duration `json:"objective,omitempty"` // recovery point objective in ns; nil for the configured one
+	Weight    int            `json:"weight,omitempty"`    // 0 for the configured one
+}
+
+// RecordsDir is the subdirectory of the data directory that holds the groups' records.
+const RecordsDir = "group-records"
+
+// Stored is a value on stable storage. It is safe for concurrent use. Readers do not wait for the disk, and they share the value's
+// maps and slices, which must therefore be replaced and never modified.
+type Stored[T any] struct {
+	store func(T) error
+	mu    sync.Mutex // one change at a time
+	value atomic.Pointer[T]
+}
+
+func newRecord[T any](value T, store func(T) error) *Stored[T] {
+	r := &Stored[T]{store: store}
+	r.value.Store(&value)
+	return r
+}
+
+func (r *Stored[T]) Get() T { return *r.value.Load() }
+
+// Change applies fn to the value. The result is on stable storage when Change returns.
+func (r *Stored[T]) Change(fn func(*T)) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	value := r.Get()
+	fn(&value)
+	if err := r.store(value); err != nil {
+		return err
+	}
+	r.value.Store(&value)
+	return nil
+}
+
+// Refuse makes every later change fail with err.
+func (r *Stored[T]) Refuse(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.store = func(T) error { return err }
+}
+
+// readRecord reads a stored value. Even with an error it returns a usable Stored, which then holds the zero value.
+func readRecord[T any](path string) (*Stored[T], error) {
+	var value, zero T
+	b, err := os.ReadFile(path)
+	if err == nil {
+		if err = json.Unmarshal(b, &value); err != nil {
+			value, err = zero, fmt.Errorf("%s is damaged: %w", path, err)
+		}
+	}
+	return newRecord(value, func(v T) error { return durable.ReplaceJSON(path, v) }), err
+}
+
+// OpenGatewayFile reads DATA/gateway.json in dir, or durably creates it with a new identity.
+func OpenGatewayFile(dir string) (*Stored[GatewayFile], error) {
+	path := filepath.Join(dir, "gateway.json")
+	r, err := readRecord[GatewayFile](path)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		err = r.Change(func(f *GatewayFile) { f.ID = ident.NewUUID() })
+	case err == nil && r.Get().ID.IsZero():
+		err = fmt.Errorf("%s is damaged: it has no id", path)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("identity of the gateway: %w", err)
+	}
+	return r, nil
+}
+
+// mainRecord returns the record of group main, which is stored inside the gateway's file.
+func mainRecord(file *Stored[GatewayFile]) *Stored[Record] {
+	return newRecord(file.Get().Record, func(g Record) error { return file.Change(func(f *GatewayFile) { f.Record = g }) })
+}
+
+// Deletion is stored in a group's record before any of its files is removed, so that the next start can finish an interrupted
+// deletion.
+type Deletion struct {
+	Aside string `json:"aside,omitempty"` // new name of the directory; empty if it has no volumes and is removed
+}
+
+// Sensitivities returns the per-volume overrides of the packaging sensitivity.
+func (f *GatewayFile) Sensitivities() map[ident.VolumeID]engine.Sensitivity {
+	out := make(map[ident.VolumeID]engine.Sensitivity, len(f.Sensitivity))
+	for id, s := range f.Sensitivity {
+		out[ident.VolumeID{UUID: id}] = s
+	}
+	return out
+}

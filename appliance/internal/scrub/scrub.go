@@ -1,0 +1,200 @@
+package scrub
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// scrubTimeout bounds a scrub of the whole cluster.
+const scrubTimeout = 7 * 24 * time.Hour
+
+// Scrubber has the nodes verify their stored data, and repairs from the gateway's volumes the damage that no replica can repair. It
+// also watches the results of the nodes' scheduled scrubs.
+type Scrubber struct {
+	proc    *daemon.Process
+	cluster *cluster.Client
+	groups  *group.Set
+	alerts  Alerts
+	watch   *scrubWatch // nil at a provider node, and if replication is off
+}
+
+// Alerts raises the alert for damage at a subject, or clears it if text is empty.
+type Alerts interface {
+	SetMismatch(subject, text string)
+}
+
+// New returns a Scrubber that reports unrepaired damage to alerts.
+func New(p *daemon.Process, c *cluster.Client, groups *group.Set, alerts Alerts) *Scrubber {
+	return &Scrubber{proc: p, cluster: c, groups: groups, alerts: alerts}
+}
+
+// Scrub implements admin.Scrubber. It also publishes an event for each damaged range.
+func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
+	if _, err := s.cluster.Up(); err != nil {
+		return api.ScrubResult{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, scrubTimeout)
+	defer cancel()
+	report(api.Progress{What: "reading what the providers store", Unit: "bytes"})
+	r, err := rpc.NewPointsClient(s.cluster.Conn).Scrub(ctx, &rpc.ScrubRequest{Everywhere: true, BytesPerSecond: uint64(bytesPerSecond)})
+	if err != nil {
+		return api.ScrubResult{}, apierr.FromCluster(err)
+	}
+	out := api.ScrubResult{Sound: true}
+	for _, n := range r.GetNodes() {
+		node := describeScrub(n)
+		s.watch.take(n.GetNode(), n.GetEnded(), time.Now())
+		if s.repair(ctx, &node, report) {
+			s.watch.postpone(n.GetNode(), time.Now())
+		}
+		out.Sound = out.Sound && node.Error == "" && len(node.Damages) == 0
+		s.scrubEvents(node)
+		out.Nodes = append(out.Nodes, node)
+	}
+	return out, nil
+}
+
+func describeScrub(n *rpc.NodeScrub) api.ScrubNode {
+	out := api.ScrubNode{Node: n.GetNode(), Packs: n.GetPacks(), Bytes: n.GetBytes(), Omitted: n.GetOmitted(), Error: n.GetError(), Repaired: n.GetRepaired()}
+	for _, d := range n.GetDamages() {
+		out.Damages = append(out.Damages, scrubDamage(d))
+	}
+	return out
+}
+
+func scrubDamage(d *rpc.Damage) api.ScrubDamage {
+	return api.ScrubDamage{Volume: d.GetVolumeName(), VolumeID: describe.UUID(d.GetVolume()),
+		Range: api.Range{Off: d.GetOffset(), Len: d.GetLength()}, Points: d.GetEnds(), Error: d.GetError()}
+}
+
+// scrubEventsMax bounds the events of one node.
+const scrubEventsMax = 20
+
+func (s *Scrubber) scrubEvents(n api.ScrubNode) {
+	if n.Error != "" {
+		s.proc.Event("error", "scrub.failed", fmt.Sprintf("node %s was not scrubbed: %s", n.Node, n.Error))
+	}
+	if n.Repaired > 0 {
+		s.proc.Event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes were damaged and are repaired from another replica", n.Node, n.Repaired))
+	}
+	if n.Mended > 0 {
+		s.proc.Event("warning", "scrub.mended", fmt.Sprintf("node %s: %d bytes were damaged, no other replica had them, and they are stored anew from the gateway's own content", n.Node, n.Mended))
+	}
+	if n.Error == "" && len(n.Damages) == 0 {
+		s.alerts.SetMismatch("node "+n.Node, "")
+	} else if len(n.Damages) > 0 {
+		s.alerts.SetMismatch("node "+n.Node, fmt.Sprintf("a scrub found %d damaged ranges at node %s that neither another replica nor the gateway could repair", len(n.Damages), n.Node))
+	}
+	for i, d := range n.Damages {
+		if i == scrubEventsMax {
+			s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s: %d more ranges are damaged", n.Node, len(n.Damages)-i+int(n.Omitted)))
+			return
+		}
+		s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s can not read %d bytes at %d of volume %s at %d points: %s", n.Node, d.Range.Len,
+			d.Range.Off, d.Volume, len(d.Points), d.Error))
+	}
+	if n.Error == "" && len(n.Damages) == 0 {
+		s.proc.Event("info", "scrub.sound", fmt.Sprintf("node %s: %d packs of %d bytes are sound", n.Node, n.Packs, n.Bytes))
+	}
+}
+
+// repairBytes is how much content is offered at a time.
+const repairBytes = 1 << 20
+
+// repair offers a node the gateway's content of the ranges that the node cannot read. The node accepts the blocks whose hashes
+// match. The ranges that remain in n.Damages are lost, because neither a replica nor the gateway has their content. failed reports
+// that some ranges could not be offered now, and a retry may succeed.
+func (s *Scrubber) repair(ctx context.Context, n *api.ScrubNode, report func(api.Progress)) (failed bool) {
+	if !s.proc.HasGateway() || len(n.Damages) == 0 {
+		return false // only a volume's own gateway can repair it
+	}
+	damages := n.Damages
+	n.Damages = nil
+	for len(damages) > 0 {
+		d := damages[0]
+		g, v, err := s.groups.Volume(d.VolumeID)
+		if err != nil {
+			n.Damages, damages = append(n.Damages, d), damages[1:]
+			continue
+		}
+		var rest []api.ScrubDamage
+		var mine []api.Range
+		for _, x := range damages {
+			if x.VolumeID == d.VolumeID {
+				mine = append(mine, x.Range)
+			} else {
+				rest = append(rest, x)
+			}
+		}
+		damages = rest
+		failed = s.repairVolume(ctx, g, v, n, mergeRanges(mine), report) || failed
+	}
+	return failed
+}
+
+// mergeRanges sorts and merges ranges, and splits the result into steps of at most repairBytes.
+func mergeRanges(ranges []api.Range) []api.Range {
+	slices.SortFunc(ranges, func(a, b api.Range) int { return int(a.Off/4096) - int(b.Off/4096) })
+	var out []api.Range
+	for _, r := range ranges {
+		if k := len(out) - 1; k >= 0 && r.Off <= out[k].Off+out[k].Len {
+			out[k].Len = max(out[k].Len, r.Off+r.Len-out[k].Off)
+			continue
+		}
+		out = append(out, r)
+	}
+	var steps []api.Range
+	for _, r := range out {
+		for ; r.Len > repairBytes; r.Off, r.Len = r.Off+repairBytes, r.Len-repairBytes {
+			steps = append(steps, api.Range{Off: r.Off, Len: repairBytes})
+		}
+		steps = append(steps, r)
+	}
+	return steps
+}
+
+func (s *Scrubber) repairVolume(ctx context.Context, g *group.Group, v *intercept.Volume, n *api.ScrubNode, steps []api.Range, report func(api.Progress)) (failed bool) {
+	for i, r := range steps {
+		report(api.Progress{What: "mending node " + n.Node + " from volume " + v.Name(), Unit: "steps", Done: int64(i), Total: int64(len(steps))})
+		r.Len = min(r.Len, v.Size()-r.Off)
+		if r.Len <= 0 {
+			continue
+		}
+		reply, err := s.repairRange(ctx, g, v, n.Node, r)
+		if err != nil {
+			n.Damages = append(n.Damages, api.ScrubDamage{Volume: v.Name(), VolumeID: v.ID().String(), Range: r,
+				Error: "some of it is damaged, and the gateway could not mend it: " + err.Error()})
+			failed = true
+			continue
+		}
+		n.Mended += uint64(reply.GetMended())
+		for _, d := range reply.GetDamages() {
+			x := scrubDamage(d)
+			x.Error += "; no replica and not the gateway has this content any more"
+			n.Damages = append(n.Damages, x)
+		}
+	}
+	return failed
+}
+
+func (s *Scrubber) repairRange(ctx context.Context, g *group.Group, v *intercept.Volume, node string, r api.Range) (*rpc.MendReply, error) {
+	b := make([]byte, r.Len)
+	if err := v.Inspect(b, r.Off); err != nil {
+		return nil, fmt.Errorf("it can not be read there: %w", err)
+	}
+	group, volume := g.Path.ID(), v.ID()
+	reply, err := rpc.NewPointsClient(s.cluster.Conn).Mend(ctx, &rpc.MendRequest{Node: node, Group: group.UUID[:], Volume: volume.UUID[:],
+		Offset: r.Off, Data: b})
+	return reply, apierr.FromCluster(err)
+}
