@@ -25,7 +25,7 @@ var (
 
 const module = "github.com/weirstor/weir/"
 
-// public are the packages that docs/house.md offers to other programs.
+// public are the packages that docs/architecture.md offers to other programs.
 var public = []string{"target", "target/nbd", "target/iscsi", "target/nbd/client", "admin/api", "admin/calls", "admin/client"}
 
 // TestReleasedGoAPI checks that programs written against any release still compile. Like the api directory of Go itself, testdata has a

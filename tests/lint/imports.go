@@ -3,11 +3,10 @@ package lint
 import (
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 )
 
-// Table maps a room to the rooms and sub-packages that it may import.
+// Table maps a top-level directory to the top-level directories and sub-packages that it may import.
 type Table map[string][]string
 
 var tableRow = regexp.MustCompile(`^//\t([a-z]+)\s{2,}(.+)$`)
@@ -38,12 +37,12 @@ func targets(column string) []string {
 	return strings.Split(column, ", ")
 }
 
-// Allows reports whether a file of room may import package pkg, given relative to the module.
-func (t Table) Allows(room, pkg string) bool {
-	if under(pkg, room) {
+// Allows reports whether a file below top may import package pkg, given relative to the module.
+func (t Table) Allows(top, pkg string) bool {
+	if under(pkg, top) {
 		return true
 	}
-	for _, a := range t[room] {
+	for _, a := range t[top] {
 		if a == "everything" || under(pkg, a) {
 			return true
 		}
@@ -54,7 +53,7 @@ func (t Table) Allows(room, pkg string) bool {
 func under(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
 
 // innermost are the packages that name and hash things for every side; they import only each other. Their tests may
-// import what the room may.
+// import what the directory may.
 var innermost = []string{"intercept/ident", "intercept/leaf", "target/crc32c"}
 
 // testEnv is the package that test code anywhere in the tree may import.
@@ -63,17 +62,12 @@ const testEnv = "tests/testenv"
 // CheckImports returns a message for each import of f that t does not allow.
 func CheckImports(t Table, f *File) []string {
 	var bad []string
-	for _, spec := range f.Go.Imports {
-		p, _ := strconv.Unquote(spec.Path.Value)
-		pkg, inside := strings.CutPrefix(p, Module+"/")
-		if !inside {
-			continue
-		}
+	for _, pkg := range f.Imports() {
 		if pkg == testEnv && f.TestCode() {
 			continue
 		}
-		if !t.Allows(f.Room(), pkg) {
-			bad = append(bad, fmt.Sprintf("%s: %s may not import %s (see the table in doc.go)", f.Path, f.Room(), pkg))
+		if !t.Allows(f.Top(), pkg) {
+			bad = append(bad, fmt.Sprintf("%s: %s may not import %s (see the table in doc.go)", f.Path, f.Top(), pkg))
 		}
 		if isTestSupport(pkg) && !f.TestCode() {
 			bad = append(bad, fmt.Sprintf("%s: only test code may import %s", f.Path, pkg))

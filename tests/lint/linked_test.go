@@ -1,43 +1,48 @@
 package lint
 
-import (
-	"strconv"
-	"strings"
-	"testing"
-)
+import "testing"
 
-// The table of imports judges one step. This follows them all.
-func TestProviderLinksNoWritePath(t *testing.T) {
+// linked returns the packages of this module that the product code of some packages links, each with one chain of
+// imports that leads to it.
+func linked(t *testing.T, from func(pkg string) bool) map[string]string {
 	imports := map[string][]string{}
 	for _, f := range tree(t) {
-		if f.Go == nil || f.TestCode() {
-			continue
-		}
-		for _, spec := range f.Go.Imports {
-			p, _ := strconv.Unquote(spec.Path.Value)
-			if pkg, inside := strings.CutPrefix(p, Module+"/"); inside {
-				imports[f.Dir()] = append(imports[f.Dir()], pkg)
-			}
+		if f.Go != nil && !f.TestCode() {
+			imports[f.Dir()] = append(imports[f.Dir()], f.Imports()...)
 		}
 	}
-	table, seen := table(t), map[string]bool{}
-	var follow func(pkg, way string)
-	follow = func(pkg, way string) {
-		if seen[pkg] {
+	chains := map[string]string{}
+	var follow func(pkg, chain string)
+	follow = func(pkg, chain string) {
+		if chains[pkg] != "" {
 			return
 		}
-		seen[pkg] = true
-		if !table.Allows("raftstore", pkg) {
-			t.Errorf("the provider links %s: %s", pkg, way)
-			return
-		}
+		chains[pkg] = chain
 		for _, next := range imports[pkg] {
-			follow(next, way+" > "+next)
+			follow(next, chain+" > "+next)
 		}
 	}
 	for pkg := range imports {
-		if under(pkg, "raftstore") {
+		if from(pkg) {
 			follow(pkg, pkg)
 		}
+	}
+	return chains
+}
+
+// The table in doc.go covers direct imports. This test also covers indirect ones.
+func TestProviderLinksNoWritePath(t *testing.T) {
+	table := table(t)
+	for pkg, chain := range linked(t, func(pkg string) bool { return under(pkg, "raftstore") }) {
+		if !table.Allows("raftstore", pkg) {
+			t.Errorf("the provider links %s: %s", pkg, chain)
+		}
+	}
+}
+
+// Package durable imports Pebble, which other programs should not have to build for the sake of the API client.
+func TestClientLinksNoStorageCode(t *testing.T) {
+	if chain := linked(t, func(pkg string) bool { return pkg == "admin/client" })["intercept/durable"]; chain != "" {
+		t.Errorf("the API client links Pebble: %s", chain)
 	}
 }

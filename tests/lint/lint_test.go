@@ -43,8 +43,8 @@ func table(t *testing.T) Table {
 func TestTable(t *testing.T) {
 	table := table(t)
 	for _, c := range []struct {
-		room, pkg string
-		want      bool
+		top, pkg string
+		want     bool
 	}{
 		{"target", "target/memory", true},
 		{"target", "intercept", false},
@@ -59,8 +59,8 @@ func TestTable(t *testing.T) {
 		{"tests", "raftstore/meta", true},
 		{"stranger", "target", false},
 	} {
-		if got := table.Allows(c.room, c.pkg); got != c.want {
-			t.Errorf("%s imports %s: allowed %v, want %v", c.room, c.pkg, got, c.want)
+		if got := table.Allows(c.top, c.pkg); got != c.want {
+			t.Errorf("%s imports %s: allowed %v, want %v", c.top, c.pkg, got, c.want)
 		}
 	}
 }
@@ -71,8 +71,8 @@ func TestImports(t *testing.T) {
 		if f.Go == nil {
 			continue
 		}
-		if _, known := table[f.Room()]; !known && f.Room() != "" {
-			t.Errorf("%s: room %q is not in the table of doc.go", f.Path, f.Room())
+		if _, known := table[f.Top()]; !known && f.Top() != "" {
+			t.Errorf("%s: directory %q is not in the table of doc.go", f.Path, f.Top())
 		}
 		for _, msg := range CheckImports(table, f) {
 			t.Error(msg)

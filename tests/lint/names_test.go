@@ -12,7 +12,7 @@ import (
 // namedLink matches a link to a Go file whose text is a name in backquotes: Name, or Type.Method.
 var namedLink = regexp.MustCompile("\\[`(\\w+(?:\\.\\w+)?)`\\]\\(([^):\\s]+\\.go)\\)")
 
-// TestNamesInPages holds docs/house.md and other pages to the code: a file that is linked by a name declares it.
+// TestNamesInPages checks that each Go file to which a page links by a name declares that name.
 func TestNamesInPages(t *testing.T) {
 	files := tree(t)
 	names := map[string]map[string]bool{}
@@ -33,8 +33,8 @@ func TestNamesInPages(t *testing.T) {
 			}
 		}
 	}
-	if !checked["docs/house.md"] {
-		t.Error("docs/house.md links no name to its file")
+	if !checked["docs/architecture.md"] {
+		t.Error("docs/architecture.md links no name to its file")
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// renames are the calls that replace a file. Whoever uses them alone forgets a sync: of the file, or of its folder.
+// renames are the calls that replace a file. Whoever uses them alone forgets a sync: of the file, or of its directory.
 var renames = map[string]bool{"os.Rename": true, "syscall.Rename": true, "unix.Rename": true, "unix.Renameat": true, "unix.Renameat2": true}
 
 // renamers may use them, and why.
@@ -20,7 +20,7 @@ var renamers = map[string]string{
 // CheckReplacing returns a message for each call of f that replaces a file past package durable. Tests, and the programs in
 // tests, replace files of their own making.
 func CheckReplacing(f *File) []string {
-	if renamers[f.Path] != "" || f.Room() == "tests" || strings.HasSuffix(f.Path, "_test.go") {
+	if renamers[f.Path] != "" || f.Top() == "tests" || strings.HasSuffix(f.Path, "_test.go") {
 		return nil
 	}
 	var bad []string

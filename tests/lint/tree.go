@@ -23,27 +23,38 @@ type File struct {
 	Go        *ast.File // nil unless the file is Go source
 }
 
-// Room returns the top-level folder of f, "" for a file of the root.
-func (f *File) Room() string {
-	room, _, found := strings.Cut(f.Path, "/")
+// Top returns the top-level directory of f, "" for a file of the root.
+func (f *File) Top() string {
+	top, _, found := strings.Cut(f.Path, "/")
 	if !found {
 		return ""
 	}
-	return room
+	return top
 }
 
-// Dir returns the folder of f, "." for the root.
+// Dir returns the directory of f, "." for the root.
 func (f *File) Dir() string { return path.Dir(f.Path) }
+
+// Imports returns the packages of this module that a Go file imports, relative to the module's root.
+func (f *File) Imports() []string {
+	var packages []string
+	for _, spec := range f.Go.Imports {
+		if pkg, inside := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), Module+"/"); inside {
+			packages = append(packages, pkg)
+		}
+	}
+	return packages
+}
 
 // TestCode reports whether f is a test, is below tests, or belongs to a package that supports tests.
 func (f *File) TestCode() bool {
-	return strings.HasSuffix(f.Path, "_test.go") || f.Room() == "tests" || isTestSupport(f.Dir())
+	return strings.HasSuffix(f.Path, "_test.go") || f.Top() == "tests" || isTestSupport(f.Dir())
 }
 
 // isTestSupport reports whether a package exists for the tests of other packages, as net/http/httptest does.
 func isTestSupport(dir string) bool { return strings.HasSuffix(dir, "test") }
 
-// Load reads the text files of the tree at root that the rules speak about. Folders with a go.mod of their own, built
+// Load reads the text files of the tree at root that the rules speak about. Directories with a go.mod of their own, built
 // files and test data are left out.
 func Load(root string) ([]*File, error) {
 	var files []*File
