@@ -64,7 +64,7 @@ func (image *Image) Freeze(ctx context.Context, dir string, c Config) (*Frozen, 
 	}
 	said, err := commands(conn, fmt.Sprintf("migrate \"exec:cat >%s\"", f.path("memory")), "info migrate")
 	if err != nil || !strings.Contains(said, "Migration status: completed") {
-		return nil, fmt.Errorf("keeping the guest: %w: %s", err, said)
+		return nil, fmt.Errorf("keeping the guest: %v: %s", err, said)
 	}
 	return f, nil
 }

@@ -37,7 +37,11 @@ func (d *demo) check(ctx context.Context) error {
 		return err
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err != nil || info.Size() != int64(len(d.truth)) {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Size() != int64(len(d.truth)) {
 		return fmt.Errorf("%w: the disk has %d bytes, the volume %d", api.ErrDiffers, info.Size(), len(d.truth))
 	}
 	err = d.compare("disk, read from its file", func(p []byte, off int64) error {
