@@ -16,7 +16,9 @@ func unseen(rule, subject string) Observation {
 }
 
 // needCluster lists the rules that cannot be evaluated without a response from the cluster.
-var needCluster = []string{RuleConflict, RuleDiskFailed, RuleNodeDown, RuleMajority, RuleNodeFull, RuleBucket, RuleQuota, RuleLockRoom, RuleGatewaySilent}
+var needCluster = []string{
+	RuleConflict, RuleDiskFailed, RuleNodeDown, RuleMajority, RuleNodeFull, RuleNodeLacks, RuleBucket, RuleQuota, RuleLockRoom, RuleGatewaySilent,
+}
 
 // lookAtProviders returns the observations for an outage in which no provider node is reachable.
 func lookAtProviders(st *api.Status) (out []Observation) {

@@ -39,6 +39,9 @@ func TestSites(t *testing.T) {
 			{api.Status{Health: degraded, Disks: []api.Disk{{Place: "/d", State: "failed"}}}, "firing disk_failed /d"},
 			{outage(api.Group{Name: "main", CutOff: true}), "firing provider_unreachable main"},
 			{api.Status{}, "resolved disk_failed /d, resolved provider_unreachable main"}},
+		"an outage does not resolve missing points": {
+			{api.Status{Cluster: &api.Cluster{Faults: []api.ClusterFault{{Kind: api.FaultNodeLacks, Node: "p1"}}}}, "firing node_lacks p1"},
+			{outage(api.Group{Name: "main", CutOff: true}), "firing provider_unreachable main"}},
 		"an outage behind a move":  {{outage(api.Group{Moved: true}), ""}},
 		"what no other rule tells": {{api.Status{Health: degraded}, "firing health system"}, {api.Status{}, "resolved health system"}},
 	} {
