@@ -82,12 +82,7 @@ func exported(d *pointdev.Device, info *rpc.PointInfo) (v export.Volume, state s
 	return v, state, err
 }
 
-type closingSink interface {
-	export.Sink
-	io.Closer
-}
-
-func openSink(ctx context.Context, in api.Export) (to closingSink, err error) {
+func openSink(ctx context.Context, in api.Export) (to export.SinkCloser, err error) {
 	if in.Format == "qcow2" {
 		to, err = export.NewQCOW2(ctx, in.File)
 	} else {

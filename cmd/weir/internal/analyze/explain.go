@@ -1,15 +1,14 @@
 package analyze
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -50,7 +49,7 @@ func explainRange(r *cli.Remote, part, file *string) func(*cobra.Command, []stri
 			return api.Explanation{}, err
 		}
 		if *file != "" {
-			return explainFile(c.Context(), d, volume, *file)
+			return workflow.ExplainFile(c.Context(), d, volume, *file)
 		}
 		off, n, err := parseRange(*part)
 		if err != nil {
@@ -139,34 +138,6 @@ func showChanges(p *output.Printer, c *api.ExplainChanges) {
 	if more := uint64(max(len(c.Chunks)-shown, 0)) + c.Omitted; more > 0 {
 		p.Line("  and %d more; --range narrows it, --json lists up to %d", more, len(c.Chunks))
 	}
-}
-
-// explainFile explains the range of a volume that a file spans, and removes the parts that belong to other files.
-func explainFile(ctx context.Context, d *client.Client, volume, path string) (api.Explanation, error) {
-	f, err := d.FilePlace(ctx, volume, path)
-	if err != nil {
-		return api.Explanation{}, err
-	}
-	if len(f.Runs) == 0 {
-		return api.Explanation{Volume: f.Volume, Notes: []string{fmt.Sprintf("%s, inode %d, %d bytes, has no blocks of its own", f.Path, f.Inode, f.Size)}}, nil
-	}
-	last := f.Runs[len(f.Runs)-1].Range
-	e, err := d.Explain(ctx, volume, f.Runs[0].Range.Off, last.Off+last.Len-f.Runs[0].Range.Off)
-	if err != nil {
-		return e, err
-	}
-	e.Notes = append(e.Notes, fmt.Sprintf("%s: inode %d, %d bytes in %d pieces", f.Path, f.Inode, f.Size, len(f.Runs)))
-	e.Parts = slices.DeleteFunc(e.Parts, func(p api.ExplainPart) bool { return p.Inode != f.Inode })
-	if e.Changes != nil {
-		e.Changes.Chunks = slices.DeleteFunc(e.Changes.Chunks, func(c api.ExplainChunk) bool { return !overlapsFile(f, c.Offset, c.Length) })
-		e.Changes.Totals = nil // the totals include the other files between the extents
-	}
-	return e, nil
-}
-
-// overlapsFile reports whether a range touches the file.
-func overlapsFile(f api.FilePlace, off, n int64) bool {
-	return slices.ContainsFunc(f.Runs, func(r api.FileRun) bool { return off < r.Range.Off+r.Range.Len && r.Range.Off < off+n })
 }
 
 // explainTop runs explain with --top, which lists the files that cause the most replication traffic.

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -66,12 +64,7 @@ func exportJob(c *cobra.Command, r *cli.Remote, d *client.Client, args []string,
 	return r.Print(c, j, func(p *output.Printer) { p.Line("%s", j.ID) })
 }
 
-type closingSink interface {
-	export.Sink
-	io.Closer
-}
-
-func newSink(c *cobra.Command, file, format string) (closingSink, error) {
+func newSink(c *cobra.Command, file, format string) (export.SinkCloser, error) {
 	switch {
 	case format == "raw" && file == "-":
 		return export.NewPipe(c.OutOrStdout()), nil
@@ -104,54 +97,5 @@ func exportPoint(ctx context.Context, d *client.Client, what string, to export.S
 	if err != nil {
 		return err
 	}
-	return exportVolume(ctx, d, at, to, b)
-}
-
-func exportVolume(ctx context.Context, d *client.Client, at lookup.VolumePoint, to export.Sink, b *output.Bar) error {
-	group, name, point := at.Group, at.Volume, at.Point
-	p, err := d.Snapshot(ctx, group, point)
-	if err != nil {
-		return err
-	}
-	i := slices.IndexFunc(p.Volumes, func(v api.SnapshotVolume) bool { return v.Name == name })
-	if i < 0 {
-		return fmt.Errorf("%w: volume %s in the point %s", api.ErrNotFound, name, point)
-	}
-	v, err := export.ParseVolume(p.Volumes[i].ID, p.Volumes[i].Size, p.Volumes[i].State)
-	if err != nil {
-		return err
-	}
-	report := func(n int64) {
-		b.Report(api.Progress{What: "exporting " + name, Done: n, Total: v.Size, Unit: "bytes"})
-	}
-	end := fmt.Sprint(p.Point.End) // a name could move to another point during the export
-	if first, err := d.Snapshot(ctx, group, end); err == nil && first.Number != p.Number {
-		end = "0" + end // a leading 0 skips a locked point with the same end on an earlier timeline
-	}
-	err = export.Run(ctx, pointSource{d, group, end, name}, v, to, report)
-	if errors.Is(err, export.ErrMismatch) {
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir verify compares both sides and names what differs")
-	}
-	return err
-}
-
-// pointSource reads a volume at a recovery point through the API.
-type pointSource struct {
-	d                    *client.Client
-	group, point, volume string
-}
-
-var _ export.Source = pointSource{}
-
-func (s pointSource) Ranges(ctx context.Context, off int64) ([]export.Range, int64, error) {
-	r, err := s.d.PointRanges(ctx, s.group, s.point, s.volume, off)
-	var out []export.Range
-	for _, x := range r.Items {
-		out = append(out, export.Range{Off: x.Off, Len: x.Len})
-	}
-	return out, r.Next, err
-}
-
-func (s pointSource) Content(ctx context.Context, off, n int64) (io.ReadCloser, error) {
-	return s.d.PointContent(ctx, s.group, s.point, s.volume, off, n)
+	return export.Point(ctx, d, at.Group, at.Point, at.Volume, to, b.Report)
 }

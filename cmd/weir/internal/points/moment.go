@@ -1,10 +1,8 @@
 package points
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,9 +12,9 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/appliance/export"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
-	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
@@ -43,28 +41,6 @@ func momentGroups(c *cobra.Command) []string {
 	return strings.Split(c.Flag("group").Value.String(), ",")
 }
 
-// findMoment returns the moment that all groups in --group share, and the points of its other groups.
-func findMoment(c *cobra.Command, d *client.Client, name string) (m api.Moment, others []api.Snapshot, err error) {
-	groups := momentGroups(c)
-	if m, err = client.Do(c.Context(), d, calls.GetMoment, calls.OfPoint{Group: groups[0], Point: name}); err != nil {
-		return m, nil, err
-	}
-	others = slices.Clone(m.Points)
-	for _, group := range groups {
-		p, err := d.Snapshot(c.Context(), group, name)
-		if err != nil {
-			return m, nil, fmt.Errorf("group %s: %w", group, err)
-		}
-		same := func(o api.Snapshot) bool { return o.GroupID == p.GroupID }
-		if !slices.ContainsFunc(m.Points, same) {
-			return m, nil, api.Advise(fmt.Errorf("%w: the points %s of %s and %s were not made at one moment", api.ErrConflict, name, groups[0], group),
-				"use them one by one")
-		}
-		others = slices.DeleteFunc(others, same)
-	}
-	return m, others, nil
-}
-
 func createMoment(r *cli.Remote, consistent *bool) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Moment, error) {
 		return client.Do(c.Context(), d, calls.CreateMoment, calls.With[api.MomentCreate]{
@@ -80,7 +56,7 @@ func listMoment(r *cli.Remote, l *listFlags) func(*cobra.Command, []string) erro
 		if len(args) == 0 {
 			return l.ofGroups(c, d, momentGroups(c))
 		}
-		m, _, err := findMoment(c, d, args[0])
+		m, _, err := workflow.FindMoment(c.Context(), d, momentGroups(c), args[0])
 		return m.Points, err
 	}, showSnapshots)
 }
@@ -88,7 +64,7 @@ func listMoment(r *cli.Remote, l *listFlags) func(*cobra.Command, []string) erro
 func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		return r.Do(func(d *client.Client) error {
-			m, others, err := findMoment(c, d, args[0])
+			m, others, err := workflow.FindMoment(c.Context(), d, momentGroups(c), args[0])
 			if err != nil {
 				return err
 			}
@@ -108,7 +84,7 @@ func serveMoment(r *cli.Remote, in *api.CloneCreate) func(*cobra.Command, []stri
 		if c.Flag("place").Changed {
 			return nil, fmt.Errorf("%w: --place is for the point of one group, VOLUME@POINT", exit.ErrUsage)
 		}
-		m, _, err := findMoment(c, d, args[0])
+		m, _, err := workflow.FindMoment(c.Context(), d, momentGroups(c), args[0])
 		if err != nil {
 			return nil, err
 		}
@@ -118,33 +94,18 @@ func serveMoment(r *cli.Remote, in *api.CloneCreate) func(*cobra.Command, []stri
 
 // exportMoment writes an image of each volume into a directory. If one export fails, no image remains.
 func exportMoment(r *cli.Remote, format *string) func(*cobra.Command, []string) error {
-	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (made []string, err error) {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]string, error) {
 		if info, err := os.Stat(args[1]); err != nil || !info.IsDir() || c.Flag("job").Changed {
 			return nil, fmt.Errorf("%w: with --group give a folder that exists, and no --job", exit.ErrUsage)
 		}
-		m, _, err := findMoment(c, d, args[0])
+		m, _, err := workflow.FindMoment(c.Context(), d, momentGroups(c), args[0])
 		if err != nil {
 			return nil, err
 		}
 		b := output.NewBar(c.ErrOrStderr(), r.JSON)
 		defer b.Close()
-		for _, p := range m.Points {
-			for _, v := range p.Volumes {
-				file := filepath.Join(args[1], filepath.Base(v.Name+"."+*format))
-				sink, err := newSink(c, file, *format)
-				if err == nil {
-					err = errors.Join(exportVolume(c.Context(), d, lookup.VolumePoint{p.GroupID, v.Name, args[0]}, sink, b), sink.Close())
-				}
-				if err != nil {
-					for _, file := range made {
-						err = errors.Join(err, os.Remove(file))
-					}
-					return nil, err
-				}
-				made = append(made, file)
-			}
-		}
-		return made, nil
+		create := func(file string) (export.SinkCloser, error) { return newSink(c, file, *format) }
+		return export.Moment(c.Context(), d, m, args[0], args[1], *format, create, b.Report)
 	}, func(p *output.Printer, files []string) {
 		for _, file := range files {
 			p.Line("%s", file)

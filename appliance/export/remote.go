@@ -1,0 +1,98 @@
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Client reads recovery points through the admin API. *client.Client implements it.
+type Client interface {
+	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
+	PointRanges(ctx context.Context, group, point, volume string, off int64) (api.PointRanges, error)
+	PointContent(ctx context.Context, group, point, volume string, off, n int64) (io.ReadCloser, error)
+}
+
+// SinkCloser is a Sink that must be closed after the export, whether or not it succeeded.
+type SinkCloser interface {
+	Sink
+	io.Closer
+}
+
+// Moment writes an image of each volume of m, whose points are named point, to dir/VOLUME.ext, and returns the names of the files.
+// create opens the sink for a file. If one export fails, no image remains.
+func Moment(ctx context.Context, d Client, m api.Moment, point, dir, ext string, create func(file string) (SinkCloser, error),
+	progress func(api.Progress)) (made []string, err error) {
+	for _, p := range m.Points {
+		for _, v := range p.Volumes {
+			file := filepath.Join(dir, filepath.Base(v.Name+"."+ext))
+			sink, err := create(file)
+			if err == nil {
+				err = errors.Join(Point(ctx, d, p.GroupID, point, v.Name, sink, progress), sink.Close())
+			}
+			if err != nil {
+				for _, file := range made {
+					err = errors.Join(err, os.Remove(file))
+				}
+				return nil, err
+			}
+			made = append(made, file)
+		}
+	}
+	return made, nil
+}
+
+// Point copies the named volume at a recovery point to a sink. The daemon pins the point during the copy.
+func Point(ctx context.Context, d Client, group, point, name string, to Sink, progress func(api.Progress)) error {
+	p, err := d.Snapshot(ctx, group, point)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(p.Volumes, func(v api.SnapshotVolume) bool { return v.Name == name })
+	if i < 0 {
+		return fmt.Errorf("%w: volume %s in the point %s", api.ErrNotFound, name, point)
+	}
+	v, err := ParseVolume(p.Volumes[i].ID, p.Volumes[i].Size, p.Volumes[i].State)
+	if err != nil {
+		return err
+	}
+	report := func(n int64) {
+		progress(api.Progress{What: "exporting " + name, Done: n, Total: v.Size, Unit: "bytes"})
+	}
+	end := fmt.Sprint(p.Point.End) // a name could move to another point during the export
+	if first, err := d.Snapshot(ctx, group, end); err == nil && first.Number != p.Number {
+		end = "0" + end // a leading 0 skips a locked point with the same end on an earlier timeline
+	}
+	err = Run(ctx, pointSource{d, group, end, name}, v, to, report)
+	if errors.Is(err, ErrMismatch) {
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir verify compares both sides and names what differs")
+	}
+	return err
+}
+
+// pointSource reads a volume at a recovery point through the API.
+type pointSource struct {
+	d                    Client
+	group, point, volume string
+}
+
+var _ Source = pointSource{}
+
+func (s pointSource) Ranges(ctx context.Context, off int64) ([]Range, int64, error) {
+	r, err := s.d.PointRanges(ctx, s.group, s.point, s.volume, off)
+	var out []Range
+	for _, x := range r.Items {
+		out = append(out, Range{Off: x.Off, Len: x.Len})
+	}
+	return out, r.Next, err
+}
+
+func (s pointSource) Content(ctx context.Context, off, n int64) (io.ReadCloser, error) {
+	return s.d.PointContent(ctx, s.group, s.point, s.volume, off, n)
+}
