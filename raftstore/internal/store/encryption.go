@@ -122,7 +122,7 @@ func (s *Store) checkWirePackKeys() error {
 
 // KeyRing is the key ring of a stopped node, opened for key management commands.
 type KeyRing struct {
-	*keys.Ring
+	ring *keys.Ring
 	lock *os.File
 }
 
@@ -144,15 +144,18 @@ func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool,
 	return &KeyRing{ring, lock}, nil
 }
 
+// List describes the data keys in the ring.
+func (r *KeyRing) List() []keys.Info { return r.ring.List() }
+
 // RotateAll creates a new data key for new packs, for every group in the ring or, if only is not zero, for that group.
 func (r *KeyRing) RotateAll(ctx context.Context, only ident.GroupID) error {
 	done := map[ident.GroupID]bool{}
-	for _, k := range r.List() {
+	for _, k := range r.ring.List() {
 		if done[k.Group] || !only.IsZero() && k.Group != only {
 			continue
 		}
 		done[k.Group] = true
-		if _, err := r.Rotate(ctx, k.Group); err != nil {
+		if _, err := r.ring.Rotate(ctx, k.Group); err != nil {
 			return err
 		}
 	}
