@@ -22,7 +22,7 @@
 // Test code in any package may also import tests/testenv. Only test code may import a package whose name ends in
 // "test".
 //
-// Package admin knows the system only through the interface that it declares, and package appliance implements it.
+// Package admin knows the system only through the interfaces that it declares, and package appliance implements them.
 //
 // # Shared building blocks
 //

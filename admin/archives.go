@@ -30,7 +30,7 @@ func archiveRoutes(b Backend, journal *Journal, status *statusCache) []*route {
 	return []*route{
 		bytesRoute(calls.TakeBackup, func(_ context.Context, _ calls.None, w http.ResponseWriter) error {
 			offerArchive(w, "application/octet-stream", "backup", "tar")
-			return b.Backup(w)
+			return b.Keeper.Backup(w)
 		}),
 		bytesRoute(calls.GetSupportBundle, func(ctx context.Context, _ calls.None, w http.ResponseWriter) error {
 			events, err := json.MarshalIndent(api.Filled(journal.Since(0)), "", "  ")
@@ -38,7 +38,7 @@ func archiveRoutes(b Backend, journal *Journal, status *statusCache) []*route {
 				return err
 			}
 			offerArchive(w, "application/gzip", "support", "tar.gz")
-			return b.SupportBundle(ctx, w, metrics.Text(status.get()), events)
+			return b.Supporter.SupportBundle(ctx, w, metrics.Text(status.get()), events)
 		}),
 	}
 }

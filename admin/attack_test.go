@@ -28,7 +28,7 @@ func serveItself(t *testing.T) (addr string) {
 
 func serveOn(t *testing.T, l net.Listener) (addr string) {
 	t.Helper()
-	s, err := New(Options{Backend: newFake(), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: t.TempDir(), Loopback: true})
+	s, err := New(Options{Backend: backendOf(newFake()), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: t.TempDir(), Loopback: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,44 +1,64 @@
 package admin
 
-// Backend is admin's view of the running system. Every method must be safe for concurrent use, even while the system starts or
-// stops. A method returns api.ErrUnsupported if the daemon's role does not offer it, and api.ErrUnavailable if its component is not
-// up yet. Errors wrap the sentinels of admin/api.
-type Backend interface {
-	Overview
-	Volumes
-	Snapshots
-	Clones
-	PointReader
-	Pins
-	Differ
-	Places
-	Importer
-	Retention
-	Quotas
-	Locks
-	Reverter
-	Mover
-	Moments
-	Scrubber
-	DiskRepairer
-	Disks
-	Cluster
-	Membership
-	Rights() Rights
-	Groups
-	Migrations
-	Failbacks
-	Failovers
-	Worker
-	Access
-	Packaging
-	Answers
-	PointFiles
-	PointNames
-	TopFiler
-	LagExplainer
-	Alerter
-	Exporter
-	Supporter
-	Keeper
+import (
+	"fmt"
+	"reflect"
+)
+
+// Backend is admin's view of the running system, with one field for each topic. All fields are required.
+//
+// Every method must be safe for concurrent use, even while the system starts or stops. A method returns api.ErrUnsupported if the
+// daemon's role does not offer it, and api.ErrUnavailable if its component is not up yet. Errors wrap the sentinels of admin/api.
+type Backend struct {
+	Overview       Overview
+	Keeper         Keeper
+	Supporter      Supporter
+	Alerter        Alerter
+	Access         Access
+	Groups         Groups
+	GroupSettings  GroupSettings
+	LagExplainer   LagExplainer
+	Volumes        Volumes
+	Importer       Importer
+	Answers        Answers
+	Packaging      Packaging
+	Snapshots      Snapshots
+	PointNames     PointNames
+	Moments        Moments
+	Retention      Retention
+	Quotas         Quotas
+	Locks          Locks
+	PointReader    PointReader
+	PointFiles     PointFiles
+	Exporter       Exporter
+	Explainer      Explainer
+	Differ         Differ
+	Places         Places
+	TopFiler       TopFiler
+	Worker         Worker
+	Disks          Disks
+	DiskRepairer   DiskRepairer
+	Scrubber       Scrubber
+	IndexRebuilder IndexRebuilder
+	Clones         Clones
+	Pins           Pins
+	Cluster        Cluster
+	Membership     Membership
+	Rights         Rights
+	Mover          Mover
+	Migrations     Migrations
+	Failbacks      Failbacks
+	Failovers      Failovers
+	Reverter       Reverter
+}
+
+// check returns an error if a field is not set, so that the omission is found at the start and not by a request.
+func (b Backend) check() error {
+	v := reflect.ValueOf(b)
+	for i := range v.NumField() {
+		if v.Field(i).IsNil() {
+			return fmt.Errorf("admin: Backend.%s is required", v.Type().Field(i).Name)
+		}
+	}
+	return nil
 }

@@ -22,6 +22,10 @@ type Scrubber interface {
 	// Scrub reads every pack and index on every provider node, at the given rate in bytes per second for each node. A rate of 0 means no
 	// limit.
 	Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error)
+}
+
+// IndexRebuilder rebuilds the snapshot index of the local provider node.
+type IndexRebuilder interface {
 	// RebuildIndex restarts this process's provider node, which rebuilds its snapshot index from its packs before it serves again. It
 	// returns once that has begun, and events report the outcome.
 	RebuildIndex(ctx context.Context) error
@@ -35,20 +39,20 @@ func checkRoutes(b Backend) []*route {
 				ctx, cancel = context.WithTimeoutCause(ctx, in.Timeout, fmt.Errorf("%w: not done after %v", api.ErrTimeout, in.Timeout))
 				defer cancel()
 			}
-			res, err := b.Wait(ctx, in.Volume, report)
+			res, err := b.Worker.Wait(ctx, in.Volume, report)
 			if cause := context.Cause(ctx); err != nil && errors.Is(cause, api.ErrTimeout) && !errors.Is(err, api.ErrTimeout) {
 				err = fmt.Errorf("%w: %w", cause, err)
 			}
 			return res, err
 		}),
 		progressRoute(calls.Verify, func(ctx context.Context, in calls.VerifyIn, report func(api.Progress)) (api.VerifyResult, error) {
-			return b.Verify(ctx, in.Volume, report)
+			return b.Worker.Verify(ctx, in.Volume, report)
 		}),
 		progressRoute(calls.Scrub, func(ctx context.Context, in calls.ScrubIn, report func(api.Progress)) (api.ScrubResult, error) {
-			return b.Scrub(ctx, in.Rate, report)
+			return b.Scrubber.Scrub(ctx, in.Rate, report)
 		}),
 		emptyRoute(calls.RebuildIndex, func(ctx context.Context, _ calls.None) error {
-			return b.RebuildIndex(ctx)
+			return b.IndexRebuilder.RebuildIndex(ctx)
 		}),
 	}
 }

@@ -13,7 +13,7 @@ type Cluster interface {
 	RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error)
 }
 
-// Membership controls joining the cluster, its leader, and the removal of lost nodes.
+// Membership controls joining the cluster, its leader, and the removal of lost nodes and of groups.
 type Membership interface {
 	// CreateJoinToken makes a token that admits one machine. Its secret is not kept.
 	CreateJoinToken(ctx context.Context, t api.JoinTokenCreate) (api.JoinToken, error)
@@ -26,6 +26,9 @@ type Membership interface {
 	Placement(ctx context.Context) (api.Placement, error)
 	// Autopilot returns the settings, after replacing them if set is given.
 	Autopilot(ctx context.Context, set *api.Autopilot) (api.Autopilot, error)
+	// PurgeGroup deletes a group and all its recovery points from the cluster. It returns api.ErrConflict while a gateway, lock, pin or
+	// standby disk needs the group.
+	PurgeGroup(ctx context.Context, group string, dryRun bool) (api.GroupPurged, error)
 }
 
 // Rights controls which certificates the cluster accepts and which gateways may access a group. At a gateway, every method returns
@@ -40,44 +43,44 @@ type Rights interface {
 func clusterRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.GetCluster, func(ctx context.Context, _ calls.None) (api.Cluster, error) {
-			return b.Cluster(ctx)
+			return b.Cluster.Cluster(ctx)
 		}),
 		jsonRoute(calls.RemoveNode, func(ctx context.Context, in calls.RemoveNodeIn) (api.Cluster, error) {
-			return b.RemoveNode(ctx, in.Node, in.Force)
+			return b.Cluster.RemoveNode(ctx, in.Node, in.Force)
 		}),
 		jsonRoute(calls.ReplaceNode, func(ctx context.Context, in calls.ReplaceNodeIn) (api.Placement, error) {
-			return b.ReplaceNode(ctx, in.Node, in.Force)
+			return b.Membership.ReplaceNode(ctx, in.Node, in.Force)
 		}),
 		jsonRoute(calls.TransferLead, func(ctx context.Context, in calls.TransferLeadIn) (api.Cluster, error) {
-			return b.TransferLead(ctx, in.Node)
+			return b.Membership.TransferLead(ctx, in.Node)
 		}),
 		jsonRoute(calls.GetPlacement, func(ctx context.Context, _ calls.None) (api.Placement, error) {
-			return b.Placement(ctx)
+			return b.Membership.Placement(ctx)
 		}),
 		jsonRoute(calls.GetAutopilot, func(ctx context.Context, _ calls.None) (api.Autopilot, error) {
-			return b.Autopilot(ctx, nil)
+			return b.Membership.Autopilot(ctx, nil)
 		}),
 		jsonRoute(calls.SetAutopilot, func(ctx context.Context, in calls.With[api.Autopilot]) (api.Autopilot, error) {
-			return b.Autopilot(ctx, &in.Body)
+			return b.Membership.Autopilot(ctx, &in.Body)
 		}),
 		jsonRoute(calls.CreateJoinToken, func(ctx context.Context, in calls.With[api.JoinTokenCreate]) (api.JoinToken, error) {
-			return b.CreateJoinToken(ctx, in.Body)
+			return b.Membership.CreateJoinToken(ctx, in.Body)
 		}),
 		jsonRoute(calls.ListJoinTokens, func(ctx context.Context, _ calls.None) (api.JoinTokenList, error) {
-			items, err := b.JoinTokens(ctx)
+			items, err := b.Membership.JoinTokens(ctx)
 			return api.JoinTokenList{Items: items}, err
 		}),
 		emptyRoute(calls.RevokeJoinToken, func(ctx context.Context, in calls.OfToken) error {
-			return b.RevokeJoinToken(ctx, in.Token)
+			return b.Membership.RevokeJoinToken(ctx, in.Token)
 		}),
 		jsonRoute(calls.ListCertificates, func(ctx context.Context, _ calls.None) (api.CertificateList, error) {
-			return b.Rights().Certificates(ctx)
+			return b.Rights.Certificates(ctx)
 		}),
 		jsonRoute(calls.RevokeCertificates, func(ctx context.Context, in calls.With[api.Revocation]) (api.CertificateList, error) {
-			return b.Rights().Revoke(ctx, in.Body)
+			return b.Rights.Revoke(ctx, in.Body)
 		}),
 		jsonRoute(calls.GrantGroup, func(ctx context.Context, in calls.With[api.Grant]) (api.Granted, error) {
-			return b.Rights().Grant(ctx, in.Body)
+			return b.Rights.Grant(ctx, in.Body)
 		}),
 	}
 }

@@ -173,7 +173,7 @@ func TestTooManyCalls(t *testing.T) {
 
 // TestCloseWithSilentConnection: a connection on which nothing was asked does not keep the server.
 func TestCloseWithSilentConnection(t *testing.T) {
-	s, err := New(Options{Backend: newFake(), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: t.TempDir(), Loopback: true})
+	s, err := New(Options{Backend: backendOf(newFake()), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: t.TempDir(), Loopback: true})
 	if err != nil {
 		t.Fatal(err)
 	}

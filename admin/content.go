@@ -61,34 +61,34 @@ type Differ interface {
 func contentRoutes(b Backend, log *slog.Logger) []*route {
 	return []*route{
 		jsonRoute(calls.ListPointRanges, func(ctx context.Context, in calls.ListPointRangesIn) (api.PointRanges, error) {
-			c, err := b.PointContent(ctx, in.Group, in.Point, in.Volume)
+			c, err := b.PointReader.PointContent(ctx, in.Group, in.Point, in.Volume)
 			if err != nil {
 				return api.PointRanges{}, err
 			}
 			return dataRanges(c, in.Part)
 		}),
 		bytesRoute(calls.ReadPoint, func(ctx context.Context, in calls.ReadPointIn, w http.ResponseWriter) error {
-			c, err := b.PointContent(ctx, in.Group, in.Point, in.Volume)
+			c, err := b.PointReader.PointContent(ctx, in.Group, in.Point, in.Volume)
 			if err != nil {
 				return err
 			}
 			return sendContent(ctx, w, c, in.Part, "", log)
 		}),
 		jsonRoute(calls.ListPointFiles, func(ctx context.Context, in calls.ListPointFilesIn) (api.PointFiles, error) {
-			return b.PointFiles(ctx, in.Group, in.Point, in.Volume, in.Path, in.Limit)
+			return b.PointFiles.PointFiles(ctx, in.Group, in.Point, in.Volume, in.Path, in.Limit)
 		}),
 		bytesRoute(calls.ReadPointFile, func(ctx context.Context, in calls.ReadPointFileIn, w http.ResponseWriter) error {
-			c, err := b.PointFile(ctx, in.Group, in.Point, in.Volume, in.Path)
+			c, err := b.PointFiles.PointFile(ctx, in.Group, in.Point, in.Volume, in.Path)
 			if err != nil {
 				return err
 			}
 			return sendContent(ctx, w, c, in.Part, in.Path, log)
 		}),
 		jsonRoute(calls.PlaceFile, func(ctx context.Context, in calls.PlaceFileIn) (api.FilePlace, error) {
-			return b.FilePlace(ctx, in.Volume, in.Path)
+			return b.Places.FilePlace(ctx, in.Volume, in.Path)
 		}),
 		progressRoute(calls.DiffVolume, func(ctx context.Context, in calls.DiffVolumeIn, report func(api.Progress)) (api.SnapshotDiff, error) {
-			return b.Diff(ctx, in.Volume, in.From, in.To, in.Limit, report)
+			return b.Differ.Diff(ctx, in.Volume, in.From, in.To, in.Limit, report)
 		}),
 	}
 }

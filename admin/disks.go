@@ -27,20 +27,20 @@ type DiskRepairer interface {
 func diskRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.ListDisks, func(ctx context.Context, _ calls.None) (api.DiskList, error) {
-			items, err := b.Disks(ctx)
+			items, err := b.Disks.Disks(ctx)
 			return api.DiskList{Items: items}, err
 		}),
 		jsonRoute(calls.AddDisk, func(ctx context.Context, in calls.With[api.DiskAdd]) (api.Disk, error) {
-			return b.AddDisk(ctx, in.Body)
+			return b.Disks.AddDisk(ctx, in.Body)
 		}),
 		progressRoute(calls.VerifyDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskReport, error) {
-			return b.VerifyDisk(ctx, in.Disk, report)
+			return b.Disks.VerifyDisk(ctx, in.Disk, report)
 		}),
 		progressRoute(calls.RepairDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskRepair, error) {
-			return b.RepairDisk(ctx, in.Disk, report)
+			return b.DiskRepairer.RepairDisk(ctx, in.Disk, report)
 		}),
 		emptyRoute(calls.DetachDisk, func(ctx context.Context, in calls.DetachDiskIn) error {
-			return b.DetachDisk(ctx, in.Disk, in.Force)
+			return b.Disks.DetachDisk(ctx, in.Disk, in.Force)
 		}),
 	}
 }

@@ -10,9 +10,65 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// fake is a Backend in memory.
+// allTopics provides every field of a Backend.
+type allTopics interface {
+	Overview
+	Keeper
+	Supporter
+	Alerter
+	Access
+	Groups
+	GroupSettings
+	LagExplainer
+	Volumes
+	Importer
+	Answers
+	Packaging
+	Snapshots
+	PointNames
+	Moments
+	Retention
+	Quotas
+	Locks
+	PointReader
+	PointFiles
+	Exporter
+	Explainer
+	Differ
+	Places
+	TopFiler
+	Worker
+	Disks
+	DiskRepairer
+	Scrubber
+	IndexRebuilder
+	Clones
+	Pins
+	Cluster
+	Membership
+	Rights() Rights
+	Mover
+	Migrations
+	Failbacks
+	Failovers
+	Reverter
+}
+
+// backendOf returns a Backend in which f serves every topic.
+func backendOf(f allTopics) Backend {
+	return Backend{
+		Overview: f, Keeper: f, Supporter: f, Alerter: f, Access: f, Groups: f, GroupSettings: f,
+		LagExplainer: f, Volumes: f, Importer: f, Answers: f, Packaging: f, Snapshots: f, PointNames: f,
+		Moments: f, Retention: f, Quotas: f, Locks: f, PointReader: f, PointFiles: f, Exporter: f,
+		Explainer: f, Differ: f, Places: f, TopFiler: f, Worker: f, Disks: f, DiskRepairer: f,
+		Scrubber: f, IndexRebuilder: f, Clones: f, Pins: f, Cluster: f, Membership: f, Rights: f.Rights(),
+		Mover: f, Migrations: f, Failbacks: f, Failovers: f, Reverter: f,
+	}
+}
+
+// fake implements the topics of a Backend in memory.
 type fake struct {
-	Backend // nil: for what no test here calls
+	allTopics // nil: for what no test here calls
 
 	tokens    []api.JoinToken
 	autopilot api.Autopilot
@@ -31,7 +87,7 @@ type fake struct {
 	access    api.Access
 }
 
-var _ Backend = (*fake)(nil)
+var _ allTopics = (*fake)(nil)
 
 func newFake() *fake {
 	return &fake{health: api.HealthOK, volumes: map[string]api.Volume{}, disks: map[string]api.Disk{},

@@ -15,12 +15,13 @@ type Groups interface {
 	CreateGroup(ctx context.Context, in api.GroupCreate) (api.Group, error)
 	// DeleteGroup removes a group without destroying any content. It returns api.ErrConflict while the group is in use.
 	DeleteGroup(ctx context.Context, group string) error
-	// PurgeGroup deletes a group and all its recovery points from the cluster. It returns api.ErrConflict while a gateway, lock, pin or
-	// standby disk needs the group.
-	PurgeGroup(ctx context.Context, group string, dryRun bool) (api.GroupPurged, error)
 	// DecideGroup stores an operator's decision durably. The gateway then reopens the group to carry it out, which disconnects the
 	// group's hosts. It returns api.ErrConflict if there is nothing to decide.
 	DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error)
+}
+
+// GroupSettings changes the settings of groups.
+type GroupSettings interface {
 	// SetGroupMode persistently changes when a flush is acknowledged. It also applies to requests that are already waiting.
 	SetGroupMode(ctx context.Context, group string, mode api.GroupMode) (api.GroupMode, error)
 	// ChangeGroup persistently changes the given settings.
@@ -36,22 +37,22 @@ type LagExplainer interface {
 func groupRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.ListGroups, func(_ context.Context, _ calls.None) (api.GroupList, error) {
-			return api.GroupList{Items: b.Status().Groups}, nil
+			return api.GroupList{Items: b.Overview.Status().Groups}, nil
 		}),
 		jsonRoute(calls.GetGroup, func(_ context.Context, in calls.OfGroup) (api.Group, error) {
-			return b.Status().Group(in.Group)
+			return b.Overview.Status().Group(in.Group)
 		}),
 		jsonRoute(calls.CreateGroup, func(ctx context.Context, in calls.With[api.GroupCreate]) (api.Group, error) {
 			if err := checkWeight(cmp.Or(in.Body.Weight, api.WeightDefault)); err != nil {
 				return api.Group{}, err
 			}
-			return b.CreateGroup(ctx, in.Body)
+			return b.Groups.CreateGroup(ctx, in.Body)
 		}),
 		emptyRoute(calls.DeleteGroup, func(ctx context.Context, in calls.OfGroup) error {
-			return b.DeleteGroup(ctx, in.Group)
+			return b.Groups.DeleteGroup(ctx, in.Group)
 		}),
 		jsonRoute(calls.PurgeGroup, func(ctx context.Context, in calls.With[api.GroupPurge]) (api.GroupPurged, error) {
-			return b.PurgeGroup(ctx, in.Body.Group, in.Body.DryRun)
+			return b.Membership.PurgeGroup(ctx, in.Body.Group, in.Body.DryRun)
 		}),
 		jsonRoute(calls.ChangeGroup, func(ctx context.Context, in calls.ToGroup[api.GroupChange]) (api.Group, error) {
 			if w := in.Body.Weight; w != nil {
@@ -59,16 +60,16 @@ func groupRoutes(b Backend) []*route {
 					return api.Group{}, err
 				}
 			}
-			return b.ChangeGroup(ctx, in.Group, in.Body)
+			return b.GroupSettings.ChangeGroup(ctx, in.Group, in.Body)
 		}),
 		jsonRoute(calls.DecideGroup, func(ctx context.Context, in calls.ToGroup[api.GroupAct]) (api.GroupDecision, error) {
-			return b.DecideGroup(ctx, in.Group, in.Body)
+			return b.Groups.DecideGroup(ctx, in.Group, in.Body)
 		}),
 		jsonRoute(calls.SetGroupMode, func(ctx context.Context, in calls.ToGroup[api.GroupMode]) (api.GroupMode, error) {
-			return b.SetGroupMode(ctx, in.Group, in.Body)
+			return b.GroupSettings.SetGroupMode(ctx, in.Group, in.Body)
 		}),
 		jsonRoute(calls.ExplainLag, func(ctx context.Context, in calls.OfGroup) (api.Lag, error) {
-			return b.ExplainLag(ctx, in.Group)
+			return b.LagExplainer.ExplainLag(ctx, in.Group)
 		}),
 	}
 }

@@ -43,35 +43,35 @@ type Failbacks interface {
 func migrationRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.GetMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
-			return b.Migration(ctx, in.Group)
+			return b.Migrations.Migration(ctx, in.Group)
 		}),
 		jsonRoute(calls.StartMigration, func(ctx context.Context, in calls.ToGroup[api.MigrationStart]) (api.Migration, error) {
-			return b.StartMigration(ctx, in.Group, in.Body)
+			return b.Migrations.StartMigration(ctx, in.Group, in.Body)
 		}),
 		progressRoute(calls.Cutover, func(ctx context.Context, in calls.OfGroup, report func(api.Progress)) (api.Migration, error) {
-			return b.Cutover(ctx, in.Group, report)
+			return b.Migrations.Cutover(ctx, in.Group, report)
 		}),
 		jsonRoute(calls.AbortMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
-			return b.AbortMigration(ctx, in.Group)
+			return b.Migrations.AbortMigration(ctx, in.Group)
 		}),
 		jsonRoute(calls.ListFailovers, func(ctx context.Context, _ calls.None) (api.FailoverList, error) {
-			items, err := b.Failovers(ctx)
+			items, err := b.Failovers.Failovers(ctx)
 			return api.FailoverList{Items: items}, err
 		}),
 		progressRoute(calls.Failover, func(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
 			if in.Disks == nil {
 				in.Disks = map[string]string{}
 			}
-			return b.Failover(ctx, in, report)
+			return b.Failovers.Failover(ctx, in, report)
 		}),
 		jsonRoute(calls.GetFailback, func(ctx context.Context, in calls.OfGroup) (api.Failback, error) {
-			return b.Failback(ctx, in.Group)
+			return b.Failbacks.Failback(ctx, in.Group)
 		}),
 		jsonRoute(calls.StartFailback, func(ctx context.Context, in calls.ToGroup[api.FailbackStart]) (api.Failback, error) {
-			return b.StartFailback(ctx, in.Group, in.Body)
+			return b.Failbacks.StartFailback(ctx, in.Group, in.Body)
 		}),
 		emptyRoute(calls.StopFailback, func(ctx context.Context, in calls.OfGroup) error {
-			return b.StopFailback(ctx, in.Group)
+			return b.Failbacks.StopFailback(ctx, in.Group)
 		}),
 	}
 }

@@ -24,16 +24,16 @@ type Moments interface {
 func moveRoutes(b Backend) []*route {
 	return []*route{
 		progressRoute(calls.MoveVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeMove], report func(api.Progress)) (api.VolumeMoved, error) {
-			return b.MoveVolume(ctx, in.Volume, in.Body, report)
+			return b.Mover.MoveVolume(ctx, in.Volume, in.Body, report)
 		}),
 		jsonRoute(calls.CreateMoment, func(ctx context.Context, in calls.With[api.MomentCreate]) (api.Moment, error) {
-			return b.CreateMoment(ctx, in.Body)
+			return b.Moments.CreateMoment(ctx, in.Body)
 		}),
 		jsonRoute(calls.GetMoment, func(ctx context.Context, in calls.OfPoint) (api.Moment, error) {
-			return b.Moment(ctx, in.Group, in.Point)
+			return b.Moments.Moment(ctx, in.Group, in.Point)
 		}),
 		emptyRoute(calls.DeleteMoment, func(ctx context.Context, in calls.OfPoint) error {
-			return b.DeleteMoment(ctx, in.Group, in.Point)
+			return b.Moments.DeleteMoment(ctx, in.Group, in.Point)
 		}),
 	}
 }

@@ -19,17 +19,15 @@ type Overview interface {
 	// Counters returns the part of Status that the pages sample every second: the time, the cluster's nodes, and the ID and counters of
 	// each group and volume. Its latencies have no quantiles or histograms.
 	Counters() api.Status
-	// Sessions lists the connections of hosts.
-	Sessions() []api.Session
 }
 
-func overviewRoutes(b Overview) []*route {
+func overviewRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.GetStatus, func(_ context.Context, _ calls.None) (api.Status, error) {
-			return b.Status(), nil
+			return b.Overview.Status(), nil
 		}),
 		jsonRoute(calls.ListSessions, func(_ context.Context, in calls.Page) (api.SessionList, error) {
-			all := b.Sessions()
+			all := b.Access.Sessions()
 			number := func(x api.Session) uint64 {
 				n, _ := strconv.ParseUint(x.ID, 10, 64) // an ID that is not a number sorts first
 				return n

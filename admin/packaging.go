@@ -17,6 +17,12 @@ type Packaging interface {
 	Packaging(ctx context.Context, volume string) (api.Packaging, error)
 	// SetPackaging takes effect with the next epoch, and is on stable storage when it returns.
 	SetPackaging(ctx context.Context, volume string, p api.Packaging) (api.Packaging, error)
+}
+
+// Explainer shows how the content of volumes is classified and encoded.
+type Explainer interface {
+	// Explain describes [off, off+n) of a volume, or of VOLUME@POINT; n = 0 means to the end.
+	Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error)
 	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n = 0 means to the end.
 	Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error)
 	// RecordTrace records the encoding decisions for a period, into a file of limited size.
@@ -32,20 +38,20 @@ type TopFiler interface {
 func packagingRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.ExplainVolume, func(ctx context.Context, in calls.ExplainVolumeIn) (api.Explanation, error) {
-			e, err := b.Explain(ctx, in.Volume, in.Off, in.Len)
+			e, err := b.Explainer.Explain(ctx, in.Volume, in.Off, in.Len)
 			return explanationFor(ctx, e), err
 		}),
 		jsonRoute(calls.ListTopFiles, func(ctx context.Context, in calls.ListTopFilesIn) (api.TopFiles, error) {
-			return b.TopFiles(ctx, in.Volume, in.Limit)
+			return b.TopFiler.TopFiles(ctx, in.Volume, in.Limit)
 		}),
 		jsonRoute(calls.GetPackaging, func(ctx context.Context, in calls.OfVolume) (api.Packaging, error) {
-			return b.Packaging(ctx, in.Volume)
+			return b.Packaging.Packaging(ctx, in.Volume)
 		}),
 		jsonRoute(calls.SetPackaging, func(ctx context.Context, in calls.ToVolume[api.Packaging]) (api.Packaging, error) {
-			return b.SetPackaging(ctx, in.Volume, in.Body)
+			return b.Packaging.SetPackaging(ctx, in.Volume, in.Body)
 		}),
 		jsonRoute(calls.ListDecisions, func(ctx context.Context, in calls.ListDecisionsIn) (api.DecisionList, error) {
-			items, err := b.Decisions(ctx, in.Volume, in.Off, in.Len, in.Limit)
+			items, err := b.Explainer.Decisions(ctx, in.Volume, in.Off, in.Len, in.Limit)
 			return api.DecisionList{Items: items}, err
 		}),
 		progressRoute(calls.RecordTrace, func(ctx context.Context, in calls.RecordTraceIn, report func(api.Progress)) (api.TraceRecorded, error) {
@@ -53,7 +59,7 @@ func packagingRoutes(b Backend) []*route {
 			if size < 4096 || size > traceBytesMax || limit > traceTimeMax {
 				return api.TraceRecorded{}, fmt.Errorf("%w: want 4096 to %d bytes and at most %v", api.ErrInvalid, traceBytesMax, traceTimeMax)
 			}
-			return b.RecordTrace(ctx, limit, size, report)
+			return b.Explainer.RecordTrace(ctx, limit, size, report)
 		}),
 	}
 }

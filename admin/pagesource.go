@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/weirstor/weir/admin/api"
@@ -11,7 +12,7 @@ import (
 
 // pageSource supplies the pages with data from the shared status cache, the journal and the Backend.
 type pageSource struct {
-	Backend
+	backend Backend
 	status  *statusCache
 	journal *Journal
 	jobs    jobService
@@ -39,6 +40,88 @@ func (p pageSource) Tokens() []api.Token { return p.gate.Tokens() }
 // Audit implements web.Source.
 func (p pageSource) Audit(before uint64, limit int) (api.AuditList, error) {
 	return p.audit.page(audit.Filter{Before: before}, limit)
+}
+
+// The following methods of web.Source read from the Backend.
+
+func (p pageSource) Counters() api.Status {
+	return p.backend.Overview.Counters()
+}
+
+func (p pageSource) Sessions() []api.Session {
+	return p.backend.Access.Sessions()
+}
+
+func (p pageSource) Alerts() api.Alerts {
+	return p.backend.Alerter.Alerts()
+}
+
+func (p pageSource) Access(ctx context.Context, volume string) (api.Access, error) {
+	return p.backend.Access.Access(ctx, volume)
+}
+
+func (p pageSource) Packaging(ctx context.Context, volume string) (api.Packaging, error) {
+	return p.backend.Packaging.Packaging(ctx, volume)
+}
+
+func (p pageSource) Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error) {
+	return p.backend.Explainer.Decisions(ctx, volume, off, n, limit)
+}
+
+func (p pageSource) TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error) {
+	return p.backend.TopFiler.TopFiles(ctx, volume, limit)
+}
+
+func (p pageSource) ExplainLag(ctx context.Context, group string) (api.Lag, error) {
+	return p.backend.LagExplainer.ExplainLag(ctx, group)
+}
+
+func (p pageSource) Snapshots(ctx context.Context, group string) ([]api.Snapshot, error) {
+	return p.backend.Snapshots.Snapshots(ctx, group)
+}
+
+func (p pageSource) SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error) {
+	return p.backend.Snapshots.SnapshotsBefore(ctx, group, before, limit)
+}
+
+func (p pageSource) PointOutline(ctx context.Context, group string) (api.PointOutline, error) {
+	return p.backend.Snapshots.PointOutline(ctx, group)
+}
+
+func (p pageSource) Snapshot(ctx context.Context, group, point string) (api.Snapshot, error) {
+	return p.backend.Snapshots.Snapshot(ctx, group, point)
+}
+
+func (p pageSource) Moment(ctx context.Context, group, point string) (api.Moment, error) {
+	return p.backend.Moments.Moment(ctx, group, point)
+}
+
+func (p pageSource) Clones(ctx context.Context) ([]api.Clone, error) {
+	return p.backend.Clones.Clones(ctx)
+}
+
+func (p pageSource) Retention(ctx context.Context, group string) (api.RetentionPlan, error) {
+	return p.backend.Retention.Retention(ctx, group)
+}
+
+func (p pageSource) Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
+	return p.backend.Differ.Diff(ctx, volume, from, to, limit, report)
+}
+
+func (p pageSource) Placement(ctx context.Context) (api.Placement, error) {
+	return p.backend.Membership.Placement(ctx)
+}
+
+func (p pageSource) Migration(ctx context.Context, group string) (api.Migration, error) {
+	return p.backend.Migrations.Migration(ctx, group)
+}
+
+func (p pageSource) Failovers(ctx context.Context) ([]api.Failover, error) {
+	return p.backend.Failovers.Failovers(ctx)
+}
+
+func (p pageSource) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error) {
+	return p.backend.PointFiles.PointFiles(ctx, group, point, volume, path, limit)
 }
 
 // pageRoles maps the roles of package auth to those of package web.

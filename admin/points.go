@@ -74,7 +74,7 @@ func pointRoutes(b Backend) []*route {
 			if err != nil {
 				return api.SnapshotList{}, err
 			}
-			items, more, err := fullPage(ctx, b, in.Group, before, in.Limit)
+			items, more, err := fullPage(ctx, b.Snapshots, in.Group, before, in.Limit)
 			out := api.SnapshotList{Items: items}
 			if more && len(items) > 0 {
 				out.Next = strconv.FormatUint(items[len(items)-1].Number, 10)
@@ -83,21 +83,21 @@ func pointRoutes(b Backend) []*route {
 		}),
 		jsonRoute(calls.CreateSnapshot, func(ctx context.Context, in calls.ToGroup[api.SnapshotCreate]) (api.Snapshot, error) {
 			if in.Body.Consistent {
-				return b.ConsistentSnapshot(ctx, in.Group, in.Body.Name)
+				return b.Snapshots.ConsistentSnapshot(ctx, in.Group, in.Body.Name)
 			}
-			return b.CreateSnapshot(ctx, in.Group, in.Body.Name)
+			return b.Snapshots.CreateSnapshot(ctx, in.Group, in.Body.Name)
 		}),
 		jsonRoute(calls.GetSnapshot, func(ctx context.Context, in calls.OfPoint) (api.Snapshot, error) {
-			return b.Snapshot(ctx, in.Group, in.Point)
+			return b.Snapshots.Snapshot(ctx, in.Group, in.Point)
 		}),
 		jsonRoute(calls.NameSnapshot, func(ctx context.Context, in calls.ToPoint[api.SnapshotName]) (api.Snapshot, error) {
-			return b.NameSnapshot(ctx, in.Group, in.Point, in.Body.Name)
+			return b.PointNames.NameSnapshot(ctx, in.Group, in.Point, in.Body.Name)
 		}),
 		emptyRoute(calls.DeleteSnapshot, func(ctx context.Context, in calls.OfPoint) error {
-			return b.DeleteSnapshot(ctx, in.Group, in.Point)
+			return b.Snapshots.DeleteSnapshot(ctx, in.Group, in.Point)
 		}),
 		progressRoute(calls.ExportSnapshot, func(ctx context.Context, in calls.ToPoint[api.Export], report func(api.Progress)) (api.Exported, error) {
-			return b.ExportPoint(ctx, in.Group, in.Point, in.Body, report)
+			return b.Exporter.ExportPoint(ctx, in.Group, in.Point, in.Body, report)
 		}),
 		progressRoute(calls.Revert, func(ctx context.Context, in calls.RevertIn, report func(api.Progress)) (api.Revert, error) {
 			switch {
@@ -106,7 +106,7 @@ func pointRoutes(b Backend) []*route {
 			case in.Point == "" && in.Time.IsZero():
 				return api.Revert{}, fmt.Errorf("%w: point or time is required", api.ErrInvalid)
 			}
-			return b.Revert(ctx, in.Group, in.RevertRequest, report)
+			return b.Reverter.Revert(ctx, in.Group, in.RevertRequest, report)
 		}),
 	}
 }

@@ -40,19 +40,19 @@ type Pins interface {
 func retentionRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.GetRetention, func(ctx context.Context, in calls.OfGroup) (api.RetentionPlan, error) {
-			return b.Retention(ctx, in.Group)
+			return b.Retention.Retention(ctx, in.Group)
 		}),
 		jsonRoute(calls.SetRetention, func(ctx context.Context, in calls.ToGroup[api.RetentionSet]) (api.RetentionPlan, error) {
-			return b.SetRetention(ctx, in.Group, in.Body)
+			return b.Retention.SetRetention(ctx, in.Group, in.Body)
 		}),
 		jsonRoute(calls.GetQuota, func(ctx context.Context, in calls.OfGroup) (api.Quota, error) {
-			return b.Quota(ctx, in.Group)
+			return b.Quotas.Quota(ctx, in.Group)
 		}),
 		jsonRoute(calls.SetQuota, func(ctx context.Context, in calls.ToGroup[api.QuotaSet]) (api.Quota, error) {
-			return b.SetQuota(ctx, in.Group, in.Body)
+			return b.Quotas.SetQuota(ctx, in.Group, in.Body)
 		}),
 		jsonRoute(calls.GetLock, func(ctx context.Context, in calls.OfGroup) (api.Lock, error) {
-			return b.Lock(ctx, in.Group)
+			return b.Locks.Lock(ctx, in.Group)
 		}),
 		jsonRoute(calls.SetLock, func(ctx context.Context, in calls.ToGroup[api.LockSet]) (api.Lock, error) {
 			// An attacker at the source site may have found the provider site's passwords there.
@@ -60,14 +60,14 @@ func retentionRoutes(b Backend) []*route {
 				return api.Lock{}, api.Advise(fmt.Errorf("%w: no login and no API token shortens a lock", api.ErrForbidden),
 					"run the command as root on the machine of a provider node")
 			}
-			return b.SetLock(ctx, in.Group, in.Body)
+			return b.Locks.SetLock(ctx, in.Group, in.Body)
 		}),
 		jsonRoute(calls.ListPins, func(ctx context.Context, _ calls.None) (api.PinList, error) {
-			items, err := b.Pins(ctx)
+			items, err := b.Pins.Pins(ctx)
 			return api.PinList{Items: items}, err
 		}),
 		emptyRoute(calls.ReleasePin, func(ctx context.Context, in calls.OfPin) error {
-			return b.ReleasePin(ctx, in.Pin)
+			return b.Pins.ReleasePin(ctx, in.Pin)
 		}),
 	}
 }

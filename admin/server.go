@@ -57,10 +57,13 @@ type Server struct {
 
 // New returns a server that Serve can be called on.
 func New(opt Options) (*Server, error) {
-	if opt.Backend == nil || opt.Journal == nil || opt.Logger == nil || opt.Gate == nil || opt.Dir == "" {
-		return nil, errors.New("admin: Backend, Journal, Logger, Gate and Dir are required")
+	if opt.Journal == nil || opt.Logger == nil || opt.Gate == nil || opt.Dir == "" {
+		return nil, errors.New("admin: Journal, Logger, Gate and Dir are required")
 	}
-	s := &Server{log: opt.Logger, status: &statusCache{read: opt.Backend.Status}}
+	if err := opt.Backend.check(); err != nil {
+		return nil, err
+	}
+	s := &Server{log: opt.Logger, status: &statusCache{read: opt.Backend.Overview.Status}}
 	var err error
 	if s.audit, err = openAuditor(filepath.Join(opt.Dir, "audit"), opt.Journal, opt.Logger); err != nil {
 		return nil, err
@@ -92,14 +95,14 @@ func New(opt Options) (*Server, error) {
 func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error) {
 	b, board := opt.Backend, jobService{s.jobs, s.status}
 	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
-		packagingRoutes(b), cloneRoutes(b), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b),
+		packagingRoutes(b), cloneRoutes(b.Clones), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),
 		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.Journal, s.status}.routes(), s.audit.routes())
 	if err != nil {
 		return nil, err
 	}
 	s.dispatcher = &dispatcher{routes: routes, audit: s.audit, jobs: s.jobs, status: s.status, once: once.New(time.Now)}
 	s.guard = &guard{gate: opt.Gate, sso: opt.SSO != nil, loopback: opt.Loopback, proxies: opt.Proxies,
-		hosts: append([]string{"localhost"}, opt.Hosts...), conns: &s.conns, health: b.Health}
+		hosts: append([]string{"localhost"}, opt.Hosts...), conns: &s.conns, health: b.Overview.Health}
 	logins, err := login.New(opt.Gate, opt.SSO, s.audit.recordLogin)
 	if err != nil {
 		return nil, err

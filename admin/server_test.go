@@ -49,14 +49,14 @@ func testGate(t *testing.T) *auth.Gate {
 }
 
 // start serves f; every exchange of the tests' clients with it is checked against the OpenAPI document.
-func start(t *testing.T, f Backend, loopback bool) (*Server, *httptest.Server) {
+func start(t *testing.T, f allTopics, loopback bool) (*Server, *httptest.Server) {
 	t.Helper()
 	return startIn(t, t.TempDir(), f, loopback)
 }
 
-func startIn(t *testing.T, dir string, f Backend, loopback bool) (*Server, *httptest.Server) {
+func startIn(t *testing.T, dir string, f allTopics, loopback bool) (*Server, *httptest.Server) {
 	t.Helper()
-	s, err := New(Options{Backend: f, Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: dir, Loopback: loopback})
+	s, err := New(Options{Backend: backendOf(f), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: dir, Loopback: loopback})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -81,7 +81,7 @@ func startSSO(t *testing.T, i *identities) (*Server, *httptest.Server) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(Options{Backend: newFake(), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), SSO: p, Dir: t.TempDir()})
+	s, err := New(Options{Backend: backendOf(newFake()), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), SSO: p, Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

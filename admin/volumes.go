@@ -18,8 +18,6 @@ type Volumes interface {
 	// DeleteVolume removes a volume and its content from the gateway. Recovery points that contain it remain. If clients are attached,
 	// it returns api.ErrConflict, or disconnects them if drop is set.
 	DeleteVolume(ctx context.Context, name string, drop bool) error
-	// Explain describes [off, off+n) of a volume, or of VOLUME@POINT; n = 0 means to the end.
-	Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error)
 }
 
 // Importer creates volumes from external content.
@@ -37,6 +35,8 @@ type Access interface {
 	SetAccess(ctx context.Context, volume string, a api.Access) (api.Access, error)
 	// DropSession ends a session and returns when it is gone.
 	DropSession(ctx context.Context, id string) error
+	// Sessions lists the connections of hosts. Like the methods of Overview, it does not block.
+	Sessions() []api.Session
 }
 
 // Answers controls when the writes of hosts are acknowledged.
@@ -50,37 +50,37 @@ type Answers interface {
 func volumeRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.ListVolumes, func(_ context.Context, _ calls.None) (api.VolumeList, error) {
-			return api.VolumeList{Items: b.Status().Volumes}, nil
+			return api.VolumeList{Items: b.Overview.Status().Volumes}, nil
 		}),
 		jsonRoute(calls.CreateVolume, func(ctx context.Context, in calls.With[api.VolumeCreate]) (api.Volume, error) {
-			return createVolume(ctx, b, in.Body)
+			return createVolume(ctx, b.Volumes, in.Body)
 		}),
 		progressRoute(calls.ImportVolume, func(ctx context.Context, in calls.ImportVolumeIn, report func(api.Progress)) (api.Volume, error) {
-			return b.ImportVolume(ctx, in.Volume, in.VolumeImport, report)
+			return b.Importer.ImportVolume(ctx, in.Volume, in.VolumeImport, report)
 		}),
 		jsonRoute(calls.GetVolume, func(ctx context.Context, in calls.OfVolume) (api.Volume, error) {
 			return findVolume(ctx, b, in.Volume)
 		}),
 		jsonRoute(calls.ResizeVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeResize]) (api.Volume, error) {
-			return b.ResizeVolume(ctx, in.Volume, in.Body.Size)
+			return b.Volumes.ResizeVolume(ctx, in.Volume, in.Body.Size)
 		}),
 		emptyRoute(calls.DeleteVolume, func(ctx context.Context, in calls.DeleteVolumeIn) error {
-			return b.DeleteVolume(ctx, in.Volume, in.Drop)
+			return b.Volumes.DeleteVolume(ctx, in.Volume, in.Drop)
 		}),
 		jsonRoute(calls.GetAccess, func(ctx context.Context, in calls.OfVolume) (api.Access, error) {
-			return b.Access(ctx, in.Volume)
+			return b.Access.Access(ctx, in.Volume)
 		}),
 		jsonRoute(calls.SetAccess, func(ctx context.Context, in calls.ToVolume[api.Access]) (api.Access, error) {
-			return b.SetAccess(ctx, in.Volume, in.Body)
+			return b.Access.SetAccess(ctx, in.Volume, in.Body)
 		}),
 		emptyRoute(calls.DropSession, func(ctx context.Context, in calls.OfSession) error {
-			return b.DropSession(ctx, in.Session)
+			return b.Access.DropSession(ctx, in.Session)
 		}),
 		jsonRoute(calls.GetWrites, func(ctx context.Context, in calls.OfVolume) (api.Writes, error) {
-			return b.Writes(ctx, in.Volume)
+			return b.Answers.Writes(ctx, in.Volume)
 		}),
 		jsonRoute(calls.SetWrites, func(ctx context.Context, in calls.ToVolume[api.Writes]) (api.Writes, error) {
-			return b.SetWrites(ctx, in.Volume, in.Body)
+			return b.Answers.SetWrites(ctx, in.Volume, in.Body)
 		}),
 	}
 }
@@ -98,12 +98,12 @@ func createVolume(ctx context.Context, b Volumes, v api.VolumeCreate) (api.Volum
 
 func findVolume(ctx context.Context, b Backend, name string) (api.Volume, error) {
 	named := func(v api.Volume) bool { return v.Name == name || v.ID == name }
-	st := b.Status()
+	st := b.Overview.Status()
 	if st.Role == api.RoleProvider && !slices.ContainsFunc(st.Volumes, named) { // the volume may be newer than the node's last status
-		if _, err := b.Cluster(ctx); err != nil {
+		if _, err := b.Cluster.Cluster(ctx); err != nil {
 			return api.Volume{}, err
 		}
-		st = b.Status()
+		st = b.Overview.Status()
 	}
 	if i := slices.IndexFunc(st.Volumes, named); i >= 0 {
 		if slices.ContainsFunc(st.Volumes, func(v api.Volume) bool { return named(v) && v.ID != st.Volumes[i].ID }) {

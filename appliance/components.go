@@ -26,37 +26,33 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// backend adapts the services to admin.Backend: each call of the API goes to the service that has the method.
-// No service holds it.
-type backend struct {
-	*monitor.Overview
-	*monitor.Alerter
-	*frontend.Servers
-	*gateway.Gateway
-	*gateway.Settings
-	*volumes.Service
-	*points.Catalog
-	*points.Policies
-	*points.Reader
-	*inspect.Inspector
-	*verify.Verifier
-	*standby.DiskManager
-	*scrub.Scrubber
-	*clones.CloneManager
-	*cluster.Pinner
-	*membership.Membership
-	*move.Mover
-	*migration.Migrator
-	*restore.FailbackService
-	*failover.Coordinator
-	*revert.Handler
-	*node.Node
-}
-
-// API returns the calls of the admin API, for programs that run the system in their own process.
+// API assigns a service to each topic of the admin API. Programs that run the system in their own process may call it directly.
 func (s *System) API() admin.Backend {
-	return backend{s.overview, s.alerting, s.frontends, s.gateway, s.groupControl, s.volumes, s.points, s.policies, s.pointReader, s.inspector,
-		s.verifier, s.standbyDisks, s.scrubber, s.clones, s.pins, s.membership, s.mover, s.migrations, s.failbackService, s.failovers, s.reverts, s.clusterNode}
+	return admin.Backend{
+		Overview: s.overview, Keeper: s.overview, Supporter: s.overview,
+		Alerter:       s.alerting,
+		Access:        s.frontends,
+		Groups:        s.gateway,
+		GroupSettings: s.groupControl, LagExplainer: s.groupControl,
+		Volumes: s.volumes, Importer: s.volumes, Answers: s.volumes, Packaging: s.volumes,
+		Snapshots: s.points, PointNames: s.points, Moments: s.points,
+		Retention: s.policies, Quotas: s.policies, Locks: s.policies,
+		PointReader: s.pointReader, PointFiles: s.pointReader, Exporter: s.pointReader,
+		Explainer: s.inspector, Differ: s.inspector, Places: s.inspector, TopFiler: s.inspector,
+		Worker: s.verifier,
+		Disks:  s.standbyDisks, DiskRepairer: s.standbyDisks,
+		Scrubber:       s.scrubber,
+		IndexRebuilder: s.clusterNode,
+		Clones:         s.clones,
+		Pins:           s.pins,
+		Cluster:        s.membership, Membership: s.membership,
+		Rights:     s.membership.Rights(),
+		Mover:      s.mover,
+		Migrations: s.migrations,
+		Failbacks:  s.failbackService,
+		Failovers:  s.failovers,
+		Reverter:   s.reverts,
+	}
 }
 
 // newSystem connects the components. It opens and starts nothing.

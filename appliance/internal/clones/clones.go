@@ -30,7 +30,7 @@ import (
 type CloneManager struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
-	groups  *group.Set
+	groups  Groups
 	pins    *cluster.Pinner
 	hosts   Hosts
 	set     *clone.Set
@@ -55,8 +55,14 @@ func (s *CloneManager) ReadOnly(export string) bool {
 	return isPoint
 }
 
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	ID(ctx context.Context, name string) (ident.GroupID, string, error)
+	LookUp(name string) (in *group.Group, found *intercept.Volume, err error)
+}
+
 // New returns a manager that has no clones until Start.
-func New(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cluster.Pinner) *CloneManager {
+func New(p *daemon.Process, c *cluster.Client, groups Groups, pins *cluster.Pinner) *CloneManager {
 	return &CloneManager{proc: p, cluster: c, groups: groups, pins: pins, fills: newFills()}
 }
 

@@ -71,7 +71,7 @@ func Point(p ident.Point) api.Point {
 // DiskReport converts the result of verifying the disk d.
 func DiskReport(d api.Disk, r *rpc.VerifyDiskReply) api.DiskReport {
 	out := api.DiskReport{Disk: d, Point: RPCPoint(r.GetPoint()), Checked: int64(r.GetBlocks()) * 4096,
-		Differ: Ranges(r.GetDifferences()), Want: fmt.Sprintf("%x", r.GetStateHashWant()), Got: fmt.Sprintf("%x", r.GetStateHashGot())}
+		Differ: extentRanges(r.GetDifferences()), Want: fmt.Sprintf("%x", r.GetStateHashWant()), Got: fmt.Sprintf("%x", r.GetStateHashGot())}
 	out.Equal = len(out.Differ) == 0 && out.Want == out.Got
 	return out
 }
@@ -104,12 +104,12 @@ func Disk(d *rpc.DiskStatus) api.Disk {
 	if at := d.GetComparedTime(); at != 0 {
 		out.Compared = time.Unix(0, at)
 	}
-	out.Conflict = Ranges(d.GetConflicts())
+	out.Conflict = extentRanges(d.GetConflicts())
 	return out
 }
 
-// Ranges converts a list of extents.
-func Ranges(list []*rpc.Extent) []api.Range {
+// extentRanges converts a list of extents.
+func extentRanges(list []*rpc.Extent) []api.Range {
 	var out []api.Range
 	for _, e := range list {
 		out = append(out, api.Range{Off: e.GetOffset(), Len: e.GetLength()})

@@ -12,7 +12,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
-	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/nbd"
@@ -21,7 +20,7 @@ import (
 // admission enforces the access rules at the servers of a gateway or a provider node.
 type admission struct {
 	proc       *daemon.Process
-	clones     *clones.CloneManager
+	clones     Clones
 	duplicates duplicateInitiators
 	table      *access.Table
 	refusals   refusalFilter

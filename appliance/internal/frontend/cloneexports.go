@@ -8,7 +8,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/targetname"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/target"
@@ -17,7 +16,7 @@ import (
 )
 
 // cloneExports are the NBD exports of a provider node, which serves only clones.
-type cloneExports struct{ clones *clones.CloneManager }
+type cloneExports struct{ clones Clones }
 
 var _ nbd.Exports = cloneExports{}
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
-	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/appliance/internal/targetname"
@@ -70,7 +69,7 @@ func ownerOf(d target.Device) ident.UUID {
 // devices resolves the export names of a gateway.
 type devices struct {
 	groups *group.Set
-	clones *clones.CloneManager
+	clones Clones
 }
 
 // device returns the device for VOLUME, VOLUME@CLONE or VOLUME@POINT.

@@ -17,13 +17,14 @@ import (
 	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/appliance/internal/targetname"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/nbd"
 )
@@ -33,15 +34,22 @@ import (
 type Servers struct {
 	proc   *daemon.Process
 	groups *group.Set
-	clones *clones.CloneManager
+	clones Clones
 
 	admission *admission
 	nbd       *nbd.Server   // nil if turned off
 	iscsi     *iscsi.Server // nil if turned off
 }
 
+// Clones provides the devices of the clones that hosts can attach.
+type Clones interface {
+	CloneDevice(volume, name string) (target.Device, error)
+	CloneDevices() []*clone.Device
+	ReadOnly(export string) bool
+}
+
 // New returns servers that do not listen until StartForVolumes or StartForClones.
-func New(p *daemon.Process, groups *group.Set, set *clones.CloneManager) *Servers {
+func New(p *daemon.Process, groups *group.Set, set Clones) *Servers {
 	return &Servers{proc: p, groups: groups, clones: set}
 }
 

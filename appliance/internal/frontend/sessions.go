@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi"
 )
 
-// Sessions implements admin.Overview.
+// Sessions implements admin.Access.
 func (s *Servers) Sessions() []api.Session {
 	if err := s.proc.CheckStarted(); err != nil {
 		return nil

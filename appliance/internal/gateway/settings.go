@@ -19,7 +19,7 @@ func NewSettings(groups *group.Set) *Settings {
 	return &Settings{groups: groups}
 }
 
-// ChangeGroup implements admin.Groups. The changes survive a restart.
+// ChangeGroup implements admin.GroupSettings. The changes survive a restart.
 func (s *Settings) ChangeGroup(_ context.Context, groupName string, change api.GroupChange) (api.Group, error) {
 	g, err := s.groups.Find(groupName)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *Settings) ExplainLag(_ context.Context, group string) (api.Lag, error) 
 	return g.ExplainLag(), nil
 }
 
-// SetGroupMode implements admin.Groups.
+// SetGroupMode implements admin.GroupSettings.
 func (s *Settings) SetGroupMode(_ context.Context, groupName string, m api.GroupMode) (api.GroupMode, error) {
 	g, err := s.groups.Find(groupName)
 	if err != nil {

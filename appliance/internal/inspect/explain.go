@@ -37,17 +37,31 @@ const (
 type Inspector struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
-	groups  *group.Set
-	pins    *cluster.Pinner
+	groups  Groups
+	pins    Pinner
 	tracing sync.Mutex
 }
 
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	Find(name string) (*group.Group, error)
+	PointDevice(volume, point string) (d *pointdev.Device, err error)
+	Serving() (out []*group.Group)
+	Up() error
+	Volume(name string) (*group.Group, *intercept.Volume, error)
+}
+
+// Pinner protects recovery points from retention while they are read.
+type Pinner interface {
+	Pin(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error)
+}
+
 // New returns an Inspector for the volumes of all groups in a set.
-func New(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cluster.Pinner) *Inspector {
+func New(p *daemon.Process, c *cluster.Client, groups Groups, pins Pinner) *Inspector {
 	return &Inspector{proc: p, cluster: c, groups: groups, pins: pins}
 }
 
-// Explain implements admin.Volumes.
+// Explain implements admin.Explainer.
 func (s *Inspector) Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error) {
 	g, d, volume, err := s.explained(name)
 	if err != nil {
@@ -209,7 +223,7 @@ func (s *Inspector) latestEpochs(ctx context.Context, id ident.GroupID, volume s
 	return epochs, head, nil
 }
 
-// Decisions implements admin.Packaging.
+// Decisions implements admin.Explainer.
 func (s *Inspector) Decisions(_ context.Context, volume string, off, n int64, limit int) (out []api.Decision, err error) {
 	g, v, err := s.groups.Volume(volume)
 	if err != nil || g.Shipper == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/classify/trace"
 )
 
-// RecordTrace implements admin.Packaging.
+// RecordTrace implements admin.Explainer.
 func (s *Inspector) RecordTrace(ctx context.Context, limit time.Duration, bytes int64, report func(api.Progress)) (out api.TraceRecorded, err error) {
 	if err := s.groups.Up(); err != nil {
 		return out, err

@@ -30,11 +30,18 @@ const (
 type Membership struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
-	groups  *group.Set
+	groups  Groups
+}
+
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	CheckRecordsReadable() error
+	IsRestoring(id string) bool
+	Named(name string) *group.Entry
 }
 
 // New returns the service for cluster membership.
-func New(p *daemon.Process, c *cluster.Client, groups *group.Set) *Membership {
+func New(p *daemon.Process, c *cluster.Client, groups Groups) *Membership {
 	return &Membership{proc: p, cluster: c, groups: groups}
 }
 

@@ -20,7 +20,7 @@ import (
 // clusterRights implements admin.Rights.
 type clusterRights struct{ s *Membership }
 
-// Rights implements admin.Backend.
+// Rights returns the calls that manage the cluster's certificates.
 func (s *Membership) Rights() admin.Rights { return clusterRights{s} }
 
 func (c clusterRights) Certificates(ctx context.Context) (api.CertificateList, error) {

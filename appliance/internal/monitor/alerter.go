@@ -14,7 +14,6 @@ import (
 	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/group"
 )
 
 const (
@@ -25,7 +24,7 @@ const (
 // Alerter evaluates the alert rules in its own goroutine, and notifies the receivers. It owns the alerts and silences.
 type Alerter struct {
 	proc     *daemon.Process
-	groups   *group.Set
+	groups   Groups
 	overview *Overview
 	hosts    Hosts
 

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/nodehealth"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/bucket"
@@ -22,7 +23,7 @@ import (
 type Overview struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
-	groups  *group.Set
+	groups  Groups
 
 	alerts  *Alerter
 	hosts   Hosts
@@ -35,8 +36,17 @@ type Hosts interface {
 	DuplicateInitiators(now time.Time) map[string]string
 }
 
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	All() []*group.Entry
+	Health() api.Health
+	Named(name string) *group.Entry
+	Serving() (out []*group.Group)
+	Volumes() (out []*intercept.Volume)
+}
+
 // New returns the two halves of the monitor: alerts are evaluated on the status, and the status lists the firing alerts.
-func New(p *daemon.Process, c *cluster.Client, groups *group.Set, hosts Hosts, version string) (*Overview, *Alerter) {
+func New(p *daemon.Process, c *cluster.Client, groups Groups, hosts Hosts, version string) (*Overview, *Alerter) {
 	o := &Overview{proc: p, cluster: c, groups: groups, hosts: hosts, version: version}
 	o.alerts = &Alerter{proc: p, groups: groups, overview: o, hosts: hosts}
 	return o, o.alerts

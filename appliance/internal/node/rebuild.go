@@ -58,7 +58,7 @@ func describeRebuilt(cfg config.Config, r index.Rebuilt) IndexRebuilt {
 // wantedRebuild is a marker file in the provider's directory that requests an index rebuild at the next start.
 const wantedRebuild = "rebuild.wanted"
 
-// RebuildIndex implements admin.Scrubber.
+// RebuildIndex implements admin.IndexRebuilder.
 func (s *Node) RebuildIndex(context.Context) error {
 	if err := s.proc.CheckStarted(); err != nil {
 		return err

@@ -11,7 +11,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -21,14 +20,14 @@ import (
 type Reader struct {
 	proc     *daemon.Process
 	cluster  *cluster.Client
-	groups   *group.Set
-	pins     *cluster.Pinner
+	groups   Groups
+	pins     Pinner
 	readings readings
 	files    fileSystemCache
 }
 
 // NewReader returns a Reader. Close releases the points that it has pinned.
-func NewReader(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cluster.Pinner) *Reader {
+func NewReader(p *daemon.Process, c *cluster.Client, groups Groups, pins Pinner) *Reader {
 	return &Reader{proc: p, cluster: c, groups: groups, pins: pins}
 }
 

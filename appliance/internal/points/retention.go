@@ -10,7 +10,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -20,11 +19,11 @@ import (
 type Policies struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
-	groups  *group.Set
+	groups  Groups
 }
 
 // NewPolicies returns the service for retention, quotas and locks.
-func NewPolicies(p *daemon.Process, c *cluster.Client, groups *group.Set) *Policies {
+func NewPolicies(p *daemon.Process, c *cluster.Client, groups Groups) *Policies {
 	return &Policies{proc: p, cluster: c, groups: groups}
 }
 

@@ -21,13 +21,26 @@ import (
 type Catalog struct {
 	proc     *daemon.Process
 	cluster  *cluster.Client
-	groups   *group.Set
-	pins     *cluster.Pinner
+	groups   Groups
+	pins     Pinner
 	readings *readings
 }
 
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	ByID() map[ident.UUID]*group.Group
+	Find(name string) (*group.Group, error)
+	ID(ctx context.Context, name string) (ident.GroupID, string, error)
+}
+
+// Pinner protects recovery points from retention, and reports who holds a pin.
+type Pinner interface {
+	Holder(ctx context.Context, p *rpc.PointInfo) (string, error)
+	Pin(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error)
+}
+
 // NewCatalog returns a Catalog. Before it deletes a point, it has reader release the pins of finished exports.
-func NewCatalog(p *daemon.Process, c *cluster.Client, groups *group.Set, pins *cluster.Pinner, reader *Reader) *Catalog {
+func NewCatalog(p *daemon.Process, c *cluster.Client, groups Groups, pins Pinner, reader *Reader) *Catalog {
 	return &Catalog{proc: p, cluster: c, groups: groups, pins: pins, readings: &reader.readings}
 }
 

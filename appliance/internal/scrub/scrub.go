@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -24,7 +25,7 @@ const scrubTimeout = 7 * 24 * time.Hour
 type Scrubber struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
-	groups  *group.Set
+	groups  Groups
 	alerts  Alerts
 	watch   *scrubWatch // nil at a provider node, and if replication is off
 }
@@ -34,8 +35,14 @@ type Alerts interface {
 	SetMismatch(subject, text string)
 }
 
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	ByID() map[ident.UUID]*group.Group
+	Volume(name string) (*group.Group, *intercept.Volume, error)
+}
+
 // New returns a Scrubber that reports unrepaired damage to alerts.
-func New(p *daemon.Process, c *cluster.Client, groups *group.Set, alerts Alerts) *Scrubber {
+func New(p *daemon.Process, c *cluster.Client, groups Groups, alerts Alerts) *Scrubber {
 	return &Scrubber{proc: p, cluster: c, groups: groups, alerts: alerts}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -27,11 +28,18 @@ import (
 type DiskManager struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
-	groups  *group.Set
+	groups  Groups
+}
+
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	Volume(name string) (*group.Group, *intercept.Volume, error)
+	VolumeAt(d config.Disk) string
+	Volumes() (out []*intercept.Volume)
 }
 
 // New returns the service for standby disks.
-func New(p *daemon.Process, c *cluster.Client, groups *group.Set) *DiskManager {
+func New(p *daemon.Process, c *cluster.Client, groups Groups) *DiskManager {
 	return &DiskManager{proc: p, cluster: c, groups: groups}
 }
 

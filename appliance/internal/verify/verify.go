@@ -31,7 +31,7 @@ const (
 // has no state.
 type Verifier struct {
 	cluster *cluster.Client
-	groups  *group.Set
+	groups  Groups
 	alerts  Alerts
 }
 
@@ -40,8 +40,17 @@ type Alerts interface {
 	Verified(api.VerifyVolume)
 }
 
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	All() []*group.Entry
+	AwaitDisksMoved(ctx context.Context, v *intercept.Volume) error
+	Up() error
+	Volume(name string) (*group.Group, *intercept.Volume, error)
+	WrapError(group string, err error) error
+}
+
 // New returns a Verifier that passes its results to alerts.
-func New(c *cluster.Client, groups *group.Set, alerts Alerts) *Verifier {
+func New(c *cluster.Client, groups Groups, alerts Alerts) *Verifier {
 	return &Verifier{cluster: c, groups: groups, alerts: alerts}
 }
 

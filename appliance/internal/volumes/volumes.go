@@ -20,11 +20,20 @@ import (
 // Set.BeginChange, so that names stay unique.
 type Service struct {
 	proc   *daemon.Process
-	groups *group.Set
+	groups Groups
+}
+
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	BeginChange() (end func())
+	CheckNameFree(name string, except *group.Home) error
+	Find(name string) (*group.Group, error)
+	Up() error
+	Volume(name string) (*group.Group, *intercept.Volume, error)
 }
 
 // New returns the service for the volumes of all groups in a set.
-func New(p *daemon.Process, groups *group.Set) *Service {
+func New(p *daemon.Process, groups Groups) *Service {
 	return &Service{proc: p, groups: groups}
 }
 

@@ -51,7 +51,7 @@ func (d *demo) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	v, err := d.system.API().Verify(ctx, volume, func(api.Progress) {})
+	v, err := d.system.API().Worker.Verify(ctx, volume, func(api.Progress) {})
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}

@@ -89,7 +89,7 @@ func (d *demo) run(ctx context.Context, dir string) (err error) {
 	if err := d.check(ctx); err != nil {
 		return err
 	}
-	d.report.finish(d.system.API().Status(), time.Since(began))
+	d.report.finish(d.system.API().Overview.Status(), time.Since(began))
 	if err := d.report.Print(d.opt.Out); err != nil {
 		return err
 	}

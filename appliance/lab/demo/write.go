@@ -109,12 +109,12 @@ func (d *demo) step(ctx context.Context, name string, batch []write) error {
 
 // follow waits until the standby disk has applied the writes of s, and adds s to the report.
 func (d *demo) follow(ctx context.Context, s Step) error {
-	w, err := d.system.API().Wait(ctx, volume, func(api.Progress) {})
+	w, err := d.system.API().Worker.Wait(ctx, volume, func(api.Progress) {})
 	if err != nil {
 		return fmt.Errorf("step %s: waiting for the disk: %w", s.Name, err)
 	}
 	s.CatchUpSeconds = w.Seconds
-	s.WireBytes = d.report.newWire(d.system.API().Status())
+	s.WireBytes = d.report.newWire(d.system.API().Overview.Status())
 	d.report.Steps = append(d.report.Steps, s)
 	d.say("%-22s %12s %12s %8s", s.Name, size(s.HostBytes), size(s.WireBytes), ratio(s.HostBytes, s.WireBytes))
 	return nil

@@ -18,11 +18,16 @@ import (
 
 // Migrator starts, shows, aborts and cuts over the migrations of a gateway's groups.
 type Migrator struct {
-	groups *group.Set
+	groups Groups
+}
+
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	Find(name string) (*group.Group, error)
 }
 
 // New returns the service for the groups in a set.
-func New(groups *group.Set) *Migrator {
+func New(groups Groups) *Migrator {
 	return &Migrator{groups: groups}
 }
 

@@ -27,11 +27,16 @@ import (
 
 // FailbackService starts, shows and stops the failbacks of a gateway's groups.
 type FailbackService struct {
-	groups *group.Set
+	groups Groups
+}
+
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	Find(name string) (*group.Group, error)
 }
 
 // NewFailbackService returns the service for the groups in a set.
-func NewFailbackService(groups *group.Set) *FailbackService {
+func NewFailbackService(groups Groups) *FailbackService {
 	return &FailbackService{groups: groups}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -22,11 +23,20 @@ import (
 
 // Handler reverts volumes to a recovery point.
 type Handler struct {
-	groups *group.Set
+	groups Groups
+}
+
+// Groups is the part of group.Set that this package uses.
+type Groups interface {
+	BeginChange() (end func())
+	CheckNameFree(name string, except *group.Home) error
+	Find(name string) (*group.Group, error)
+	LookUp(name string) (in *group.Group, found *intercept.Volume, err error)
+	Serving() (out []*group.Group)
 }
 
 // New returns the service for the groups in a set.
-func New(groups *group.Set) *Handler {
+func New(groups Groups) *Handler {
 	return &Handler{groups: groups}
 }
 
