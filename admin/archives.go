@@ -13,14 +13,14 @@ import (
 	"github.com/weirstor/weir/admin/metrics"
 )
 
-// Keeper exports the configuration that a replacement machine needs.
-type Keeper interface {
+// BackupExporter exports the configuration that a replacement machine needs.
+type BackupExporter interface {
 	// Backup writes the configuration, including private keys, in the format of weir backup.
 	Backup(w io.Writer) error
 }
 
-// Supporter collects diagnostic data for remote support.
-type Supporter interface {
+// SupportBundler collects diagnostic data for remote support.
+type SupportBundler interface {
 	// SupportBundle writes a gzip-compressed tar archive without secrets. metrics is a Prometheus scrape, and events is the stored
 	// events as JSON.
 	SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error

@@ -11,8 +11,8 @@ import (
 // daemon's role does not offer it, and api.ErrUnavailable if its component is not up yet. Errors wrap the sentinels of admin/api.
 type Backend struct {
 	Overview       Overview
-	Keeper         Keeper
-	Supporter      Supporter
+	Keeper         BackupExporter
+	Supporter      SupportBundler
 	Alerter        Alerter
 	Access         Access
 	Groups         Groups
@@ -20,7 +20,7 @@ type Backend struct {
 	LagExplainer   LagExplainer
 	Volumes        Volumes
 	Importer       Importer
-	Answers        Answers
+	Answers        WritePolicy
 	Packaging      Packaging
 	Snapshots      Snapshots
 	PointNames     PointNames
@@ -33,9 +33,9 @@ type Backend struct {
 	Exporter       Exporter
 	Explainer      Explainer
 	Differ         Differ
-	Places         Places
+	Places         FileLocator
 	TopFiler       TopFiler
-	Worker         Worker
+	Worker         Verifier
 	Disks          Disks
 	DiskRepairer   DiskRepairer
 	Scrubber       Scrubber

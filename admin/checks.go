@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Worker runs long operations. report may be called from any goroutine until the method returns.
-type Worker interface {
+// Verifier runs long operations. report may be called from any goroutine until the method returns.
+type Verifier interface {
 	// Wait seals the current epoch and returns when all writes to the volume before the call are committed and on each standby disk.
 	Wait(ctx context.Context, volume string, report func(api.Progress)) (api.WaitResult, error)
 	// Verify compares a volume between the gateway and the provider, or all volumes if the name is empty.

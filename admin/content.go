@@ -45,8 +45,8 @@ type FileContent interface {
 	ReadAt(p []byte, off int64) error
 }
 
-// Places finds files on volumes.
-type Places interface {
+// FileLocator finds files on volumes.
+type FileLocator interface {
 	// FilePlace returns the extents of a file on a volume, or on VOLUME@POINT.
 	FilePlace(ctx context.Context, volume, path string) (api.FilePlace, error)
 }

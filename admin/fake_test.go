@@ -13,8 +13,8 @@ import (
 // allTopics provides every field of a Backend.
 type allTopics interface {
 	Overview
-	Keeper
-	Supporter
+	BackupExporter
+	SupportBundler
 	Alerter
 	Access
 	Groups
@@ -22,7 +22,7 @@ type allTopics interface {
 	LagExplainer
 	Volumes
 	Importer
-	Answers
+	WritePolicy
 	Packaging
 	Snapshots
 	PointNames
@@ -35,9 +35,9 @@ type allTopics interface {
 	Exporter
 	Explainer
 	Differ
-	Places
+	FileLocator
 	TopFiler
-	Worker
+	Verifier
 	Disks
 	DiskRepairer
 	Scrubber

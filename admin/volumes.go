@@ -39,8 +39,8 @@ type Access interface {
 	Sessions() []api.Session
 }
 
-// Answers controls when the writes of hosts are acknowledged.
-type Answers interface {
+// WritePolicy controls when the writes of hosts are acknowledged.
+type WritePolicy interface {
 	Writes(ctx context.Context, volume string) (api.Writes, error)
 	// SetWrites returns when the setting is stored. After a change to api.WritesStable, all writes that were acknowledged earlier are on
 	// stable storage too.

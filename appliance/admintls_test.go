@@ -26,7 +26,7 @@ func TestAdminFingerprint(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	print := s.Ready().Fingerprint
-	d, err := runfile.InFolder(c.Data)
+	d, err := runfile.InDir(c.Data)
 	if err != nil || certs.Fingerprint(d.Certificate) != print || len(print) != 64 {
 		t.Fatalf("printed %q, %v", print, err)
 	}

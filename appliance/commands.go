@@ -34,8 +34,8 @@ func DefaultRetention() api.Retention { return points.DefaultRetention() }
 // PointInTarget returns the suffix that the iSCSI target name of a point or clone has after the name of its volume.
 func PointInTarget(point string) string { return targetname.PointInTarget(point) }
 
-// Found creates in dir the certificate authority of a new cluster, and the certificate of its first node.
-func Found(dir, name string) (certs.Identity, error) { return node.Found(dir, name) }
+// InitCluster creates in dir the certificate authority of a new cluster, and the certificate of its first node.
+func InitCluster(dir, name string) (certs.Identity, error) { return node.InitCluster(dir, name) }
 
 // Join exchanges a join token for a certificate, which it stores in dir. It also returns the addresses of the cluster's nodes.
 func Join(ctx context.Context, dir, token, name string) (certs.Identity, []string, error) {

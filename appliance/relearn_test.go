@@ -35,7 +35,7 @@ func TestCopyAfterRestart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		spent, rest := s.main().Shipper.Spent(v.ID())
+		spent, rest := s.main().Shipper.ChunkCosts(v.ID())
 		for _, x := range spent {
 			wire += x.Wire
 		}

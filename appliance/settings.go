@@ -33,5 +33,5 @@ func explainStart(cfg config.Config, err error) error {
 	if errors.Is(err, fs.ErrPermission) && errors.As(err, &file) && strings.HasPrefix(file.Path, filepath.Clean(cfg.Data)+"/") {
 		return api.Advise(err, "give the data folder to the user that runs Weir: chown -R %d:%d %s", os.Geteuid(), os.Getegid(), cfg.Data)
 	}
-	return cfg.Blame(err)
+	return cfg.LocateError(err)
 }

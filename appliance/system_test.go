@@ -307,7 +307,7 @@ func TestReplicationOff(t *testing.T) {
 func TestStartFails(t *testing.T) {
 	c := testConfig(t)
 	running := start(t, api.RoleAll, c)
-	d, err := runfile.InFolder(c.Data)
+	d, err := runfile.InDir(c.Data)
 	if err != nil || d.Addresses != running.Addresses() || d.Token == "" {
 		t.Errorf("run files: %+v, %v", d, err)
 	}
@@ -320,11 +320,11 @@ func TestStartFails(t *testing.T) {
 	if _, err := Start(t.Context(), api.RoleAll, taken, log); err == nil || !strings.Contains(err.Error(), "iSCSI target") {
 		t.Errorf("taken port: %v, want the frontend named", err)
 	}
-	if _, err := runfile.InFolder(taken.Data); !errors.Is(err, runfile.ErrNoDaemon) {
+	if _, err := runfile.InDir(taken.Data); !errors.Is(err, runfile.ErrNoDaemon) {
 		t.Errorf("run files after a failed start: %v", err)
 	}
 	stop(t, running)
-	if _, err := runfile.InFolder(c.Data); !errors.Is(err, runfile.ErrNoDaemon) {
+	if _, err := runfile.InDir(c.Data); !errors.Is(err, runfile.ErrNoDaemon) {
 		t.Errorf("run files after the end: %v", err)
 	}
 	if _, err := Start(t.Context(), "king", c, log); !errors.Is(err, api.ErrInvalid) {

@@ -5,9 +5,9 @@ import (
 	"github.com/weirstor/weir/classify/fs/layout"
 )
 
-// mapFuel is the number of blocks that ReadMap may read in each file system to find directories, trees and extent trees.
+// mapReadBudget is the number of blocks that ReadMap may read in each file system to find directories, trees and extent trees.
 // Structures that it does not reach are treated as data.
-const mapFuel = 1 << 14
+const mapReadBudget = 1 << 14
 
 // ReadMap builds the Map of a volume of size bytes. Invalid structures only make the Map less detailed; an error means
 // that a read of r failed. Reads, memory and time are bounded by the number of block groups that fit in size. ReadMap
@@ -30,7 +30,7 @@ func readMap(r View, size int64, replay bool) (*Map, *layout.Layout, error) {
 		return nil, nil, err
 	}
 	for _, s := range found.Systems {
-		if err := s.Regions(fs.NewFuel(mapFuel), b.add); err != nil {
+		if err := s.Regions(fs.NewReadBudget(mapReadBudget), b.add); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -28,8 +28,8 @@ func NewTagger() *Tagger {
 	return t
 }
 
-// Learn sets the Map that later calls of Tag use. m may be nil.
-func (t *Tagger) Learn(m *Map) { t.known.Store(m) }
+// SetMap sets the Map that later calls of Tag use. m may be nil.
+func (t *Tagger) SetMap(m *Map) { t.known.Store(m) }
 
 // Known returns the Map that Tag currently uses, or nil if there is none.
 func (t *Tagger) Known() *Map { return t.known.Load() }

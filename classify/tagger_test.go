@@ -40,7 +40,7 @@ func TestGuess(t *testing.T) {
 	if tagger.Known() != nil {
 		t.Error("a new tagger knows something")
 	}
-	tagger.Learn(b.build("x"))
+	tagger.SetMap(b.build("x"))
 	full := make([]byte, 128<<10)
 	for i := range full {
 		full[i] = 1
@@ -84,7 +84,7 @@ func TestTagWhileLearning(t *testing.T) {
 		wg.Go(func() {
 			for k := range int64(500) {
 				tagger.Tag(p, k<<12+int64(i))
-				tagger.Learn((&builder{size: 1 << 20}).build("x"))
+				tagger.SetMap((&builder{size: 1 << 20}).build("x"))
 			}
 		})
 	}
@@ -110,7 +110,7 @@ func BenchmarkTag(b *testing.B) {
 		bld.add(i<<27, 1<<20, InodeTable)
 	}
 	tagger := NewTagger()
-	tagger.Learn(bld.build("x"))
+	tagger.SetMap(bld.build("x"))
 	for name, p := range map[string][]byte{"zero 4K": make([]byte, 4096), "data 4K": {4095: 0, 0: 1}, "data 64K": {65535: 0, 9: 1}} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(p)))

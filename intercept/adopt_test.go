@@ -149,7 +149,7 @@ func testAdopt(t *testing.T, seed uint64, crash string) {
 		}
 		e := next(t, g)
 		if rng.IntN(4) == 0 {
-			g.Return(e)
+			g.Requeue(e)
 			continue
 		}
 		f.take(e)

@@ -39,7 +39,7 @@ func TestAhead(t *testing.T) {
 		f, e, promoted := &follower{t: t, content: map[string][]byte{}}, next(t, g), 0
 		for round := range uint64(14) {
 			write(2)
-			ahead, err := g.Ahead(t.Context(), e)
+			ahead, err := g.NextAfter(t.Context(), e)
 			if err != nil || ahead != nil && !errors.Is(g.Promote(ahead), ErrArgument) {
 				t.Fatalf("seed %d, round %d: an epoch is handed out before the commit of the one before, or: %v", seed, round, err)
 			}
@@ -55,8 +55,8 @@ func TestAhead(t *testing.T) {
 					t.Fatal(err)
 				}
 			case round%8 == 2 && ahead != nil:
-				g.Return(ahead)
-				g.Return(e)
+				g.Requeue(ahead)
+				g.Requeue(e)
 				ahead = nil
 			default:
 				f.take(e)

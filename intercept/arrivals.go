@@ -114,7 +114,7 @@ func (a *arrivals) load() error {
 // logWritten returns the time of the last write to the log in dir, or the current time if the file system does not report it.
 func logWritten(fsys vfs.FS, dir string) time.Time {
 	var last time.Time
-	if dated, ok := fsys.(vfs.Dated); ok {
+	if dated, ok := fsys.(vfs.ModTimeFS); ok {
 		names, _ := fsys.List(dir) // log recovery reports a directory that cannot be listed
 		for _, name := range names {
 			if filepath.Ext(name) != ".seg" {

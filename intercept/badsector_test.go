@@ -142,7 +142,7 @@ func TestBadSector(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					defer g.Return(e)
+					defer g.Requeue(e)
 					expect(t, "named point", e.Volumes()[0].New, 0, fill(1, len(want)))
 				}
 			})

@@ -393,7 +393,7 @@ func (s *scenario) checkOld(g *Group, what string) {
 		t.Fatalf("%s: committed at %d, which was never sealed", what, g.Ledger().Committed.End)
 	}
 	e := next(t, g)
-	defer g.Return(e)
+	defer g.Requeue(e)
 	want := make(contents)
 	for _, v := range e.Volumes() {
 		want[v.Name] = make([]byte, v.Size)

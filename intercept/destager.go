@@ -257,7 +257,7 @@ func (d *destager) overflow() bool {
 
 // logBytes returns the amount of log space that a complete layer uses.
 func (d *destager) logBytes(l *layer) int64 {
-	return max(d.log.Between(l.start, l.endPos), int64(l.end-l.first+1)*d.recordCost)
+	return max(d.log.BytesBetween(l.start, l.endPos), int64(l.end-l.first+1)*d.recordCost)
 }
 
 // These constants control when destaging yields to the frontends. Data is as safe in the log as in the base, while destaging

@@ -69,7 +69,7 @@ func (e *Epoch) SealedAt() time.Time { return e.sealedAt }
 // anything that it refers to.
 func (e *Epoch) Volumes() []EpochVolume { return e.vols }
 
-// Release releases the views; later reads through them fail. A committed epoch is not destaged until it is released. Return
+// Release releases the views; later reads through them fail. A committed epoch is not destaged until it is released. Requeue
 // releases the epoch itself.
 func (e *Epoch) Release() {
 	e.old.release()
@@ -237,7 +237,7 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 	v := EpochVolume{
 		ID: info.ID, Name: nameInPoints(info.Name), Size: info.Size, OldSize: e.before.size(info.Number), BlockSize: info.BlockSize,
 		Created: e.before.find(info.Number) == nil,
-		Partial: ident.Arriving(info.Name),
+		Partial: ident.IsIncoming(info.Name),
 		Old:     &view{pin: e.old, base: b, size: e.before.size(info.Number)},
 		New:     &view{pin: e.new, base: b, size: info.Size},
 	}

@@ -143,6 +143,6 @@ func (g *Group) logOptions(s *checkpoint.State) wal.Options {
 // learnLayout passes the location of a volume's file system metadata to its tagger.
 func (g *Group) learnLayout(volume string, m *classify.Map) {
 	if v, err := g.catalog.find(volume); err == nil {
-		v.tagger.Learn(m)
+		v.tagger.SetMap(m)
 	}
 }

@@ -46,8 +46,8 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 	return i, nil
 }
 
-// Room returns target.ErrNoSpace if n more bytes would use the disk space that is reserved for hosts' writes.
-func (i *Import) Room(n int64) error {
+// CheckSpace returns target.ErrNoSpace if n more bytes would use the disk space that is reserved for hosts' writes.
+func (i *Import) CheckSpace(n int64) error {
 	if free, short := i.dir.lacksSpace(n + importSpare); short {
 		return fmt.Errorf("%w: %d bytes of an import and %d to spare are wanted, %d are free", target.ErrNoSpace, n, int64(importSpare), free)
 	}

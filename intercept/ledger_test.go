@@ -25,7 +25,7 @@ func leftInDoubt(t *testing.T) (*Group, ident.Point) {
 		}
 		seal(t, g, "")
 	}
-	g.Leave(e)
+	g.MarkUnresolved(e)
 	return g, p
 }
 
@@ -45,7 +45,7 @@ func wantNextAfter(t *testing.T, g *Group, p ident.Point) {
 		t.Errorf("the next epoch begins at %d, the commit ends at %d", e.First(), p.End)
 	}
 	expect(t, "the committed point", e.Volumes()[0].Old, 0, fill(1, 100))
-	g.Return(e)
+	g.Requeue(e)
 	closeGroup(t, g)
 }
 

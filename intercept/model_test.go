@@ -266,7 +266,7 @@ func (m *model) shipOne(back bool) {
 	}
 	m.among(got, all, fmt.Sprintf("epoch that ends at %d", e.End()))
 	if back {
-		m.group.Return(e)
+		m.group.Requeue(e)
 		return
 	}
 	m.points[e.End()] = got

@@ -26,8 +26,8 @@ type MoveOptions struct {
 	Report func(copied, left int64) // reports progress in bytes; never called while writes are blocked
 }
 
-// Moved holds the statistics of a move.
-type Moved struct {
+// MoveStats holds the statistics of a move.
+type MoveStats struct {
 	Copied int64         // bytes
 	Held   time.Duration // longest time for which writes were blocked
 }
@@ -51,21 +51,21 @@ type move struct {
 // On success the move is durable, calls on v fail, and v's last content remains in the former group as a Hidden. After an error
 // the volume stays where it was, unless a log has failed; in that case RecoverMoves decides. Errors include ErrBusy, ErrExists,
 // ErrArgument and target.ErrNoSpace.
-func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (Moved, error) {
+func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (MoveStats, error) {
 	todo, err := v.group.catalog.beginMove(v, to)
 	if err != nil {
-		return Moved{}, err
+		return MoveStats{}, err
 	}
 	defer v.handle.moving.Store(nil)
 	m := &move{opt: opt, id: ident.NewUUID().String(), from: v, to: to, copier: &copier{from: v, todo: todo}}
 	if err := m.prepare(ctx); err != nil {
-		return Moved{}, err
+		return MoveStats{}, err
 	}
 	err = m.run(ctx)
 	if err != nil && !m.inDoubt && to.Err() == nil {
 		err = errors.Join(err, to.catalog.hidden(m.entry).Drop())
 	}
-	return Moved{Copied: m.copier.copied, Held: m.held}, err
+	return MoveStats{Copied: m.copier.copied, Held: m.held}, err
 }
 
 // beginMove starts tracking the writes to v, and prevents v from being resized or deleted.
@@ -97,7 +97,7 @@ func (v *Volume) checkNotMoving() error {
 // prepare creates the empty hidden copy.
 func (m *move) prepare(ctx context.Context) error {
 	v := m.from
-	spec := VolumeSpec{ID: v.id, Name: hiddenName(ident.ArrivingPrefix, m.id, v.name), Size: v.Size(), BlockSize: v.blockSize}
+	spec := VolumeSpec{ID: v.id, Name: hiddenName(ident.IncomingPrefix, m.id, v.name), Size: v.Size(), BlockSize: v.blockSize}
 	if len(spec.Name) > checkpoint.NameBytesMax {
 		return fmt.Errorf("the name of volume %q is too long for a move: %w", v.name, ErrArgument)
 	}
@@ -296,15 +296,15 @@ func splitName(stored string) (move, name string) {
 // nameInPoints returns the name under which an entry is committed. A copy that a move left behind appears as an ordinary
 // volume, with the content that it had at the move.
 func nameInPoints(stored string) string {
-	if ident.Arriving(stored) {
+	if ident.IsIncoming(stored) {
 		return stored
 	}
 	_, name := splitName(stored)
 	return name
 }
 
-// Hidden is the copy of a volume that is moving into a group or has moved out of it.
-type Hidden struct {
+// HiddenVolume is the copy of a volume that is moving into a group or has moved out of it.
+type HiddenVolume struct {
 	ID   ident.VolumeID
 	Name string // the volume's own name
 	Left bool   // true for the copy left behind, false for the copy that is being filled
@@ -314,8 +314,8 @@ type Hidden struct {
 	entry   checkpoint.Volume
 }
 
-// Hidden returns the copies that moves keep in the group. Volumes does not list them.
-func (g *Group) Hidden() (list []Hidden) {
+// HiddenVolumes returns the copies that moves keep in the group. Volumes does not list them.
+func (g *Group) HiddenVolumes() (list []HiddenVolume) {
 	for _, entry := range g.stacks.table.Load().volumes {
 		if strings.Contains(entry.Name, "/") {
 			list = append(list, g.catalog.hidden(entry))
@@ -324,13 +324,13 @@ func (g *Group) Hidden() (list []Hidden) {
 	return list
 }
 
-func (c *catalog) hidden(entry checkpoint.Volume) Hidden {
+func (c *catalog) hidden(entry checkpoint.Volume) HiddenVolume {
 	move, name := splitName(entry.Name)
-	return Hidden{ID: entry.ID, Name: name, Left: !ident.Arriving(entry.Name), catalog: c, move: move, entry: entry}
+	return HiddenVolume{ID: entry.ID, Name: name, Left: !ident.IsIncoming(entry.Name), catalog: c, move: move, entry: entry}
 }
 
 // stillLocked returns ErrNotFound if the copy was dropped or shown after it was listed.
-func (h Hidden) stillLocked() error {
+func (h HiddenVolume) stillLocked() error {
 	if now := h.catalog.stacks.table.Load().find(h.entry.Number); now == nil || now.Name != h.entry.Name {
 		return fmt.Errorf("copy of volume %q: %w", h.Name, ErrNotFound)
 	}
@@ -339,7 +339,7 @@ func (h Hidden) stillLocked() error {
 
 // Drop deletes the copy in the same way as DeleteVolume. A copy that was left behind keeps the volume in its former group's
 // recovery points, so drop it only after the new group has committed the volume.
-func (h Hidden) Drop() error {
+func (h HiddenVolume) Drop() error {
 	c := h.catalog
 	c.changing.Lock()
 	defer c.changing.Unlock()
@@ -354,8 +354,8 @@ func (h Hidden) Drop() error {
 	return c.change(tableChange{op: tableDelete, volume: h.entry})
 }
 
-// Show durably turns the copy into a visible volume of its group. No other group may have the volume.
-func (h Hidden) Show() error {
+// Unhide durably turns the copy into a visible volume of its group. No other group may have the volume.
+func (h HiddenVolume) Unhide() error {
 	c := h.catalog
 	c.changing.Lock()
 	defer c.changing.Unlock()
@@ -383,15 +383,15 @@ func (c *catalog) rename(entry *checkpoint.Volume, name string) error {
 // even if a group is missing, because hosts never write to a hidden copy. Copies that were left behind remain until Drop is
 // called.
 func RecoverMoves(groups []*Group) (stayed []string, err error) {
-	var all []Hidden
+	var all []HiddenVolume
 	for _, g := range groups {
-		all = append(all, g.Hidden()...)
+		all = append(all, g.HiddenVolumes()...)
 	}
 	for _, h := range all {
 		switch {
 		case h.Left:
-		case slices.ContainsFunc(all, func(o Hidden) bool { return o.Left && o.move == h.move }):
-			err = errors.Join(err, h.Show())
+		case slices.ContainsFunc(all, func(o HiddenVolume) bool { return o.Left && o.move == h.move }):
+			err = errors.Join(err, h.Unhide())
 		default:
 			stayed, err = append(stayed, h.Name), errors.Join(err, h.Drop())
 		}

@@ -67,7 +67,7 @@ func (s *site) replicate() {
 				}
 				p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End(), Digest: ident.Digest{1}}
 				if g.MarkSent(e, p) != nil || s.take(i, e) != nil || g.Committed(e, p, nil) != nil {
-					g.Leave(e)
+					g.MarkUnresolved(e)
 					return
 				}
 				e.Release()
@@ -106,7 +106,7 @@ func (s *site) take(i int, e *Epoch) error {
 }
 
 // move takes the volume to the other group, and drops what it left.
-func (s *site) move(h *Handle, report func()) (Moved, error) {
+func (s *site) move(h *Handle, report func()) (MoveStats, error) {
 	from, to := s.groups[0], s.groups[1]
 	if h.Volume().group == to {
 		from, to = to, from
@@ -119,7 +119,7 @@ func (s *site) move(h *Handle, report func()) (Moved, error) {
 	if err := errors.Join(from.Commit(s.ctx), to.Commit(s.ctx)); err != nil {
 		return moved, err
 	}
-	return moved, from.Hidden()[0].Drop()
+	return moved, from.HiddenVolumes()[0].Drop()
 }
 
 func movingSite(t *testing.T, size int64) (*site, *Handle) {
@@ -354,8 +354,8 @@ func TestMoveGivenUp(t *testing.T) {
 		}
 		cancel()
 	}})
-	if !errors.Is(err, context.Canceled) || h.Volume() != v || len(s.groups[1].Hidden()) > 0 {
-		t.Fatalf("%v; hidden: %v", err, s.groups[1].Hidden())
+	if !errors.Is(err, context.Canceled) || h.Volume() != v || len(s.groups[1].HiddenVolumes()) > 0 {
+		t.Fatalf("%v; hidden: %v", err, s.groups[1].HiddenVolumes())
 	}
 	must(t, v.Resize(2*mib))
 	_, err = s.move(h, func() {})

@@ -67,7 +67,7 @@ func TestThrottledWriteIsStored(t *testing.T) {
 	v := mustCreateVolume(t, g, "v", 16*mib)
 	at := time.Now()
 	g.meter.commit(1, at, at.Add(time.Second))
-	g.Hurry(true)
+	g.SetHardThrottle(true)
 	mustWrite(t, v, mib, fill(7, 8*mib)) // answers wait for 8 s from here on
 	answered := make(chan struct{})
 	go func() {
@@ -84,7 +84,7 @@ func TestThrottledWriteIsStored(t *testing.T) {
 		t.Error("the answer did not wait")
 	default:
 	}
-	g.Hurry(false)
+	g.SetHardThrottle(false)
 	<-answered
 	closeGroup(t, g)
 }

@@ -20,7 +20,7 @@ import (
 //
 //	sealed ─Next→ handed out ─MarkSent→ sent ─Committed→ committed
 //
-// Return takes it back to sealed. Ahead and Promote perform Next in two steps. After Leave or a restart, a sent epoch stays
+// Requeue takes it back to sealed. NextAfter and Promote perform Next in two steps. After Leave or a restart, a sent epoch stays
 // sent until ResolveSent. The outbox tracks which epoch is handed out, and the ledger holds the durable state.
 type outbox struct {
 	log         *wal.Log
@@ -50,7 +50,7 @@ type outbox struct {
 // was destaged before its commit, because the log ran full or replication was off, is reported as whole blocks with a generic
 // tag.
 //
-// Only one epoch is handed out at a time: until Committed or Return is called, Next fails with errkind.Conflict. It fails with
+// Only one epoch is handed out at a time: until Committed or Requeue is called, Next fails with errkind.Conflict. It fails with
 // errkind.Unavailable while Ledger().Sent awaits ResolveSent. Any other error comes from ctx or from the group.
 func (g *Group) Next(ctx context.Context) (*Epoch, error) { return g.outbox.next(ctx) }
 
@@ -81,7 +81,7 @@ func (o *outbox) beginTaking() error {
 }
 
 // MarkSent durably records that the commit of e as the point p is about to be sent. The interval is then frozen, even across
-// restarts, until Committed, Return or ResolveSent is called. MarkSent may be called again with another p if the previous
+// restarts, until Committed, Requeue or ResolveSent is called. MarkSent may be called again with another p if the previous
 // commit is known not to have happened.
 func (g *Group) MarkSent(e *Epoch, p ident.Point) error { return g.outbox.markSent(e, p) }
 
@@ -150,9 +150,9 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 	return nil
 }
 
-// Return releases e and puts it back in the queue, where it may be merged with later epochs. e must be unsent or known not to
-// be committed. If e is not handed out, Return only releases it.
-func (g *Group) Return(e *Epoch) { g.outbox.returnEpoch(e) }
+// Requeue releases e and puts it back in the queue, where it may be merged with later epochs. e must be unsent or known not to
+// be committed. If e is not handed out, Requeue only releases it.
+func (g *Group) Requeue(e *Epoch) { g.outbox.returnEpoch(e) }
 
 func (o *outbox) returnEpoch(e *Epoch) {
 	if o.checkHanded(e) == nil && o.ledger.read().Sent != nil && o.log.Err() == nil {
@@ -161,9 +161,9 @@ func (o *outbox) returnEpoch(e *Epoch) {
 	o.leave(e)
 }
 
-// Leave is like Return for an epoch whose commit may or may not have happened. The interval stays frozen until this process or
+// MarkUnresolved is like Requeue for an epoch whose commit may or may not have happened. The interval stays frozen until this process or
 // a later one calls ResolveSent.
-func (g *Group) Leave(e *Epoch) { g.outbox.leave(e) }
+func (g *Group) MarkUnresolved(e *Epoch) { g.outbox.leave(e) }
 
 func (o *outbox) leave(e *Epoch) {
 	e.Release()
@@ -196,13 +196,15 @@ func (o *outbox) resolveSent(committed bool, states map[ident.VolumeID]leaf.Stat
 	return o.ledger.update(func(s *checkpoint.State) { s.Sent = nil })
 }
 
-// Ahead returns the epoch that follows e, so that it can be packaged while e is being sent. e must be the epoch that is handed
+// NextAfter returns the epoch that follows e, so that it can be packaged while e is being sent. e must be the epoch that is handed
 // out. The Old views of the result show the state at the end of e. The result does not count as handed out until Promote is
-// called, after e is committed. If e is not committed, the result must be passed to Return before e is.
+// called, after e is committed. If e is not committed, the result must be passed to Requeue before e is.
 //
-// Ahead does not wait. It returns nil if nothing is sealed, and while the log overflows, because each epoch in flight could
+// NextAfter does not wait. It returns nil if nothing is sealed, and while the log overflows, because each epoch in flight could
 // then need its own shadow.
-func (g *Group) Ahead(ctx context.Context, e *Epoch) (*Epoch, error) { return g.outbox.ahead(ctx, e) }
+func (g *Group) NextAfter(ctx context.Context, e *Epoch) (*Epoch, error) {
+	return g.outbox.ahead(ctx, e)
+}
 
 func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
 	if err := o.checkHanded(e); err != nil {
@@ -257,7 +259,7 @@ func (e *Epoch) firstSyncContinues() bool {
 	return false
 }
 
-// Promote hands out an epoch that Ahead returned, as Next would. It returns ErrArgument unless the epoch directly follows the
+// Promote hands out an epoch that NextAfter returned, as Next would. It returns ErrArgument unless the epoch directly follows the
 // last commit.
 func (g *Group) Promote(e *Epoch) error { return g.outbox.promote(e) }
 

@@ -65,11 +65,11 @@ func TestThrottle(t *testing.T) {
 	if g.replicationThrottle.allowed() != 0 {
 		t.Error("slowed down while the group is not behind")
 	}
-	g.Hurry(true)
+	g.SetHardThrottle(true)
 	if got, want := g.replicationThrottle.allowed(), 0.25*(10<<20); got < want-1 || got > want+1 {
 		t.Errorf("slowed down to %v in a hurry, want %v", got, want)
 	}
-	g.Hurry(false)
+	g.SetHardThrottle(false)
 	for range 60 { // more than half of the log
 		mustWrite(t, v, 0, fill(1, 6000))
 	}

@@ -17,13 +17,13 @@ import (
 // refillBytes is the size of each read of leftover content.
 const refillBytes = 1 << 20
 
-// Refill starts to fill dir, which is created if necessary, with the state at o. It returns ErrExists if dir holds a group, and
+// BeginRestore starts to fill dir, which is created if necessary, with the state at o. It returns ErrExists if dir holds a group, and
 // ErrInUse if another process has it open.
 //
 // The volumes start with the content that an earlier attempt left in dir, and otherwise with zeroes. That content is read in
 // full, so that Leaves reflects the actual data and not the earlier attempt's records. report, which may be nil, receives the
 // progress in bytes over all volumes. A link to an adopted image is not reused, because the image belongs to the user.
-func Refill(ctx context.Context, dir string, opt Options, o Origin, report func(done, total int64)) (*Restoring, error) {
+func BeginRestore(ctx context.Context, dir string, opt Options, o Origin, report func(done, total int64)) (*Restoring, error) {
 	r, err := restore(dir, opt, o, &Restoring{reuse: true})
 	if err != nil {
 		return nil, err
@@ -47,9 +47,9 @@ func Refill(ctx context.Context, dir string, opt Options, o Origin, report func(
 	return r, nil
 }
 
-// Aim changes the point to restore to o. It returns ErrArgument if o has different volumes or sizes. In that case, call Refill
+// Retarget changes the point to restore to o. It returns ErrArgument if o has different volumes or sizes. In that case, call BeginRestore
 // again, which reuses the existing content.
-func (r *Restoring) Aim(o Origin) error {
+func (r *Restoring) Retarget(o Origin) error {
 	if o.Point.IsZero() || o.Point.Group != r.origin.Point.Group {
 		return fmt.Errorf("point %s: %w", o.Point, ErrArgument)
 	}

@@ -22,7 +22,7 @@ func TestRefill(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	o, want := filled(rng, 3*mib, 300<<10+512)
 	dir := filepath.Join(t.TempDir(), "group")
-	r, err := Refill(t.Context(), dir, testOptions(), o, nil)
+	r, err := BeginRestore(t.Context(), dir, testOptions(), o, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestRefill(t *testing.T) {
 		t.Fatal(err)
 	}
 	looked := int64(0)
-	r, err = Refill(t.Context(), dir, testOptions(), o, func(done, total int64) {
+	r, err = BeginRestore(t.Context(), dir, testOptions(), o, func(done, total int64) {
 		if done < looked || done > total {
 			t.Errorf("looked at %d of %d after %d", done, total, looked)
 		}
@@ -54,7 +54,7 @@ func TestRefill(t *testing.T) {
 	}
 	differing(t, r, o, want, 1+nonzero(want[1]))
 	o, want = another(rng, o, want)
-	if err := r.Aim(o); err != nil {
+	if err := r.Retarget(o); err != nil {
 		t.Fatal(err)
 	}
 	if n := differing(t, r, o, want, -1); n < 20 {
@@ -147,7 +147,7 @@ func TestRefillLeavesImagesAlone(t *testing.T) {
 	if err := os.Symlink(image, raw); err != nil {
 		t.Fatal(err)
 	}
-	r, err := Refill(t.Context(), dir, testOptions(), o, nil)
+	r, err := BeginRestore(t.Context(), dir, testOptions(), o, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestRefillLeavesImagesAlone(t *testing.T) {
 
 func TestAimRefuses(t *testing.T) {
 	o, _ := filled(rand.New(rand.NewPCG(6, 6)), 1*mib)
-	r, err := Refill(t.Context(), filepath.Join(t.TempDir(), "group"), testOptions(), o, nil)
+	r, err := BeginRestore(t.Context(), filepath.Join(t.TempDir(), "group"), testOptions(), o, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,14 +177,14 @@ func TestAimRefuses(t *testing.T) {
 		other := o
 		other.Volumes = append([]OriginVolume(nil), o.Volumes...)
 		change(&other)
-		if err := r.Aim(other); !errors.Is(err, ErrArgument) {
+		if err := r.Retarget(other); !errors.Is(err, ErrArgument) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r.Abort()
-	if _, err := Refill(ctx, r.dir.path, testOptions(), o, nil); !errors.Is(err, context.Canceled) {
+	if _, err := BeginRestore(ctx, r.dir.path, testOptions(), o, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled: %v", err)
 	}
 }

@@ -31,7 +31,7 @@ type OriginVolume struct {
 }
 
 // Restoring is a group directory that is being filled from an Origin. It does not become a group until Finish. After a crash,
-// RestoreOn removes its files and Refill reuses them. It is not safe for concurrent use.
+// RestoreOn removes its files and BeginRestore reuses them. It is not safe for concurrent use.
 type Restoring struct {
 	dir       *groupDir
 	opt       Options

@@ -102,7 +102,7 @@ func TestRestore(t *testing.T) {
 	if e.First() != o.Point.End+1 || len(e.Volumes()[0].Extents) != 1 || len(e.Volumes()[1].Extents) != 0 {
 		t.Errorf("the first epoch begins at %d and changes %+v", e.First(), e.Volumes()[0].Extents)
 	}
-	g.Return(e)
+	g.Requeue(e)
 	g = reopen(t, g, dir, testOptions())
 	defer closeGroup(t, g)
 	for i, v := range g.Volumes() {
@@ -187,7 +187,7 @@ func TestOldContent(t *testing.T) {
 	}
 }
 
-// restoreEmpty is like Refill, but discards the content that an earlier attempt left.
+// restoreEmpty is like BeginRestore, but discards the content that an earlier attempt left.
 func restoreEmpty(dir string, opt Options, o Origin) (*Restoring, error) {
 	return restore(dir, opt, o, &Restoring{})
 }

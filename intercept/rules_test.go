@@ -185,7 +185,7 @@ func TestMerging(t *testing.T) {
 	if at != 3500 || vol.HostBytes != 4500 || !vol.Created {
 		t.Fatalf("extents end at %d, host bytes %d, created %v", at, vol.HostBytes, vol.Created)
 	}
-	g.Return(e)
+	g.Requeue(e)
 	mustWrite(t, v, 9000, fill(9, 10))
 	e = next(t, g)
 	if e.End() != ends[2] {
@@ -548,7 +548,7 @@ func nextUpTo(t *testing.T, g *Group, end ident.Seq) *Epoch {
 		if e.End() == end {
 			return e
 		}
-		g.Return(e)
+		g.Requeue(e)
 		<-changed
 	}
 }
@@ -594,7 +594,7 @@ func TestOverflow(t *testing.T) {
 		switch round {
 		case 0: // not sent after all: what the next epoch begins with stays what it was
 			point = take(t, vol.Old, v.Size())
-			g.Return(e)
+			g.Requeue(e)
 			continue
 		case 1:
 			commit(t, g, e)

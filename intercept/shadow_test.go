@@ -35,7 +35,7 @@ func TestTakenAgainInOverflow(t *testing.T) {
 		write(2 * i)
 		e := next(t, g)
 		write(2*i + 1)
-		g.Return(e)
+		g.Requeue(e)
 	}
 	last := seal(t, g, "")
 	closeGroup(t, g)

@@ -17,7 +17,7 @@ type replicationThrottle struct {
 	done   <-chan struct{}
 
 	on    atomic.Bool
-	hurry atomic.Bool // the backlog must reach the provider soon; see Group.Hurry
+	hurry atomic.Bool // the backlog must reach the provider soon; see Group.SetHardThrottle
 
 	mu          sync.Mutex
 	all         schedule
@@ -26,7 +26,7 @@ type replicationThrottle struct {
 
 const (
 	throttleFraction = 0.8     // fraction of the commit rate that hosts get
-	hurryFraction    = 0.25    // the fraction while Hurry is on
+	hurryFraction    = 0.25    // the fraction while SetHardThrottle is on
 	throttleRateMin  = 1 << 20 // hosts are never slowed below this many bytes per second
 
 	// throttleWaitMax is the longest delay of an acknowledgement. Hosts treat a request as lost after 30 s, and a closing frontend
@@ -42,9 +42,9 @@ func (g *Group) SetThrottle(on bool) { g.replicationThrottle.set(&g.replicationT
 // Throttle returns whether SetThrottle is on.
 func (g *Group) Throttle() bool { return g.replicationThrottle.on.Load() }
 
-// Hurry sets whether hosts are limited to a quarter of the recent commit rate, but at least 1 MiB/s, however small the lag is.
+// SetHardThrottle sets whether hosts are limited to a quarter of the recent commit rate, but at least 1 MiB/s, however small the lag is.
 // It is for callers that wait for the backlog to drain almost completely. It is off by default and is not persistent.
-func (g *Group) Hurry(on bool) { g.replicationThrottle.set(&g.replicationThrottle.hurry, on) }
+func (g *Group) SetHardThrottle(on bool) { g.replicationThrottle.set(&g.replicationThrottle.hurry, on) }
 
 // set sets t.on or t.hurry. If both are then off, it wakes all waiters.
 func (t *replicationThrottle) set(reason *atomic.Bool, on bool) {

@@ -258,7 +258,7 @@ func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) 
 			g.disk.Flushes()
 		}
 		err = g.log.Sync(seq)
-	case g.log.Piled():
+	case g.log.NeedsSync():
 		large, err = true, g.log.SyncOldest()
 	}
 	if err != nil {

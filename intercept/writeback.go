@@ -20,14 +20,14 @@ const (
 )
 
 // writebackPacer limits how much of the baseWriter's dirty data is submitted to the disk at once, because a host's flush has to
-// wait for all of it. While no host flushes, the limit is large. Otherwise it is one fair.Stride, or only a trickle if
+// wait for all of it. While no host flushes, the limit is large. Otherwise it is one fair.SyncSizer, or only a trickle if
 // destaging has time to spare. Leaves count too, because on a large volume each scattered block dirties its own page of the
 // leaf table.
 type writebackPacer struct {
 	log  *wal.Log
 	disk *fair.User
 
-	stride   fair.Stride
+	stride   fair.SyncSizer
 	trickles bool  // the current step is trickled
 	bytes    int64 // bytes not submitted yet; a short run counts as runBytesMin
 	steps    int   // steps whose leaves are not submitted yet

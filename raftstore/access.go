@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Alone reports whether this node is the only member of its cluster.
-func (n *Node) Alone() bool {
+// IsOnlyMember reports whether this node is the only member of its cluster.
+func (n *Node) IsOnlyMember() bool {
 	all := n.raft.Members()
 	return len(all) == 1 && string(all[0].ID) == n.raft.ID()
 }
@@ -94,7 +94,7 @@ func (n *Node) ApplyReplicationFactor(ctx context.Context) error {
 // Status describes the cluster as this node knows it. It asks the other nodes for their reports. A node that does not
 // answer within two seconds counts as unreachable.
 func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
-	return n.services.status.Describe(ctx, meta.Bearer{}, nil)
+	return n.services.status.Describe(ctx, meta.Subject{}, nil)
 }
 
 // BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is configured.

@@ -146,7 +146,7 @@ func TestJoinThatWasCutOffEndsTheReplacedKey(t *testing.T) {
 	conf, node := c.ca.Issue(rights.Node, name), meta.Node{Name: name, ID: name + "/2", Address: c.addrs[name]}
 	testenv.Until(t, "it is admitted", func() bool {
 		leader = c.nodes[c.leader()]
-		return leader.members.Registrar.Replacing(t.Context(), node, port.KeyIn(conf.Certificates[0].Leaf, old.Bearer)) == nil && leader.members.Membership.Admit(node) == nil
+		return leader.members.Registrar.Replacing(t.Context(), node, port.KeyIn(conf.Certificates[0].Leaf, old.Subject)) == nil && leader.members.Membership.Admit(node) == nil
 	})
 	wantErr(t, c.ask(c.clientAs(conf), "Provider/Join", &rpc.JoinRequest{Name: name, Id: node.ID, Address: node.Address, Level: members.Level}), nil)
 	testenv.Until(t, "the replaced key is revoked", func() bool {
@@ -158,7 +158,7 @@ func TestJoinThatWasCutOffEndsTheReplacedKey(t *testing.T) {
 func TestRecoverRefusesARevokedKey(t *testing.T) {
 	c := startRealCluster(t, 1)
 	n, opt := c.nodes["n1"], c.options("n1")
-	k := port.KeyIn(opt.TLS.Certificates[0].Leaf, n.raft.Identity().Key.Bearer)
+	k := port.KeyIn(opt.TLS.Certificates[0].Leaf, n.raft.Identity().Key.Subject)
 	k.Standing, opt.Listen = meta.Revoked, "127.0.0.1:0"
 	testenv.Until(t, "the cluster keeps a roster", n.members.Registrar.Upgraded)
 	_, err := n.raft.Propose(&meta.SetKeys{Keys: []meta.Key{k}, Leaked: n.raft.Identity().Issuer})
@@ -170,7 +170,7 @@ func TestRecoverRefusesARevokedKey(t *testing.T) {
 	opt.TLS = c.ca.Issue(rights.Node, "n1")
 	_, err = Recover(t.Context(), opt, true, func(int64, int64) {})
 	wantErr(t, err, nil)
-	if _, listed := c.start("n1").members.Registrar.Roster().Find(port.KeyIn(opt.TLS.Certificates[0].Leaf, k.Bearer)); !listed {
+	if _, listed := c.start("n1").members.Registrar.Roster().Find(port.KeyIn(opt.TLS.Certificates[0].Leaf, k.Subject)); !listed {
 		t.Error("nodes that join would not know the new key")
 	}
 }

@@ -240,7 +240,7 @@ func TestNodeThatIsBehindHasNoOldPoint(t *testing.T) {
 	stranded := func() int {
 		leader.members.Reports.Collect(t.Context())
 		return consensus.View(leader.raft, func(s *meta.State) int {
-			return leader.members.Reports.Stranded(s, s.Groups()[0], []string{"n2", "n3"})
+			return leader.members.Reports.CountUnavailable(s, s.Groups()[0], []string{"n2", "n3"})
 		})
 	}
 	testenv.Until(t, "the second point counts as being on n1 alone", func() bool { return stranded() == 1 })
@@ -261,9 +261,9 @@ func TestNowhereTakesAllAnswers(t *testing.T) {
 		_, err := c.nodes["n1"].remote.Extents(t.Context(), unknown, w.volume, 0, 1)
 		return err
 	}
-	wantErr(t, ask(), replica.ErrNowhere)
+	wantErr(t, ask(), replica.ErrNoReplica)
 	c.stop("n3")
-	if err := ask(); err == nil || errors.Is(err, replica.ErrNowhere) {
+	if err := ask(); err == nil || errors.Is(err, replica.ErrNoReplica) {
 		t.Errorf("with a replica that does not answer: %v", err)
 	}
 }

@@ -37,7 +37,7 @@ func TestEveryNodeKnowsThatAGatewayLeft(t *testing.T) {
 	if len(calls) != 1 {
 		t.Fatalf("after a restart: %+v", calls)
 	}
-	if got := n.Contact(g.ctx(), calls[0].Gateway); got.State != contact.Stopped || !got.Gone() || got.Report.Lag != 42*time.Second {
+	if got := n.Contact(g.ctx(), calls[0].Gateway); got.State != contact.Stopped || !got.IsDown() || got.Report.Lag != 42*time.Second {
 		t.Errorf("after a restart: %+v", got)
 	}
 }
@@ -53,21 +53,21 @@ func TestGatewaysThatAreNotAwaited(t *testing.T) {
 	}
 	want := func(what string, told *contact.Report, state contact.State) {
 		t.Helper()
-		silent := contact.Contact{State: contact.Silent, Call: contact.Call{Report: told}}
+		silent := contact.Contact{State: contact.Unreachable, Call: contact.Call{Report: told}}
 		got := consensus.View(n.raft, func(s *meta.State) *rpc.Contact { return status.GroupContact(s, s.Groups()[0], silent) })
 		if got.GetState() != string(state) {
 			t.Errorf("%s: %s, want %s", what, got.GetState(), state)
 		}
 	}
-	want("at first", nil, contact.Silent)
+	want("at first", nil, contact.Unreachable)
 	g.id = ident.NewUUID()
 	wantErr(t, g.open(true), nil)
 	want("cut over without a word", nil, contact.Moved)
-	want("it said that it holds the group", &contact.Report{Group: g.group.UUID}, contact.Silent)
+	want("it said that it holds the group", &contact.Report{Group: g.group.UUID}, contact.Unreachable)
 	g.commit("")
-	gw := meta.Bearer{Role: rights.Gateway, Name: "gw"}
-	wantErr(t, n.members.Registrar.LowerStanding(g.ctx(), gw, meta.Revoked), nil)
+	gw := meta.Subject{Role: rights.Gateway, Name: "gw"}
+	wantErr(t, n.members.Registrar.LowerKeyStatus(g.ctx(), gw, meta.Revoked), nil)
 	want("revoked", nil, contact.Revoked)
-	wantErr(t, n.members.Registrar.Enrolled(g.ctx(), meta.Key{Hash: meta.KeyHash{1}, Bearer: gw}), nil)
-	want("with a new key", nil, contact.Silent)
+	wantErr(t, n.members.Registrar.Enrolled(g.ctx(), meta.Key{Hash: meta.KeyHash{1}, Subject: gw}), nil)
+	want("with a new key", nil, contact.Unreachable)
 }

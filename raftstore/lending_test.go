@@ -148,9 +148,9 @@ func TestLendingDomains(t *testing.T) {
 		change       func(*Options)
 		lends        bool
 	}{
-		{"off", "gw", func(o *Options) { o.Lending = LendOff }, false},
-		{"another gateway", "other", func(o *Options) { o.Lending = LendGateway }, false},
-		{"the same gateway", "gw", func(o *Options) { o.Lending = LendGateway }, true},
+		{"off", "gw", func(o *Options) { o.Lending = DedupOff }, false},
+		{"another gateway", "other", func(o *Options) { o.Lending = DedupGateway }, false},
+		{"the same gateway", "gw", func(o *Options) { o.Lending = DedupGateway }, true},
 		{"keys of its own", "gw", func(o *Options) { o.Encryption = Encryption{KeyFile: keystest.File(t, "1")} }, false},
 	} {
 		t.Run(d.name, func(t *testing.T) {
@@ -181,10 +181,10 @@ func TestLendingDomains(t *testing.T) {
 type forgetful struct {
 	*ownGroup
 	refused atomic.Int64
-	change  func(l *replicate.Loan, p *pack.Pack)
+	change  func(l *replicate.DedupChallenge, p *pack.Pack)
 }
 
-func (f *forgetful) PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan replicate.Loan, p pack.Pack) error {
+func (f *forgetful) PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan replicate.DedupChallenge, p pack.Pack) error {
 	f.change(&loan, &p)
 	err := f.ownGroup.PutBorrowed(ctx, group, term, loan, p)
 	if errors.Is(err, rpc.ErrMissing) {
@@ -195,10 +195,10 @@ func (f *forgetful) PutBorrowed(ctx context.Context, group ident.GroupID, term u
 
 // TestBorrowIsRefused has content change its place, or the node its secret, between question and pack: the pack is put whole.
 func TestBorrowIsRefused(t *testing.T) {
-	for name, change := range map[string]func(l *replicate.Loan, p *pack.Pack){
-		"other content": func(_ *replicate.Loan, p *pack.Pack) { p.Lent[0].From.Block++ },
-		"gone":          func(_ *replicate.Loan, p *pack.Pack) { p.Lent[0].From.Volume += 7 },
-		"another run":   func(l *replicate.Loan, _ *pack.Pack) { l.Challenge = make([]byte, lend.ChallengeBytes) },
+	for name, change := range map[string]func(l *replicate.DedupChallenge, p *pack.Pack){
+		"other content": func(_ *replicate.DedupChallenge, p *pack.Pack) { p.Lent[0].From.Block++ },
+		"gone":          func(_ *replicate.DedupChallenge, p *pack.Pack) { p.Lent[0].From.Volume += 7 },
+		"another run":   func(l *replicate.DedupChallenge, _ *pack.Pack) { l.Challenge = make([]byte, lend.ChallengeBytes) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := startRealCluster(t, 1)
@@ -246,7 +246,7 @@ func TestGuessedContent(t *testing.T) {
 	}
 	real := w.Finish()
 	loan.Cluster = c.nodes["n1"].Cluster()
-	guess := pack.Pack{Ref: real.Ref, Bytes: bytes.Clone(real.Bytes), Lent: []pack.Lent{{At: len(real.Bytes) - leaf.BlockSize, Blocks: 1, From: places[0]}}}
+	guess := pack.Pack{Ref: real.Ref, Bytes: bytes.Clone(real.Bytes), Lent: []pack.DedupRange{{At: len(real.Bytes) - leaf.BlockSize, Blocks: 1, From: places[0]}}}
 	clear(guess.Bytes[len(guess.Bytes)-leaf.BlockSize:])
 	if err := r.PutBorrowed(g.ctx(), g.group, g.term, loan, guess); !errors.Is(err, rpc.ErrMissing) {
 		t.Errorf("borrowed without the content: %v", err)

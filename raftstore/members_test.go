@@ -136,7 +136,7 @@ func TestRebalance(t *testing.T) {
 	moved := 0
 	for id, old := range before {
 		now := after[id]
-		ideal := consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []string { return s.Members.Ideal(id) })
+		ideal := consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []string { return s.Members.IdealPlacement(id) })
 		if slices.Contains(ideal, "n5") == slices.Equal(old, now) {
 			t.Errorf("group on %v, was on %v, should be on %v", now, old, ideal)
 		}

@@ -32,7 +32,7 @@ type Node struct {
 	port     *port.Port
 	peers    *port.Peers
 	raft     *consensus.Server
-	contacts *contact.Book
+	contacts *contact.Tracker
 	remote   *store.RemoteReplicas
 	bucket   *cloud.Bucket // nil: no bucket is configured
 	store    *store.Store
@@ -141,14 +141,14 @@ func (n *Node) openPort() (err error) {
 // keepContacts loads the record of the gateways' last calls, and keeps saving it until the node closes.
 func (n *Node) keepContacts() {
 	path := n.folder.Path(contactsFile)
-	n.contacts = contact.NewBook(time.Now)
+	n.contacts = contact.NewTracker(time.Now)
 	if err := n.contacts.Load(path); err != nil {
 		n.log.Warn("when gateways were last heard is not known any more", "file", path, "err", err)
 	}
-	n.wg.Go(func() { n.contacts.Keep(n.ctx, path, n.log) })
+	n.wg.Go(func() { n.contacts.SaveLoop(n.ctx, path, n.log) })
 }
 
-// contactsFile is where a node keeps its contact.Book.
+// contactsFile is where a node keeps its contact.Tracker.
 const contactsFile = "gateways.json"
 
 // Close stops the node. It ends running calls and transfers leadership if another node can take it. Everything that was

@@ -62,7 +62,7 @@ type Options struct {
 
 	ScrubEvery time.Duration // time from the end of a scrub to the next scheduled one; 0: never
 
-	Lending Lending // which groups deduplicate against which others; default: all
+	Lending DedupScope // which groups deduplicate against which others; default: all
 
 	Clones     Clones     // serves clones at this node; nil: it serves none
 	Encryption Encryption // of packs at rest; the zero value does not encrypt
@@ -72,7 +72,7 @@ type Options struct {
 	// all.
 	DiskPlace func(path string) error
 	// DiskPlaces are the locations that the node's administrator allows for standby disks.
-	DiskPlaces disk.Places
+	DiskPlaces disk.Allowlist
 
 	Now    func() time.Time // the wall clock, for stored times; default time.Now
 	Logger *slog.Logger     // default: discard

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/raftstore/port"
 )
 
-// ErrRaftThere means that a node still has its Raft state.
-var ErrRaftThere = errors.New("what the cluster has agreed on is there")
+// ErrRaftStateExists means that a node still has its Raft state.
+var ErrRaftStateExists = errors.New("what the cluster has agreed on is there")
 
 // ErrBucketNeeded means that the cluster uses a bucket and Recover was not given it. The points in the bucket would be lost.
 var ErrBucketNeeded = errors.New("the cluster keeps its packs in a bucket, and none is given")
@@ -34,7 +34,7 @@ type Recovered struct {
 // and, if there is a bucket, the manifests in it. All other nodes must be permanently gone, and this node must be stopped.
 // opt is the same as for Open. The data directory may be empty if there is a bucket.
 //
-// If the node still has Raft state, Recover returns ErrRaftThere, unless aside is set to move that state aside. It removes
+// If the node still has Raft state, Recover returns ErrRaftStateExists, unless aside is set to move that state aside. It removes
 // no pack, and can be called again after an interruption.
 func Recover(ctx context.Context, opt Options, aside bool, report func(done, of int64)) (out Recovered, err error) {
 	if err := opt.complete(); err != nil {
@@ -50,7 +50,7 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	if there, err := f.HasRaftState(); err != nil || there && !aside {
-		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, f.Path("raft")))
+		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftStateExists, f.Path("raft")))
 	}
 	known := f.SavedStates()
 	if !opt.Bucket.Enabled() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Objects.Bucket().IsZero() }) {
@@ -79,7 +79,7 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 }
 
 // RebuildIndex rebuilds the snapshot index of a stopped node from the store packs in its data directory and, if it has a
-// bucket, from the manifests there. The old index is kept next to the new one (replica.IndexBefore). report is called with
+// bucket, from the manifests there. The old index is kept next to the new one (replica.OldIndexDir). report is called with
 // the bytes of packs read so far and their total.
 func RebuildIndex(ctx context.Context, dataDir string, e Encryption, b Bucket, log *slog.Logger, report func(done, of int64)) (out index.Rebuilt, err error) {
 	f, err := consensus.ReadIdentity(dataDir)

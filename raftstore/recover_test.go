@@ -88,7 +88,7 @@ func TestRecover(t *testing.T) {
 		if err != nil || len(out.Groups) != 1 || out.Points != len(kept) || out.Groups[0].Head != w.head || out.Groups[0].Name != "grp" {
 			t.Fatalf("recovered %+v, %v", out, err)
 		}
-		if _, err := c.recover("n1", false); !errors.Is(err, ErrRaftThere) {
+		if _, err := c.recover("n1", false); !errors.Is(err, ErrRaftStateExists) {
 			t.Errorf("recovered what is there: %v", err)
 		}
 		n := c.start("n1")
@@ -235,7 +235,7 @@ func TestLostIndexWithBucket(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.RemoveAll(filepath.Join(dir, "replica", replica.StoreBefore)); err != nil {
+		if err := os.RemoveAll(filepath.Join(dir, "replica", replica.OldStoreDir)); err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("%d points from %d packs; left out %v, damaged %v", out.Points, out.Packs, out.Left, out.Damaged)

@@ -47,7 +47,7 @@ func TestEverythingOnThePortHasRights(t *testing.T) {
 	}
 	same(served(t, n), slices.Collect(maps.Keys(rights.Methods)))
 	same(n.port.Protocols(), slices.Collect(maps.Keys(rights.Protocols)))
-	wantErr(t, rights.Of("/weir.v1.Provider/New").Who.Allow(n.raft.Identity().Key.Bearer), rpc.ErrDenied)
+	wantErr(t, rights.Of("/weir.v1.Provider/New").Who.Allow(n.raft.Identity().Key.Subject), rpc.ErrDenied)
 	t.Logf("%d methods, %d protocols", len(rights.Methods), len(rights.Protocols))
 }
 

@@ -13,7 +13,7 @@ import (
 const slow = 300 * time.Millisecond
 
 // account makes one epoch of a single pack and returns what the cluster says of the time, pack and commit apart.
-func (g *testGateway) account() (put, commit rpc.Spent) {
+func (g *testGateway) account() (put, commit rpc.ServerTiming) {
 	g.t.Helper()
 	p := randomPack(1000)
 	c := g.next("", p)
@@ -81,13 +81,13 @@ func TestSpentWithoutQuorum(t *testing.T) {
 	for _, n := range stopped {
 		c.stop(n)
 	}
-	done := make(chan rpc.Spent, 1)
+	done := make(chan rpc.ServerTiming, 1)
 	go func() {
 		put, _ := g.account()
 		done <- put
 	}()
 	testenv.Eventually(t, "the client reports that there is no quorum", func() error {
-		if tr := g.cl.Trouble(); tr.Err == nil || !tr.Quorum {
+		if tr := g.cl.RetryReason(); tr.Err == nil || !tr.Quorum {
 			return fmt.Errorf("it reports %+v", tr)
 		}
 		return nil
@@ -98,7 +98,7 @@ func TestSpentWithoutQuorum(t *testing.T) {
 	if put := <-done; put.Quorum <= 0 {
 		t.Errorf("put %+v", put)
 	}
-	if tr := g.cl.Trouble(); tr.Err != nil {
+	if tr := g.cl.RetryReason(); tr.Err != nil {
 		t.Errorf("after the answer: %v", tr.Err)
 	}
 }

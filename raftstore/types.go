@@ -17,8 +17,8 @@ type (
 	Bucket = cloud.Config
 	// Encryption configures how a node encrypts its packs at rest.
 	Encryption = store.Encryption
-	// Lending says which groups may deduplicate against the content of which others.
-	Lending = dedup.Scope
+	// DedupScope says which groups may deduplicate against the content of which others.
+	DedupScope = dedup.Scope
 	// Clones serves writable clones of points at this node.
 	Clones = clones.Server
 	// CloneAccess is implemented by Clones that enforce the access rules of their volumes.
@@ -29,11 +29,11 @@ type (
 	Change = port.Change
 )
 
-// The values of Lending.
+// The values of DedupScope.
 const (
-	LendCluster = dedup.ScopeCluster // all groups of all gateways; the default
-	LendGateway = dedup.ScopeGateway // groups of the same gateway
-	LendOff     = dedup.ScopeOff
+	DedupCluster = dedup.ScopeCluster // all groups of all gateways; the default
+	DedupGateway = dedup.ScopeGateway // groups of the same gateway
+	DedupOff     = dedup.ScopeOff
 )
 
 // Types of results.

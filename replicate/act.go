@@ -48,7 +48,7 @@ func (s *Shipper) finishAct() error {
 func (s *Shipper) replace(ctx context.Context, session Session) error {
 	if !session.Head.IsZero() {
 		name := fmt.Sprintf("replaced-%s-%d", session.Head.Timeline.String()[:8], session.Head.End)
-		if err := s.opt.Content.Keep(ctx, session.Head, name); err != nil {
+		if err := s.opt.Content.Retain(ctx, session.Head, name); err != nil {
 			return err
 		}
 	}
@@ -78,7 +78,7 @@ func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 	}
 	volumes := append([]intercept.EpochVolume(nil), e.Volumes()...)
 	for i := range volumes {
-		if volumes[i].Partial && !ident.Arriving(volumes[i].Name) {
+		if volumes[i].Partial && !ident.IsIncoming(volumes[i].Name) {
 			return fmt.Errorf("%w: volume %s: delete it here and add it anew, or restore", chain.ErrPartial, volumes[i].Name)
 		}
 		if err := s.compare(ctx, &volumes[i], was[volumes[i].ID]); err != nil {
@@ -94,7 +94,7 @@ func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// remoteCrew is the codec.Crew for an epoch whose old content is read from the provider. It mostly waits for replies, so it
+// remoteCrew is the codec.WorkerPool for an epoch whose old content is read from the provider. It mostly waits for replies, so it
 // does not take worker slots from other groups.
 type remoteCrew struct{ codec.Goroutines }
 

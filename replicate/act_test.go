@@ -54,7 +54,7 @@ func (s *store) Head(context.Context, ident.GroupID) (h Head, err error) {
 	return h, err
 }
 
-func (s *store) Keep(_ context.Context, p ident.Point, _ string) error {
+func (s *store) Retain(_ context.Context, p ident.Point, _ string) error {
 	return s.around("keep", func() error {
 		s.kept = append(s.kept, p)
 		return nil

@@ -17,7 +17,7 @@ func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 	if s.resuming || s.overwriting != nil || !s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {
 		return nil
 	}
-	e, err := s.opt.Group.Ahead(ctx, h.epoch)
+	e, err := s.opt.Group.NextAfter(ctx, h.epoch)
 	if err != nil {
 		return fmt.Errorf("next epoch: %w", err)
 	}
@@ -55,7 +55,7 @@ func (s *Shipper) advanceShipment() error {
 func (s *Shipper) dropAhead() {
 	if s.ahead != nil {
 		s.ahead.abandon()
-		s.opt.Group.Return(s.ahead.epoch)
+		s.opt.Group.Requeue(s.ahead.epoch)
 		s.ahead = nil
 	}
 }

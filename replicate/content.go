@@ -21,9 +21,9 @@ type Content interface {
 	// ReadPoint returns n bytes of a volume at a point, at most readBytesMax.
 	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
 
-	// Keep names p, the newest point of its group, so that retention does not delete it. If p already has a name, the
+	// Retain names p, the newest point of its group, so that retention does not delete it. If p already has a name, the
 	// name stays unchanged.
-	Keep(ctx context.Context, p ident.Point, name string) error
+	Retain(ctx context.Context, p ident.Point, name string) error
 }
 
 // Maximum sizes of one request to the provider.
@@ -59,8 +59,8 @@ func (r *Remote) ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID,
 	return reply.GetData(), nil
 }
 
-// Keep implements Content.
-func (r *Remote) Keep(ctx context.Context, p ident.Point, name string) error {
+// Retain implements Content.
+func (r *Remote) Retain(ctx context.Context, p ident.Point, name string) error {
 	reply, err := r.calls.Points(ctx, &rpc.PointsRequest{Group: p.Group.UUID[:], Limit: 1})
 	if err != nil {
 		return fmt.Errorf("looking for point %s: %w", p, err)

@@ -32,7 +32,7 @@ const (
 
 // dedupPolicy is the Shipper's deduplication state across epochs. It is used by Run's goroutine.
 type dedupPolicy struct {
-	lender Lender
+	lender Deduplicator
 	off    bool // the session's provider does not offer deduplication
 	misses int  // consecutive epochs without a hit
 	skip   int  // epochs to skip before the next query
@@ -69,25 +69,25 @@ func (s *Shipper) startDedup(term uint64, n int64) *epochDedup {
 	if !s.dedup.shouldQuery(n) {
 		return nil
 	}
-	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: Loan{Cluster: s.cluster()}, stages: s.stages}
+	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: DedupChallenge{Cluster: s.cluster()}, stages: s.stages}
 }
 
 // epochDedup is the deduplication state of one epoch. The epoch's pieces use it concurrently.
 type epochDedup struct {
-	lender Lender
+	lender Deduplicator
 	group  ident.GroupID
 	term   uint64
 	stages *stages.Meter
 
 	mu             sync.Mutex // guards the fields below while the epoch is encoded
-	loan           Loan
+	loan           DedupChallenge
 	off            bool // the provider does not offer deduplication
 	failed         bool
 	queried, found int // blocks
 }
 
-// terms returns the Loan, and whether further queries are allowed.
-func (l *epochDedup) terms() (on Loan, open bool) {
+// terms returns the DedupChallenge, and whether further queries are allowed.
+func (l *epochDedup) terms() (on DedupChallenge, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.loan, !l.failed
@@ -175,7 +175,7 @@ func (l *epochDedup) find(ctx context.Context, leaves []leaf.Leaf, wanted []int,
 	for i, w := range wanted {
 		q[i] = leaves[w]
 	}
-	var loan Loan
+	var loan DedupChallenge
 	err := timed(ctx, l.stages, func(ctx context.Context) (err error) {
 		limited, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()

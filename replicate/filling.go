@@ -18,10 +18,10 @@ import (
 // readsInFlight is the number of concurrent reads, chosen to saturate a high-latency link.
 const readsInFlight = 4
 
-// Filling copies successive points of a group into a local directory while another gateway still serves the group, and
-// finally takes the group over. It compares blocks by hash, so it reuses correct data left by an earlier Filling. Its
+// IncrementalRestore copies successive points of a group into a local directory while another gateway still serves the group, and
+// finally takes the group over. It compares blocks by hash, so it reuses correct data left by an earlier IncrementalRestore. Its
 // methods must not be called concurrently.
-type Filling struct {
+type IncrementalRestore struct {
 	opt RestoreOptions
 	at  ident.Point // the point that the directory fully contains; zero: none
 
@@ -33,14 +33,16 @@ type Filling struct {
 	fetched int64
 }
 
-// NewFilling returns a Filling. It does no I/O.
-func NewFilling(opt RestoreOptions) *Filling { return &Filling{opt: opt} }
+// NewIncrementalRestore returns an IncrementalRestore. It does no I/O.
+func NewIncrementalRestore(opt RestoreOptions) *IncrementalRestore {
+	return &IncrementalRestore{opt: opt}
+}
 
 // At returns the point that the directory contains, or zero if it contains no complete point.
-func (s *Filling) At() ident.Point { return s.at }
+func (s *IncrementalRestore) At() ident.Point { return s.at }
 
-// Filled returns the totals since NewFilling.
-func (s *Filling) Filled() Filled {
+// Filled returns the totals since NewIncrementalRestore.
+func (s *IncrementalRestore) Filled() Filled {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Filled{Point: s.at, Near: s.near, Fetched: s.fetched}
@@ -48,7 +50,7 @@ func (s *Filling) Filled() Filled {
 
 // Advance updates the directory to the point h, without taking the group over. The provider must keep both h and At until
 // Advance returns.
-func (s *Filling) Advance(ctx context.Context, h Head) error {
+func (s *IncrementalRestore) Advance(ctx context.Context, h Head) error {
 	origin, err := originOf(s.opt.Group, h.Point, h.Volumes)
 	if err != nil {
 		return err
@@ -61,7 +63,7 @@ func (s *Filling) Advance(ctx context.Context, h Head) error {
 //
 // Before Finish is called again, whether after an error or not, the directory must no longer be a group. Its content is
 // then read again.
-func (s *Filling) Finish(ctx context.Context, holder ident.UUID) (Filled, error) {
+func (s *IncrementalRestore) Finish(ctx context.Context, holder ident.UUID) (Filled, error) {
 	_, origin, err := takeForRestore(ctx, s.opt, holder)
 	if err != nil {
 		return Filled{}, err
@@ -76,14 +78,14 @@ func (s *Filling) Finish(ctx context.Context, holder ident.UUID) (Filled, error)
 }
 
 // Close closes the files and leaves the directory as it is.
-func (s *Filling) Close() {
+func (s *IncrementalRestore) Close() {
 	if s.into != nil {
 		s.into.Abort()
 		s.into, s.at = nil, ident.Point{}
 	}
 }
 
-func (s *Filling) advance(ctx context.Context, o intercept.Origin) error {
+func (s *IncrementalRestore) advance(ctx context.Context, o intercept.Origin) error {
 	if s.at == o.Point {
 		return nil
 	}
@@ -110,15 +112,15 @@ func (s *Filling) advance(ctx context.Context, o intercept.Origin) error {
 }
 
 // setTarget makes o the target of the fill, keeping the data that is already in the directory.
-func (s *Filling) setTarget(ctx context.Context, o intercept.Origin) (err error) {
+func (s *IncrementalRestore) setTarget(ctx context.Context, o intercept.Origin) (err error) {
 	if s.into != nil {
-		if err = s.into.Aim(o); !errors.Is(err, intercept.ErrArgument) {
+		if err = s.into.Retarget(o); !errors.Is(err, intercept.ErrArgument) {
 			return err
 		}
 		s.into.Abort() // a volume was added, removed or grown
 		s.into = nil
 	}
-	s.into, err = intercept.Refill(ctx, s.opt.Dir, s.opt.Intercept, o, func(done, total int64) {
+	s.into, err = intercept.BeginRestore(ctx, s.opt.Dir, s.opt.Intercept, o, func(done, total int64) {
 		if s.opt.Report != nil {
 			s.opt.Report(StepRereading, done, total)
 		}
@@ -128,7 +130,7 @@ func (s *Filling) setTarget(ctx context.Context, o intercept.Origin) (err error)
 
 // changed returns, for each volume of o, the ranges that may have changed between since and o. A nil result means that
 // everything must be compared.
-func (s *Filling) changed(ctx context.Context, since ident.Point, o intercept.Origin) [][]target.Range {
+func (s *IncrementalRestore) changed(ctx context.Context, since ident.Point, o intercept.Origin) [][]target.Range {
 	if since.IsZero() || s.opt.Changes == nil {
 		return nil
 	}
@@ -163,7 +165,7 @@ func joined(out, ranges []target.Range) []target.Range {
 
 // compare copies the blocks that differ within ranges, which is indexed by volume. If ranges is nil, it compares all
 // volumes in full.
-func (s *Filling) compare(ctx context.Context, o intercept.Origin, ranges [][]target.Range) error {
+func (s *IncrementalRestore) compare(ctx context.Context, o intercept.Origin, ranges [][]target.Range) error {
 	if ranges == nil {
 		for _, v := range o.Volumes {
 			ranges = append(ranges, []target.Range{{Len: v.Size}})
@@ -186,7 +188,7 @@ func (s *Filling) compare(ctx context.Context, o intercept.Origin, ranges [][]ta
 	return nil
 }
 
-func (s *Filling) volume(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, ranges []target.Range) (err error) {
+func (s *IncrementalRestore) volume(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, ranges []target.Range) (err error) {
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(readsInFlight)
 	remote := &PointView{ctx, s.opt.Content, p, v.ID, v.Size}
@@ -215,7 +217,7 @@ func (s *Filling) volume(ctx context.Context, p ident.Point, i int, v intercept.
 	return errors.Join(reads.Wait(), err)
 }
 
-func (s *Filling) dataFrom(i int, off, end int64) int64 {
+func (s *IncrementalRestore) dataFrom(i int, off, end int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.into.DataFrom(i, off, end)
@@ -223,7 +225,7 @@ func (s *Filling) dataFrom(i int, off, end int64) int64 {
 
 // copyRun writes one run of blocks, whose leaves must equal want. It takes blocks from opt.Near where possible and
 // otherwise from the provider. A run of zeroes needs no read.
-func (s *Filling) copyRun(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
+func (s *IncrementalRestore) copyRun(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
 	b := make([]byte, min(int64(len(want))*leaf.BlockSize, v.Size-off))
 	fetched, near := 0, 0
 	if want[0] != 0 {
@@ -240,7 +242,7 @@ func (s *Filling) copyRun(ctx context.Context, p ident.Point, i int, v intercept
 }
 
 // readRun fills b with the content at off, and returns the number of bytes that came from the provider.
-func (s *Filling) readRun(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) (fetched int, err error) {
+func (s *IncrementalRestore) readRun(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) (fetched int, err error) {
 	right := make([]bool, len(want))
 	if s.opt.Near != nil && s.opt.Near(v.ID, b, off) {
 		for j, l := range want {
@@ -265,7 +267,7 @@ func (s *Filling) readRun(ctx context.Context, p ident.Point, v intercept.Origin
 }
 
 // fetch reads the content at off from the provider into b, after verifying it against want.
-func (s *Filling) fetch(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) error {
+func (s *IncrementalRestore) fetch(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) error {
 	got, err := s.opt.Content.ReadPoint(ctx, p, v.ID, off, len(b))
 	if err != nil {
 		return err
@@ -277,7 +279,7 @@ func (s *Filling) fetch(ctx context.Context, p ident.Point, v intercept.OriginVo
 	return nil
 }
 
-func (s *Filling) report(n int64) {
+func (s *IncrementalRestore) report(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.done += n

@@ -20,10 +20,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// standbyOf is a Filling for another gateway, in a folder of its own, with the content of the store's present head counted as
+// standbyOf is an IncrementalRestore for another gateway, in a folder of its own, with the content of the store's present head counted as
 // it is asked for.
-func (r *rig) standbyOf(dir string, near [][]byte) *Filling {
-	return NewFilling(RestoreOptions{
+func (r *rig) standbyOf(dir string, near [][]byte) *IncrementalRestore {
+	return NewIncrementalRestore(RestoreOptions{
 		Group: r.group.ID(), GroupName: "g", Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), GatewayName: "other",
 		Dir: dir, Intercept: intercept.Options{LogBudget: 64 << 20},
 		Near: func(v ident.VolumeID, b []byte, off int64) bool {

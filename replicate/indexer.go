@@ -94,7 +94,7 @@ func (l *indexer) indexAll(ctx context.Context) {
 			return
 		}
 		l.encoderLock.Lock()
-		if known += l.encoder.Learn(s); l.unlock() {
+		if known += l.encoder.AddScan(s); l.unlock() {
 			return
 		}
 	}

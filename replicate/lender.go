@@ -12,48 +12,48 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Lender is implemented by a Provider that supports deduplication: it reports blocks that it already stores, so that they
+// Deduplicator is implemented by a Provider that supports deduplication: it reports blocks that it already stores, so that they
 // need not be sent. It is safe for concurrent use.
-type Lender interface {
+type Deduplicator interface {
 	// Find sets locations[i] to the location of a stored 4 KiB block whose hash is leaves[i], or to the zero Location. It
 	// accepts at most lend.LeavesMax leaves. Pass loan to PutBorrowed. A loan without a challenge means that
 	// deduplication is off for the group.
-	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (loan Loan, err error)
+	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (loan DedupChallenge, err error)
 
 	// PutBorrowed is like PutPack for a pack that references stored blocks. It returns rpc.ErrMissing if those blocks are
 	// no longer available.
-	PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan Loan, p pack.Pack) error
+	PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan DedupChallenge, p pack.Pack) error
 }
 
-// Loan holds the values that a session needs to prove that it has the content of the blocks it references.
-type Loan struct {
+// DedupChallenge holds the values that a session needs to prove that it has the content of the blocks it references.
+type DedupChallenge struct {
 	Cluster   ident.ClusterID
 	Challenge []byte // lend.ChallengeBytes
 }
 
-var _ Lender = (*Remote)(nil)
+var _ Deduplicator = (*Remote)(nil)
 
-// Find implements Lender. It leaves Loan.Cluster for the caller to fill in.
-func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (Loan, error) {
+// Find implements Deduplicator. It leaves DedupChallenge.Cluster for the caller to fill in.
+func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
 	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Leaves: make([]byte, 0, 8*len(leaves))}
 	for _, l := range leaves {
 		q.Leaves = binary.LittleEndian.AppendUint64(q.Leaves, uint64(l))
 	}
 	reply, err := rpc.NewLendingClient(r.client).Find(ctx, q)
 	if err != nil {
-		return Loan{}, fmt.Errorf("asking for %d blocks: %w", len(leaves), rpc.FromStatus(err))
+		return DedupChallenge{}, fmt.Errorf("asking for %d blocks: %w", len(leaves), rpc.FromStatus(err))
 	}
 	if !reply.GetLends() {
-		return Loan{}, nil
+		return DedupChallenge{}, nil
 	}
 	if n := len(reply.GetChallenge()); n != lend.ChallengeBytes {
-		return Loan{}, fmt.Errorf("%w: challenge of %d bytes", lend.ErrBad, n)
+		return DedupChallenge{}, fmt.Errorf("%w: challenge of %d bytes", lend.ErrBad, n)
 	}
-	return Loan{Challenge: reply.GetChallenge()}, lend.Found(reply.GetRuns(), locations)
+	return DedupChallenge{Challenge: reply.GetChallenge()}, lend.Found(reply.GetRuns(), locations)
 }
 
-// PutBorrowed implements Lender.
-func (r *Remote) PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan Loan, p pack.Pack) error {
+// PutBorrowed implements Deduplicator.
+func (r *Remote) PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan DedupChallenge, p pack.Pack) error {
 	proof := lend.Proof(loan.Cluster, group, loan.Challenge)
 	literals, parts := lend.Split(p, proof)
 	_, err := rpc.NewLendingClient(r.client).PutBorrowed(ctx, &rpc.PutBorrowedRequest{

@@ -16,7 +16,7 @@ import (
 type outbox struct {
 	ctx      context.Context
 	puts     *errgroup.Group
-	send     func(ctx context.Context, p pack.Pack, on Loan) error
+	send     func(ctx context.Context, p pack.Pack, on DedupChallenge) error
 	dedup    *epochDedup // nil: no deduplication
 	held     []pack.Pack // the pack that is held back, at most one
 	begun    bool        // an upload has started
@@ -30,23 +30,23 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 	o, m := &outbox{share: s, dedup: dedup}, s.stages
 	o.puts, o.ctx = errgroup.WithContext(ctx)
 	o.puts.SetLimit(putsInFlight)
-	o.send = func(ctx context.Context, p pack.Pack, on Loan) error {
+	o.send = func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
 		return timed(ctx, m, func(ctx context.Context) error {
 			if o.resuming {
 				if has, err := to.HasPack(ctx, group, term, p.Ref); err == nil && has {
-					m.Spared(int64(p.Size))
+					m.PackSkipped(int64(p.Size))
 					return nil
 				} // if the check failed, send the pack; the upload reports any lasting error
 			}
 			if len(p.Lent) > 0 {
 				if err := dedup.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
 					for _, l := range p.Lent {
-						m.Spared(int64(l.Blocks) * pack.LentBlock)
+						m.PackSkipped(int64(l.Blocks) * pack.DedupBlockBytes)
 					}
 					return err
 				} // deduplication failed, so fall back to sending the whole pack
 			}
-			m.Offered(int64(p.Size))
+			m.PackQueued(int64(p.Size))
 			return to.PutPack(ctx, group, term, p)
 		})
 	}
@@ -65,7 +65,7 @@ func (o *outbox) put(p pack.Pack) error {
 	before := o.share.stages.Enter(stages.Sending) // while waiting for an upload slot
 	defer o.share.stages.Enter(before)
 	for _, k := range append(o.held, p) {
-		var on Loan
+		var on DedupChallenge
 		if len(k.Lent) > 0 {
 			on, _ = o.dedup.terms()
 		}

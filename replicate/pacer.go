@@ -16,7 +16,7 @@ const (
 	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they are not overlapped.
 	overlapMax = 10 * time.Second
 
-	// hurryRate is the link rate, in bytes per second, below which a burst never uses codec.Hurried. One epoch that was
+	// hurryRate is the link rate, in bytes per second, below which a burst never uses codec.PaceCPUBound. One epoch that was
 	// slow to package says little about the next.
 	hurryRate = 50e6
 )
@@ -48,7 +48,7 @@ func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 	case bytes >= p.least && (backlog >= p.least || p.burst > 0):
 		e.pace, e.burstBytes = p.pace, p.burst+backlog
 	case slow:
-		e.pace = codec.Hurried
+		e.pace = codec.PaceCPUBound
 	}
 	if p.burst += bytes; backlog < p.least {
 		p.burst = 0
@@ -71,9 +71,9 @@ func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
 	p.sent, p.waited = p.sent/2+float64(packBytes), p.waited/2+t[stages.Link].Seconds()
 	switch link, packaging := t[stages.Link], t[stages.Packaging]; {
 	case link < packaging/4 && p.sent >= hurryRate*p.waited:
-		p.pace = codec.Hurried
-	case link > 2*packaging, link > packaging/2 && e.pace != codec.Hurried:
-		p.pace = codec.Thrifty
+		p.pace = codec.PaceCPUBound
+	case link > 2*packaging, link > packaging/2 && e.pace != codec.PaceCPUBound:
+		p.pace = codec.PaceLinkBound
 	}
 }
 

@@ -220,14 +220,14 @@ func TestPacer(t *testing.T) {
 		want           codec.Pace
 		link           time.Duration // that the epoch then waits for, beside 100 of packaging
 	}{
-		{large, large, codec.Even, 10},
-		{large, large, codec.Hurried, 100},
-		{large, large, codec.Hurried, 300},
-		{large, large, codec.Thrifty, 40},
-		{large, 0, codec.Thrifty, 0}, // the last of the burst
-		{large, 0, codec.Even, 0},
-		{4096, large, codec.Even, 1000},
-		{large, large, codec.Hurried, 0},
+		{large, large, codec.PaceBalanced, 10},
+		{large, large, codec.PaceCPUBound, 100},
+		{large, large, codec.PaceCPUBound, 300},
+		{large, large, codec.PaceLinkBound, 40},
+		{large, 0, codec.PaceLinkBound, 0}, // the last of the burst
+		{large, 0, codec.PaceBalanced, 0},
+		{4096, large, codec.PaceBalanced, 1000},
+		{large, large, codec.PaceCPUBound, 0},
 	} {
 		e := p.choose(step.bytes, step.backlog, false)
 		if e.pace != step.want {
@@ -236,7 +236,7 @@ func TestPacer(t *testing.T) {
 		p.committed(e, step.bytes, stages.Times{stages.Packaging: 100, stages.Link: step.link})
 	}
 	p = pacer{least: burstMin}
-	if p.committed(effort{bytes: large}, 10e6, stages.Times{stages.Packaging: time.Minute, stages.Link: time.Second}); p.pace != codec.Even {
+	if p.committed(effort{bytes: large}, 10e6, stages.Times{stages.Packaging: time.Minute, stages.Link: time.Second}); p.pace != codec.PaceBalanced {
 		t.Errorf("a dear epoch on a link of 10 MB/s leads to pace %d", p.pace)
 	}
 }

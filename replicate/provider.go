@@ -141,7 +141,7 @@ func (r *Remote) learnNodes(ctx context.Context) {
 		return
 	}
 	for _, n := range st.GetNodes() {
-		r.client.Learn(n.GetAddress())
+		r.client.AddFallback(n.GetAddress())
 	}
 }
 

@@ -28,7 +28,7 @@ type RestoreOptions struct {
 	// returns false if it cannot. A block from Near is used only if its hash matches the point's leaf.
 	Near func(v ident.VolumeID, p []byte, off int64) bool
 
-	// Changes is optional. It lists the differences between points, so that a Filling compares only those ranges.
+	// Changes is optional. It lists the differences between points, so that an IncrementalRestore compares only those ranges.
 	Changes Changes
 }
 
@@ -38,7 +38,7 @@ const (
 	StepFilling   = "comparing and fetching"
 )
 
-// Filled is the result of a Restore or a Filling.
+// Filled is the result of a Restore or an IncrementalRestore.
 type Filled struct {
 	Point   ident.Point
 	Near    int64 // bytes that came from RestoreOptions.Near
@@ -52,7 +52,7 @@ var ErrEmpty = errors.New("the cluster holds no point of the group")
 // the directory is a group whose last commit is that point, and a Shipper with Act Restored continues from there. When
 // called again after a failure, Restore reuses the blocks in the directory whose hashes match.
 func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
-	s := NewFilling(opt)
+	s := NewIncrementalRestore(opt)
 	defer s.Close()
 	return s.Finish(ctx, ident.UUID{})
 }
@@ -114,7 +114,7 @@ func originOf(group ident.GroupID, head ident.Point, volumes []chain.VolumeState
 		return origin, fmt.Errorf("%w: %s", ErrEmpty, group)
 	}
 	for _, v := range volumes {
-		if ident.Arriving(v.Name) {
+		if ident.IsIncoming(v.Name) {
 			continue // the volume is being moved here and still exists in its source group
 		}
 		if v.Partial {

@@ -22,14 +22,14 @@ const (
 	leavesAhead = 2048 // minimum number of leaves per request, since changes tend to cluster
 )
 
-// Kept is a point that the provider keeps, with its volumes.
-type Kept struct {
+// RetainedPoint is a point that the provider keeps, with its volumes.
+type RetainedPoint struct {
 	Point   ident.Point
 	Volumes []chain.VolumeState
 }
 
-// KeptOf converts the provider's description of a point to a Kept.
-func KeptOf(m *rpc.PointInfo) (k Kept, err error) {
+// RetainedPointOf converts the provider's description of a point to a RetainedPoint.
+func RetainedPointOf(m *rpc.PointInfo) (k RetainedPoint, err error) {
 	if k.Point, err = rpc.ToPoint(m.GetPoint()); err == nil {
 		k.Volumes, err = toVolumes(m.GetVolumes())
 	}
@@ -52,8 +52,8 @@ func Changed(ctx context.Context, c Changes, since, p ident.Point, v ident.Volum
 	return all, nil
 }
 
-// Present is the part of intercept.Volume that a Rewind uses to read the live content.
-type Present interface {
+// LiveVolume is the part of intercept.Volume that a Rewind uses to read the live content.
+type LiveVolume interface {
 	Size() int64
 	DataFrom(off, end int64) int64
 	Inspect(p []byte, off int64) error
@@ -63,7 +63,7 @@ type Present interface {
 // meanwhile. The methods must not be called concurrently.
 type Rewind struct {
 	Content Content
-	Volume  Present
+	Volume  LiveVolume
 	Point   ident.Point
 	Was     chain.VolumeState // the volume at Point; must not be larger than Volume, whose remainder is zeroed
 

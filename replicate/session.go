@@ -65,7 +65,7 @@ func rolledBack(session Session, committed ident.Point, term uint64) bool {
 // cluster lacks is sent again.
 func (s *Shipper) clusterRolledBack(head, committed ident.Point) {
 	s.mu.Lock()
-	s.mu.status.WentBack = &WentBack{At: time.Now(), Head: head, Committed: committed}
+	s.mu.status.WentBack = &Rollback{At: time.Now(), Head: head, Committed: committed}
 	s.mu.Unlock()
 	s.opt.Logger.Error("the cluster went back to an earlier state; what it lacks is sent anew", "group", s.opt.GroupName, "head", head, "committed", committed)
 	if s.opt.OnWentBack != nil {

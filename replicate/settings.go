@@ -40,13 +40,13 @@ func (s *Shipper) Decisions(v ident.VolumeID, off, n int64, limit int) []codec.D
 	return s.packager.encoder.Decisions(v, off, n, limit)
 }
 
-// Spent returns the cost of the data chunks of volume v, by address, over the epochs that this Shipper has committed.
+// ChunkCosts returns the cost of the data chunks of volume v, by address, over the epochs that this Shipper has committed.
 // rest is the total for the chunks that are not listed individually. It is safe for concurrent use.
-func (s *Shipper) Spent(v ident.VolumeID) (list []codec.Spent, rest codec.Spent) {
-	return s.packager.encoder.Spent(v)
+func (s *Shipper) ChunkCosts(v ident.VolumeID) (list []codec.ChunkCost, rest codec.ChunkCost) {
+	return s.packager.encoder.ChunkCosts(v)
 }
 
-// Since returns the time at which the Shipper was created and Spent began to count.
+// Since returns the time at which the Shipper was created and ChunkCosts began to count.
 func (s *Shipper) Since() time.Time { return s.began }
 
 // current returns the settings for one epoch.

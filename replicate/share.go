@@ -19,7 +19,7 @@ const (
 	stallTime = time.Second
 )
 
-// share is one group's part of a Pool, and the codec.Crew of its encoder. It is safe for concurrent use.
+// share is one group's part of a Pool, and the codec.WorkerPool of its encoder. It is safe for concurrent use.
 //
 // A group with its own bandwidth limit may need minutes for a pack. Such a group therefore takes no link slots, and its
 // finished pieces do not count against the pool's memory.
@@ -32,7 +32,7 @@ type share struct {
 	stages    *stages.Meter
 }
 
-var _ codec.Crew = (*share)(nil)
+var _ codec.WorkerPool = (*share)(nil)
 
 func newShare(opt Options, m *stages.Meter) *share {
 	p := opt.Pool
@@ -52,12 +52,12 @@ func (s *Shipper) SetWeight(weight int) {
 	s.indexer.memory.setWeight(weight)
 }
 
-// Width implements codec.Crew.
-func (s *share) Width() int { return s.pool.width }
+// Parallelism implements codec.WorkerPool.
+func (s *share) Parallelism() int { return s.pool.width }
 
-// Start implements codec.Crew.
+// Start implements codec.WorkerPool.
 func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(), err error) {
-	if s.pool.link.Crowded() { // buffers are then held up by the link, so count the wait as link time
+	if s.pool.link.HasWaiters() { // buffers are then held up by the link, so count the wait as link time
 		defer s.stages.Await()()
 	}
 	if free, err = s.buffers.Take(ctx, min(bytes, codec.PieceMemory), bytes <= smallPieceBytes); err != nil {
@@ -71,8 +71,8 @@ func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(
 	return free, nil
 }
 
-// Turn implements codec.Crew. The group is charged for the CPU time that the turn uses.
-func (s *share) Turn(ctx context.Context, bytes int64) (func(), error) {
+// AcquireCPU implements codec.WorkerPool. The group is charged for the CPU time that the turn uses.
+func (s *share) AcquireCPU(ctx context.Context, bytes int64) (func(), error) {
 	rest := s.stages.Work()
 	end, err := s.workers.Take(ctx, 0, bytes <= smallPieceBytes)
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *share) Turn(ctx context.Context, bytes int64) (func(), error) {
 	return func() {
 		cpu := threadTime() - before
 		s.workers.Charge(int64(cpu))
-		s.stages.Packaged(cpu)
+		s.stages.AddCPUTime(cpu)
 		end()
 		rest()
 	}, nil

@@ -89,9 +89,9 @@ func (s *Shipper) drop() {
 	}
 	s.packager.encoder.Forget()
 	if s.current.sent {
-		s.opt.Group.Leave(s.current.epoch)
+		s.opt.Group.MarkUnresolved(s.current.epoch)
 	} else {
-		s.opt.Group.Return(s.current.epoch)
+		s.opt.Group.Requeue(s.current.epoch)
 	}
 	s.release()
 }
@@ -136,7 +136,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	s.stages.Enter(stages.Packaging)
 	s.stages.Begin(hostBytes(h.epoch), s.opt.Carried)
 	put := func(made pack.Pack) error {
-		s.stages.Made(int64(made.Size), p.encoder.Packaged())
+		s.stages.PackFinished(int64(made.Size), p.encoder.Progress())
 		return k.out.put(made)
 	}
 	go func() {
@@ -152,7 +152,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 // then determines the stage.
 func (s *Shipper) enter(stage stages.Stage) {
 	if s.ahead == nil {
-		s.stages.Divide(stage)
+		s.stages.Apportion(stage)
 	}
 }
 

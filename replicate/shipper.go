@@ -99,7 +99,7 @@ func NewShipper(opt Options) *Shipper {
 		settings: &liveSettings{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), resuming: true}
 	s.share = newShare(opt, s.stages)
 	if !opt.SendAll {
-		s.dedup.lender, _ = opt.Provider.(Lender)
+		s.dedup.lender, _ = opt.Provider.(Deduplicator)
 	}
 	s.opt.Codec.Crew = s.share
 	s.packager = &packager{
@@ -120,7 +120,7 @@ func NewShipper(opt Options) *Shipper {
 func (s *Shipper) publishMap(id ident.VolumeID, m *classify.Map) {
 	for _, v := range s.opt.Group.Volumes() {
 		if v.ID() == id {
-			v.Tagger().Learn(m)
+			v.Tagger().SetMap(m)
 		}
 	}
 }
@@ -173,7 +173,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 	for {
 		began := time.Now()
 		err := s.session(ctx)
-		s.stages.Divide(stages.Connecting)
+		s.stages.Apportion(stages.Connecting)
 		switch {
 		case ctx.Err() != nil:
 			s.setState(Stopped, nil)

@@ -17,7 +17,7 @@ import (
 type slowStore struct {
 	*store
 	late time.Duration
-	says rpc.Spent
+	says rpc.ServerTiming
 }
 
 func (s *slowStore) wait(ctx context.Context) {
@@ -25,7 +25,7 @@ func (s *slowStore) wait(ctx context.Context) {
 	case <-ctx.Done():
 	case <-time.After(s.late):
 	}
-	rpc.NoteSpent(ctx, s.says)
+	rpc.RecordServerTiming(ctx, s.says)
 }
 
 func (s *slowStore) PutPack(ctx context.Context, g ident.GroupID, term uint64, p pack.Pack) error {
@@ -47,12 +47,12 @@ func TestStages(t *testing.T) {
 	for _, tc := range []struct {
 		want stages.Stage
 		late time.Duration
-		says rpc.Spent
+		says rpc.ServerTiming
 	}{
 		{want: stages.Packaging},
 		{want: stages.Link, late: late},
-		{want: stages.ProviderDisk, late: late, says: rpc.Spent{Disk: late}},
-		{want: stages.Quorum, late: late, says: rpc.Spent{Quorum: late}},
+		{want: stages.ProviderDisk, late: late, says: rpc.ServerTiming{Disk: late}},
+		{want: stages.Quorum, late: late, says: rpc.ServerTiming{Quorum: late}},
 	} {
 		t.Run(tc.want.String(), func(t *testing.T) {
 			r := newRig(t)

@@ -33,7 +33,7 @@ type Status struct {
 	Commits    uint64          `json:"commits"`     // by this process
 	PackBytes  uint64          `json:"pack_bytes"`  // of these commits
 
-	WentBack *WentBack `json:"went_back,omitempty"` // the last rollback of the cluster that this process saw
+	WentBack *Rollback `json:"went_back,omitempty"` // the last rollback of the cluster that this process saw
 
 	// Volumes holds each volume's statistics by class, summed over the commits of this process.
 	Volumes map[ident.VolumeID]codec.ClassCounts `json:"volumes"`
@@ -44,8 +44,8 @@ type Status struct {
 	Scrambled map[ident.VolumeID]uint64 `json:"-"`
 }
 
-// WentBack records that the cluster lost points because it was rolled back to an earlier state.
-type WentBack struct {
+// Rollback records that the cluster lost points because it was rolled back to an earlier state.
+type Rollback struct {
 	At        time.Time   `json:"at"`
 	Head      ident.Point `json:"head"`      // the cluster's head after the rollback
 	Committed ident.Point `json:"committed"` // the newest point that the cluster had acknowledged before

@@ -15,7 +15,7 @@ func timed(ctx context.Context, m *stages.Meter, call func(context.Context) erro
 	began := time.Now()
 	err := call(rpc.WithAccount(ctx, &account))
 	spent := account.Sum()
-	m.Answered(stages.Spent{Wall: time.Since(began), Disk: spent.Disk, Quorum: spent.Quorum})
+	m.RecordReply(stages.CallTimes{Wall: time.Since(began), Disk: spent.Disk, Quorum: spent.Quorum})
 	return err
 }
 

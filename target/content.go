@@ -20,7 +20,7 @@ const (
 // ranges are in address order and at most most bytes long. A range that is a hole in all devices is skipped in one
 // step, whatever its size. A device holds no data beyond its end.
 func Content(off, n, most int64, f func(off, n int64) error, devices ...Sparse) error {
-	sides := make([]side, len(devices))
+	sides := make([]extentCursor, len(devices))
 	for i, d := range devices {
 		sides[i].device = d
 	}
@@ -51,8 +51,8 @@ func Content(off, n, most int64, f func(off, n int64) error, devices ...Sparse) 
 	return nil
 }
 
-// side is the cursor of Content on one device.
-type side struct {
+// extentCursor is the cursor of Content on one device.
+type extentCursor struct {
 	device   Sparse
 	off, end int64    // the next run of data
 	known    []Extent // the extents that follow that run
@@ -61,7 +61,7 @@ type side struct {
 }
 
 // seek advances to the first run of data that ends after at. If there is none, s.off is at least end.
-func (s *side) seek(at, end int64) error {
+func (s *extentCursor) seek(at, end int64) error {
 	for s.end <= at && s.off < end {
 		if len(s.known) == 0 {
 			from, stop := max(at, s.asked), min(end, s.device.Size())
@@ -69,7 +69,7 @@ func (s *side) seek(at, end int64) error {
 				s.off, s.end = end, end
 				return nil
 			}
-			if err := s.ask(from, stop); err != nil {
+			if err := s.fetch(from, stop); err != nil {
 				return err
 			}
 			continue
@@ -82,8 +82,8 @@ func (s *side) seek(at, end int64) error {
 	return nil
 }
 
-// ask fetches the next extents, starting at from and ending no later than stop.
-func (s *side) ask(from, stop int64) error {
+// fetch fetches the next extents, starting at from and ending no later than stop.
+func (s *extentCursor) fetch(from, stop int64) error {
 	n := min(max(s.step, contentStepMin), stop-from)
 	list, err := s.device.Extents(from, n)
 	if err != nil {

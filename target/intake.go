@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// intakePatience bounds how long a new connection waits for older ones. A longer delay is not caused by scheduling:
+	// intakeTimeout bounds how long a new connection waits for older ones. A longer delay is not caused by scheduling:
 	// either their writes are queued in the device, or their client is not reading replies.
-	intakePatience = 3 * time.Second
+	intakeTimeout = 3 * time.Second
 	// intakeRounds bounds how often catchUp checks for more received data. One check is not enough, because a full
 	// socket buffer refills as it is read. A bound is needed because a busy socket is never empty.
 	intakeRounds = 8
@@ -76,12 +76,12 @@ func (in *Intake) Open(socket func(do func(fd int))) {
 }
 
 // AwaitOlder blocks until the older connections have stored the writes that they have received, or for at most
-// intakePatience. The reader calls it before the first write. Later calls return immediately.
+// intakeTimeout. The reader calls it before the first write. Later calls return immediately.
 func (in *Intake) AwaitOlder() {
 	if in == nil || len(in.older) == 0 {
 		return
 	}
-	limit := time.Now().Add(intakePatience)
+	limit := time.Now().Add(intakeTimeout)
 	for _, o := range in.older {
 		o.catchUp(limit)
 	}

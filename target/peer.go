@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	peerAsked   = 10 * time.Second // idle time before the first keepalive probe
-	peerAgain   = 5 * time.Second  // interval between keepalive probes
-	patienceMin = 5 * time.Second  // shortest timeout; a busy host may take this long to respond
+	keepaliveIdle     = 10 * time.Second // idle time before the first keepalive probe
+	keepaliveInterval = 5 * time.Second  // interval between keepalive probes
+	peerTimeoutMin    = 5 * time.Second  // shortest timeout; a busy host may take this long to respond
 )
 
 // WatchPeer makes the kernel close conn when the peer has acknowledged neither data nor keepalive probes for about
@@ -28,8 +28,8 @@ func WatchPeer(conn net.Conn, limit time.Duration) error {
 	if !ok {
 		return nil
 	}
-	limit = max(limit, patienceMin)
-	alive := net.KeepAliveConfig{Enable: true, Idle: peerAsked, Interval: peerAgain, Count: max(1, int((limit-peerAsked)/peerAgain))}
+	limit = max(limit, peerTimeoutMin)
+	alive := net.KeepAliveConfig{Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: max(1, int((limit-keepaliveIdle)/keepaliveInterval))}
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return fmt.Errorf("watch peer: %w", err)
@@ -71,7 +71,7 @@ func SocketHungUp(fd int) bool {
 }
 
 // SilenceMin is longer than a live host can stay silent on a connection that WatchPeer has configured.
-const SilenceMin = peerAsked + 2*peerAgain
+const SilenceMin = keepaliveIdle + 2*keepaliveInterval
 
 // SocketSilence returns the time since anything was received from the peer, including replies to keepalive probes. It
 // returns 0 if WatchPeer has not configured the socket, because silence means nothing without probes.

@@ -152,7 +152,7 @@ func (l *Log) OnDrop(f func(first, last uint64)) { l.dropped = f }
 func (l *Log) beginLocked(first uint64) error {
 	f, err := os.OpenFile(l.path(first), os.O_CREATE|os.O_RDWR|os.O_EXCL, 0o600)
 	if err == nil {
-		err = durable.SyncFolder(l.dir)
+		err = durable.SyncOSDir(l.dir)
 	}
 	if err != nil {
 		if f != nil {

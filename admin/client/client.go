@@ -53,7 +53,7 @@ type Client struct {
 // the same user are found in its run files.
 func New(opt Options) (*Client, error) {
 	if opt.Data != "" && opt.Address == "" {
-		d, err := runfile.InFolder(opt.Data)
+		d, err := runfile.InDir(opt.Data)
 		if err != nil {
 			return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "start it with: weir up --data %s", shell.Word(opt.Data))
 		}

@@ -135,8 +135,8 @@ func pointerPath(address string) (string, error) {
 	return filepath.Join(cache, "weir", "run", name), nil
 }
 
-// InFolder reads the run files in a daemon's data directory.
-func InFolder(data string) (Daemon, error) {
+// InDir reads the run files in a daemon's data directory.
+func InDir(data string) (Daemon, error) {
 	var d Daemon
 	b, err := os.ReadFile(filepath.Join(data, runDir, addressesName))
 	if errors.Is(err, os.ErrNotExist) {
@@ -170,7 +170,7 @@ func At(address string) (Daemon, error) {
 	if err := json.Unmarshal(b, &p); err != nil {
 		return Daemon{}, fmt.Errorf("%s: %w", path, err)
 	}
-	d, err := InFolder(p.Data)
+	d, err := InDir(p.Data)
 	if err == nil && d.Addresses.Admin != address {
 		return Daemon{}, fmt.Errorf("%w at %s", ErrNoDaemon, address)
 	}

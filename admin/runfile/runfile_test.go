@@ -26,7 +26,7 @@ func TestFound(t *testing.T) {
 	want := Daemon{Addresses: api.Addresses{Admin: "127.0.0.1:8480", NBD: "127.0.0.1:10809"}, Token: NewToken(), Certificate: []byte("PEM")}
 	a := announce(t, data, want)
 	for name, find := range map[string]func() (Daemon, error){
-		"by folder":  func() (Daemon, error) { return InFolder(data) },
+		"by folder":  func() (Daemon, error) { return InDir(data) },
 		"by address": func() (Daemon, error) { return At("127.0.0.1:8480") },
 	} {
 		got, err := find()
@@ -44,7 +44,7 @@ func TestFound(t *testing.T) {
 		t.Error(err)
 	}
 	a.Withdraw()
-	if _, err := InFolder(data); !errors.Is(err, ErrNoDaemon) {
+	if _, err := InDir(data); !errors.Is(err, ErrNoDaemon) {
 		t.Errorf("after withdrawal: %v", err)
 	}
 	if _, err := At("127.0.0.1:8480"); !errors.Is(err, ErrNoDaemon) {
@@ -71,7 +71,7 @@ func TestCertificateOfAnEarlierStartGoes(t *testing.T) {
 	data := t.TempDir()
 	announce(t, data, Daemon{Token: "a", Certificate: []byte("PEM")})
 	announce(t, data, Daemon{Token: "b"})
-	if d, err := InFolder(data); err != nil || len(d.Certificate) != 0 {
+	if d, err := InDir(data); err != nil || len(d.Certificate) != 0 {
 		t.Errorf("%+v, %v", d, err)
 	}
 }
@@ -84,13 +84,13 @@ func TestDamagedFiles(t *testing.T) {
 	if err := os.WriteFile(token, []byte(strings.Repeat("x", tokenBytesMax+1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := InFolder(data); err == nil {
+	if _, err := InDir(data); err == nil {
 		t.Error("a token file of any length is read")
 	}
 	if err := os.WriteFile(filepath.Join(data, runDir, addressesName), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := InFolder(data); err == nil {
+	if _, err := InDir(data); err == nil {
 		t.Error("damaged addresses are read")
 	}
 }

@@ -37,9 +37,9 @@ func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules
 		t.mu.Unlock()
 		return Rules{}, err
 	}
-	cut := t.cutLocked(volume, &r)
+	cut := t.disconnectLocked(volume, &r)
 	t.mu.Unlock()
-	return r.clone(), t.gone(ctx, cut)
+	return r.clone(), t.waitForEnd(ctx, cut)
 }
 
 // inherit fills in missing secrets from the users of the same name in old.
@@ -99,9 +99,9 @@ func (t *Table) writeLocked(records map[ident.UUID]record) error {
 	return nil
 }
 
-// cutLocked disconnects the sessions whose access, read-only mode or CHAP secret is changed by r, and returns their
+// disconnectLocked disconnects the sessions whose access, read-only mode or CHAP secret is changed by r, and returns their
 // IDs.
-func (t *Table) cutLocked(volume ident.UUID, r *Rules) []uint64 {
+func (t *Table) disconnectLocked(volume ident.UUID, r *Rules) []uint64 {
 	var cut []uint64
 	for _, id := range t.sortedSessionsLocked() {
 		p := t.mu.sessions[id]
@@ -132,7 +132,7 @@ func (t *Table) Close(ctx context.Context, volume ident.UUID, why string) error 
 		}
 	}
 	t.mu.Unlock()
-	return t.gone(ctx, cut)
+	return t.waitForEnd(ctx, cut)
 }
 
 // Reopen admits clients again: to the volume after a failed deletion, or to its recovery points after a successful one.

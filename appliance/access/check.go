@@ -61,7 +61,7 @@ func refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprint
 
 // check reports whether c is limited to reading. It returns a Refusal if c may not attach at all.
 func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
-	if !r.Opens(c.Protocol) {
+	if !r.Allows(c.Protocol) {
 		return false, refuse("volume %s can not be attached here: it has access rules, and none for this protocol; see: weir volume access show %s", volume, volume)
 	}
 	readOnly = r.ReadOnly

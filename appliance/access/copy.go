@@ -71,10 +71,10 @@ func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []V
 	var cut []uint64
 	for _, key := range sortedIDs(news) {
 		rec := news[key]
-		changed, cut = append(changed, rec.name), append(cut, t.cutLocked(key, &rec.rules)...)
+		changed, cut = append(changed, rec.name), append(cut, t.disconnectLocked(key, &rec.rules)...)
 	}
 	t.mu.Unlock()
-	return changed, t.gone(ctx, cut)
+	return changed, t.waitForEnd(ctx, cut)
 }
 
 func (t *Table) newsLocked(group, gateway ident.UUID, volumes []Volume) (map[ident.UUID]record, error) {

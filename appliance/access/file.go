@@ -23,18 +23,18 @@ const (
 // become open to everybody.
 var ErrDamaged = errors.New("access rules are damaged")
 
-// fileForm is the JSON layout of DATA/access/rules.json.
-type fileForm struct {
+// fileJSON is the JSON layout of DATA/access/rules.json.
+type fileJSON struct {
 	Version int          `json:"version"`
-	Volumes []volumeForm `json:"volumes"`
+	Volumes []volumeJSON `json:"volumes"`
 }
 
-type volumeForm struct {
+type volumeJSON struct {
 	ID         ident.UUID `json:"id"`
 	Name       string     `json:"name"` // the volume's name when the rules were set
 	Initiators []Entry    `json:"initiators,omitempty"`
-	Users      []userForm `json:"users,omitempty"`
-	Mutual     *userForm  `json:"mutual,omitempty"`
+	Users      []userJSON `json:"users,omitempty"`
+	Mutual     *userJSON  `json:"mutual,omitempty"`
 	TLS        []Entry    `json:"tls,omitempty"`
 	Hosts      []Entry    `json:"hosts,omitempty"`
 	ReadOnly   bool       `json:"read_only,omitempty"`
@@ -43,7 +43,7 @@ type volumeForm struct {
 	From       origin     `json:"from,omitzero"`
 }
 
-type userForm struct {
+type userJSON struct {
 	Name      string `json:"name"`
 	ReadOnly  bool   `json:"read_only,omitempty"`
 	Encrypted []byte `json:"sealed"` // nonce, ciphertext and tag
@@ -75,7 +75,7 @@ func load(dir string, key cipher.AEAD) (map[ident.UUID]record, error) {
 
 // decode parses and validates the content of a rules file.
 func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
-	var f fileForm
+	var f fileJSON
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&f); err != nil {
@@ -109,7 +109,7 @@ func label(id ident.UUID, direction, user string) string {
 	return "weir access 1\x00" + id.String() + "\x00" + direction + "\x00" + user
 }
 
-func (v volumeForm) rules(key cipher.AEAD) (Rules, error) {
+func (v volumeJSON) rules(key cipher.AEAD) (Rules, error) {
 	r := Rules{Initiators: v.Initiators, TLS: v.TLS, Hosts: v.Hosts, ReadOnly: v.ReadOnly, Sharing: v.Sharing, Revision: v.Revision}
 	for _, u := range v.Users {
 		s, err := decrypt(key, label(v.ID, "in", u.Name), u.Encrypted)
@@ -130,9 +130,9 @@ func (v volumeForm) rules(key cipher.AEAD) (Rules, error) {
 
 // save writes records; they are on stable storage on return.
 func save(dir string, key cipher.AEAD, records map[ident.UUID]record) error {
-	f := fileForm{Version: fileVersion}
+	f := fileJSON{Version: fileVersion}
 	for _, id := range sortedIDs(records) {
-		v, err := formOf(id, records[id], key)
+		v, err := toJSON(id, records[id], key)
 		if err != nil {
 			return err
 		}
@@ -148,23 +148,23 @@ func save(dir string, key cipher.AEAD, records map[ident.UUID]record) error {
 	return nil
 }
 
-func formOf(id ident.UUID, rec record, key cipher.AEAD) (volumeForm, error) {
+func toJSON(id ident.UUID, rec record, key cipher.AEAD) (volumeJSON, error) {
 	r := rec.rules
-	v := volumeForm{ID: id, Name: rec.name, Initiators: r.Initiators, TLS: r.TLS, Hosts: r.Hosts, ReadOnly: r.ReadOnly,
+	v := volumeJSON{ID: id, Name: rec.name, Initiators: r.Initiators, TLS: r.TLS, Hosts: r.Hosts, ReadOnly: r.ReadOnly,
 		Sharing: r.Sharing, Revision: r.Revision, From: rec.from}
 	for _, u := range r.Users {
 		s, err := encrypt(key, label(id, "in", u.Name), u.Secret)
 		if err != nil {
 			return v, err
 		}
-		v.Users = append(v.Users, userForm{u.Name, u.ReadOnly, s})
+		v.Users = append(v.Users, userJSON{u.Name, u.ReadOnly, s})
 	}
 	if r.Mutual != nil {
 		s, err := encrypt(key, label(id, "out", r.Mutual.Name), r.Mutual.Secret)
 		if err != nil {
 			return v, err
 		}
-		v.Mutual = &userForm{Name: r.Mutual.Name, Encrypted: s}
+		v.Mutual = &userJSON{Name: r.Mutual.Name, Encrypted: s}
 	}
 	return v, nil
 }

@@ -63,8 +63,8 @@ func (r *Rules) open() bool {
 	return len(r.Initiators)+len(r.Users)+len(r.TLS)+len(r.Hosts) == 0
 }
 
-// Opens reports whether the volume is available over protocol d: it has no rules, or that frontend can check one.
-func (r *Rules) Opens(d Protocol) bool {
+// Allows reports whether the volume is available over protocol d: it has no rules, or that frontend can check one.
+func (r *Rules) Allows(d Protocol) bool {
 	switch {
 	case r.open() || len(r.Hosts) > 0:
 		return true
@@ -123,7 +123,7 @@ func normalInitiator(s string) (string, error) {
 }
 
 func normalTLS(s string) (string, error) {
-	if !plain(s, tlsNameMax) || strings.Contains(s, ",") {
+	if !isPrintable(s, tlsNameMax) || strings.Contains(s, ",") {
 		return "", fmt.Errorf("want 1 to %d printable characters without comma: the common name, a DNS name, an address or a URI of the certificate", tlsNameMax)
 	}
 	return s, nil
@@ -182,18 +182,18 @@ func (r *Rules) checkUsers() error {
 }
 
 func (u User) check() error {
-	if !plain(u.Name, userNameMax) || strings.ContainsAny(u.Name, " ,=") {
+	if !isPrintable(u.Name, userNameMax) || strings.ContainsAny(u.Name, " ,=") {
 		return fmt.Errorf("%w: user name %.80q: want 1 to %d printable characters without space, comma and equals sign", ErrRule, u.Name, userNameMax)
 	}
-	if len(u.Secret) < secretMin || len(u.Secret) > secretMax || !plain(string(u.Secret), secretMax) {
+	if len(u.Secret) < secretMin || len(u.Secret) > secretMax || !isPrintable(string(u.Secret), secretMax) {
 		return fmt.Errorf("%w: the secret of user %s has %d bytes: want %d to %d printable ASCII characters (12 to 16 for Windows)",
 			ErrRule, u.Name, len(u.Secret), secretMin, secretMax)
 	}
 	return nil
 }
 
-// plain reports whether s is nonempty, printable ASCII and no longer than most.
-func plain(s string, most int) bool {
+// isPrintable reports whether s is nonempty, printable ASCII and no longer than most.
+func isPrintable(s string, most int) bool {
 	if s == "" || len(s) > most {
 		return false
 	}

@@ -18,8 +18,8 @@ import (
 var ErrConflict = errkind.Conflict.Errorf("access rules can not be changed so")
 
 const (
-	leaveTime = 5 * time.Second  // how long to wait for a client that may be disconnecting
-	cutTime   = 20 * time.Second // how long to wait for a disconnected client's session to end
+	detachTimeout     = 5 * time.Second  // how long to wait for a client that may be disconnecting
+	disconnectTimeout = 20 * time.Second // how long to wait for a disconnected client's session to end
 )
 
 // Table holds the rules of all volumes and the sessions of attached clients. It is safe for concurrent use.
@@ -73,7 +73,7 @@ func Open(dir string) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Table{dir: dir, key: key, leave: leaveTime}
+	t := &Table{dir: dir, key: key, leave: detachTimeout}
 	t.mu.records = records
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
 	t.mu.reserved, t.mu.left = make(map[ident.UUID]string), make(map[ident.UUID]Departure)
@@ -232,12 +232,12 @@ func (t *Table) Drop(ctx context.Context, id uint64, why error) (bool, error) {
 	if !ok {
 		return false, nil
 	}
-	return true, t.gone(ctx, []uint64{id})
+	return true, t.waitForEnd(ctx, []uint64{id})
 }
 
-// gone waits, for at most cutTime, until all the given sessions have ended.
-func (t *Table) gone(ctx context.Context, ids []uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, cutTime)
+// waitForEnd waits, for at most disconnectTimeout, until all the given sessions have ended.
+func (t *Table) waitForEnd(ctx context.Context, ids []uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, disconnectTimeout)
 	defer cancel()
 	for {
 		t.mu.Lock()

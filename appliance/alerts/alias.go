@@ -2,7 +2,7 @@ package alerts
 
 import "time"
 
-// Messages returns the messages for the changes that Tell returned. A change of a rule with an alias is sent a second time under the
+// Messages returns the messages for the changes that Notifications returned. A change of a rule with an alias is sent a second time under the
 // alias. The alias is also the name of a rule of its own, so it is only reported as resolved when neither rule fires for the subject.
 func (e *Engine) Messages(system string, now time.Time, told []Change) (out []Message) {
 	for _, c := range told {

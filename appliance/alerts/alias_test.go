@@ -43,7 +43,7 @@ func TestFailedDiskHasBothNames(t *testing.T) {
 			for range 10 {
 				now = now.Add(ClearFor / 2)
 				facts := &Facts{Now: now, Status: api.Status{Disks: []api.Disk{{Place: "/d", State: step[0]}}}}
-				for _, m := range e.Messages("gw", now, e.Tell(now, e.Step(now, Look(facts)))) {
+				for _, m := range e.Messages("gw", now, e.Notifications(now, e.Step(now, Evaluate(facts)))) {
 					sent = append(sent, strings.TrimSuffix(m.Status+" "+m.Rule+" for "+m.AliasOf, " for "))
 				}
 			}

@@ -49,8 +49,8 @@ const (
 	StatusResolved = "resolved"
 )
 
-// endedKept is the number of resolved alerts that are remembered.
-const endedKept = 100
+// resolvedMax is the number of resolved alerts that are remembered.
+const resolvedMax = 100
 
 // Engine tracks the state of all alerts. It is not safe for concurrent use.
 type Engine struct {
@@ -77,7 +77,7 @@ func NewEngine(rules []Rule) *Engine {
 func (e *Engine) SetOwnRules(bySubject map[string]Rule) { e.own = bySubject }
 
 // Step processes all observations of one moment and returns the alerts that fired or resolved. A subject without an
-// observation counts as healthy, unless it is marked as unknown (see unseen).
+// observation counts as healthy, unless it is marked as unknown (see unknownValue).
 func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 	at, blind := make(map[key]bool), make(map[key]bool)
 	for _, o := range seen {
@@ -100,7 +100,7 @@ func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 	}
 	for k, a := range e.open {
 		if kept := a.Firing() && (blind[k] || blind[key{rule: k.rule}]); !at[k] && !kept {
-			if c := e.calm(now, k, a); c != nil {
+			if c := e.observeHealthy(now, k, a); c != nil {
 				out = append(out, *c)
 			}
 		}
@@ -126,7 +126,7 @@ func (e *Engine) observe(now time.Time, r Rule, k key, o Observation) *Change {
 		e.open[k] = a
 	case o.Value <= r.Clear, a.Fired.IsZero() && o.Value <= r.Limit:
 		a.Value = o.Value
-		return e.calm(now, k, a)
+		return e.observeHealthy(now, k, a)
 	}
 	a.Rule, a.Value, a.Text, a.Action, a.fine = r, o.Value, o.Text, o.Action, time.Time{}
 	if a.Fired.IsZero() && now.Sub(a.Since) >= r.For {
@@ -136,8 +136,8 @@ func (e *Engine) observe(now time.Time, r Rule, k key, o Observation) *Change {
 	return nil
 }
 
-// calm handles an alert whose value is healthy. A pending alert is dropped, and a firing one resolves after ClearFor.
-func (e *Engine) calm(now time.Time, k key, a *Alert) *Change {
+// observeHealthy handles an alert whose value is healthy. A pending alert is dropped, and a firing one resolves after ClearFor.
+func (e *Engine) observeHealthy(now time.Time, k key, a *Alert) *Change {
 	if a.Fired.IsZero() {
 		delete(e.open, k)
 		return nil
@@ -150,7 +150,7 @@ func (e *Engine) calm(now time.Time, k key, a *Alert) *Change {
 	}
 	delete(e.open, k)
 	a.Ended = now
-	if len(e.ended) == endedKept {
+	if len(e.ended) == resolvedMax {
 		e.ended = append(e.ended[:0], e.ended[1:]...)
 	}
 	e.ended = append(e.ended, *a)

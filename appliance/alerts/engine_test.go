@@ -141,7 +141,7 @@ func TestEachRule(t *testing.T) {
 		e := NewEngine(mustRules(t, config.Alerts{}, 0))
 		f := healthy()
 		spoil(f)
-		e.Step(start, Look(f))
+		e.Step(start, Evaluate(f))
 		got := ""
 		for _, a := range e.open {
 			got += a.Rule.Name

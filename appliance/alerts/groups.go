@@ -16,7 +16,7 @@ func GroupsOf(st *api.Status) func(*Alert) string {
 	}
 	return func(a *Alert) string {
 		switch a.Rule.Name {
-		case RuleLag, RuleLogBudget, RuleReadOnly, RuleQuota, RuleLockRoom, RuleProviders, RuleGatewaySilent, RuleHealth:
+		case RuleLag, RuleLogBudget, RuleReadOnly, RuleQuota, RuleLockedQuota, RuleProviders, RuleGatewaySilent, RuleHealth:
 			return groups[a.Subject]
 		case RuleScrambled, RuleMismatch:
 			return volumes[a.Subject]
@@ -27,9 +27,9 @@ func GroupsOf(st *api.Status) func(*Alert) string {
 	}
 }
 
-// lookAtGroupHealth applies the check of lookAtHealth to each group if there are several, so that one group's problem
+// observeGroupHealth applies the check of observeHealth to each group if there are several, so that one group's problem
 // does not hide another's. A reason that several groups share is reported once.
-func lookAtGroupHealth(st *api.Status, others []Observation) (out []Observation) {
+func observeGroupHealth(st *api.Status, others []Observation) (out []Observation) {
 	if len(st.Groups) < 2 {
 		return nil
 	}
@@ -43,8 +43,8 @@ func lookAtGroupHealth(st *api.Status, others []Observation) (out []Observation)
 	for _, g := range st.Groups {
 		switch h := g.Health; {
 		case h.State == api.HealthOK || h.State == "":
-		case h.State == api.HealthStarting, toldOf(h, wrong[g.Name]), toldOf(h, wrong[""]), told[h.Reason]:
-			out = append(out, unseen(RuleHealth, g.Name))
+		case h.State == api.HealthStarting, isExplained(h, wrong[g.Name]), isExplained(h, wrong[""]), told[h.Reason]:
+			out = append(out, unknownValue(RuleHealth, g.Name))
 		default:
 			told[h.Reason] = true
 			out = append(out, Observation{RuleHealth, g.Name, 1, "group " + g.Name + " is " + h.State + ": " + h.Reason, h.Action})

@@ -25,7 +25,7 @@ func TestAlertsOfSeveralGroups(t *testing.T) {
 			[]string{RuleGatewaySilent + " gw/a"}},
 	} {
 		var got []string
-		for _, o := range Look(&Facts{Status: c.status}) {
+		for _, o := range Evaluate(&Facts{Status: c.status}) {
 			if o.Value >= 1 {
 				got = append(got, o.Rule+" "+o.Subject)
 			}

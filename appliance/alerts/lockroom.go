@@ -8,9 +8,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// lookAtLock observes the quota usage of a locked group. Its rule fires earlier than RuleQuota, because a locked group
+// observeLock observes the quota usage of a locked group. Its rule fires earlier than RuleQuota, because a locked group
 // cannot free space by deleting recovery points, and getting larger disks takes time.
-func lookAtLock(g api.Group) []Observation {
+func observeLock(g api.Group) []Observation {
 	q := g.Quota
 	if g.Kept == nil || g.Kept.LockDays == 0 || q == nil || q.Bytes == 0 {
 		return nil
@@ -19,6 +19,6 @@ func lookAtLock(g api.Group) []Observation {
 	if growth := g.Kept.GrowthBytes; growth > 0 && !q.Full {
 		text += fmt.Sprintf("; at %s a day it is full in %.1f days", humanize.IBytes(uint64(growth)), float64(q.Bytes-q.Held)/float64(growth))
 	}
-	return []Observation{{RuleLockRoom, g.ID, float64(q.Held) / float64(q.Bytes), text,
+	return []Observation{{RuleLockedQuota, g.ID, float64(q.Held) / float64(q.Bytes), text,
 		fmt.Sprintf("at a provider node: weir group quota %s BYTES; at the quota replication waits, and no locked point is given up", g.ID)}}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Facts is the state of the system at one moment, as input for Look.
+// Facts is the state of the system at one moment, as input for Evaluate.
 type Facts struct {
 	Now          time.Time
 	Status       api.Status
@@ -26,25 +26,25 @@ type Facts struct {
 // Space is the usage of a file system, in bytes.
 type Space struct{ Used, Size uint64 }
 
-// Look returns the observations of all rules for f.
-func Look(f *Facts) (out []Observation) {
+// Evaluate returns the observations of all rules for f.
+func Evaluate(f *Facts) (out []Observation) {
 	see := func(rule, subject string, value float64, action, format string, args ...any) {
 		out = append(out, Observation{rule, subject, value, fmt.Sprintf(format, args...), action})
 	}
 	for _, g := range f.Status.Groups {
-		lookAtGroup(f, g, see)
-		out = append(out, lookAtLock(g)...)
+		observeGroup(f, g, see)
+		out = append(out, observeLock(g)...)
 	}
 	for _, d := range f.Status.Disks {
 		if rule, bad := diskRules[d.State]; bad {
 			see(rule, d.Place, 1, cmp.Or(d.WayOut(), "look at its place and at the node that writes it"),
 				"disk %s of volume %s: %s %s", d.Place, d.Volume, d.State, d.Error)
 		} else if d.State == api.DiskUnknown {
-			out = append(out, unseen(RuleConflict, d.Place), unseen(RuleDiskFailed, d.Place))
+			out = append(out, unknownValue(RuleConflict, d.Place), unknownValue(RuleDiskFailed, d.Place))
 		}
 	}
 	if c := f.Status.Cluster; c != nil {
-		out = append(out, lookAtNodes(c)...)
+		out = append(out, observeNodes(c)...)
 	}
 	for folder, s := range f.Space {
 		if s.Size > 0 {
@@ -60,22 +60,22 @@ func Look(f *Facts) (out []Observation) {
 		see(RuleMismatch, what, 1, "weir verify names the ranges; weir scrub repairs from other replicas", "%s", text)
 	}
 	for what, text := range f.Twins {
-		see(RuleTwins, what, 1, "give each machine an initiator name of its own, then log in again; on Linux it is in /etc/iscsi/initiatorname.iscsi", "%s", text)
+		see(RuleDuplicateInitiator, what, 1, "give each machine an initiator name of its own, then log in again; on Linux it is in /etc/iscsi/initiatorname.iscsi", "%s", text)
 	}
 	for volume, r := range f.Scrambled {
 		see(RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
 	}
-	out = slices.Concat(out, lookAtProviders(&f.Status), lookAtGateways(f.Status.Groups))
-	if own := lookAtGroupHealth(&f.Status, out); len(own) > 0 {
+	out = slices.Concat(out, observeProviders(&f.Status), observeGateways(f.Status.Groups))
+	if own := observeGroupHealth(&f.Status, out); len(own) > 0 {
 		return append(out, own...)
 	}
-	return append(out, lookAtHealth(&f.Status, out))
+	return append(out, observeHealth(&f.Status, out))
 }
 
 // diskRules maps the state of a standby disk to the rule that reports it.
 var diskRules = map[string]string{"conflict": RuleConflict, "failed": RuleDiskFailed}
 
-func lookAtGroup(f *Facts, g api.Group, see func(rule, subject string, value float64, action, format string, args ...any)) {
+func observeGroup(f *Facts, g api.Group, see func(rule, subject string, value float64, action, format string, args ...any)) {
 	if l, ok := f.Lag[g.Name]; ok && l.Bottleneck != api.LagOff {
 		see(RuleLag, g.Name, l.LagSeconds, l.Action, "group %s is %.0f s behind: %s", g.Name, l.LagSeconds, l.Reason)
 	}
@@ -88,11 +88,11 @@ func lookAtGroup(f *Facts, g api.Group, see func(rule, subject string, value flo
 			"the points of group %s take %s of a quota of %s", g.Name, humanize.IBytes(uint64(q.Held)), humanize.IBytes(uint64(q.Bytes)))
 	}
 	stands := g.Replication == "blocked" || g.Replication == "fenced" || g.Replication == "stopped"
-	see(RuleReadOnly, g.Name, truth((stands || len(g.Choices) > 0) && !g.Moved), "weir group show lists what can be decided", "group %s: replication %s: %s",
+	see(RuleReadOnly, g.Name, boolValue((stands || len(g.Choices) > 0) && !g.Moved), "weir group show lists what can be decided", "group %s: replication %s: %s",
 		g.Name, g.Replication, g.Error)
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

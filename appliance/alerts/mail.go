@@ -40,7 +40,7 @@ func (s *mailer) Name() string { return "mail server " + s.conf.Server }
 // Send implements Receiver (RFC 5321; STARTTLS: RFC 3207; implicit TLS: RFC 8314, section 3.3). Each recipient gets m
 // once, regardless of retries and of failures for other recipients.
 func (s *mailer) Send(ctx context.Context, m Message) error {
-	done := s.doneWith(m)
+	done := s.recipientResults(m)
 	err := s.deliver(ctx, m, done)
 	if err != nil && !permanent(err) {
 		return fmt.Errorf("%s: %w", s.Name(), err)
@@ -54,10 +54,10 @@ func (s *mailer) Send(ctx context.Context, m Message) error {
 	return nil
 }
 
-// doneWith returns the results per recipient of earlier attempts to send m, for the caller to extend. One map is
+// recipientResults returns the results per recipient of earlier attempts to send m, for the caller to extend. One map is
 // enough, because alerts are sent sequentially. Test messages run concurrently and are not retried, so they get a new
 // map.
-func (s *mailer) doneWith(m Message) map[string]error {
+func (s *mailer) recipientResults(m Message) map[string]error {
 	if m.Status == StatusTest {
 		return map[string]error{}
 	}

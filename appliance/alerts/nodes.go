@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// lookAtNodes returns the observations for the rules about provider nodes.
-func lookAtNodes(c *api.Cluster) (out []Observation) {
+// observeNodes returns the observations for the rules about provider nodes.
+func observeNodes(c *api.Cluster) (out []Observation) {
 	for _, n := range c.Nodes {
 		action := "start it again"
 		if i := slices.IndexFunc(c.Faults, func(f api.ClusterFault) bool {
@@ -15,7 +15,7 @@ func lookAtNodes(c *api.Cluster) (out []Observation) {
 		}); i >= 0 {
 			action = c.Faults[i].Action
 		}
-		out = append(out, Observation{RuleNodeDown, n.Name, truth(!n.Reachable),
+		out = append(out, Observation{RuleNodeDown, n.Name, boolValue(!n.Reachable),
 			"provider node " + n.Name + " at " + n.Address + " does not answer: " + n.Error, action})
 	}
 	for _, f := range c.Faults {

@@ -23,26 +23,26 @@ type Rule struct {
 
 // The names of the rules.
 const (
-	RuleLag           = "lag"
-	RuleLogBudget     = "log_budget"
-	RuleReadOnly      = "read_only"
-	RuleMismatch      = "verify_mismatch"
-	RuleConflict      = "disk_conflict"
-	RuleNodeDown      = api.FaultNodeDown
-	RuleMajority      = api.FaultMajority
-	RuleNodeFull      = api.FaultNodeFull
-	RuleBucket        = api.FaultBucket
-	RuleNodeLacks     = api.FaultNodeLacks
-	RuleCapacity      = "capacity"
-	RuleQuota         = "quota"
-	RuleLockRoom      = "lock_room"
-	RuleCertificate   = "certificate"
-	RuleScrambled     = "scrambled"
-	RuleTwins         = "initiator_name"
-	RuleDiskFailed    = "disk_failed"
-	RuleProviders     = "provider_unreachable"
-	RuleGatewaySilent = "gateway_silent"
-	RuleHealth        = "health"
+	RuleLag                = "lag"
+	RuleLogBudget          = "log_budget"
+	RuleReadOnly           = "read_only"
+	RuleMismatch           = "verify_mismatch"
+	RuleConflict           = "disk_conflict"
+	RuleNodeDown           = api.FaultNodeDown
+	RuleMajority           = api.FaultMajority
+	RuleNodeFull           = api.FaultNodeFull
+	RuleBucket             = api.FaultBucket
+	RuleNodeLacks          = api.FaultNodeLacks
+	RuleCapacity           = "capacity"
+	RuleQuota              = "quota"
+	RuleLockedQuota        = "lock_room"
+	RuleCertificate        = "certificate"
+	RuleScrambled          = "scrambled"
+	RuleDuplicateInitiator = "initiator_name"
+	RuleDiskFailed         = "disk_failed"
+	RuleProviders          = "provider_unreachable"
+	RuleGatewaySilent      = "gateway_silent"
+	RuleHealth             = "health"
 )
 
 // clearFraction is the fraction of its limit to which a value must fall to resolve an alert. The gap prevents flapping.
@@ -63,11 +63,11 @@ var defaults = []Rule{
 	{RuleNodeLacks, "warning", 0, 0, "", time.Minute, "a provider node lacks points that it should store", ""},
 	{RuleCapacity, "warning", 0.9, 0, "of the file system", time.Minute, "how full the file system of the data folder is", ""},
 	{RuleQuota, "warning", 0.9, 0, "of the quota", 30 * time.Second, "how much of its quota at the provider a group's points take", ""},
-	{RuleLockRoom, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group takes, which deleting can not relieve", ""},
+	{RuleLockedQuota, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group takes, which deleting can not relieve", ""},
 	{RuleCertificate, "warning", -14, 0, "days", 0, "a certificate ends: days from its end on, so -14 is two weeks before it", ""},
 	{RuleScrambled, "error", 64 << 20, 0, "bytes in 5 minutes", 0,
 		"content that could be compressed was overwritten by content that can not: what malware that encrypts does", ""},
-	{RuleTwins, "error", 0, 0, "", 0, "two machines with one initiator name use a volume, and the gateway takes them for one", ""},
+	{RuleDuplicateInitiator, "error", 0, 0, "", 0, "two machines with one initiator name use a volume, and the gateway takes them for one", ""},
 	{RuleDiskFailed, "error", 0, 0, "", 0, "a disk can not be written", ""},
 	{RuleProviders, "error", 0, 0, "", 20 * time.Second, "no provider node answers: new writes have no second copy", ""},
 	{RuleGatewaySilent, "error", 0, 0, "", 25 * time.Second, "a gateway is not heard by the cluster, or has been stopped for a day", ""},

@@ -31,14 +31,14 @@ type Rise struct {
 	Before    Sample // the last sample before the rise began
 }
 
-// sudden reports whether the scrambled bytes are a large part of all changes and far above the usual maximum.
-func (r Rise) sudden() bool {
+// isSpike reports whether the scrambled bytes are a large part of all changes and far above the usual maximum.
+func (r Rise) isSpike() bool {
 	return float64(r.Scrambled) >= riseFraction*float64(r.Changed) && r.Scrambled >= riseTimes*r.Usual
 }
 
 // bytes returns the value for RuleScrambled: the scrambled bytes if the rise is sudden, and otherwise 0.
 func (r Rise) bytes() float64 {
-	if !r.sudden() {
+	if !r.isSpike() {
 		return 0
 	}
 	return float64(r.Scrambled)
@@ -76,10 +76,10 @@ func (h *History) Add(s Sample) Rise {
 	for len(h.recent) > 1 && s.At.Sub(h.recent[1].At) >= riseWindow {
 		gone := h.recent[0]
 		h.recent = h.recent[1:]
-		h.remember(s.At, h.recent[0].At, h.recent[0].Scrambled-gone.Scrambled)
+		h.addPast(s.At, h.recent[0].At, h.recent[0].Scrambled-gone.Scrambled)
 	}
 	first := h.recent[0]
-	r := Rise{Scrambled: s.Scrambled - first.Scrambled, Changed: s.Changed - first.Changed, Usual: h.most(), Before: first}
+	r := Rise{Scrambled: s.Scrambled - first.Scrambled, Changed: s.Changed - first.Changed, Usual: h.maxPast(), Before: first}
 	for _, x := range h.recent {
 		if x.Scrambled != first.Scrambled {
 			break
@@ -89,8 +89,8 @@ func (h *History) Add(s Sample) Rise {
 	return r
 }
 
-// remember adds bytes to the past window that contains at, and drops windows older than riseDays.
-func (h *History) remember(now, at time.Time, bytes uint64) {
+// addPast adds bytes to the past window that contains at, and drops windows older than riseDays.
+func (h *History) addPast(now, at time.Time, bytes uint64) {
 	start := at.Truncate(riseWindow)
 	if n := len(h.usual); n > 0 && h.usual[n-1].at.Equal(start) {
 		h.usual[n-1].bytes += bytes
@@ -102,7 +102,7 @@ func (h *History) remember(now, at time.Time, bytes uint64) {
 	}
 }
 
-func (h *History) most() (most uint64) {
+func (h *History) maxPast() (most uint64) {
 	for _, p := range h.usual {
 		most = max(most, p.bytes)
 	}

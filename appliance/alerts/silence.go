@@ -96,10 +96,10 @@ func (e *Engine) SilencedUntil(now time.Time, a *Alert) (until time.Time) {
 	return until
 }
 
-// Tell returns the changes to send to receivers, given the result of Step. It returns each firing alert once, when no
+// Notifications returns the changes to send to receivers, given the result of Step. It returns each firing alert once, when no
 // silence covers it, and a resolution only if the firing was sent. An alert that outlasts its silence is sent when the
 // silence ends.
-func (e *Engine) Tell(now time.Time, changes []Change) (out []Change) {
+func (e *Engine) Notifications(now time.Time, changes []Change) (out []Change) {
 	for _, c := range changes {
 		if c.Status == StatusResolved && c.Alert.Told {
 			out = append(out, c)

@@ -50,7 +50,7 @@ func TestSites(t *testing.T) {
 			var told []string
 			for range 60 {
 				now = now.Add(5 * time.Second)
-				for _, c := range e.Step(now, Look(&Facts{Now: now, Status: s.status})) {
+				for _, c := range e.Step(now, Evaluate(&Facts{Now: now, Status: s.status})) {
 					told = append(told, c.Status+" "+c.Alert.Rule.Name+" "+c.Alert.Subject)
 				}
 			}

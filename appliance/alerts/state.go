@@ -12,10 +12,10 @@ const stateVersion = 1
 // State is the part of an Engine that survives a restart: firing alerts, resolved alerts and silences. Alerts that have
 // not fired yet are not saved, because their values during the downtime are unknown.
 type State struct {
-	Version  int        `json:"version"`
-	Firing   []SavedOne `json:"firing"`
-	Ended    []SavedOne `json:"ended"`
-	Silences []Silence  `json:"silences"`
+	Version  int          `json:"version"`
+	Firing   []SavedAlert `json:"firing"`
+	Ended    []SavedAlert `json:"ended"`
+	Silences []Silence    `json:"silences"`
 	// Mismatch holds, by subject, the differences between gateway and provider that no later check has cleared.
 	Mismatch map[string]string `json:"mismatch"`
 	// Waiting holds the messages that are not yet delivered; see Sender.Waiting.
@@ -29,8 +29,8 @@ type Queue struct {
 	Messages []Message `json:"messages"`
 }
 
-// SavedOne is the stored form of an Alert.
-type SavedOne struct {
+// SavedAlert is the stored form of an Alert.
+type SavedAlert struct {
 	Rule    string    `json:"rule"`
 	Subject string    `json:"subject"`
 	Since   time.Time `json:"since"`
@@ -42,8 +42,8 @@ type SavedOne struct {
 	Action  string    `json:"action,omitempty"`
 }
 
-func saved(a *Alert) SavedOne {
-	return SavedOne{a.Rule.Name, a.Subject, a.Since, a.Fired, a.Ended, a.Told, a.Value, a.Text, a.Action}
+func saved(a *Alert) SavedAlert {
+	return SavedAlert{a.Rule.Name, a.Subject, a.Since, a.Fired, a.Ended, a.Told, a.Value, a.Text, a.Action}
 }
 
 // State returns the engine's state for saving.
@@ -71,7 +71,7 @@ func (e *Engine) Restore(s State) error {
 			e.open[key{x.Rule, x.Subject}] = x.alert(r)
 		}
 	}
-	for _, x := range s.Ended[max(0, len(s.Ended)-endedKept):] {
+	for _, x := range s.Ended[max(0, len(s.Ended)-resolvedMax):] {
 		if r, ok := e.rules[x.Rule]; ok {
 			e.ended = append(e.ended, *x.alert(r))
 		}
@@ -80,6 +80,6 @@ func (e *Engine) Restore(s State) error {
 	return nil
 }
 
-func (x *SavedOne) alert(r Rule) *Alert {
+func (x *SavedAlert) alert(r Rule) *Alert {
 	return &Alert{Rule: r, Subject: x.Subject, Since: x.Since, Fired: x.Fired, Ended: x.Ended, Told: x.Told, Value: x.Value, Text: x.Text, Action: x.Action}
 }

@@ -49,7 +49,7 @@ func (w *watched) step(seconds int, values map[string]float64) (happened, told s
 		return strings.Join(out, ", ")
 	}
 	changes := w.e.Step(now, seen)
-	return text(changes), text(w.e.Tell(now, changes))
+	return text(changes), text(w.e.Notifications(now, changes))
 }
 
 // again is the engine after a restart.

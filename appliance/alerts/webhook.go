@@ -71,7 +71,7 @@ func (w *webhook) Send(ctx context.Context, m Message) error {
 	}
 	defer resp.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16)) // the response body is ignored
-	return w.judge(resp.StatusCode)
+	return w.statusError(resp.StatusCode)
 }
 
 // httpClient returns a client that does not follow redirects, because its requests contain secrets.
@@ -82,8 +82,8 @@ func httpClient(conf *tls.Config) *http.Client {
 	}
 }
 
-// judge converts an HTTP status to nil, a retryable error or errFinal.
-func (w *webhook) judge(status int) error {
+// statusError converts an HTTP status to nil, a retryable error or errFinal.
+func (w *webhook) statusError(status int) error {
 	switch {
 	case status >= 200 && status < 300:
 		return nil

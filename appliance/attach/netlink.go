@@ -152,8 +152,8 @@ func indexOf(m genetlink.Message) (int, bool) {
 	return index, found && d.Err() == nil
 }
 
-// lookAfter is how long nextDead waits for a notification before it checks that the device still exists.
-const lookAfter = 5 * time.Second
+// pollInterval is how long nextDead waits for a notification before it checks that the device still exists.
+const pollInterval = 5 * time.Second
 
 // listen subscribes to the kernel's notifications of broken connections.
 func (k *kernel) listen() error {
@@ -168,12 +168,12 @@ func (k *kernel) listen() error {
 // nextDead waits until a connection of the given device breaks. It returns os.ErrNotExist if the device was detached.
 func (k *kernel) nextDead(index int) error {
 	for {
-		if err := k.conn.SetReadDeadline(time.Now().Add(lookAfter)); err != nil {
+		if err := k.conn.SetReadDeadline(time.Now().Add(pollInterval)); err != nil {
 			return err
 		}
 		messages, _, err := k.conn.Receive()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			if gone(index) { // the kernel sends no notification for a detach
+			if isDetached(index) { // the kernel sends no notification for a detach
 				return os.ErrNotExist
 			}
 			continue

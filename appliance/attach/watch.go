@@ -33,9 +33,9 @@ func NewWatch() (*Watch, error) {
 	return &Watch{k}, nil
 }
 
-// Keep reconnects d whenever a connection breaks. It returns nil when ctx ends or the device is detached. It closes the
+// Run reconnects d whenever a connection breaks. It returns nil when ctx ends or the device is detached. It closes the
 // watch.
-func (w *Watch) Keep(ctx context.Context, d Device, opt Options, log *slog.Logger) error {
+func (w *Watch) Run(ctx context.Context, d Device, opt Options, log *slog.Logger) error {
 	index, err := Index(d.Path)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func replace(ctx context.Context, index int, opt Options, log *slog.Logger) erro
 			if err == nil {
 				return nil
 			}
-			if gone(index) {
+			if isDetached(index) {
 				return fmt.Errorf("%w: %s was detached", os.ErrNotExist, path(index))
 			}
 		}
@@ -90,8 +90,8 @@ func replace(ctx context.Context, index int, opt Options, log *slog.Logger) erro
 	}
 }
 
-// gone reports whether a device is detached. Its pid file in sysfs exists only while it is attached.
-func gone(index int) bool {
+// isDetached reports whether a device is detached. Its pid file in sysfs exists only while it is attached.
+func isDetached(index int) bool {
 	_, err := os.Stat(fmt.Sprintf("/sys/block/nbd%d/pid", index))
 	return errors.Is(err, os.ErrNotExist)
 }

@@ -20,14 +20,14 @@ import (
 // membersFile lists the addresses of the cluster's members, one HOST:PORT per line.
 const membersFile = "members"
 
-// Found sets up dir for the first node of a new cluster. It creates the CA, including its key, and the node's identity.
-func Found(dir, name string, now time.Time) (Identity, error) {
-	return FoundAgain(ident.ClusterID{UUID: ident.NewUUID()}, dir, name, now)
+// InitCluster sets up dir for the first node of a new cluster. It creates the CA, including its key, and the node's identity.
+func InitCluster(dir, name string, now time.Time) (Identity, error) {
+	return ReinitCluster(ident.ClusterID{UUID: ident.NewUUID()}, dir, name, now)
 }
 
-// FoundAgain is Found for a cluster that has lost its nodes and its authority.
-func FoundAgain(cluster ident.ClusterID, dir, name string, now time.Time) (Identity, error) {
-	if !nameForm.MatchString(name) {
+// ReinitCluster is InitCluster for a cluster that has lost its nodes and its authority.
+func ReinitCluster(cluster ident.ClusterID, dir, name string, now time.Time) (Identity, error) {
+	if !namePattern.MatchString(name) {
 		return Identity{}, fmt.Errorf("%w: name %q: want 1 to 63 of a-z, 0-9, dot and dash, not at the ends", ErrIdentity, name)
 	}
 	a, err := NewAuthorityOf(cluster, dir, now)
@@ -57,8 +57,8 @@ func PrepareKey(dir string) (*ecdsa.PrivateKey, error) {
 	return key, writeKey(path, key)
 }
 
-// Enrolled is the cluster's response to a successful request to join.
-type Enrolled struct {
+// Enrollment is the cluster's response to a successful request to join.
+type Enrollment struct {
 	Certificate []byte   // the new member's certificate, DER
 	Authority   []byte   // the CA certificate, DER
 	Key         []byte   // the CA's key, PKCS #8; only nodes receive it
@@ -67,7 +67,7 @@ type Enrolled struct {
 
 // Adopt stores the cluster's response in the directory that PrepareKey set up. It writes the certificate last, because
 // that file marks the directory as complete.
-func Adopt(dir string, e Enrolled) (Identity, error) {
+func Adopt(dir string, e Enrollment) (Identity, error) {
 	ca, err := x509.ParseCertificate(e.Authority)
 	if err != nil {
 		return Identity{}, fmt.Errorf("certificate of the authority: %w", err)
@@ -80,7 +80,7 @@ func Adopt(dir string, e Enrolled) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	if err := keepSame(writeCert(filepath.Join(dir, caFile), ca), dir, ca); err != nil {
+	if err := ignoreSameCA(writeCert(filepath.Join(dir, caFile), ca), dir, ca); err != nil {
 		return id, err
 	}
 	if err := SaveMembers(dir, e.Members); err != nil {
@@ -95,8 +95,8 @@ func Adopt(dir string, e Enrolled) (Identity, error) {
 	return id, writeCert(filepath.Join(dir, certFile), cert)
 }
 
-// keepSame returns err, unless err is os.ErrExist and the existing CA certificate in dir equals ca.
-func keepSame(err error, dir string, ca *x509.Certificate) error {
+// ignoreSameCA returns err, unless err is os.ErrExist and the existing CA certificate in dir equals ca.
+func ignoreSameCA(err error, dir string, ca *x509.Certificate) error {
 	if !errors.Is(err, os.ErrExist) {
 		return err
 	}

@@ -21,7 +21,7 @@ func writeIdentity(dir string, key *ecdsa.PrivateKey, cert, ca *x509.Certificate
 	if err := writeCert(filepath.Join(dir, certFile), cert); err != nil {
 		return err
 	}
-	return keepSame(writeCert(filepath.Join(dir, caFile), ca), dir, ca)
+	return ignoreSameCA(writeCert(filepath.Join(dir, caFile), ca), dir, ca)
 }
 
 func writeKey(path string, key *ecdsa.PrivateKey) error {

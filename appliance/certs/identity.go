@@ -30,7 +30,7 @@ type Identity struct {
 	Name    string
 }
 
-var nameForm = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 
 func (id Identity) valid() error {
 	switch {
@@ -38,7 +38,7 @@ func (id Identity) valid() error {
 		return fmt.Errorf("%w: no cluster", ErrIdentity)
 	case id.Role != Node && id.Role != Gateway && id.Role != Operator:
 		return fmt.Errorf("%w: role %q is none of node, gateway, operator", ErrIdentity, id.Role)
-	case !nameForm.MatchString(id.Name):
+	case !namePattern.MatchString(id.Name):
 		return fmt.Errorf("%w: name %q: want 1 to 63 of a-z, 0-9, dot and dash, not at the ends", ErrIdentity, id.Name)
 	}
 	return nil

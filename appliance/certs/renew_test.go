@@ -72,7 +72,7 @@ func TestRenewedByHand(t *testing.T) {
 				t.Error(err)
 			}
 		}}
-	r.Keep(ctx)
+	r.Run(ctx)
 	if shown, _ := conf.GetClientCertificate(nil); shown.Leaf.NotAfter.Before(time.Now()) {
 		t.Errorf("a configuration of before the renewal shows a certificate that ended %v", shown.Leaf.NotAfter)
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	renewBefore = leafDays / 2 * 24 * time.Hour // remaining lifetime at which renewal starts
-	lookEvery   = time.Second                   // polls the clock, because it may be stepped
+	renewBefore  = leafDays / 2 * 24 * time.Hour // remaining lifetime at which renewal starts
+	pollInterval = time.Second                   // polls the clock, because it may be stepped
 	// The retry delay doubles up to these limits, for a valid and an expired certificate respectively.
 	retryValidMax = time.Hour
 	retryEndedMax = 10 * time.Second
@@ -33,12 +33,12 @@ type Renewer struct {
 	failing bool
 }
 
-// Keep renews the certificate whenever renewal is due, until ctx ends. It also picks up a certificate that another
+// Run renews the certificate whenever renewal is due, until ctx ends. It also picks up a certificate that another
 // process has renewed on disk.
-func (r *Renewer) Keep(ctx context.Context) {
+func (r *Renewer) Run(ctx context.Context) {
 	var tried time.Time
-	for wait := lookEvery; ; {
-		if backoff.Sleep(ctx, lookEvery) != nil {
+	for wait := pollInterval; ; {
+		if backoff.Sleep(ctx, pollInterval) != nil {
 			return
 		}
 		left := r.Loaded.leaf().NotAfter.Sub(r.Now())
@@ -46,10 +46,10 @@ func (r *Renewer) Keep(ctx context.Context) {
 			wait = min(wait, retryEndedMax)
 		}
 		if left > renewBefore || r.reread() {
-			wait = lookEvery
+			wait = pollInterval
 		} else if time.Since(tried) >= wait {
 			r.Renew(ctx)
-			tried, wait = time.Now(), backoff.Policy{First: lookEvery, Max: retryValidMax}.Next(wait)
+			tried, wait = time.Now(), backoff.Policy{First: pollInterval, Max: retryValidMax}.Next(wait)
 		}
 	}
 }
@@ -59,18 +59,18 @@ func (r *Renewer) reread() bool {
 	if err != nil || r.Loaded.use(cert) != nil {
 		return false
 	}
-	r.tell(nil)
+	r.report(nil)
 	return true
 }
 
 // Renew makes one attempt to renew. It uses the CA's key if that is available locally, and otherwise asks the cluster.
 func (r *Renewer) Renew(ctx context.Context) {
 	if err := r.renew(ctx); ctx.Err() == nil {
-		r.tell(err)
+		r.report(err)
 	}
 }
 
-func (r *Renewer) tell(err error) {
+func (r *Renewer) report(err error) {
 	if err == nil || !r.failing {
 		r.Tell(r.Loaded.leaf().NotAfter, err)
 	}

@@ -67,7 +67,7 @@ func openWeb(dir string, names []string, now time.Time, by func() (*signer, erro
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil:
 		return nil, err
-	case !ownMade(w.Certificate.Leaf) || now.Add(webRenewBefore).Before(w.Certificate.Leaf.NotAfter):
+	case !isGenerated(w.Certificate.Leaf) || now.Add(webRenewBefore).Before(w.Certificate.Leaf.NotAfter):
 		return w, nil
 	}
 	ca, err := by()
@@ -87,8 +87,8 @@ func WebFiles(dir string) (cert, key string) {
 
 const webSubject = "Weir admin"
 
-// ownMade reports whether makeWeb generated c. Only such a certificate may be replaced.
-func ownMade(c *x509.Certificate) bool { return c.Subject.CommonName == webSubject }
+// isGenerated reports whether makeWeb generated c. Only such a certificate may be replaced.
+func isGenerated(c *x509.Certificate) bool { return c.Subject.CommonName == webSubject }
 
 func readWeb(dir string) (*Web, error) {
 	chain, err := os.ReadFile(filepath.Join(dir, webCertFile))

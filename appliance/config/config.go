@@ -244,8 +244,8 @@ func (c *Config) check() error {
 	if !slices.Contains([]string{"auto", "on", "off"}, c.AdminTLS) {
 		errs = append(errs, in(fmt.Errorf("admin TLS is %q, want auto, on or off", c.AdminTLS), "admin_tls"))
 	}
-	errs = append(errs, in(checkLending(c.Lending), "lending"))
-	if _, err := c.Places(); err != nil {
+	errs = append(errs, in(checkDedupScope(c.Lending), "lending"))
+	if _, err := c.DiskAllowlist(); err != nil {
 		errs = append(errs, in(err, "disk_places"))
 	}
 	if c.Data == "" {

@@ -19,7 +19,7 @@ import (
 // under command (up, gateway or provider). Unlike errors from the Check methods, these do not stop a daemon from
 // starting.
 func (c *Config) Ineffective(command string) error {
-	errs := []error{c.otherRoles(command), c.source.mistyped(), c.Alerts.checkFractions()}
+	errs := []error{c.otherRoles(command), c.source.checkAmbiguous(), c.Alerts.checkFractions()}
 	if command != "provider" {
 		errs = append(errs, c.checkLimit(), in(checkPortals(c.ISCSIPortals), "iscsi_portals"))
 	}
@@ -67,9 +67,9 @@ func (c *Config) otherRoles(command string) error {
 	return all(errs...)
 }
 
-// mistyped reports entries that YAML interprets differently from what the author probably meant: addresses without a
+// checkAmbiguous reports entries that YAML interprets differently from what the author probably meant: addresses without a
 // value, and typographic quotes.
-func (s *source) mistyped() error {
+func (s *source) checkAmbiguous() error {
 	var errs []error
 	for _, key := range s.keys() {
 		switch e := s.entries[key]; {

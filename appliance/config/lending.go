@@ -2,9 +2,9 @@ package config
 
 import "fmt"
 
-// checkLending validates the scope of deduplication. On a gateway, every value except off leaves the scope to the
+// checkDedupScope validates the scope of deduplication. On a gateway, every value except off leaves the scope to the
 // provider.
-func checkLending(l string) error {
+func checkDedupScope(l string) error {
 	switch l {
 	case "", "cluster", "gateway", Off:
 		return nil

@@ -128,8 +128,8 @@ func all(errs ...error) error {
 // At prefixes err with the file and line of key, a path such as name or disks.0, if the file has set that key.
 func (c *Config) At(key string, err error) error { return c.source.locate(in(err, key), "", 0) }
 
-// Blame prefixes a startup error about a file or a port with the configuration line that names that file or port.
-func (c *Config) Blame(err error) error {
+// LocateError prefixes a startup error about a file or a port with the configuration line that names that file or port.
+func (c *Config) LocateError(err error) error {
 	var file *fs.PathError
 	var port *net.OpError
 	var about []string

@@ -105,11 +105,11 @@ func TestBlame(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "model")
 	c, _ := load(t, "up", "model: "+missing)
 	_, err := os.Stat(missing)
-	if got := c.Blame(err); !strings.Contains(got.Error(), "line 2: ") {
+	if got := c.LocateError(err); !strings.Contains(got.Error(), "line 2: ") {
 		t.Errorf("a file that line 2 names: %v", got)
 	}
 	c.SetByFlag("model")
-	if got := c.Blame(err); got != err {
+	if got := c.LocateError(err); got != err {
 		t.Errorf("a file that a flag names: %v", got)
 	}
 }

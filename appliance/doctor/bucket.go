@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 )
 
-// bucketPatience is the timeout of the bucket check.
-const bucketPatience = 30 * time.Second
+// bucketTimeout is the timeout of the bucket check.
+const bucketTimeout = 30 * time.Second
 
 // bucketSlow is the time to write, read and delete a probe object above which a bucket is reported as slow.
 const bucketSlow = 2 * time.Second
@@ -41,7 +41,7 @@ func (r *report) bucket(ctx context.Context, cfg config.Config) {
 }
 
 func (r *report) probe(ctx context.Context, a bucket.Address, client bucket.Client) {
-	ctx, cancel := context.WithTimeout(ctx, bucketPatience)
+	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
 	defer cancel()
 	b, err := bucket.New(bucket.Options{Client: client, Cluster: ident.ClusterID{UUID: ident.NewUUID()}, Node: "doctor", Prefix: a.Prefix, Tries: 2})
 	if err != nil {
@@ -55,11 +55,11 @@ func (r *report) probe(ctx context.Context, a bucket.Address, client bucket.Clie
 	switch {
 	case errors.Is(err, bucket.ErrCredentials):
 		r.add("bucket", Error, "give the machine a role that may use the bucket, or set s3.credentials instead of s3.role", "%s: %v", a, err)
-	case bucket.ClockRefused(err):
+	case bucket.IsClockSkew(err):
 		r.add("bucket", Error, "set the clock of this machine, or that of the S3 server", "%s: %v", a, err)
 	case errors.Is(err, bucket.ErrRefused):
 		r.add("bucket", Error, "make the bucket, and give the keys of an account that may read, write, list and delete in it", "%s: %v", a, err)
-	case errors.As(err, &network), errors.Is(err, bucket.ErrAway):
+	case errors.As(err, &network), errors.Is(err, bucket.ErrUnavailable):
 		r.add("bucket", Error, "look at the address, the network, and at the server", "%s does not answer: %v", a, err)
 	case err != nil:
 		r.add("bucket", Error, "", "%s: %v", a, err)

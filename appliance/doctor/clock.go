@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	clockFar    = 5 * time.Second // tolerated offset from a peer; the Date header has whole seconds
-	peerTimeout = 5 * time.Second
+	clockSkewMax = 5 * time.Second // tolerated offset from a peer; the Date header has whole seconds
+	peerTimeout  = 5 * time.Second
 )
 
 // clock asks the kernel whether the system clock is synchronized (adjtimex(2)).
@@ -60,7 +60,7 @@ func (r *report) peer(ctx context.Context, base string) {
 		return
 	}
 	off := time.Since(at).Round(time.Second)
-	if off.Abs() > clockFar {
+	if off.Abs() > clockSkewMax {
 		r.add("clock", Warning, "run chrony or systemd-timesyncd on both", "the clock of %s differs by %v", base, off)
 		return
 	}

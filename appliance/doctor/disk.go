@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	syncs        = 50
-	syncSlow     = 20 * time.Millisecond // median
-	freeLeast    = 1 << 30
-	freeFraction = 0.1
-	certSoon     = 14 * 24 * time.Hour
-	syncBounds   = 5 * time.Second // time limit for all syncs together
+	syncs             = 50
+	syncSlow          = 20 * time.Millisecond // median
+	freeMin           = 1 << 30
+	freeFraction      = 0.1
+	certExpiryWarning = 14 * 24 * time.Hour
+	syncBounds        = 5 * time.Second // time limit for all syncs together
 )
 
 // fileSystems maps magic numbers (statfs(2)) to known file systems and their drawbacks for the write log.
@@ -59,7 +59,7 @@ func (r *report) disk(ctx context.Context, data string) {
 	}
 	r.add("disk", f.level, f.why, "%s is on %s", dir, f.name)
 	r.space(dir, st.Bavail*uint64(st.Bsize), st.Blocks*uint64(st.Bsize))
-	if rotates(dir) {
+	if isRotational(dir) {
 		r.add("disk", Note, "put the data folder on an SSD if flushes are slow", "%s is on a rotating disk", dir)
 	}
 	took, err := syncSpeed(ctx, dir)
@@ -77,7 +77,7 @@ func (r *report) disk(ctx context.Context, data string) {
 func (r *report) space(dir string, free, size uint64) {
 	const action = "make room; writes of hosts wait, then fail, when there is none"
 	switch {
-	case free < freeLeast:
+	case free < freeMin:
 		r.add("disk", Error, action, "%s has %s left", dir, humanize.IBytes(free))
 	case float64(free) < freeFraction*float64(size):
 		r.add("disk", Warning, action, "%s has %s left of %s", dir, humanize.IBytes(free), humanize.IBytes(size))
@@ -86,8 +86,8 @@ func (r *report) space(dir string, free, size uint64) {
 	}
 }
 
-// rotates reports whether sysfs marks the disk that holds dir as rotational.
-func rotates(dir string) bool {
+// isRotational reports whether sysfs marks the disk that holds dir as rotational.
+func isRotational(dir string) bool {
 	var st unix.Stat_t
 	if unix.Stat(dir, &st) != nil {
 		return false
@@ -170,7 +170,7 @@ func (r *report) certificate(i certs.Info, now time.Time) {
 		r.add("certificates", Error, "set the clock, or wait", "%s holds from %s on", i.File, i.NotBefore.Local().Format(time.DateTime))
 	case left <= 0:
 		r.add("certificates", Error, "weir cert renew makes a new one", "%s ended at %s", i.File, end)
-	case left < certSoon:
+	case left < certExpiryWarning:
 		r.add("certificates", Warning, "weir cert renew makes a new one", "%s ends at %s", i.File, end)
 	default:
 		r.add("certificates", OK, "", "%s holds until %s", i.File, end)

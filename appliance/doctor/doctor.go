@@ -59,14 +59,14 @@ func Examine(ctx context.Context, opt Options) []Finding {
 func Worst(all []Finding) string {
 	worst := OK
 	for _, f := range all {
-		if badness(f.Level) > badness(worst) {
+		if severity(f.Level) > severity(worst) {
 			worst = f.Level
 		}
 	}
 	return worst
 }
 
-func badness(level string) int { return slices.Index([]string{OK, Note, Warning, Error}, level) }
+func severity(level string) int { return slices.Index([]string{OK, Note, Warning, Error}, level) }
 
 // report gathers findings.
 type report struct {
@@ -86,7 +86,7 @@ func (r *report) add(check, level, action, format string, args ...any) {
 
 func (r *report) sorted() []Finding {
 	slices.SortStableFunc(r.findings, func(a, b Finding) int {
-		return cmp.Or(cmp.Compare(slices.Index(r.order, a.Check), slices.Index(r.order, b.Check)), cmp.Compare(badness(b.Level), badness(a.Level)))
+		return cmp.Or(cmp.Compare(slices.Index(r.order, a.Check), slices.Index(r.order, b.Check)), cmp.Compare(severity(b.Level), severity(a.Level)))
 	})
 	return r.findings
 }

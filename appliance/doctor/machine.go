@@ -18,7 +18,7 @@ import (
 
 const (
 	filesWanted = 65536 // open files
-	filesLeast  = 4096
+	filesMin    = 4096
 )
 
 // kernel checks the kernel's version. Netlink attach with reconnect and reliable fdatasync errors need Linux 4.16, and
@@ -53,7 +53,7 @@ func (r *report) limits() {
 func (r *report) files(most uint64) {
 	const action = "LimitNOFILE=65536 in the service, or ulimit -n 65536"
 	switch {
-	case most < filesLeast:
+	case most < filesMin:
 		r.add("limits", Error, action, "%s open files are allowed: too few for connections, segments and packs", limit(most))
 	case most < filesWanted:
 		r.add("limits", Warning, action, "%s open files are allowed, %d are enough for 1,000 connections", limit(most), filesWanted)
@@ -84,7 +84,7 @@ func (r *report) modules() {
 func (r *report) ports(c config.Config) {
 	running := make(map[string]bool)
 	if c.Data != "" {
-		if d, err := runfile.InFolder(c.Data); err == nil {
+		if d, err := runfile.InDir(c.Data); err == nil {
 			a := d.Addresses
 			for _, l := range strings.Split(strings.Join([]string{a.Admin, a.NBD, a.ISCSI, a.Provider, a.NBDListeners, a.ISCSIListeners}, ","), ",") {
 				running[l] = true

@@ -53,7 +53,7 @@ func publish(temp, name string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	return durable.SyncFolder(filepath.Dir(name))
+	return durable.SyncOSDir(filepath.Dir(name))
 }
 
 func (s *File) sync(size int64) error {

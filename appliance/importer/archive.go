@@ -18,9 +18,9 @@ import (
 	"github.com/weirstor/weir/intercept/diskimage"
 )
 
-// besideDisks lists the extensions of files that accompany a disk in an archive, such as descriptors, checksums and
+// companionExtensions lists the extensions of files that accompany a disk in an archive, such as descriptors, checksums and
 // notes.
-var besideDisks = []string{".ovf", ".mf", ".cert", ".nvram", ".txt", ".md", ".json", ".xml", ".yaml", ".yml", ".sha256", ".sha512", ".md5", ".asc", ".sig", ".vbox", ".vmx"}
+var companionExtensions = []string{".ovf", ".mf", ".cert", ".nvram", ".txt", ".md", ".json", ".xml", ".yaml", ".yml", ".sha256", ".sha512", ".md5", ".asc", ".sig", ".vbox", ".vmx"}
 
 const (
 	noteBytesMax = 64 << 10 // a smaller file without an extension is treated as a README or similar
@@ -51,11 +51,11 @@ type choice struct {
 // memberName normalizes the name of a file in an archive.
 func memberName(name string) string { return path.Clean("/" + name)[1:] }
 
-// takes reports whether a file may be the disk, without reading its content, and records it as a candidate.
-func (c *choice) takes(name string, info fs.FileInfo) bool {
+// accepts reports whether a file may be the disk, without reading its content, and records it as a candidate.
+func (c *choice) accepts(name string, info fs.FileInfo) bool {
 	name = memberName(name)
 	ext := strings.ToLower(path.Ext(name))
-	beside := slices.Contains(besideDisks, ext) || strings.HasPrefix(path.Base(name), ".") || ext == "" && info.Size() < noteBytesMax ||
+	beside := slices.Contains(companionExtensions, ext) || strings.HasPrefix(path.Base(name), ".") || ext == "" && info.Size() < noteBytesMax ||
 		checksumFile.MatchString(name) && info.Size() <= checksumFileMax
 	if !info.Mode().IsRegular() || c.member == "" && beside || c.member != "" && c.member != name {
 		return false
@@ -142,7 +142,7 @@ func (c *choice) nextInTar(t *tar.Reader) (*tar.Header, bool, error) {
 	if err != nil {
 		return nil, false, err
 	}
-	if c.takes(h.Name, h.FileInfo()) {
+	if c.accepts(h.Name, h.FileInfo()) {
 		return h, true, nil
 	}
 	return h, false, c.sums.collect(h.Name, h.FileInfo(), func() (io.ReadCloser, error) { return io.NopCloser(t), nil })
@@ -224,7 +224,7 @@ func inZip(f opened, c choice) (io.Reader, error) {
 	}
 	var disk *zip.File
 	for _, f := range z.File {
-		if c.takes(f.Name, f.FileInfo()) {
+		if c.accepts(f.Name, f.FileInfo()) {
 			disk = f
 		}
 	}

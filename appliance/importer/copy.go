@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	holeBytes  = 64 << 10 // granularity at which zeroes are left as holes
-	workers    = 8        // pieces copied concurrently
-	askedBytes = 1 << 30  // length of the range in one Extents call
-	syncBytes  = 256 << 20
-	gapMin     = 64 << 10 // smallest gap threshold for merging runs when there are too many
-	runsMax    = 1 << 18  // limits the list of runs to 4 MiB
+	holeBytes        = 64 << 10 // granularity at which zeroes are left as holes
+	workers          = 8        // pieces copied concurrently
+	extentQueryBytes = 1 << 30  // length of the range in one Extents call
+	syncBytes        = 256 << 20
+	gapMin           = 64 << 10 // smallest gap threshold for merging runs when there are too many
+	runsMax          = 1 << 18  // limits the list of runs to 4 MiB
 )
 
 // Sink is the destination of Copy. Ranges that are not written must read as zeroes. WriteAt may be called concurrently,
 // and the other methods are called from one goroutine.
 type Sink interface {
-	// Room returns an error when n more bytes would not fit.
-	Room(n int64) error
+	// CheckSpace returns an error when n more bytes would not fit.
+	CheckSpace(n int64) error
 	WriteAt(p []byte, off int64) error
 	// Sync makes what was written durable.
 	Sync() error
@@ -37,7 +37,7 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 	if s, ok := src.(*spooledSource); ok { // the spool already occupies the space
 		s.spool.shrink()
 	} else if data < src.Size() { // the source reports holes
-		if err := dst.Room(data); err != nil {
+		if err := dst.CheckSpace(data); err != nil {
 			return err
 		}
 	}
@@ -49,7 +49,7 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 	report(0, total)
 	for len(runs) > 0 {
 		n, bytes := batch(runs)
-		if err := dst.Room(bytes); err != nil {
+		if err := dst.CheckSpace(bytes); err != nil {
 			return err
 		}
 		if err := c.Copy(ctx, runs[:n]...); err != nil {
@@ -91,7 +91,7 @@ func dataOf(ctx context.Context, src Source, most int) (runs []target.Range, dat
 		if err := ctx.Err(); err != nil {
 			return nil, 0, context.Cause(ctx)
 		}
-		extents, err := src.Extents(off, min(askedBytes, src.Size()-off))
+		extents, err := src.Extents(off, min(extentQueryBytes, src.Size()-off))
 		if err != nil {
 			return nil, 0, err
 		}

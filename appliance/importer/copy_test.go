@@ -54,7 +54,7 @@ type slab struct {
 	room    error
 }
 
-func (s *slab) Room(int64) error { return s.room }
+func (s *slab) CheckSpace(int64) error { return s.room }
 
 func (s *slab) WriteAt(p []byte, off int64) error {
 	s.mu.Lock()

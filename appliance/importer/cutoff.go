@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// uncut rejects a truncated image, whose tables point beyond the end of its file, as after an interrupted download or
+// checkNotTruncated rejects a truncated image, whose tables point beyond the end of its file, as after an interrupted download or
 // copy. QEMU would silently read zeroes there.
-func uncut(ctx context.Context, at section, format string, info imageInfo) error {
+func checkNotTruncated(ctx context.Context, at section, format string, info imageInfo) error {
 	file, err := at.forQEMU(format)
 	if err != nil || info.Specific.Data.File != "" {
 		return err

@@ -36,7 +36,7 @@ func openFile(at section) (Source, error) {
 		}
 	}
 	if err == nil {
-		err = unwritten(f)
+		err = checkNoWriter(f)
 	}
 	s := &fileSource{f: f, begin: at.off, size: at.len}
 	if err == nil && s.size == 0 {
@@ -53,9 +53,9 @@ func openFile(at section) (Source, error) {
 // BLK_PERM_WRITE).
 const qemuWriteLock = 101
 
-// unwritten returns ErrBusy if another program has f open for writing. A read lease (fcntl(2), F_SETLEASE) detects any writer, but only
+// checkNoWriter returns ErrBusy if another program has f open for writing. A read lease (fcntl(2), F_SETLEASE) detects any writer, but only
 // the owner of a regular file can ask for one. QEMU's lock is visible to every reader.
-func unwritten(f *os.File) error {
+func checkNoWriter(f *os.File) error {
 	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: qemuWriteLock, Len: 1}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock); err == nil && lock.Type != unix.F_UNLCK {
 		return fmt.Errorf("%w: a virtual machine or another program has %s open for writing", ErrBusy, f.Name())

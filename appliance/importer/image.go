@@ -18,9 +18,9 @@ import (
 const (
 	imageTool = "qemu-nbd"
 
-	imagePoll  = 20 * time.Millisecond // delay between attempts to connect to qemu-nbd
-	imageStart = time.Minute           // timeout for qemu-nbd to start serving
-	imageSaid  = 4 << 10               // bytes of the tool's output to include in an error
+	imagePoll      = 20 * time.Millisecond // delay between attempts to connect to qemu-nbd
+	imageStart     = time.Minute           // timeout for qemu-nbd to start serving
+	imageOutputMax = 4 << 10               // bytes of the tool's output to include in an error
 )
 
 // imageSource reads an image through a qemu-nbd child process on a private Unix socket.
@@ -57,7 +57,7 @@ func openImage(ctx context.Context, at section, format string, stated int64) (So
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrTool, err), os.RemoveAll(dir))
 	}
 	go func() { s.ended <- c.Wait() }()
-	if s.Source, err = s.reach(ctx, client.Place{Network: "unix", Address: socket}, &said); err != nil {
+	if s.Source, err = s.connect(ctx, client.Place{Network: "unix", Address: socket}, &said); err != nil {
 		kill()
 		return nil, errors.Join(fmt.Errorf("%s image %s: %w", format, at.path, err), os.RemoveAll(dir))
 	}
@@ -95,13 +95,13 @@ func (s section) file() map[string]any {
 	return file
 }
 
-// reach waits until qemu-nbd is serving and connects to it. After an error, the process has exited.
-func (s *imageSource) reach(ctx context.Context, place client.Place, said *bytes.Buffer) (Source, error) {
+// connect waits until qemu-nbd is serving and connects to it. After an error, the process has exited.
+func (s *imageSource) connect(ctx context.Context, place client.Place, said *bytes.Buffer) (Source, error) {
 	limit := time.NewTimer(imageStart)
 	defer limit.Stop()
 	for {
 		if _, err := os.Stat(place.Address); err == nil {
-			if source, err := openPlace(ctx, place, nbdPatience); err == nil {
+			if source, err := openPlace(ctx, place, nbdTimeout); err == nil {
 				source.(*nbdSource).once = true
 				return source, nil
 			}
@@ -113,7 +113,7 @@ func (s *imageSource) reach(ctx context.Context, place client.Place, said *bytes
 			if bytes.Contains(text, []byte(" lock")) {
 				err = ErrBusy
 			}
-			return nil, fmt.Errorf("%w: %s", err, strings.TrimSpace(string(text[max(0, len(text)-imageSaid):])))
+			return nil, fmt.Errorf("%w: %s", err, strings.TrimSpace(string(text[max(0, len(text)-imageOutputMax):])))
 		case <-ctx.Done():
 			s.kill()
 			<-s.ended
@@ -131,7 +131,7 @@ func (s *imageSource) reach(ctx context.Context, place client.Place, said *bytes
 // it.
 func (s *imageSource) ReadAt(p []byte, off int64) error {
 	err := s.Source.ReadAt(p, off)
-	if errors.Is(err, client.ErrDisconnected) && !errors.Is(err, ErrSilent) {
+	if errors.Is(err, client.ErrDisconnected) && !errors.Is(err, ErrUnresponsive) {
 		return fmt.Errorf("%w: the image may be damaged or cut off (qemu-img check tells): %w", ErrSource, err)
 	}
 	return err

@@ -50,7 +50,7 @@ func (s sample) whole(t *testing.T, name string) {
 
 func (s sample) refused(t *testing.T, name, says string) {
 	t.Helper()
-	if _, err := brought(t, filepath.Join(s.dir, name)); err == nil || errors.Is(err, ErrSilent) || !strings.Contains(err.Error(), says) {
+	if _, err := brought(t, filepath.Join(s.dir, name)); err == nil || errors.Is(err, ErrUnresponsive) || !strings.Contains(err.Error(), says) {
 		t.Errorf("%s: %v, want an error with %q", name, err, says)
 	}
 }

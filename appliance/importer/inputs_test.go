@@ -125,7 +125,7 @@ func TestImageInUseByQEMU(t *testing.T) {
 		go func() {
 			runtime.LockOSThread() // The thread ends with the goroutine, so nothing else runs with its changed user.
 			_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, 65534, 65534, 65534)
-			result <- unwritten(f)
+			result <- checkNoWriter(f)
 		}()
 		if err := <-result; !errors.Is(err, want) {
 			t.Errorf("qemu-io %s: got %v, want %v", flag, err, want)

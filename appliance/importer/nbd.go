@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	nbdPatience = time.Minute            // time without a response after which a source is abandoned
-	nbdPause    = 500 * time.Millisecond // delay between attempts to connect
-	requestMax  = 1 << 20                // maximum bytes per read request
+	nbdTimeout = time.Minute            // time without a response after which a source is abandoned
+	nbdPause   = 500 * time.Millisecond // delay between attempts to connect
+	requestMax = 1 << 20                // maximum bytes per read request
 )
 
 // nbdSource reads an export of an NBD server. It reconnects when the connection breaks.
@@ -22,7 +22,7 @@ type nbdSource struct {
 	cancel   context.CancelFunc
 	place    client.Place
 	info     client.Info
-	patience time.Duration // normally nbdPatience
+	patience time.Duration // normally nbdTimeout
 	once     bool          // the server exits when the connection closes
 
 	mu struct {
@@ -40,7 +40,7 @@ func openNBD(ctx context.Context, uri string) (Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSource, err)
 	}
-	return openPlace(ctx, place, nbdPatience)
+	return openPlace(ctx, place, nbdTimeout)
 }
 
 // openPlace connects to an NBD export. patience is how long the server may fail to respond.
@@ -130,17 +130,17 @@ func (s *nbdSource) do(f func(*client.Client) error) error {
 			return err
 		}
 		if unanswered > 1 {
-			return fmt.Errorf("%w: no answer for %s on two connections", ErrSilent, s.patience)
+			return fmt.Errorf("%w: no answer for %s on two connections", ErrUnresponsive, s.patience)
 		}
-		if err := s.renew(number, err); err != nil {
+		if err := s.reconnect(number, err); err != nil {
 			return err
 		}
 	}
 }
 
-// renew replaces the connection with the given number, unless another goroutine already has. why is the error that
+// reconnect replaces the connection with the given number, unless another goroutine already has. why is the error that
 // broke it.
-func (s *nbdSource) renew(number int, why error) error {
+func (s *nbdSource) reconnect(number int, why error) error {
 	s.renewal.Lock()
 	defer s.renewal.Unlock()
 	for s.ctx.Err() == nil {
@@ -155,7 +155,7 @@ func (s *nbdSource) renew(number int, why error) error {
 		case done:
 			return nil
 		case since >= s.patience:
-			return fmt.Errorf("%w: no answer for %s: %w", ErrSilent, s.patience, why)
+			return fmt.Errorf("%w: no answer for %s: %w", ErrUnresponsive, s.patience, why)
 		}
 		select {
 		case <-s.ctx.Done():

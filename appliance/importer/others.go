@@ -30,9 +30,9 @@ type imageInfo struct {
 	} `json:"format-specific"`
 }
 
-// others returns the external files that the image refers to. Extents in the same directory as a VMDK descriptor count
+// externalFiles returns the external files that the image refers to. Extents in the same directory as a VMDK descriptor count
 // as part of the image.
-func (i imageInfo) others(at section) []string {
+func (i imageInfo) externalFiles(at section) []string {
 	var out []string
 	for _, f := range []string{i.Backing, i.Specific.Data.File} {
 		if f != "" {
@@ -78,7 +78,7 @@ func inspect(ctx context.Context, at section, format string) (info imageInfo, er
 	c.WaitDelay = time.Second
 	b, err := c.Output()
 	if err != nil {
-		return info, fmt.Errorf("%w: %s of %s: %w%s", ErrSource, infoTool, path, err, saidBy(err))
+		return info, fmt.Errorf("%w: %s of %s: %w%s", ErrSource, infoTool, path, err, stderrSuffix(err))
 	}
 	if err := json.Unmarshal(b, &info); err != nil {
 		return info, fmt.Errorf("%w: %s of %s: %w", ErrSource, infoTool, path, err)
@@ -86,10 +86,10 @@ func inspect(ctx context.Context, at section, format string) (info imageInfo, er
 	return info, nil
 }
 
-// saidBy returns the end of a failed program's standard error, formatted as a suffix for an error message.
-func saidBy(err error) string {
+// stderrSuffix returns the end of a failed program's standard error, formatted as a suffix for an error message.
+func stderrSuffix(err error) string {
 	if e, ok := err.(*exec.ExitError); ok && len(e.Stderr) > 0 {
-		return ": " + string(e.Stderr[max(0, len(e.Stderr)-imageSaid):])
+		return ": " + string(e.Stderr[max(0, len(e.Stderr)-imageOutputMax):])
 	}
 	return ""
 }

@@ -26,7 +26,7 @@ type packedSource struct {
 // openPacked opens the content of an archive. A raw disk is streamed, and an image is spooled.
 func (o Options) openPacked(ctx context.Context, path string, found *diskimage.Format, open func() (io.ReadCloser, error)) (Source, error) {
 	s := &packedSource{open: open}
-	format, err := s.survey(ctx)
+	format, err := s.detectFormat(ctx)
 	switch {
 	case err != nil:
 		return nil, unpackError(ctx, path, err)
@@ -54,8 +54,8 @@ func unpackError(ctx context.Context, path string, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrSource, path, err)
 }
 
-// survey returns the format of the content, or nil for a raw disk. It reads a raw disk to its end to find its size and its zeroes.
-func (s *packedSource) survey(ctx context.Context) (*diskimage.Format, error) {
+// detectFormat returns the format of the content, or nil for a raw disk. It reads a raw disk to its end to find its size and its zeroes.
+func (s *packedSource) detectFormat(ctx context.Context) (*diskimage.Format, error) {
 	r, err := s.open()
 	if err != nil {
 		return nil, err

@@ -130,7 +130,7 @@ func TestSilentServer(t *testing.T) {
 	}
 	s.(*nbdSource).patience = 200 * time.Millisecond
 	m.silent.Store(true)
-	if err := s.ReadAt(p, 0); !errors.Is(err, ErrSilent) {
+	if err := s.ReadAt(p, 0); !errors.Is(err, ErrUnresponsive) {
 		t.Errorf("a server that says nothing more: %v", err)
 	}
 	s.(*nbdSource).patience = 30 * time.Second

@@ -23,10 +23,10 @@ var (
 	ErrSource = errors.New("source can not be imported")
 	// ErrBusy means that another program is using the source.
 	ErrBusy = errors.New("source is in use")
-	// ErrOthers means that an image refers to other files, such as a backing file.
-	ErrOthers = errors.New("image names other files")
-	// ErrSilent means that the source has stopped responding.
-	ErrSilent = errors.New("source does not answer")
+	// ErrExternalFiles means that an image refers to other files, such as a backing file.
+	ErrExternalFiles = errors.New("image names other files")
+	// ErrUnresponsive means that the source has stopped responding.
+	ErrUnresponsive = errors.New("source does not answer")
 	// ErrTool means that a required external program is missing.
 	ErrTool = errors.New("program is missing")
 )
@@ -116,7 +116,7 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	case format == "":
 		format = found.QEMU
 	}
-	size, err := at.stated(format)
+	size, err := at.declaredSize(format)
 	if format == "vhdx" && err == nil {
 		var v *vhdxSource
 		switch v, err = openVHDX(at); {
@@ -135,10 +135,10 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	if err != nil {
 		return nil, err
 	}
-	if l := info.others(at); len(l) > 0 && !o.Others {
-		return nil, fmt.Errorf("%w: %s is not whole: it takes content from %q", ErrOthers, at.path, l)
+	if l := info.externalFiles(at); len(l) > 0 && !o.Others {
+		return nil, fmt.Errorf("%w: %s is not whole: it takes content from %q", ErrExternalFiles, at.path, l)
 	}
-	if err := uncut(ctx, at, format, info); err != nil {
+	if err := checkNotTruncated(ctx, at, format, info); err != nil {
 		return nil, err
 	}
 	return openImage(ctx, at, format, size)
@@ -149,7 +149,7 @@ var packedName = regexp.MustCompile(`(?i)\.(br|gz|tgz|xz|zst|bz2|lz4|lzma|zip|7z
 
 // openUnrecognized opens a file without a known signature as a raw disk, unless it is evidently something else.
 func openUnrecognized(at section) (Source, error) {
-	head, _, err := at.ends()
+	head, _, err := at.readEnds()
 	switch {
 	case err != nil:
 		return nil, err
@@ -218,8 +218,8 @@ func whole(path string) (section, error) {
 	return section{path: path, len: size, whole: true}, nil
 }
 
-// ends reads the first and the last sector.
-func (s section) ends() (head, tail []byte, err error) {
+// readEnds reads the first and the last sector.
+func (s section) readEnds() (head, tail []byte, err error) {
 	r, err := s.open()
 	if err != nil {
 		return nil, nil, err
@@ -234,7 +234,7 @@ func (s section) ends() (head, tail []byte, err error) {
 
 // format detects the format of s. It returns nil for content that may be a raw disk.
 func (s section) format() (*diskimage.Format, error) {
-	head, tail, err := s.ends()
+	head, tail, err := s.readEnds()
 	if err != nil {
 		return nil, err
 	}
@@ -244,15 +244,15 @@ func (s section) format() (*diskimage.Format, error) {
 // flatPart matches VMware's names for the raw extents of a split disk.
 var flatPart = regexp.MustCompile(`-f\d{3}\.vmdk$`)
 
-// stated returns the size that an image states for its disk, or 0 if it states none. It refuses a file that is only one part of a disk.
-func (s section) stated(format string) (int64, error) {
-	head, tail, err := s.ends()
+// declaredSize returns the size that an image states for its disk, or 0 if it states none. It refuses a file that is only one part of a disk.
+func (s section) declaredSize(format string) (int64, error) {
+	head, tail, err := s.readEnds()
 	if err != nil {
 		return 0, err
 	}
 	if off, ok := diskimage.Descriptor(head); ok && format == "vmdk" {
 		s.off, s.len = s.off+off, max(0, s.len-off)
-		text, _, err := s.ends()
+		text, _, err := s.readEnds()
 		if err != nil {
 			return 0, err
 		}
@@ -260,7 +260,7 @@ func (s section) stated(format string) (int64, error) {
 			return 0, fmt.Errorf("%w: %w", ErrSource, partOf(s.path))
 		}
 	}
-	size, err := diskimage.Stated(format, head, tail)
+	size, err := diskimage.DeclaredSize(format, head, tail)
 	if format == "vmdk" && size == 0 && err == nil {
 		return s.extentsSize()
 	}

@@ -105,15 +105,15 @@ func (s *spool) ReadAt(p []byte, off int64) (int, error) {
 	}
 	n, err := s.f.ReadAt(p, off)
 	if s.shrinks {
-		s.giveBackLocked(from, to)
+		s.releaseLocked(from, to)
 	} else {
 		s.tables.AddRange(from/spoolChunk, (to+spoolChunk-1)/spoolChunk)
 	}
 	return n, err
 }
 
-// giveBackLocked records that [from, to) was read, and frees all but the newest spoolLag completely read chunks.
-func (s *spool) giveBackLocked(from, to uint64) {
+// releaseLocked records that [from, to) was read, and frees all but the newest spoolLag completely read chunks.
+func (s *spool) releaseLocked(from, to uint64) {
 	const sectors = spoolChunk / diskimage.Sector
 	s.read.AddRange(from/diskimage.Sector, to/diskimage.Sector)
 	for c := from / spoolChunk; c*spoolChunk < to; c++ {

@@ -17,8 +17,8 @@ type Copied interface {
 	Discard(target.Range) error
 }
 
-// Trimmed is the result of Trim for one file system or other recognized content.
-type Trimmed struct {
+// TrimResult is the result of Trim for one file system or other recognized content.
+type TrimResult struct {
 	Kind, Place string // "ext4", "partition 2"; "" is the whole disk
 	Bytes       int64  // discarded
 	Doubt       string // why nothing was discarded
@@ -26,18 +26,18 @@ type Trimmed struct {
 
 // Trim discards the free space of the file systems on c, as fstrim would, and reports why it leaves anything else unchanged. It works on
 // the copy because the source may be a stream, or may change between two reads.
-func Trim(ctx context.Context, c Copied) ([]Trimmed, error) {
+func Trim(ctx context.Context, c Copied) ([]TrimResult, error) {
 	found, err := layout.Survey(c, c.Size())
 	if err != nil {
 		return nil, err
 	}
-	var all []Trimmed
+	var all []TrimResult
 	for _, s := range found.Systems {
 		unused, doubt, err := s.Unused(ctx)
 		if err != nil {
 			return nil, err
 		}
-		t := Trimmed{Kind: s.Kind(), Place: s.Label, Doubt: doubt}
+		t := TrimResult{Kind: s.Kind(), Place: s.Label, Doubt: doubt}
 		for _, r := range unused {
 			if err := ctx.Err(); err != nil {
 				return nil, err
@@ -50,7 +50,7 @@ func Trim(ctx context.Context, c Copied) ([]Trimmed, error) {
 		all = append(all, t)
 	}
 	for _, u := range found.Unread {
-		all = append(all, Trimmed{Kind: u.Kind, Place: u.Label, Doubt: cmp.Or(u.Why, "only ext4, XFS and NTFS can be trimmed")})
+		all = append(all, TrimResult{Kind: u.Kind, Place: u.Label, Doubt: cmp.Or(u.Why, "only ext4, XFS and NTFS can be trimmed")})
 	}
 	return all, nil
 }

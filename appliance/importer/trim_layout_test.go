@@ -159,7 +159,7 @@ func readGuestFile(t *testing.T, disk Copied) ([]byte, error) {
 	}
 	f, err := files.Find(t.Context(), "/file")
 	if f == nil {
-		return nil, errors.Join(err, errors.New("not found: "+files.Absent("/file")))
+		return nil, errors.Join(err, errors.New("not found: "+files.PathWarning("/file")))
 	}
 	content, err := f.Content()
 	if err != nil {

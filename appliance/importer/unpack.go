@@ -46,7 +46,7 @@ func unpack(ctx context.Context, at section, found *diskimage.Format, c choice) 
 		c.member = ""
 	}
 	for n, more := 0, true; err == nil && more && n < layersMax; n++ {
-		more, err = s.peel(ctx, &c)
+		more, err = s.unwrapLayer(ctx, &c)
 	}
 	if err == nil && c.member != "" {
 		err = c.err()
@@ -57,8 +57,8 @@ func unpack(ctx context.Context, at section, found *diskimage.Format, c choice) 
 	return s, nil
 }
 
-// peel removes one layer of archive or compression from the stream, and reports whether there was one.
-func (s *stream) peel(ctx context.Context, c *choice) (bool, error) {
+// unwrapLayer removes one layer of archive or compression from the stream, and reports whether there was one.
+func (s *stream) unwrapLayer(ctx context.Context, c *choice) (bool, error) {
 	in := bufio.NewReaderSize(s.Reader, 1<<20)
 	s.Reader = in
 	first, err := in.Peek(diskimage.Sector)

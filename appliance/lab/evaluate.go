@@ -39,7 +39,7 @@ type Evaluation struct {
 func Evaluate(ctx context.Context, m *engine.Model, seeds, rounds int, report func(done, total int)) (*Evaluation, error) {
 	e := &Evaluation{Model: m.Name, Scenes: make(map[string][2]int64), Seeds: seeds, Rounds: rounds}
 	rows := e.plan(m)
-	all := make([]judged, len(rows))
+	all := make([]sceneCosts, len(rows))
 	for t := range judgeTimes { // interleaved, so that a load spike does not distort only one row
 		for i, r := range rows {
 			if report != nil {

@@ -31,7 +31,7 @@ func TestSamples(t *testing.T) {
 		if err := play(context.Background(), 1, few(), 1, opt, func(string, cost) {}); err != nil {
 			t.Fatal(err)
 		}
-		b, err := json.Marshal(engine.Learn("test", s.Runs, s.Columns))
+		b, err := json.Marshal(engine.Train("test", s.Runs, s.Columns))
 		if err != nil {
 			t.Fatal(err)
 		}

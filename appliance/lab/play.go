@@ -21,8 +21,8 @@ type cost struct {
 	work       time.Duration // processor time of one core
 }
 
-// everything returns all scenes, plus one that mixes several in an epoch.
-func everything() []scene {
+// allScenes returns all scenes, plus one that mixes several in an epoch.
+func allScenes() []scene {
 	return append(scenes[:len(scenes):len(scenes)], scene{mixed, playMixed})
 }
 
@@ -65,17 +65,17 @@ func play(ctx context.Context, seed uint64, list []scene, rounds int, opt codec.
 // judgeTimes is how often each workload is timed. The minimum counts, because other load can only add time.
 const judgeTimes = 2
 
-// judged holds the cost of each scene under one strategy, in the order of execution.
-type judged struct {
+// sceneCosts holds the cost of each scene under one strategy, in the order of execution.
+type sceneCosts struct {
 	names []string
 	costs []cost
 }
 
 // play runs all scenes once more and keeps the lowest processor time of each.
-func (j *judged) play(ctx context.Context, seeds, rounds int, opt codec.Options) error {
+func (j *sceneCosts) play(ctx context.Context, seeds, rounds int, opt codec.Options) error {
 	n := 0
 	for seed := range seeds {
-		err := play(ctx, uint64(judgeSeed+seed), everything(), rounds, opt, func(scene string, c cost) {
+		err := play(ctx, uint64(judgeSeed+seed), allScenes(), rounds, opt, func(scene string, c cost) {
 			if n == len(j.costs) {
 				j.names, j.costs = append(j.names, scene), append(j.costs, c)
 			}

@@ -10,17 +10,17 @@ import (
 
 // The layout of a generated volume, in bytes.
 const (
-	inodesAt   = 1 << 20  // records of 256 bytes
-	journalAt  = 2 << 20  // copies of other blocks
-	textAt     = 6 << 20  // files
-	pagesAt    = 14 << 20 // a database
-	programAt  = 22 << 20 // machine code
-	noiseAt    = 26 << 20 // media
-	objectsAt  = 30 << 20 // deflate streams
-	freeAt     = 34 << 20
-	diskBytes  = 64 << 20
-	fileBytes  = 64 << 10 // space reserved per file
-	objectRoom = 32 << 10
+	inodesAt        = 1 << 20  // records of 256 bytes
+	journalAt       = 2 << 20  // copies of other blocks
+	textAt          = 6 << 20  // files
+	pagesAt         = 14 << 20 // a database
+	programAt       = 22 << 20 // machine code
+	noiseAt         = 26 << 20 // media
+	objectsAt       = 30 << 20 // deflate streams
+	freeAt          = 34 << 20
+	diskBytes       = 64 << 20
+	fileBytes       = 64 << 10 // space reserved per file
+	objectSlotBytes = 32 << 10
 )
 
 // stage is a generated volume, with the state that its scenes share.
@@ -49,10 +49,10 @@ func newStage(seed uint64) *stage {
 	}
 	copy(s.new[programAt:], program(s.rnd, noiseAt-programAt))
 	copy(s.new[noiseAt:], noise(s.rnd, objectsAt-noiseAt))
-	for at := objectsAt; at < freeAt; at += objectRoom {
+	for at := objectsAt; at < freeAt; at += objectSlotBytes {
 		copy(s.new[at:], object(s.deflate, text(s.rnd, 4096+s.rnd.IntN(40000))))
 	}
-	s.journal, s.log = journalAt, s.room(2<<20)
+	s.journal, s.log = journalAt, s.allocate(2<<20)
 	for at := freeAt + 8<<20; at < diskBytes; at += 1 << 20 { // remains of deleted files
 		switch s.rnd.IntN(4) {
 		case 0:
@@ -66,9 +66,9 @@ func newStage(seed uint64) *stage {
 	return s
 }
 
-// room allocates n bytes, rounded up to whole blocks, and returns their offset. It wraps around at the end of the
+// allocate allocates n bytes, rounded up to whole blocks, and returns their offset. It wraps around at the end of the
 // volume.
-func (s *stage) room(n int) int {
+func (s *stage) allocate(n int) int {
 	n = (n + blockBytes - 1) / blockBytes * blockBytes
 	if s.free+n > len(s.new) {
 		s.free = freeAt + 2<<20
@@ -115,7 +115,7 @@ var scenes = []scene{
 		}
 	}},
 	{"database", func(s *stage, rnd *rand.Rand) {
-		wal := s.room(1 << 20)
+		wal := s.allocate(1 << 20)
 		for range 30 + rnd.IntN(90) {
 			at := block(rnd, pagesAt, programAt-8192) / 8192 * 8192
 			for range 1 + rnd.IntN(4) {
@@ -140,24 +140,24 @@ var scenes = []scene{
 	{"new text", func(s *stage, rnd *rand.Rand) {
 		for range 1 + rnd.IntN(20) {
 			n := 2000 + rnd.IntN(150000)
-			s.write(s.room(n), text(rnd, n))
+			s.write(s.allocate(n), text(rnd, n))
 		}
 	}},
 	{"new media", func(s *stage, rnd *rand.Rand) {
 		n := 20000 + rnd.IntN(3<<20)
-		s.write(s.room(n), noise(rnd, n))
+		s.write(s.allocate(n), noise(rnd, n))
 	}},
 	{"copies of files", func(s *stage, rnd *rand.Rand) {
 		for range 1 + rnd.IntN(20) {
 			n := 4096 + rnd.IntN(300<<10)
 			from := block(rnd, textAt, freeAt-n)
-			s.write(s.room(n), s.new[from:from+n])
+			s.write(s.allocate(n), s.new[from:from+n])
 		}
 	}},
 	{"copied tree", func(s *stage, rnd *rand.Rand) {
 		n := 100<<10 + rnd.IntN(3<<20)
 		from := block(rnd, textAt, noiseAt-n)
-		s.write(s.room(n), s.new[from:from+n])
+		s.write(s.allocate(n), s.new[from:from+n])
 	}},
 	{"small files", func(s *stage, rnd *rand.Rand) {
 		for range 5 + rnd.IntN(60) {
@@ -166,7 +166,7 @@ var scenes = []scene{
 			if from := textAt + rnd.IntN((pagesAt-textAt)/fileBytes)*fileBytes; rnd.IntN(3) > 0 {
 				file = s.new[from : from+n] // an unchanged copy of an existing file
 			}
-			s.write(s.room(n), append(file[:n:n], make([]byte, (blockBytes-n%blockBytes)%blockBytes)...))
+			s.write(s.allocate(n), append(file[:n:n], make([]byte, (blockBytes-n%blockBytes)%blockBytes)...))
 		}
 	}},
 	{"saved anew", func(s *stage, rnd *rand.Rand) {
@@ -176,7 +176,7 @@ var scenes = []scene{
 			cut := rnd.IntN(len(file))
 			b := append(append(append([]byte{}, file[:cut]...), "// an edited line\n"...), file[cut:]...)
 			b = append(b, make([]byte, blockBytes-len(b)%blockBytes)...)
-			s.write(s.room(len(b)), b)
+			s.write(s.allocate(len(b)), b)
 		}
 	}},
 	{"archive", func(s *stage, rnd *rand.Rand) {
@@ -187,7 +187,7 @@ var scenes = []scene{
 			b = append(append(b, make([]byte, 512)...), s.new[from:from+n]...)
 			copy(b[len(b)-n-512:], words()[rnd.IntN(len(words()))])
 		}
-		s.write(s.room(len(b)), b)
+		s.write(s.allocate(len(b)), b)
 	}},
 	{"edited files", func(s *stage, rnd *rand.Rand) {
 		for range 1 + rnd.IntN(8) {
@@ -205,13 +205,13 @@ var scenes = []scene{
 			content := append([]byte("blob\x00"), s.new[from:from+4000+rnd.IntN(30000)]...)
 			copy(content[rnd.IntN(3000):], "edited")
 			b := object(s.deflate, content)
-			s.write(s.room(len(b)), b)
+			s.write(s.allocate(len(b)), b)
 		}
 	}},
 	{"fresh streams", func(s *stage, rnd *rand.Rand) {
 		for range 2 + rnd.IntN(12) {
 			b := object(s.deflate, text(rnd, 4000+rnd.IntN(60000)))
-			s.write(s.room(len(b)), b)
+			s.write(s.allocate(len(b)), b)
 		}
 	}},
 	{"rebuilt program", func(s *stage, rnd *rand.Rand) {
@@ -238,7 +238,7 @@ var scenes = []scene{
 	}},
 	{"bulk load", func(s *stage, rnd *rand.Rand) {
 		n := 2<<20 + rnd.IntN(8<<20)
-		at := s.room(n)
+		at := s.allocate(n)
 		for end := at + n; at < end; {
 			var b []byte
 			switch k := 256<<10 + rnd.IntN(2<<20); rnd.IntN(5) {

@@ -41,13 +41,13 @@ func Generated(ctx context.Context, seeds, rounds int, report func(done, total i
 	model := engine.Fixed(engine.SearchInner, engine.SqueezeNormal)
 	for seed := 1; seed <= seeds; seed++ {
 		if seed == seeds/2+1 {
-			model = engine.Learn("half", s.Runs, s.Columns)
+			model = engine.Train("half", s.Runs, s.Columns)
 		}
 		if report != nil {
 			report(seed-1, seeds)
 		}
 		opt := codec.Options{Model: model, Recorder: s}
-		if err := play(ctx, uint64(seed), everything(), rounds, opt, func(string, cost) {}); err != nil {
+		if err := play(ctx, uint64(seed), allScenes(), rounds, opt, func(string, cost) {}); err != nil {
 			return nil, fmt.Errorf("volume of seed %d: %w", seed, err)
 		}
 	}
@@ -88,14 +88,14 @@ func (o *TrainOptions) model(ctx context.Context, judged string) (*engine.Model,
 		if len(t.Runs) == 0 || len(t.Columns) == 0 {
 			return nil, fmt.Errorf("%w: the traces hold %d runs and %d columns: record while hosts write", api.ErrInvalid, len(t.Runs), len(t.Columns))
 		}
-		return engine.Learn(fmt.Sprintf("traces: %d runs, %d columns", len(t.Runs), len(t.Columns)), t.Runs, t.Columns), nil
+		return engine.Train(fmt.Sprintf("traces: %d runs, %d columns", len(t.Runs), len(t.Columns)), t.Runs, t.Columns), nil
 	}
 	s, err := Generated(ctx, o.Seeds, o.Rounds, o.reporter("generating"))
 	if err != nil {
 		return nil, err
 	}
 	name := fmt.Sprintf("generated volumes 1 to %d, %d rounds: %d runs, %d columns", o.Seeds, o.Rounds, len(s.Runs), len(s.Columns))
-	return engine.Learn(name, s.Runs, s.Columns), nil
+	return engine.Train(name, s.Runs, s.Columns), nil
 }
 
 func (o *TrainOptions) reporter(what string) func(done, total int) {

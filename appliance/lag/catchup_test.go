@@ -15,19 +15,19 @@ func TestSlowLink(t *testing.T) {
 	m := stages.NewMeter(func() time.Time { return now })
 	m.Enter(stages.Sending)
 	now = now.Add(time.Second)
-	m.Answered(stages.Spent{Wall: time.Second, Disk: time.Second})
+	m.RecordReply(stages.CallTimes{Wall: time.Second, Disk: time.Second})
 	m.End(100<<20, 25<<20)
 
 	m.Begin(host, func() int64 { return carried })
-	m.Made(packs/2, 0.5)
-	m.Offered(packs / 2)
+	m.PackFinished(packs/2, 0.5)
+	m.PackQueued(packs / 2)
 	m.Enter(stages.Sending)
-	m.Answered(stages.Spent{Wall: time.Millisecond, Disk: time.Millisecond})
+	m.RecordReply(stages.CallTimes{Wall: time.Millisecond, Disk: time.Millisecond})
 	for second := 1; second < packs/link; second++ {
 		now, carried = now.Add(time.Second), carried+link
 		if second == 20 {
-			m.Made(packs/2, 1)
-			m.Offered(packs / 2)
+			m.PackFinished(packs/2, 1)
+			m.PackQueued(packs / 2)
 		}
 		f := behind(nil)
 		f.Waiting, f.Dirtying, f.Draining, f.Stages = host, 0, 100<<20, m.Reading()

@@ -33,7 +33,7 @@ func Explain(f Facts) api.Lag {
 	if out.Behind && out.Bottleneck != api.LagOff {
 		out.CatchUp = f.catchUp()
 	}
-	out.Reason, out.Action = f.words(out.Bottleneck, t)
+	out.Reason, out.Action = f.describeBottleneck(out.Bottleneck, t)
 	return out
 }
 
@@ -44,7 +44,7 @@ func (f *Facts) bottleneck(t stages.Times) string {
 		return api.LagOff
 	case f.State == replicate.Blocked || f.State == replicate.Fenced || f.State == replicate.Stopped || f.Damage != nil:
 		return api.LagOperator
-	case f.lags() && f.noRoom():
+	case f.lags() && f.outOfSpace():
 		return api.LagProviderDisk
 	case f.lags() && f.quorumLost():
 		return api.LagQuorum

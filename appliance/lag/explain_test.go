@@ -30,8 +30,8 @@ func TestBottleneck(t *testing.T) {
 		return f
 	}
 	with := func(f Facts, change func(*Facts)) Facts { change(&f); return f }
-	noQuorum := rpc.Trouble{Err: rpc.ErrNoQuorum, Quorum: true, Since: time.Unix(1e9, 0)}
-	refused := rpc.Trouble{Err: errors.New("connection refused"), Since: time.Unix(1e9, 0)}
+	noQuorum := rpc.RetryReason{Err: rpc.ErrNoQuorum, Quorum: true, Since: time.Unix(1e9, 0)}
+	refused := rpc.RetryReason{Err: errors.New("connection refused"), Since: time.Unix(1e9, 0)}
 	waiting := behind(map[stages.Stage]float64{stages.Idle: 1, stages.Sending: 30})
 	for name, tc := range map[string]struct {
 		facts  Facts

@@ -29,8 +29,8 @@ type Facts struct {
 	Draining float64 // host bytes per second that are committed
 
 	Stages  stages.Reading
-	Trouble rpc.Trouble // why calls are being retried
-	Queued  int64       // bytes in the kernel's send queue
+	Trouble rpc.RetryReason // why calls are being retried
+	Queued  int64           // bytes in the kernel's send queue
 
 	Nodes, Reachable int // total and reachable provider nodes; both 0: unknown
 
@@ -49,8 +49,8 @@ func (f *Facts) quorumLost() bool {
 	return f.Trouble.Err != nil && f.Trouble.Quorum || f.Nodes > 0 && f.Reachable > 0 && f.Reachable <= f.Nodes/2
 }
 
-// noRoom reports whether replication is waiting for space on the nodes' disks or in the group's quota.
-func (f *Facts) noRoom() bool {
+// outOfSpace reports whether replication is waiting for space on the nodes' disks or in the group's quota.
+func (f *Facts) outOfSpace() bool {
 	refused := errors.Is(f.Refused, rpc.ErrFull) || errors.Is(f.Refused, rpc.ErrQuota)
 	return refused && f.Trouble.Err == nil || 2*len(f.faults(api.FaultNodeFull)) > f.Nodes // a full majority cannot elect a leader either
 }

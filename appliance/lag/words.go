@@ -14,11 +14,11 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// starved is the processor utilization below which packaging counts as waiting for the disk or for a processor.
-const starved = 0.6
+// lowUtilization is the processor utilization below which packaging counts as waiting for the disk or for a processor.
+const lowUtilization = 0.6
 
-// words returns a description of the bottleneck, with figures, and a suggested action.
-func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string) {
+// describeBottleneck returns a description of the bottleneck, with figures, and a suggested action.
+func (f *Facts) describeBottleneck(bottleneck string, t stages.Times) (reason, action string) {
 	switch bottleneck {
 	case api.LagOff:
 		return "replication is off: nothing is sent", "start the gateway with --replication on"
@@ -28,7 +28,7 @@ func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string)
 		}
 		return "replication stands still: " + f.Reason, "weir group show lists what can be decided"
 	case api.LagSource:
-		return f.keepsUp(t), ""
+		return f.describeCaughtUp(t), ""
 	case api.LagPackaging:
 		return f.packaging(t)
 	case api.LagGatewayDisk:
@@ -37,8 +37,8 @@ func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string)
 	case api.LagLink:
 		return f.link(t)
 	case api.LagProviderDisk:
-		if f.noRoom() {
-			return f.room()
+		if f.outOfSpace() {
+			return f.describeSpace()
 		}
 		return fmt.Sprintf("the provider's disk: waiting until what was sent is on stable storage took %s of the time", percentOf(t, stages.ProviderDisk)) + f.rates(),
 			"weir doctor on the provider measures its disk; look for what else writes there, or move the data folder to a faster one"
@@ -46,8 +46,8 @@ func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string)
 	return f.quorum(t)
 }
 
-// keepsUp returns the description for a group that is not behind.
-func (f *Facts) keepsUp(t stages.Times) string {
+// describeCaughtUp returns the description for a group that is not behind.
+func (f *Facts) describeCaughtUp(t stages.Times) string {
 	if f.Lag <= 0 {
 		return "it is not behind: everything that hosts wrote is committed"
 	}
@@ -60,7 +60,7 @@ func (f *Facts) packaging(t stages.Times) (reason, action string) {
 		cpu = float64(f.Stages.Recent.CPU) / float64(d)
 	}
 	reason = fmt.Sprintf("packaging on the gateway: it took %s of the time", percentOf(t, stages.Packaging))
-	if cpu < starved {
+	if cpu < lowUtilization {
 		return reason + fmt.Sprintf(" and got %.0f %% of a processor; the rest it waited, for old content from the disk or for a processor", 100*cpu) + f.rates(),
 			"look for other work on the gateway (packaging gives way to everything), and at the disk of the data folder"
 	}
@@ -89,7 +89,7 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 	return reason + f.rates(), "weir volume sensitivity NAME thorough sends fewer bytes; weir plan says what a faster link would bring"
 }
 
-func (f *Facts) room() (reason, action string) {
+func (f *Facts) describeSpace() (reason, action string) {
 	if errors.Is(f.Refused, rpc.ErrQuota) {
 		return "the group is at its quota: " + f.Refused.Error(), "weir group quota raises it, weir snapshot retention keeps fewer points"
 	}

@@ -106,8 +106,8 @@ func (m *Migration) finished(s Step) bool {
 	return false
 }
 
-// Took returns how long a step took in the latest cutover. The result is unknown if the step did not finish.
-func (m *Migration) Took(s Step) Span {
+// StepDuration returns how long a step took in the latest cutover. The result is unknown if the step did not finish.
+func (m *Migration) StepDuration(s Step) Span {
 	for _, r := range m.Steps {
 		if r.Step == s && r.Done {
 			took := time.Duration(r.Seconds * float64(time.Second))

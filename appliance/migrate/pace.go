@@ -16,8 +16,8 @@ func (s Span) Add(t Span) Span {
 	return Span{true, s.Low + t.Low, s.High + t.High}
 }
 
-// Beside returns the span of two concurrent activities. It is known if both are.
-func (s Span) Beside(t Span) Span {
+// Concurrent returns the span of two concurrent activities. It is known if both are.
+func (s Span) Concurrent(t Span) Span {
 	if !s.Known || !t.Known {
 		return Span{}
 	}
@@ -35,14 +35,14 @@ func (s Span) Times(n int) Span {
 }
 
 const (
-	stepTime  = time.Second      // minimum duration of a step
-	stepsKept = 8                // number of steps from which the rate is computed
-	aloneMax  = 2                // assumed factor of variation while there is only one step
-	stallTime = 30 * time.Second // minimum time without progress after which the estimate is unknown
+	stepTime         = time.Second      // minimum duration of a step
+	stepsKept        = 8                // number of steps from which the rate is computed
+	singleStepFactor = 2                // assumed factor of variation while there is only one step
+	stallTime        = 30 * time.Second // minimum time without progress after which the estimate is unknown
 )
 
-// Pace measures a rate of progress from samples of the remaining bytes. The zero value is ready. It is not safe for concurrent use.
-type Pace struct {
+// RateMeter measures a rate of progress from samples of the remaining bytes. The zero value is ready. It is not safe for concurrent use.
+type RateMeter struct {
 	seen  bool
 	left  int64     // remaining bytes at the latest step
 	at    time.Time // time of the latest step
@@ -56,7 +56,7 @@ type step struct {
 }
 
 // Note records a sample. If more remains than before, work was added, and the measured rates are kept.
-func (p *Pace) Note(now time.Time, left int64) {
+func (p *RateMeter) Note(now time.Time, left int64) {
 	took := now.Sub(p.at)
 	switch {
 	case !p.seen || left > p.left:
@@ -68,10 +68,10 @@ func (p *Pace) Note(now time.Time, left int64) {
 	}
 }
 
-// Left estimates the remaining time from the fastest and the slowest recent step, or from half and twice the rate of a single step.
+// Remaining estimates the remaining time from the fastest and the slowest recent step, or from half and twice the rate of a single step.
 // The time since the last step counts as a step once it is the longest. The estimate is unknown before the first step, and after a
 // long stall.
-func (p *Pace) Left(now time.Time) Span {
+func (p *RateMeter) Remaining(now time.Time) Span {
 	if p.seen && p.left == 0 {
 		return Span{Known: true}
 	}
@@ -88,7 +88,7 @@ func (p *Pace) Left(now time.Time) Span {
 		}
 	}
 	if len(p.steps) == 1 {
-		fast, slow = fast*aloneMax, slow/aloneMax
+		fast, slow = fast*singleStepFactor, slow/singleStepFactor
 	}
 	waited := now.Sub(p.at)
 	if waited > max(stallTime, 5*longest) {
@@ -104,19 +104,19 @@ func (p *Pace) Left(now time.Time) Span {
 	return Span{true, left(fast), left(slow)}
 }
 
-// Seen holds the durations of the latest runs of an activity. The zero value is ready. It is not safe for concurrent use.
-type Seen struct {
+// RecentDurations holds the durations of the latest runs of an activity. The zero value is ready. It is not safe for concurrent use.
+type RecentDurations struct {
 	steps []step // the newest last
 }
 
 // Note records the duration and the bytes of one run.
-func (s *Seen) Note(took time.Duration, bytes int64) {
+func (s *RecentDurations) Note(took time.Duration, bytes int64) {
 	s.steps = append(s.steps, step{bytes, took})
 	s.steps = s.steps[max(0, len(s.steps)-stepsKept):]
 }
 
 // For estimates the time for n bytes at the average rate of the recorded runs. It is unknown if they had no bytes.
-func (s *Seen) For(n int64) (time.Duration, bool) {
+func (s *RecentDurations) For(n int64) (time.Duration, bool) {
 	var all step
 	for _, x := range s.steps {
 		all.bytes, all.took = all.bytes+x.bytes, all.took+x.took
@@ -128,7 +128,7 @@ func (s *Seen) For(n int64) (time.Duration, bool) {
 }
 
 // Span returns the shortest and the longest recorded duration. It is unknown if there are none.
-func (s *Seen) Span() Span {
+func (s *RecentDurations) Span() Span {
 	if len(s.steps) == 0 {
 		return Span{}
 	}

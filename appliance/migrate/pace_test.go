@@ -9,11 +9,11 @@ import (
 // goes on when more has come, grows when nothing moves, and is silent again when nothing has moved for long.
 func TestPace(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	var p Pace
+	var p RateMeter
 	at := func(after time.Duration, left int64) Span {
 		now = now.Add(after)
 		p.Note(now, left)
-		return p.Left(now)
+		return p.Remaining(now)
 	}
 	const s = time.Second
 	for i, left := range []int64{1000, 990} { // 10 ms are no step
@@ -51,13 +51,13 @@ func near(a, b time.Duration) bool { return (a - b).Abs() < time.Microsecond }
 
 func TestSpan(t *testing.T) {
 	a, b := Span{true, 1, 5}, Span{true, 2, 3}
-	if a.Add(b) != (Span{true, 3, 8}) || a.Beside(b) != (Span{true, 2, 5}) || a.Times(3) != (Span{true, 3, 15}) || a.AtMost(4) != (Span{true, 1, 4}) {
+	if a.Add(b) != (Span{true, 3, 8}) || a.Concurrent(b) != (Span{true, 2, 5}) || a.Times(3) != (Span{true, 3, 15}) || a.AtMost(4) != (Span{true, 1, 4}) {
 		t.Error("known spans are not added up")
 	}
-	if a.Add(Span{}).Known || a.Beside(Span{}).Known {
+	if a.Add(Span{}).Known || a.Concurrent(Span{}).Known {
 		t.Error("with a part that is not known the whole is")
 	}
-	var seen Seen
+	var seen RecentDurations
 	if _, known := seen.For(1); known || seen.Span().Known {
 		t.Error("what was never seen is known")
 	}

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	headerBytes  = 36
-	dataBytesMax = 1 << 20
-	roomLeft     = 64 << 20 // free bytes that a patch always leaves for hosts
+	headerBytes   = 36
+	dataBytesMax  = 1 << 20
+	reservedBytes = 64 << 20 // free bytes that a patch always leaves for hosts
 )
 
 var (
@@ -76,7 +76,7 @@ func (p *patch) add(w write) error {
 		return fmt.Errorf("room for %s: %w", p.file.Name(), err)
 	}
 	p.covered += w.n
-	if free := int64(fs.Bavail) * int64(fs.Bsize); free < p.covered+roomLeft {
+	if free := int64(fs.Bavail) * int64(fs.Bsize); free < p.covered+reservedBytes {
 		return api.Advise(fmt.Errorf("%w: the gateway's disk has no room for the revert: %d MiB differ so far, and %d MiB are left", api.ErrConflict, p.covered>>20, free>>20),
 			"make room for twice what differs; --dry-run says how much that is")
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// recently is how long a detached host is assumed to have possibly only lost its connection.
-const recently = 10 * time.Minute
+// reconnectWindow is how long a detached host is assumed to have possibly only lost its connection.
+const reconnectWindow = 10 * time.Minute
 
 // Provider supplies the content of points.
 type Provider interface {
@@ -25,9 +25,9 @@ type Provider interface {
 
 // Request is one revert.
 type Request struct {
-	To       replicate.Kept // the caller keeps this point pinned
-	Volume   string         // "" for all volumes of To
-	Yes      bool           // as in api.RevertRequest
+	To       replicate.RetainedPoint // the caller keeps this point pinned
+	Volume   string                  // "" for all volumes of To
+	Yes      bool                    // as in api.RevertRequest
 	Provider Provider
 	Report   func(api.Progress)
 
@@ -38,7 +38,7 @@ type Request struct {
 	Making func(create func() error) error
 
 	// KeepPresent commits the group's present state as a named point, and waits until the provider can read it.
-	KeepPresent func(ctx context.Context) (name string, p replicate.Kept, err error)
+	KeepPresent func(ctx context.Context) (name string, p replicate.RetainedPoint, err error)
 }
 
 // item is one volume of a revert. Volumes are matched by name.
@@ -59,7 +59,7 @@ func (blank) Inspect(p []byte, _ int64) error {
 	return nil
 }
 
-func (it item) content() replicate.Present {
+func (it item) content() replicate.LiveVolume {
 	if it.volume == nil {
 		return blank(it.was.Size)
 	}
@@ -130,7 +130,7 @@ func (it item) possible() error {
 }
 
 // at returns the item's volume at a later point, or false if that point does not have the same volume.
-func (it item) at(p replicate.Kept) (chain.VolumeState, bool) {
+func (it item) at(p replicate.RetainedPoint) (chain.VolumeState, bool) {
 	i := slices.IndexFunc(p.Volumes, func(v chain.VolumeState) bool { return v.Volume == it.was.Volume })
 	if i < 0 || it.volume == nil || it.volume.ID() != it.was.Volume {
 		return chain.VolumeState{}, false
@@ -139,7 +139,7 @@ func (it item) at(p replicate.Kept) (chain.VolumeState, bool) {
 }
 
 // DryRun reports what Run would do, assuming that nothing was written after the point newest.
-func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Kept) (api.Revert, error) {
+func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.RetainedPoint) (api.Revert, error) {
 	items, out, err := r.plan(q)
 	out.DryRun = true
 	for i, it := range items {
@@ -159,8 +159,8 @@ func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Kept)
 	return out, err
 }
 
-// nobodyWaits refuses a revert that would hold up the flushes of hosts of other volumes.
-func (r *Reverter) nobodyWaits(q Request, items []item) error {
+// checkOtherVolumes refuses a revert that would hold up the flushes of hosts of other volumes.
+func (r *Reverter) checkOtherVolumes(q Request, items []item) error {
 	if q.Yes || !r.opt.Group.SyncStatus().On {
 		return nil
 	}
@@ -174,10 +174,10 @@ func (r *Reverter) nobodyWaits(q Request, items []item) error {
 	return nil
 }
 
-// departures lists the hosts that may reconnect automatically and write their cached data over the reverted volume.
-func (r *Reverter) departures(items []item) (warnings []string) {
+// recentWriters lists the hosts that may reconnect automatically and write their cached data over the reverted volume.
+func (r *Reverter) recentWriters(items []item) (warnings []string) {
 	for _, it := range items {
-		if d := r.opt.Access.LastWriter(it.id.UUID); time.Since(d.At) < recently {
+		if d := r.opt.Access.LastWriter(it.id.UUID); time.Since(d.At) < reconnectWindow {
 			warnings = append(warnings, fmt.Sprintf("%s left %s %s ago: if it still has the volume mounted, restart it before it connects again",
 				d.Client, it.was.Name, time.Since(d.At).Round(time.Second)))
 		}

@@ -27,7 +27,7 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 
 	items, out, err := r.plan(q)
 	if err == nil {
-		err = r.nobodyWaits(q, items)
+		err = r.checkOtherVolumes(q, items)
 	}
 	if err != nil {
 		return out, 0, err
@@ -40,7 +40,7 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 	if err != nil {
 		return out, 0, err
 	}
-	out.Before, out.Warnings = rec.Before, r.departures(items)
+	out.Before, out.Warnings = rec.Before, r.recentWriters(items)
 	err = r.finish(rec, q.Report)
 	return out, r.latest().Span.End, err
 }
@@ -68,7 +68,7 @@ func (r *Reverter) unreserve(items []item) {
 // prepare performs all steps before the first write, and returns the record to finish. It stores the amount of differing data in
 // told.
 func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []api.RevertVolume) (rec record, err error) {
-	var present replicate.Kept // zero if the volumes are half written
+	var present replicate.RetainedPoint // zero if the volumes are half written
 	if stopped := r.latest(); stopped.Span.Open() {
 		rec.Span, rec.Before = stopped.Span, stopped.Before
 	} else {
@@ -101,7 +101,7 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 
 // begin recreates deleted volumes, and begins a span unless span is already open. If it fails, the volumes are deleted again.
 func (r *Reverter) begin(ctx context.Context, q Request, items []item, span intercept.Span) (intercept.Span, error) {
-	if err := r.nobodyWaits(q, items); err != nil { // the fetch may have taken hours
+	if err := r.checkOtherVolumes(q, items); err != nil { // the fetch may have taken hours
 		return span, err
 	}
 	if q.Making == nil || !slices.ContainsFunc(items, func(it item) bool { return it.volume == nil }) {
@@ -155,7 +155,7 @@ func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made 
 // fetch adds the volume's differences to p, and returns their size in bytes. It compares only the ranges that changed up to the
 // point present, which is the volume's current state. It compares the whole volume if those ranges are unknown or incomplete. It
 // also does so for a single volume without changes, because such a revert can only be meant to repair damage on the gateway.
-func (it item) fetch(ctx context.Context, q Request, present replicate.Kept, p *patch) (differ int64, err error) {
+func (it item) fetch(ctx context.Context, q Request, present replicate.RetainedPoint, p *patch) (differ int64, err error) {
 	rewind := &replicate.Rewind{Content: q.Provider, Volume: it.content(), Point: q.To.Point, Was: it.was,
 		Write: func(off, n int64, data []byte) error {
 			differ += n

@@ -38,7 +38,7 @@ func Parse(b []byte) (*yaml.Node, error) {
 		return root, nil
 	}
 	lines := bytes.SplitAfter(b, []byte("\n"))
-	if cause := pasted(lines); cause != nil || strings.Contains(err.Error(), "line ") {
+	if cause := checkPasteArtifacts(lines); cause != nil || strings.Contains(err.Error(), "line ") {
 		return nil, errors.Join(cause, err)
 	}
 	// The library gives no line number for errors on the first line, bad encodings and unknown anchors. Bisect to find
@@ -50,8 +50,8 @@ func Parse(b []byte) (*yaml.Node, error) {
 	return nil, fmt.Errorf("line %d: %w", before+1, err)
 }
 
-// pasted detects leftovers of copying from a web page: Markdown fences and no-break spaces.
-func pasted(lines [][]byte) error {
+// checkPasteArtifacts detects leftovers of copying from a web page: Markdown fences and no-break spaces.
+func checkPasteArtifacts(lines [][]byte) error {
 	for i, line := range lines {
 		if bytes.HasPrefix(line, []byte("```")) {
 			return fmt.Errorf("line %d: remove the lines with ```, which are Markdown", i+1)
@@ -75,7 +75,7 @@ func parse(b []byte) (*yaml.Node, error) {
 			return nil, err
 		case doc.Content[0].ShortTag() == "!!null":
 		case root != nil:
-			return nil, misfit(&doc, "more than one document")
+			return nil, errorAt(&doc, "more than one document")
 		default:
 			root = doc.Content[0]
 		}
@@ -95,7 +95,7 @@ func plain(err error) error {
 	return errors.Join(errs...)
 }
 
-// misfit returns an error prefixed with the line of n.
-func misfit(n *yaml.Node, format string, args ...any) error {
+// errorAt returns an error prefixed with the line of n.
+func errorAt(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("line %d: %s", n.Line, fmt.Sprintf(format, args...))
 }

@@ -20,23 +20,23 @@ var (
 
 // check validates n against the type that v points to.
 func check(n *yaml.Node, v any) error {
-	var f former
+	var f shapeChecker
 	f.value(n, reflect.TypeOf(v).Elem(), "the file")
 	return errors.Join(f.errs...)
 }
 
-// former collects mismatches between a document and a Go type. The type bounds its recursion, even if the document has
+// shapeChecker collects mismatches between a document and a Go type. The type bounds its recursion, even if the document has
 // cyclic aliases.
-type former struct {
+type shapeChecker struct {
 	errs []error
 }
 
-func (f *former) want(n *yaml.Node, name, what string) {
-	f.errs = append(f.errs, misfit(n, "%s: want %s", name, what))
+func (f *shapeChecker) want(n *yaml.Node, name, what string) {
+	f.errs = append(f.errs, errorAt(n, "%s: want %s", name, what))
 }
 
 // value validates n, the value of the key name, against t.
-func (f *former) value(n *yaml.Node, t reflect.Type, name string) {
+func (f *shapeChecker) value(n *yaml.Node, t reflect.Type, name string) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
@@ -68,11 +68,11 @@ func (f *former) value(n *yaml.Node, t reflect.Type, name string) {
 }
 
 // fields validates the keys and values of n against the fields of the struct t.
-func (f *former) fields(n *yaml.Node, t reflect.Type, name string) {
+func (f *shapeChecker) fields(n *yaml.Node, t reflect.Type, name string) {
 	known := make(map[string]reflect.Type)
 	Keys(t, func(key string, field reflect.StructField) { known[key] = field.Type })
 	if n.Kind != yaml.MappingNode {
-		f.want(n, name, "keys with values: "+some(known))
+		f.want(n, name, "keys with values: "+listKeys(known))
 		return
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -80,12 +80,12 @@ func (f *former) fields(n *yaml.Node, t reflect.Type, name string) {
 		if t, ok := known[key.Value]; ok {
 			f.value(n.Content[i+1], t, key.Value)
 		} else if key.Value != "<<" { // "<<" is YAML's merge key
-			f.errs = append(f.errs, misfit(key, "%q is not known here%s", key.Value, meant(key.Value, known)))
+			f.errs = append(f.errs, errorAt(key, "%q is not known here%s", key.Value, suggestion(key.Value, known)))
 		}
 	}
 }
 
-func (f *former) entries(n *yaml.Node, t reflect.Type, name string) {
+func (f *shapeChecker) entries(n *yaml.Node, t reflect.Type, name string) {
 	if n.Kind != yaml.MappingNode {
 		f.want(n, name, "names with values")
 		return
@@ -95,7 +95,7 @@ func (f *former) entries(n *yaml.Node, t reflect.Type, name string) {
 	}
 }
 
-func (f *former) scalar(n *yaml.Node, t reflect.Type, name string) {
+func (f *shapeChecker) scalar(n *yaml.Node, t reflect.Type, name string) {
 	retype(n, t.Kind())
 	tag := n.ShortTag()
 	text, readsText := reflect.New(t).Interface().(encoding.TextUnmarshaler)
@@ -104,7 +104,7 @@ func (f *former) scalar(n *yaml.Node, t reflect.Type, name string) {
 		f.want(n, name, "one value")
 	case readsText && tag == "!!str":
 		if err := text.UnmarshalText([]byte(n.Value)); err != nil {
-			f.errs = append(f.errs, misfit(n, "%v", err))
+			f.errs = append(f.errs, errorAt(n, "%v", err))
 		}
 	case t.Kind() == reflect.Bool && tag != "!!bool":
 		f.want(n, name, fmt.Sprintf("true or false, not %q", n.Value))
@@ -155,14 +155,14 @@ func Keys(t reflect.Type, each func(key string, field reflect.StructField)) {
 }
 
 const (
-	fewKeys     = 8 // maximum number of keys that an error lists
-	alikePrefix = 3 // minimum common prefix for suggesting a key
+	listedKeysMax    = 8 // maximum number of keys that an error lists
+	similarPrefixMin = 3 // minimum common prefix for suggesting a key
 )
 
-// meant returns the suffix for an error about an unknown key: the most similar known key, or a list of known keys.
-func meant(key string, known map[string]reflect.Type) string {
+// suggestion returns the suffix for an error about an unknown key: the most similar known key, or a list of known keys.
+func suggestion(key string, known map[string]reflect.Type) string {
 	key = strings.ReplaceAll(strings.ToLower(key), "-", "_") // flags use dashes where keys use underscores
-	best, alike := "", alikePrefix-1
+	best, alike := "", similarPrefixMin-1
 	for _, k := range names(known) {
 		if n := common(k, key); n > alike || n == alike && best != "" && len(k) < len(best) {
 			best, alike = k, n
@@ -171,7 +171,7 @@ func meant(key string, known map[string]reflect.Type) string {
 	if best != "" {
 		return fmt.Sprintf("; is %q meant?", best)
 	}
-	return "; there is " + some(known)
+	return "; there is " + listKeys(known)
 }
 
 // common returns the length of the common prefix of a and b.
@@ -183,11 +183,11 @@ func common(a, b string) int {
 	return n
 }
 
-// some lists the first fewKeys known keys in sorted order.
-func some(known map[string]reflect.Type) string {
+// listKeys lists the first listedKeysMax known keys in sorted order.
+func listKeys(known map[string]reflect.Type) string {
 	list := names(known)
-	if len(list) > fewKeys {
-		return strings.Join(list[:fewKeys], ", ") + ", …"
+	if len(list) > listedKeysMax {
+		return strings.Join(list[:listedKeysMax], ", ") + ", …"
 	}
 	return strings.Join(list, ", ")
 }

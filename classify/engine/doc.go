@@ -5,6 +5,6 @@
 // decision tree per Sensitivity, which works on a few features of the data. Together the trees form a Model. The default
 // Model is embedded in the binary, and another can be loaded from a file.
 //
-// Learn trains a Model from samples. A sample holds the features of one decision and the cost of each possible answer in
+// Train trains a Model from samples. A sample holds the features of one decision and the cost of each possible answer in
 // bytes and CPU time, but no volume content. An answer affects only those costs, never the restored data.
 package engine

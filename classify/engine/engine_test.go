@@ -35,7 +35,7 @@ func samples(rnd *rand.Rand, n int) (runs, columns []Sample) {
 func TestLearn(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	runs, columns := samples(rnd, 2000)
-	m := Learn("test", runs, columns)
+	m := Train("test", runs, columns)
 	for _, c := range []struct {
 		known, streams float32
 		s              Sensitivity
@@ -46,7 +46,7 @@ func TestLearn(t *testing.T) {
 	} {
 		x := Run{RunKnown: c.known, RunStreams: c.streams, RunLength: 14, RunEpoch: 26}
 		if got := m.Search(c.s, &x); got != c.want {
-			t.Errorf("known %v, streams %v, %v: %v, want %v; %v", c.known, c.streams, c.s, got, c.want, m.Why(c.s, &x))
+			t.Errorf("known %v, streams %v, %v: %v, want %v; %v", c.known, c.streams, c.s, got, c.want, m.ExplainSearch(c.s, &x))
 		}
 	}
 	text, dull := Column{ColumnRatio: 0.3, ColumnLength: 16, ColumnDone: 24}, Column{ColumnRatio: 0.999, ColumnLength: 16, ColumnDone: 24}
@@ -66,7 +66,7 @@ func TestLearnTwice(t *testing.T) {
 	var files [2][]byte
 	for i := range files {
 		runs, columns := samples(rand.New(rand.NewPCG(1, 1)), 500)
-		b, err := json.Marshal(Learn("test", runs, columns))
+		b, err := json.Marshal(Train("test", runs, columns))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,26 +26,26 @@ type Recorder interface {
 	ColumnSample(x *Column, out *[NumSqueeze]Outcome)
 }
 
-// spare holds, for each Sensitivity, the epoch size in bytes that may spend twice as much CPU time per saved byte as a
+// halfEffortBytes holds, for each Sensitivity, the epoch size in bytes that may spend twice as much CPU time per saved byte as a
 // very large epoch. Smaller epochs may spend more, because they finish quickly anyway; for larger ones the bonus soon
 // vanishes. The search for copies gets a larger bonus than compression, because a match saves most of its bytes while a
 // better compressor saves only a few. For the search, the size counts bytes that hosts wrote; for compression, bytes that
 // are compressed.
-type spare [NumSensitivities]float64
+type halfEffortBytes [NumSensitivities]float64
 
 var (
-	searchSpare = spare{Fast: 32 << 20, Balanced: 256 << 20, Thorough: 256 << 20}
-	columnSpare = spare{Fast: 1 << 20, Balanced: 20 << 20, Thorough: 8 << 20}
+	searchSpare = halfEffortBytes{Fast: 32 << 20, Balanced: 256 << 20, Thorough: 256 << 20}
+	columnSpare = halfEffortBytes{Fast: 1 << 20, Balanced: 20 << 20, Thorough: 8 << 20}
 )
 
 // price converts an outcome to a single cost in bytes, by adding the byte equivalent of its CPU time.
-func (s Sensitivity) price(o Outcome, epoch float64, more *spare) float64 {
+func (s Sensitivity) price(o Outcome, epoch float64, more *halfEffortBytes) float64 {
 	r := more[s] / max(epoch, 1<<16)
 	gain := min(r, r*r)
 	if more == &columnSpare {
 		gain = r * math.Sqrt(r) // higher compression levels cost more and more per byte saved
 	}
-	return float64(o.Bytes) + float64(o.Work)/(worth[s]*(1+gain))
+	return float64(o.Bytes) + float64(o.Work)/(nanosPerSavedByte[s]*(1+gain))
 }
 
 // Bounds of learned trees.
@@ -59,10 +59,10 @@ const (
 // epoch size does not change the cost of an answer, only the weight of its CPU time.
 var epochs = []float32{16, 18, 20, 22, 24, 26, 28, 30}
 
-// Learn trains a model from samples of both questions. The same samples in the same order give the same model.
-func Learn(name string, runs, columns []Sample) *Model {
+// Train trains a model from samples of both questions. The same samples in the same order give the same model.
+func Train(name string, runs, columns []Sample) *Model {
 	m := &Model{Name: name}
-	runs, columns = vary(runs, RunEpoch, RunLength), vary(columns, ColumnDone, ColumnLength)
+	runs, columns = augment(runs, RunEpoch, RunLength), augment(columns, ColumnDone, ColumnLength)
 	for s := range NumSensitivities {
 		m.search[s] = learn(s, &SearchQuestion, runs, RunEpoch, &searchSpare)
 		m.column[s] = learn(s, &SqueezeQuestion, columns, ColumnDone, &columnSpare)
@@ -70,8 +70,8 @@ func Learn(name string, runs, columns []Sample) *Model {
 	return m
 }
 
-// vary returns each sample together with two copies that have other epoch sizes, never below the sample's own length.
-func vary(samples []Sample, epoch, length int) (out []Sample) {
+// augment returns each sample together with two copies that have other epoch sizes, never below the sample's own length.
+func augment(samples []Sample, epoch, length int) (out []Sample) {
 	for i, x := range samples {
 		out = append(out, x)
 		for k := range 2 {
@@ -92,7 +92,7 @@ type learner struct {
 	nodes   []node
 }
 
-func learn(s Sensitivity, q *Question, samples []Sample, epoch int, more *spare) *Tree {
+func learn(s Sensitivity, q *Question, samples []Sample, epoch int, more *halfEffortBytes) *Tree {
 	if len(samples) == 0 {
 		return constant(len(q.Answers) / 2)
 	}

@@ -53,8 +53,10 @@ func (m *Model) Search(s Sensitivity, x *Run) Search { return Search(m.search[s]
 // Squeeze selects the compressor for a column.
 func (m *Model) Squeeze(s Sensitivity, x *Column) Squeeze { return Squeeze(m.column[s].Answer(x[:])) }
 
-// Why explains the answer of Search by listing the comparisons that led to it.
-func (m *Model) Why(s Sensitivity, x *Run) []string { return m.search[s].Path(&SearchQuestion, x[:]) }
+// ExplainSearch explains the answer of Search by listing the comparisons that led to it.
+func (m *Model) ExplainSearch(s Sensitivity, x *Run) []string {
+	return m.search[s].Path(&SearchQuestion, x[:])
+}
 
 // trees returns the trees for question q.
 func (m *Model) trees(q *Question) *[NumSensitivities]*Tree {

@@ -21,7 +21,7 @@ type FileSystem interface {
 	BackupInPlace() (bool, error)
 	// Regions calls add for each range of the file system with its kind. A later call overrides an earlier one where they
 	// overlap. fuel limits the reads spent on finding directories and trees; those not reached are reported as Data.
-	Regions(fuel *Fuel, add func(off, n int64, kind Region)) error
+	Regions(fuel *ReadBudget, add func(off, n int64, kind Region)) error
 	// Inodes calls visit for each inode in use, in order of inode number, until visit returns false. visit may retain the
 	// Inode. Its runs are sorted by file offset.
 	Inodes(visit func(*Inode) bool) error

@@ -73,8 +73,8 @@ func around(off, n, at int64) int {
 	return 0
 }
 
-// Spread splits [off, off+n) into parts that each have one origin, and calls f for each part.
-func (t *Tree) Spread(off, n int64, f func(o Origin, off, n int64)) {
+// SplitByOrigin splits [off, off+n) into parts that each have one origin, and calls f for each part.
+func (t *Tree) SplitByOrigin(off, n int64, f func(o Origin, off, n int64)) {
 	for stop := off + min(n, math.MaxInt64-off); off < stop; {
 		o, end := t.At(off)
 		end = max(min(end, stop), off+1)

@@ -105,7 +105,7 @@ func (p *pair) compareInodes(changed fs.Ranges) error {
 		return err
 	}
 	changed = fs.Union(changed, p.old.on.Replayed.Over, p.new.on.Replayed.Over, oldTables.Without(newTables), newTables.Without(oldTables))
-	was, room := map[uint64]*fs.Inode{}, fs.NewFuel(maxFiles)
+	was, room := map[uint64]*fs.Inode{}, fs.NewReadBudget(maxFiles)
 	errOld = p.old.on.InodesAt(changed, func(ino *fs.Inode) {
 		if room.Use(1) {
 			was[ino.Number] = ino

@@ -64,13 +64,13 @@ func Compare(ctx context.Context, old, new *Tree, changed []ClassedRange) (*Diff
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		new.Spread(r.Off, r.Len, func(o Origin, _, n int64) { c.count(d, o, n, r.Class) })
+		new.SplitByOrigin(r.Off, r.Len, func(o Origin, _, n int64) { c.count(d, o, n, r.Class) })
 	}
 	for _, s := range new.systems {
-		c.system(d, old.like(s), s)
+		c.system(d, old.matchingSystem(s), s)
 	}
 	for _, s := range old.systems {
-		if new.like(s) == nil {
+		if new.matchingSystem(s) == nil {
 			c.system(d, s, nil)
 		}
 	}
@@ -80,8 +80,8 @@ func Compare(ctx context.Context, old, new *Tree, changed []ClassedRange) (*Diff
 	return d, nil
 }
 
-// like returns the tree's file system with the same label and kind as s, or nil.
-func (t *Tree) like(s *system) *system {
+// matchingSystem returns the tree's file system with the same label and kind as s, or nil.
+func (t *Tree) matchingSystem(s *system) *system {
 	for _, o := range t.systems {
 		if o.label == s.label && o.kind == s.kind {
 			return o

@@ -18,7 +18,7 @@ type Files struct {
 	name      string
 	systems   []layout.Found
 	locations []location
-	unread    []layout.Unread
+	unread    []layout.Unreadable
 	absent    []fstabEntry
 }
 
@@ -41,9 +41,9 @@ func (f *Files) Unreplayed() bool {
 	return slices.ContainsFunc(f.systems, func(s layout.Found) bool { return s.Kind() == "ntfs" })
 }
 
-// Cut explains to the user why a file system's journal was not replayed completely. It returns "" if none has this
+// ReplayWarning explains to the user why a file system's journal was not replayed completely. It returns "" if none has this
 // problem.
-func (f *Files) Cut() string {
+func (f *Files) ReplayWarning() string {
 	for _, s := range f.systems {
 		if s.Replayed.Cut != "" {
 			return s.Replayed.Cut
@@ -52,8 +52,8 @@ func (f *Files) Cut() string {
 	return ""
 }
 
-// Unread returns a message for each part of the volume whose files cannot be read.
-func (f *Files) Unread() []string {
+// Unreadable returns a message for each part of the volume whose files cannot be read.
+func (f *Files) Unreadable() []string {
 	var out []string
 	for _, u := range f.unread {
 		out = append(out, strings.TrimSuffix(fmt.Sprintf("%s (%s) is not read: %s", cmp.Or(u.Label, "the volume"), u.Kind, u.Why), ": "))
@@ -61,12 +61,12 @@ func (f *Files) Unread() []string {
 	return out
 }
 
-// Absent explains to the user why the machine may see other files at path p than Files does. It returns "" if there is no
+// PathWarning explains to the user why the machine may see other files at path p than Files does. It returns "" if there is no
 // sign of that.
-func (f *Files) Absent(p string) string {
+func (f *Files) PathWarning(p string) string {
 	i, _ := inside(f.locations, p)
 	if i < 0 {
-		return strings.Join(f.Unread(), "; ")
+		return strings.Join(f.Unreadable(), "; ")
 	}
 	for _, e := range f.absent {
 		if strings.HasPrefix(path.Clean(p)+"/", e.dir+"/") && len(e.dir) > len(f.locations[i].mount) {

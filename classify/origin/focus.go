@@ -13,7 +13,7 @@ import (
 )
 
 // ReadRanges returns a Tree with only the files in the given ranges of a volume of size bytes. If first is positive, the
-// Tree is valid only for that many parts (see Tree.Spread) at the start of the ranges. It must not be passed to Compare.
+// Tree is valid only for that many parts (see Tree.SplitByOrigin) at the start of the ranges. It must not be passed to Compare.
 //
 // Regions that cannot hold files are skipped, and the owner of a block is first searched for among nearby inodes. If that
 // fails, all inodes are read, but only directories and the requested files are kept in memory.
@@ -27,7 +27,7 @@ func ReadRanges(ctx context.Context, r fs.View, size int64, ranges []target.Rang
 		near, err := newFocus(found, in, first).search(ctx, t.regions, asked)
 		if errors.Is(err, errNotNear) {
 			f := newFocus(found, in, first)
-			return t.addInodes(ctx, found, s, found.Inodes, func(ino *fs.Inode) bool { return f.takes(ino) || ino.Type == fs.Dir })
+			return t.addInodes(ctx, found, s, found.Inodes, func(ino *fs.Inode) bool { return f.needs(ino) || ino.Type == fs.Dir })
 		}
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ func newFocus(on layout.Found, in fs.Ranges, first int) *focus {
 func (f *focus) search(ctx context.Context, regions *classify.Map, asked fs.Ranges) (*search, error) {
 	s := newSearch(f.on)
 	take := func(ino *fs.Inode) {
-		if !f.on.Reserved(ino.Number) && f.takes(ino) {
+		if !f.on.Reserved(ino.Number) && f.needs(ino) {
 			s.keep(ino)
 		}
 	}
@@ -72,8 +72,8 @@ func (f *focus) search(ctx context.Context, regions *classify.Map, asked fs.Rang
 	return s, s.paths(ctx)
 }
 
-// takes reports whether an inode is needed for the result, and lowers the horizon once enough parts are known.
-func (f *focus) takes(ino *fs.Inode) bool {
+// needs reports whether an inode is needed for the result, and lowers the horizon once enough parts are known.
+func (f *focus) needs(ino *fs.Inode) bool {
 	start := int64(math.MaxInt64)
 	for _, p := range append(blocksIn(f.in, ino), f.in.Within(ino.Record.Off, ino.Record.Len)...) {
 		f.on.OnVolume(p.Off, p.Len, func(_, out, _ int64) { start = min(start, out) })

@@ -65,7 +65,7 @@ func FuzzRead(f *testing.F) {
 		if err != nil || len(found.Systems) != 1 {
 			f.Fatalf("%v, %v", found, err)
 		}
-		err = found.Systems[0].Regions(fs.NewFuel(1000), func(off, n int64, kind fs.Region) {
+		err = found.Systems[0].Regions(fs.NewReadBudget(1000), func(off, n int64, kind fs.Region) {
 			if kind.IsMetadata() {
 				d.spans = append(d.spans, target.Range{Off: off, Len: n})
 				d.total += n
@@ -86,7 +86,7 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tree.Spread(0, int64(len(view)), func(o Origin, _, n int64) {
+		tree.SplitByOrigin(0, int64(len(view)), func(o Origin, _, n int64) {
 			if n <= 0 {
 				t.Fatalf("%d bytes of %+v", n, o)
 			}

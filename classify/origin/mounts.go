@@ -111,7 +111,7 @@ func rootOf(ctx context.Context, found *layout.Layout, locations []location) (ro
 			root, table = &locations[i], entries
 		}
 	}
-	if root == nil && len(locations) == 1 && !slices.ContainsFunc(found.Unread, layout.Unread.MayBeRoot) {
+	if root == nil && len(locations) == 1 && !slices.ContainsFunc(found.Unread, layout.Unreadable.MayBeRoot) {
 		root = &locations[0]
 	}
 	return root, table, nil

@@ -30,7 +30,7 @@ func TestRootOfTheMachine(t *testing.T) {
 	if got := files.FileSystem(); got != "mbr: fat (not read), ext4, ext4" {
 		t.Errorf("found %q", got)
 	}
-	if why := files.Absent("/boot/efi/EFI"); !strings.Contains(why, "vfat") || files.Absent("/boot") != "" {
+	if why := files.PathWarning("/boot/efi/EFI"); !strings.Contains(why, "vfat") || files.PathWarning("/boot") != "" {
 		t.Errorf("of the EFI partition it says %q", why)
 	}
 }
@@ -42,8 +42,8 @@ func TestRootIsEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	files, _ := ofPartitions(t, withFiles(t, 32<<20, "", uuidOfData, map[string]string{"vmlinuz": ""}), luks)
-	if top := listed(t, files, "/"); len(top) != 1 || top["partition 1"] == "" || files.Absent("/etc") != "partition 2 (luks) is not read" {
-		t.Errorf("/ has %v; of /etc it says %q", top, files.Absent("/etc"))
+	if top := listed(t, files, "/"); len(top) != 1 || top["partition 1"] == "" || files.PathWarning("/etc") != "partition 2 (luks) is not read" {
+		t.Errorf("/ has %v; of /etc it says %q", top, files.PathWarning("/etc"))
 	}
 }
 

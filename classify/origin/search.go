@@ -25,11 +25,11 @@ type search struct {
 	on      layout.Found
 	inodes  map[uint64]*fs.Inode // the inodes found so far, and their ancestor directories
 	unnamed map[uint64]bool      // those whose parent directory has not been found yet
-	fuel    *fs.Fuel
+	fuel    *fs.ReadBudget
 }
 
 func newSearch(on layout.Found) *search {
-	return &search{on: on, inodes: map[uint64]*fs.Inode{}, unnamed: map[uint64]bool{}, fuel: fs.NewFuel(searchSteps)}
+	return &search{on: on, inodes: map[uint64]*fs.Inode{}, unnamed: map[uint64]bool{}, fuel: fs.NewReadBudget(searchSteps)}
 }
 
 func (s *search) keep(ino *fs.Inode) {

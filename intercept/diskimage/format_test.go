@@ -18,7 +18,7 @@ func FuzzOf(f *testing.F) {
 			t.Errorf("descriptor at %d", off)
 		}
 		if found != nil {
-			_, _ = Stated(found.QEMU, head, tail)
+			_, _ = DeclaredSize(found.QEMU, head, tail)
 		}
 	})
 }

@@ -29,9 +29,9 @@ const (
 
 var le, be = binary.LittleEndian, binary.BigEndian
 
-// Stated returns the disk size in bytes that an image declares in its first or last sector, or 0 if it declares none there.
+// DeclaredSize returns the disk size in bytes that an image declares in its first or last sector, or 0 if it declares none there.
 // format is QEMU's name for the format. It returns ErrCheckpoint or ErrUnknown for an image that cannot be used.
-func Stated(format string, head, tail []byte) (uint64, error) {
+func DeclaredSize(format string, head, tail []byte) (uint64, error) {
 	switch format {
 	case "qcow", "qcow2":
 		return be.Uint64(head[24:]), nil

@@ -43,7 +43,7 @@ func Create(path string, mode os.FileMode, b []byte) error {
 	}
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = SyncFolder(filepath.Dir(path))
+		err = SyncOSDir(filepath.Dir(path))
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(path))
@@ -56,15 +56,15 @@ func Rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	err := SyncFolder(filepath.Dir(to))
+	err := SyncOSDir(filepath.Dir(to))
 	if filepath.Dir(from) != filepath.Dir(to) {
-		err = errors.Join(err, SyncFolder(filepath.Dir(from)))
+		err = errors.Join(err, SyncOSDir(filepath.Dir(from)))
 	}
 	return err
 }
 
-// SyncFolder makes the directory entries of dir durable.
-func SyncFolder(dir string) error {
+// SyncOSDir makes the directory entries of dir durable.
+func SyncOSDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
@@ -88,4 +88,4 @@ func (disk) Rename(from, to string) error { return os.Rename(from, to) }
 
 func (disk) Remove(name string) error { return os.Remove(name) }
 
-func (disk) SyncDir(dir string) error { return SyncFolder(dir) }
+func (disk) SyncDir(dir string) error { return SyncOSDir(dir) }

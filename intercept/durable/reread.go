@@ -16,8 +16,8 @@ type Cached interface {
 	Drop(off, n int64)
 }
 
-// Folder is the set of file system operations that Reread needs.
-type Folder[F Cached] interface {
+// DirFS is the set of file system operations that Reread needs.
+type DirFS[F Cached] interface {
 	// Open opens a file for reading and writing.
 	Open(name string) (F, error)
 	// List returns the names in dir, in no order.
@@ -26,8 +26,8 @@ type Folder[F Cached] interface {
 	SyncDir(dir string) error
 }
 
-// together is the number of files that Reread syncs concurrently. A disk syncs several files as fast as one.
-const together = 16
+// concurrentSyncs is the number of files that Reread syncs concurrently. A disk syncs several files as fast as one.
+const concurrentSyncs = 16
 
 // Reread syncs files in dir and evicts them from the page cache, so that later reads come from the disk. At startup it
 // must be called before reading a directory in which an earlier process wrote files in place. which selects those files
@@ -41,7 +41,7 @@ const together = 16
 //
 // An error means that some file did not reach the disk completely. The files are evicted even then, so the next call
 // sees the disk's content, as it would after a loss of power.
-func Reread[F Cached](fsys Folder[F], dir string, which func(name string) bool) error {
+func Reread[F Cached](fsys DirFS[F], dir string, which func(name string) bool) error {
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -54,7 +54,7 @@ func Reread[F Cached](fsys Folder[F], dir string, which func(name string) bool) 
 	}
 	errs := make([]error, len(names))
 	var all errgroup.Group
-	all.SetLimit(together)
+	all.SetLimit(concurrentSyncs)
 	for i, name := range names {
 		if which(name) {
 			all.Go(func() error {
@@ -67,7 +67,7 @@ func Reread[F Cached](fsys Folder[F], dir string, which func(name string) bool) 
 	return errors.Join(errs...)
 }
 
-func rereadFile[F Cached](fsys Folder[F], name string) error {
+func rereadFile[F Cached](fsys DirFS[F], name string) error {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return err

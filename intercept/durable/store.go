@@ -135,8 +135,8 @@ func Drop(f vfs.File) { storeFile{f}.Drop(0, 0) }
 type storeFS struct{ vfs.FS }
 
 var (
-	_ FS[storeFile]     = storeFS{}
-	_ Folder[storeFile] = storeFS{}
+	_ FS[storeFile]    = storeFS{}
+	_ DirFS[storeFile] = storeFS{}
 )
 
 // Create opens a file, creating it if it does not exist.

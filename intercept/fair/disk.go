@@ -8,7 +8,7 @@ import (
 )
 
 // Disk shares the I/O time of one disk among groups. A sync has to wait for all data that any group submitted before
-// it. While hosts are flushing, large amounts are therefore synced in short chunks (see Stride), and a group whose
+// it. While hosts are flushing, large amounts are therefore synced in short chunks (see SyncSizer), and a group whose
 // large sync delayed others pauses for a while. Disk is safe for concurrent use.
 type Disk struct {
 	zero     time.Time    // the origin of clock
@@ -24,14 +24,14 @@ const (
 	// latency.
 	LargeBytes = 256 << 10
 
-	flushingFor = 2 * time.Second // how long after a flush hosts count as flushing
+	flushWindow = 2 * time.Second // how long after a flush hosts count as flushing
 
-	// payback is the ratio of a group's pause to the time for which it delayed a small sync of a group with the same
+	// pauseRatio is the ratio of a group's pause to the time for which it delayed a small sync of a group with the same
 	// weight. A ratio of 1 would be fair for the disk alone, but the synced data is also packaged and stored, using
 	// CPUs and perhaps a disk that the other groups need. With this value, flushes keep about half their rate next to a
 	// group that writes at full speed (docs/benchmarks.md).
-	payback  = 12
-	pauseMax = 400 * time.Millisecond
+	pauseRatio = 12
+	pauseMax   = 400 * time.Millisecond
 )
 
 // NewDisk returns a Disk without users.
@@ -67,7 +67,7 @@ func (d *Disk) Join() *User {
 func (u *User) SetWeight(weight int) { u.weight.Store(int64(weight)) }
 
 // Flushes records that a host is waiting for its writes to reach stable storage.
-func (u *User) Flushes() { u.disk.flushing.Store(int64(u.disk.clock() + flushingFor)) }
+func (u *User) Flushes() { u.disk.flushing.Store(int64(u.disk.clock() + flushWindow)) }
 
 // Flushing reports whether a host of any group has flushed recently.
 func (u *User) Flushing() bool { return int64(u.disk.clock()) < u.disk.flushing.Load() }
@@ -76,7 +76,7 @@ func (u *User) Flushing() bool { return int64(u.disk.clock()) < u.disk.flushing.
 func (u *User) Pause() time.Duration { return max(0, time.Duration(u.resume.Load())-u.disk.clock()) }
 
 // Sync calls sync, which makes n bytes durable, and updates stride with the time that it took.
-func (u *User) Sync(n int64, stride *Stride, sync func() error) error {
+func (u *User) Sync(n int64, stride *SyncSizer, sync func() error) error {
 	began := u.disk.clock()
 	id := u.disk.begin(u, n, began)
 	err := sync()
@@ -103,8 +103,8 @@ func (d *Disk) end(id uint64, now time.Duration) {
 	for i := range d.syncing {
 		o := &d.syncing[i]
 		together := max(0, now-max(r.began, o.began))
-		r.delayed(o, together)
-		o.delayed(&r, together)
+		r.addPause(o, together)
+		o.addPause(&r, together)
 	}
 	// Cap the pause: syncs that were delayed at the same time share one pause.
 	if owed := time.Duration(min(r.owed, r.factor*float64(now-r.began))); owed > 0 {
@@ -113,13 +113,13 @@ func (d *Disk) end(id uint64, now time.Duration) {
 	}
 }
 
-// delayed adds to the pause that r owes for having run concurrently with o for the given time.
-func (r *running) delayed(o *running, together time.Duration) {
+// addPause adds to the pause that r owes for having run concurrently with o for the given time.
+func (r *running) addPause(o *running, together time.Duration) {
 	if !r.large || r.user == o.user {
 		return
 	}
 	ratio := float64(o.user.weight.Load()) / float64(r.user.weight.Load())
-	factor := payback * ratio
+	factor := pauseRatio * ratio
 	if o.large { // each had half of the disk; the lighter one pauses until the shares match the weights
 		factor = max(0, (ratio-1)/2)
 	}

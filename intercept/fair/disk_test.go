@@ -18,11 +18,11 @@ func TestPauses(t *testing.T) {
 		together, want time.Duration
 	}{
 		{"alone", LargeBytes, 0, 0, 1, 0, 0},
-		{"beside a small one", LargeBytes, small, 1, 1, took, payback * took},
-		{"that came late", LargeBytes, small, 1, 1, took / 10, payback * took / 10},
-		{"that is heavier", LargeBytes, small, 1, 2, took, 2 * payback * took},
+		{"beside a small one", LargeBytes, small, 1, 1, took, pauseRatio * took},
+		{"that came late", LargeBytes, small, 1, 1, took / 10, pauseRatio * took / 10},
+		{"that is heavier", LargeBytes, small, 1, 2, took, 2 * pauseRatio * took},
 		{"far heavier", LargeBytes, small, 1, 1000, took, pauseMax},
-		{"beside many", LargeBytes, small, 9, 1, took, payback * took},
+		{"beside many", LargeBytes, small, 9, 1, took, pauseRatio * took},
 		{"beside its like", LargeBytes, LargeBytes, 1, 1, took, 0},
 		{"beside a heavier large one", LargeBytes, LargeBytes, 1, 3, took, took},
 		{"small itself", small, small, 1, 5, took, 0},
@@ -30,7 +30,7 @@ func TestPauses(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			d := NewDisk()
 			run := func(u *User, n int64, took time.Duration) {
-				_ = u.Sync(n, new(Stride), func() error { time.Sleep(took); return nil })
+				_ = u.Sync(n, new(SyncSizer), func() error { time.Sleep(took); return nil })
 			}
 			var all sync.WaitGroup
 			for range c.others {
@@ -53,13 +53,13 @@ func TestPauses(t *testing.T) {
 }
 
 func TestStrideFollowsTheDisk(t *testing.T) {
-	var s Stride
+	var s SyncSizer
 	for _, rate := range []float64{1e9, 1e6, 1e11, 4e8} {
 		for range 40 {
 			s.learn(s.Bytes(), time.Duration(float64(s.Bytes())/rate*1e9))
 			s.learn(4096, time.Second) // says nothing of the rate
 		}
-		if want := min(max(rate*strideTime.Seconds(), strideLeast), strideMost); math.Abs(float64(s.Bytes())/want-1) > 0.01 {
+		if want := min(max(rate*syncTimeTarget.Seconds(), syncBytesMin), syncBytesMax); math.Abs(float64(s.Bytes())/want-1) > 0.01 {
 			t.Errorf("%g bytes a second: %d, want %.0f", rate, s.Bytes(), want)
 		}
 	}

@@ -54,7 +54,7 @@ func (s *Space) Used() (used, budget int64) {
 }
 
 // Join adds a log with weight 1 whose limit stays between least and most bytes. wake is called when the log should
-// check Limit, Take or Crowded again. It must not block or call the Space.
+// check Limit, Take or ShouldShrink again. It must not block or call the Space.
 func (s *Space) Join(least, most int64, wake func()) *Share {
 	h := &Share{space: s, least: least, most: most, wake: wake, weight: 1}
 	s.change(func() { s.shares = append(s.shares, h) })
@@ -68,7 +68,7 @@ func (s *Space) change(fn func()) {
 	fn()
 	var kept, demand, weights int64
 	for _, h := range s.shares {
-		kept, demand, weights = kept+h.kept(), demand+h.demand(), weights+h.weight
+		kept, demand, weights = kept+h.reservedBytes(), demand+h.demand(), weights+h.weight
 	}
 	most, perWeight := s.budget, s.budget/max(weights, 1)
 	if len(s.shares) > 1 {
@@ -79,7 +79,7 @@ func (s *Space) change(fn func()) {
 	}
 	for _, h := range s.shares {
 		fair := max(perWeight*h.weight, s.budget-(demand-h.demand()))
-		limit := max(h.least, min(fair, s.budget-(kept-h.kept()), most, h.most))
+		limit := max(h.least, min(fair, s.budget-(kept-h.reservedBytes()), most, h.most))
 		if was := h.limit.Swap(limit); limit < was && max(h.files, 2*h.used) > limit || limit > was && h.wants {
 			h.wake()
 		}
@@ -100,12 +100,12 @@ func (s *Space) perWeightLocked(weights int64) (perWeight int64) {
 	return perWeight
 }
 
-// kept returns the bytes that are currently unavailable to other logs. Even an empty log has files.
-func (h *Share) kept() int64 { return max(h.used, min(h.files, h.least/2)) }
+// reservedBytes returns the bytes that are currently unavailable to other logs. Even an empty log has files.
+func (h *Share) reservedBytes() int64 { return max(h.used, min(h.files, h.least/2)) }
 
 // demand returns the limit that the log would like: twice its usage, because a log works best when it is at most half
 // full.
-func (h *Share) demand() int64 { return max(h.kept(), min(2*h.used, h.most)) }
+func (h *Share) demand() int64 { return max(h.reservedBytes(), min(2*h.used, h.most)) }
 
 // Limit returns how many bytes the log may currently use.
 func (h *Share) Limit() int64 { return h.limit.Load() }
@@ -168,8 +168,8 @@ func (h *Share) Want(on bool) {
 	}
 }
 
-// Crowded reports whether the log should delete its free files.
-func (h *Share) Crowded() bool {
+// ShouldShrink reports whether the log should delete its free files.
+func (h *Share) ShouldShrink() bool {
 	s := h.space
 	s.mu.Lock()
 	defer s.mu.Unlock()

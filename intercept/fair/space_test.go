@@ -49,16 +49,16 @@ func TestSpareFilesAreEverybodys(t *testing.T) {
 	s := NewSpace(budget)
 	var wokeA, wokeB int
 	a, b := s.Join(8, budget, func() { wokeA++ }), s.Join(8, budget, func() { wokeB++ })
-	if a.Take(budget) || !a.Take(budget/4*3) || b.Take(budget/2) || a.Crowded() {
+	if a.Take(budget) || !a.Take(budget/4*3) || b.Take(budget/2) || a.ShouldShrink() {
 		t.Fatal("the budget is not kept, or crowded while nobody wants anything")
 	}
-	if b.Want(true); wokeA != 1 || !a.Crowded() {
-		t.Fatalf("woken %d times, crowded %v", wokeA, a.Crowded())
+	if b.Want(true); wokeA != 1 || !a.ShouldShrink() {
+		t.Fatalf("woken %d times, crowded %v", wokeA, a.ShouldShrink())
 	}
 	if a.Add(-budget / 2); wokeB != 1 || !b.Take(budget/2) {
 		t.Fatalf("woken %d times, or refused again", wokeB)
 	}
-	if b.Leave(); a.Crowded() || !a.Take(budget/4*3) {
+	if b.Leave(); a.ShouldShrink() || !a.Take(budget/4*3) {
 		t.Error("a log that has left still counts")
 	}
 }

@@ -18,7 +18,7 @@ func NewUUID() UUID {
 	return u
 }
 
-// ownNames is the UUID version of the volume IDs for which TellsApart is true. Version 8 is reserved for custom use
+// ownNames is the UUID version of the volume IDs for which HasUniqueNames is true. Version 8 is reserved for custom use
 // (RFC 9562, section 5.8).
 const ownNames = 8
 
@@ -29,9 +29,9 @@ func NewVolumeID() VolumeID {
 	return VolumeID{u}
 }
 
-// TellsApart reports whether the names under which hosts see volume u include its ID. It is false for older volumes,
+// HasUniqueNames reports whether the names under which hosts see volume u include its ID. It is false for older volumes,
 // which have version 4 IDs and keep the names that their hosts already know.
-func (u UUID) TellsApart() bool { return u[6]>>4 == ownNames }
+func (u UUID) HasUniqueNames() bool { return u[6]>>4 == ownNames }
 
 // IsZero reports whether u is the zero UUID.
 func (u UUID) IsZero() bool { return u == UUID{} }

@@ -212,14 +212,14 @@ func (t *Table) StoreEach(blocks []int64, leaves []Leaf) error {
 	return nil
 }
 
-// forgetMin is the number of zeroed blocks from which StoreZero punches a hole instead of storing an entry per block.
+// punchBlocksMin is the number of zeroed blocks from which StoreZero punches a hole instead of storing an entry per block.
 // The leaves of those blocks become unknown, and the blocks are read when their leaves are needed. The value
 // corresponds to 1 GiB of data and 2 MiB of entries.
-const forgetMin = 1 << 18
+const punchBlocksMin = 1 << 18
 
 // StoreZero records that the caller has zeroed n blocks, starting at block index. The change is durable after Sync.
 func (t *Table) StoreZero(index, n int64) error {
-	if t.zeroKnown || n >= forgetMin {
+	if t.zeroKnown || n >= punchBlocksMin {
 		if err := t.file.Punch(TableHeaderBytes+index*EntryBytes, n*EntryBytes); err != nil {
 			return fmt.Errorf("leaf table at block %d: %w", index, err)
 		}

@@ -51,13 +51,13 @@ func claimFile(name string) (File, error) {
 	if err := unix.Flock(f.fd(), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("%s is locked: %w%s", name, ErrLocked, Holder(name))
+			return nil, fmt.Errorf("%s is locked: %w%s", name, ErrLocked, DescribeHolder(name))
 		}
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
 	if _, err := unix.FcntlInt(uintptr(f.fd()), unix.F_SETLEASE, unix.F_WRLCK); errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY) {
 		f.Close()
-		return nil, fmt.Errorf("%s is open: %w%s", name, ErrLocked, Holder(name))
+		return nil, fmt.Errorf("%s is open: %w%s", name, ErrLocked, DescribeHolder(name))
 	}
 	_, _ = unix.FcntlInt(uintptr(f.fd()), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
 	return f, nil
@@ -97,24 +97,24 @@ func mountedAt(st os.FileInfo) string {
 	return ""
 }
 
-// Written returns ErrLocked if some process has the file open for writing. It probes with a read lease, which the
+// CheckNoWriter returns ErrLocked if some process has the file open for writing. It probes with a read lease, which the
 // kernel refuses for such a file (fcntl(2), F_SETLEASE), so it detects nothing where leases are unavailable.
-func (OS) Written(name string) error {
+func (OS) CheckNoWriter(name string) error {
 	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK); errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY) {
-		return fmt.Errorf("%s is open for writing: %w%s", name, ErrLocked, Holder(name))
+		return fmt.Errorf("%s is open for writing: %w%s", name, ErrLocked, DescribeHolder(name))
 	}
 	_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
 	return nil
 }
 
-// Holder searches /proc for another process that has the file open. It returns " (process N, NAME)" for use in a
+// DescribeHolder searches /proc for another process that has the file open. It returns " (process N, NAME)" for use in a
 // message, or "" if it finds none.
-func Holder(name string) string {
+func DescribeHolder(name string) string {
 	want, err := os.Stat(name)
 	if err != nil {
 		return ""

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Dated is a file system that records modification times.
-type Dated interface {
+// ModTimeFS is a file system that records modification times.
+type ModTimeFS interface {
 	// Modified returns when the content of a file last changed, by the machine's clock.
 	Modified(name string) (time.Time, error)
 }
 
-var _ Dated = OS{}
+var _ ModTimeFS = OS{}
 
-// Modified implements Dated.
+// Modified implements ModTimeFS.
 func (OS) Modified(name string) (time.Time, error) {
 	info, err := os.Stat(name)
 	if err != nil {

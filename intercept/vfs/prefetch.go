@@ -12,9 +12,9 @@ import (
 const (
 	// PrefetchCount is the number of reads to prefetch at a time. Many more would delay the I/O of hosts.
 	PrefetchCount = 32
-	// PrefetchMost is the longest read, in bytes, that benefits from prefetching. For longer reads the kernel reads
+	// PrefetchMax is the longest read, in bytes, that benefits from prefetching. For longer reads the kernel reads
 	// ahead by itself, into larger pages.
-	PrefetchMost = 128 << 10
+	PrefetchMax = 128 << 10
 )
 
 // Prefetcher is a File that can read into the page cache asynchronously.
@@ -22,7 +22,7 @@ type Prefetcher interface{ Prefetch(off, n int64) }
 
 // Prefetch hints that n bytes at off will be read soon. The file may ignore the hint.
 func Prefetch(f io.ReaderAt, off, n int64) {
-	if p, ok := f.(Prefetcher); ok && 0 < n && n <= PrefetchMost {
+	if p, ok := f.(Prefetcher); ok && 0 < n && n <= PrefetchMax {
 		p.Prefetch(off, n)
 	}
 }

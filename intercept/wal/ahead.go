@@ -10,20 +10,20 @@ import (
 
 // Read-ahead limits for recovery. A single request at a time cannot keep a disk busy.
 const (
-	aheadMost   = 3       // segments read ahead while an earlier one is replayed
-	readStripe  = 4 << 20 // bytes per read request
-	readStripes = 4       // concurrent read requests per segment
+	readAheadMax = 3       // segments read ahead while an earlier one is replayed
+	readStripe   = 4 << 20 // bytes per read request
+	readStripes  = 4       // concurrent read requests per segment
 )
 
-// ahead prefetches segments during recovery. It is not safe for concurrent use.
-type ahead struct {
-	reads []*reading // running or finished reads, ordered by segment number
-	last  *reading   // the read that load returned last; its buffer is in use until the next load
+// prefetcher prefetches segments during recovery. It is not safe for concurrent use.
+type prefetcher struct {
+	reads []*segmentRead // running or finished reads, ordered by segment number
+	last  *segmentRead   // the read that load returned last; its buffer is in use until the next load
 	spare [][]byte
 }
 
-// reading is an asynchronous read of one segment into memory.
-type reading struct {
+// segmentRead is an asynchronous read of one segment into memory.
+type segmentRead struct {
 	seg  *segment
 	from int64 // offset of buf in the segment; buf extends to the end of the file
 	buf  []byte
@@ -32,14 +32,14 @@ type reading struct {
 }
 
 // part returns the bytes in [off, end), clipped to the end of the file.
-func (g *reading) part(off, end int64) []byte {
+func (g *segmentRead) part(off, end int64) []byte {
 	n := int64(len(g.buf))
 	return g.buf[min(off-g.from, n):min(end-g.from, n)]
 }
 
 // load returns the content of s, which is valid until the next call, and starts prefetching the segments that most
 // likely follow.
-func (r *recovery) load(s *segment) (*reading, error) {
+func (r *recovery) load(s *segment) (*segmentRead, error) {
 	a := &r.ahead
 	if a.last != nil {
 		a.spare = append(a.spare, a.last.buf)
@@ -59,7 +59,7 @@ func (r *recovery) load(s *segment) (*reading, error) {
 	if n := len(a.reads); n > 0 {
 		end = a.reads[n-1].seg.Number
 	}
-	for next := r.following(end); next != nil && len(a.reads) < aheadMost; next = r.following(next.Number) {
+	for next := r.segmentAfter(end); next != nil && len(a.reads) < readAheadMax; next = r.segmentAfter(next.Number) {
 		a.reads = append(a.reads, r.read(next))
 	}
 	<-a.last.done
@@ -67,8 +67,8 @@ func (r *recovery) load(s *segment) (*reading, error) {
 }
 
 // read starts reading s in the background, skipping the pages before the start of the log.
-func (r *recovery) read(s *segment) *reading {
-	g := &reading{seg: s, from: s.before(r.start.Pos) / PageBytes * PageBytes, done: make(chan struct{})}
+func (r *recovery) read(s *segment) *segmentRead {
+	g := &segmentRead{seg: s, from: s.before(r.start.Pos) / PageBytes * PageBytes, done: make(chan struct{})}
 	if n := len(r.ahead.spare); n > 0 {
 		g.buf, r.ahead.spare = r.ahead.spare[n-1], r.ahead.spare[:n-1]
 	}
@@ -85,15 +85,15 @@ func (r *recovery) read(s *segment) *reading {
 }
 
 // stop waits for all outstanding reads.
-func (a *ahead) stop() {
+func (a *prefetcher) stop() {
 	for _, g := range a.reads {
 		<-g.done
 	}
 	a.reads = nil
 }
 
-// following returns the segment with the lowest number above n; nil if there is none.
-func (r *recovery) following(n uint64) (next *segment) {
+// segmentAfter returns the segment with the lowest number above n; nil if there is none.
+func (r *recovery) segmentAfter(n uint64) (next *segment) {
 	for _, s := range r.files {
 		if s.Number > n && (next == nil || s.Number < next.Number) {
 			next = s

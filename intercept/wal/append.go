@@ -28,11 +28,11 @@ func (l *Log) Reserve(b *Batch) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if b.Control {
-		if err := l.queue.roomLocked(b); err != nil {
+		if err := l.queue.waitForSpaceLocked(b); err != nil {
 			return err
 		}
 	} else if l.queue.busy.Load() || l.Err() != nil || !l.fitsLocked(b) {
-		return l.queue.standLocked(t, b)
+		return l.queue.waitInQueueLocked(t, b)
 	}
 	l.orderLocked(b)
 	return nil
@@ -112,7 +112,7 @@ func (l *Log) numberLocked(b *Batch, start int64) {
 	b.End = b.seg.pos(start)
 	b.ticket = l.mu.next
 	l.mu.next++
-	l.mu.flight[b.ticket%maxInFlight] = flyingBatch{last: b.Last(), bytes: b.need, wake: b.wake}
+	l.mu.flight[b.ticket%maxInFlight] = inFlightBatch{last: b.Last(), bytes: b.need, wake: b.wake}
 }
 
 // Write copies the records of b to the page cache. An error is latched and fails the log. The caller must call Complete

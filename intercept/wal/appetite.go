@@ -7,8 +7,8 @@ const (
 	zeroRate  = 40e6                   // bytes per second above which pre-zeroing new files costs writers more than it saves
 )
 
-// appetite estimates how fast writers fill segments. The zero value describes an idle log.
-type appetite struct {
+// rateEstimator estimates how fast writers fill segments. The zero value describes an idle log.
+type rateEstimator struct {
 	began time.Time // when the current segment was started
 	room  int64     // size of the current segment in bytes
 	last  float64   // write rate in the previous segment, in bytes per second
@@ -16,24 +16,26 @@ type appetite struct {
 }
 
 // begin records that a segment of room bytes was started.
-func (a *appetite) begin(room int64, now time.Time) {
-	*a = appetite{began: now, room: room, last: a.most(now), burst: a.burst + room}
+func (a *rateEstimator) begin(room int64, now time.Time) {
+	*a = rateEstimator{began: now, room: room, last: a.maxRate(now), burst: a.burst + room}
 }
 
-// most returns an upper bound on the write rate: the rate at which the current segment would be full by now.
-func (a *appetite) most(now time.Time) float64 {
+// maxRate returns an upper bound on the write rate: the rate at which the current segment would be full by now.
+func (a *rateEstimator) maxRate(now time.Time) float64 {
 	return float64(a.room) / max(now.Sub(a.began), time.Microsecond).Seconds()
 }
 
 // rate returns the estimated write rate in bytes per second.
-func (a *appetite) rate(now time.Time) float64 { return min(a.last, a.most(now)) }
+func (a *rateEstimator) rate(now time.Time) float64 { return min(a.last, a.maxRate(now)) }
 
-// ahead returns how many bytes of segments should be kept ready. The result is capped at the size of the burst so far,
+// readyBytes returns how many bytes of segments should be kept ready. The result is capped at the size of the burst so far,
 // so that a short, fast burst does not cause a large allocation.
-func (a *appetite) ahead(now time.Time) int64 {
+func (a *rateEstimator) readyBytes(now time.Time) int64 {
 	return min(int64(a.rate(now)*readyTime.Seconds()), a.burst)
 }
 
-// worthZeroes reports whether a new file should be pre-zeroed: it will be used soon, and the write rate is low enough
+// shouldPrezero reports whether a new file should be pre-zeroed: it will be used soon, and the write rate is low enough
 // that writing the file twice does not slow writers down.
-func (a *appetite) worthZeroes(now time.Time) bool { return a.burst > 0 && a.rate(now) < zeroRate }
+func (a *rateEstimator) shouldPrezero(now time.Time) bool {
+	return a.burst > 0 && a.rate(now) < zeroRate
+}

@@ -17,13 +17,13 @@
 //
 // # Components
 //
-//	Log     orders the records; its only background goroutine is upkeep
-//	queue   holds the writers that wait for free space or for the end of a Hold
-//	syncer  shares each fdatasync among all waiting writers (group commit)
-//	supply  manages ready segments and free files within the log's share of the space budget; maker does its I/O
-//	latch   stores the first failure, after which nothing is acknowledged
+//	Log          orders the records; its only background goroutine is maintain
+//	queue        holds the writers that wait for free space or for the end of a Hold
+//	syncer       shares each fdatasync among all waiting writers (group commit)
+//	segmentPool  manages ready segments and free files within the log's share of the space budget; fileMaker does its I/O
+//	latch        stores the first failure, after which nothing is acknowledged
 //
-// The syncer and the supply have their own locks. The Log's lock must be acquired before either of them.
+// The syncer and the segmentPool have their own locks. The Log's lock must be acquired before either of them.
 //
 // # Life of a write
 //

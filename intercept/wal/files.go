@@ -21,24 +21,24 @@ type logFile struct {
 	cold    bool  // the file is free and was dropped from the page cache
 }
 
-// taken returns the disk space that the file occupies, in bytes.
-func (f *logFile) taken() int64 { return f.room - f.punched }
+// diskUsage returns the disk space that the file occupies, in bytes.
+func (f *logFile) diskUsage() int64 { return f.room - f.punched }
 
 func segmentName(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("log-%06d.seg", i)) }
 
-// noRoom reports whether err means that disk space or file descriptors have run out. Such an error does not damage the
+// isOutOfSpace reports whether err means that disk space or file descriptors have run out. Such an error does not damage the
 // log, and a later attempt may succeed.
-func noRoom(err error) bool { return vfs.IsNoSpace(err) || vfs.IsNoFiles(err) }
+func isOutOfSpace(err error) bool { return vfs.IsNoSpace(err) || vfs.IsNoFiles(err) }
 
-// maker performs the disk I/O for supply. It has no mutable state.
-type maker struct {
+// fileMaker performs the disk I/O for segmentPool. It has no mutable state.
+type fileMaker struct {
 	opt     *Options
 	synced  func() ident.Seq
 	hurried func() bool // reports whether to skip pre-zeroing new files
 }
 
 // segment turns f into the segment with the given number and syncs its header. On error it removes the file.
-func (m maker) segment(f logFile, number uint64) (_ *segment, err error) {
+func (m fileMaker) segment(f logFile, number uint64) (_ *segment, err error) {
 	defer func() {
 		if err != nil && f.file != nil {
 			m.remove(f)
@@ -75,7 +75,7 @@ var zeroes [64 << 10]byte
 // create creates and allocates the file and makes its directory entry durable. Unless the log is in a hurry, it fills
 // the file with zeroes. That makes every later fdatasync cheaper, because the file system no longer has to mark blocks
 // as written.
-func (m maker) create(f *logFile) (err error) {
+func (m fileMaker) create(f *logFile) (err error) {
 	if f.file, err = m.opt.FS.Create(f.name); err != nil {
 		return err
 	}
@@ -95,13 +95,13 @@ func (m maker) create(f *logFile) (err error) {
 	return m.opt.FS.SyncDir(m.opt.Dir)
 }
 
-func (m maker) remove(f logFile) {
+func (m fileMaker) remove(f logFile) {
 	f.file.Close()
 	_ = m.opt.FS.Remove(f.name) // a leftover file is treated as free at the next start
 }
 
-// diskRoom returns how many bytes of disk space new files may use.
-func (m maker) diskRoom() int64 {
+// availableBytes returns how many bytes of disk space new files may use.
+func (m fileMaker) availableBytes() int64 {
 	if free, ok := m.opt.FS.Free(m.opt.Dir); ok {
 		return free - m.opt.LeaveBytes
 	}

@@ -31,10 +31,10 @@ type Log struct {
 	share  *fair.Share
 	queue  queue
 	syncer syncer
-	supply supply
+	supply segmentPool
 
 	live   atomic.Pointer[[]*segment] // sorted by number; copy-on-write, replaced under mu
-	kick   chan struct{}              // wakes upkeep
+	kick   chan struct{}              // wakes maintain
 	done   chan struct{}              // closed by Close
 	worker sync.WaitGroup
 
@@ -45,7 +45,7 @@ type Log struct {
 		off        int64 // offset in cur at which the next record can begin
 		context    any   // given to every batch reserved from now on
 		since      Usage // reserved since the context was set
-		flight     [maxInFlight]flyingBatch
+		flight     [maxInFlight]inFlightBatch
 		head, next uint64 // tickets in flight: [head, next); a ticket's index is ticket mod maxInFlight
 		start      Pos    // position of the oldest record that is still needed
 		startSeq   ident.Seq
@@ -61,8 +61,8 @@ type Usage struct {
 	Began   time.Time // when the first record was reserved
 }
 
-// flyingBatch tracks a batch between Reserve and the moment when the watermark passes it.
-type flyingBatch struct {
+// inFlightBatch tracks a batch between Reserve and the moment when the watermark passes it.
+type inFlightBatch struct {
 	last  ident.Seq
 	bytes int64
 	wake  chan struct{}
@@ -72,11 +72,11 @@ type flyingBatch struct {
 func newLog(opt Options) *Log {
 	l := &Log{opt: opt, kick: make(chan struct{}, 1), done: make(chan struct{})}
 	l.latch.onFail = l.failed
-	l.share = opt.Space.Join(filesLeast*opt.ShortBytes, opt.BytesMax, func() { signal(l.kick) })
+	l.share = opt.Space.Join(filesMin*opt.ShortBytes, opt.BytesMax, func() { signal(l.kick) })
 	l.syncer = syncer{latch: &l.latch, disk: opt.Disk}
 	l.syncer.over.L = &l.syncer.mu
-	l.supply = supply{opt: &l.opt, latch: &l.latch, share: l.share, warm: warmBytes(),
-		maker: maker{opt: &l.opt, synced: l.Synced, hurried: l.supply.hurried}}
+	l.supply = segmentPool{opt: &l.opt, latch: &l.latch, share: l.share, warm: warmBytes(),
+		maker: fileMaker{opt: &l.opt, synced: l.Synced, hurried: l.supply.urgent}}
 	l.queue = queue{opt: &l.opt, latch: &l.latch, room: l, kick: l.kick, mu: &l.mu.Mutex, changed: make(chan struct{})}
 	l.live.Store(&[]*segment{})
 	return l

@@ -38,8 +38,8 @@ type Options struct {
 	BeforeShrink func() error
 }
 
-// roomFor returns the file length needed for a batch of n bytes.
-func (o *Options) roomFor(n int64) int64 {
+// fileBytesFor returns the file length needed for a batch of n bytes.
+func (o *Options) fileBytesFor(n int64) int64 {
 	room := o.ShortBytes
 	for BatchBytesMax(room) < n {
 		room *= 2

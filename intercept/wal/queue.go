@@ -12,8 +12,8 @@ import (
 type queue struct {
 	opt   *Options
 	latch *latch
-	room  room
-	kick  chan struct{} // wakes upkeep
+	room  logSpace
+	kick  chan struct{} // wakes maintain
 
 	busy atomic.Bool // the log is held or a writer is queued; written under mu
 
@@ -25,12 +25,12 @@ type queue struct {
 	changed         chan struct{} // closed to wake waiting control batches
 }
 
-// room is the subset of Log that the queue calls.
-type room interface {
+// logSpace is the subset of Log that the queue calls.
+type logSpace interface {
 	fitsLocked(*Batch) bool
 	orderLocked(*Batch)
-	askLocked(*Batch) (full bool)
-	noRoomLocked(*Batch) error
+	requestSpaceLocked(*Batch) (full bool)
+	noSpaceLocked(*Batch) error
 }
 
 // Turn is a position in the writer queue. The queue exists only while some writer waits for free space, for the end of
@@ -125,11 +125,11 @@ func (q *queue) serveLocked() {
 	}
 }
 
-// standLocked queues b and blocks until b is admitted or refused. While the log is held there is no timeout. Otherwise
+// waitInQueueLocked queues b and blocks until b is admitted or refused. While the log is held there is no timeout. Otherwise
 // each writer waits for Options.SpaceWait from its arrival, regardless of its position. The time that the log has
 // already been full counts toward the timeout, but a writer always waits long enough for one more attempt to find
 // space.
-func (q *queue) standLocked(t *Turn, b *Batch) error {
+func (q *queue) waitInQueueLocked(t *Turn, b *Batch) error {
 	q.enqueueLocked(t)
 	t.batch, t.err = b, nil
 	defer func() {
@@ -150,19 +150,19 @@ func (q *queue) standLocked(t *Turn, b *Batch) error {
 			continue
 		}
 		if limit == nil {
-			limit = time.NewTimer(q.patienceLocked())
+			limit = time.NewTimer(q.timeoutLocked())
 			defer limit.Stop()
 		}
 		if !q.pauseLocked(t.wake, limit.C) && t.batch != nil && !q.held {
-			return q.room.noRoomLocked(b)
+			return q.room.noSpaceLocked(b)
 		}
 	}
 	return t.err
 }
 
-// roomLocked blocks until the control batch b fits. A control batch bypasses the queue, because the queued writers may
+// waitForSpaceLocked blocks until the control batch b fits. A control batch bypasses the queue, because the queued writers may
 // depend on it.
-func (q *queue) roomLocked(b *Batch) error {
+func (q *queue) waitForSpaceLocked(b *Batch) error {
 	var limit *time.Timer
 	for {
 		if err := q.latch.err(); err != nil {
@@ -172,24 +172,24 @@ func (q *queue) roomLocked(b *Batch) error {
 			return nil
 		}
 		if limit == nil {
-			limit = time.NewTimer(q.patienceLocked())
+			limit = time.NewTimer(q.timeoutLocked())
 			defer limit.Stop()
 		}
 		q.fullLocked(b)
 		if !q.pauseLocked(q.changed, limit.C) {
-			return q.room.noRoomLocked(b)
+			return q.room.noSpaceLocked(b)
 		}
 	}
 }
 
 // fullLocked requests space for b, which does not fit, and records when the log became full.
 func (q *queue) fullLocked(b *Batch) {
-	if q.room.askLocked(b) && q.full.IsZero() {
+	if q.room.requestSpaceLocked(b) && q.full.IsZero() {
 		q.full = time.Now()
 	}
 }
 
-func (q *queue) patienceLocked() time.Duration {
+func (q *queue) timeoutLocked() time.Duration {
 	left := q.opt.SpaceWait
 	if !q.full.IsZero() {
 		left -= time.Since(q.full)

@@ -79,7 +79,7 @@ func (l *Log) Begin(context any, since Usage) {
 	l.mu.Lock()
 	l.mu.context, l.mu.since = context, since
 	l.mu.Unlock()
-	l.worker.Go(l.upkeep)
+	l.worker.Go(l.maintain)
 	signal(l.kick)
 }
 
@@ -96,7 +96,7 @@ func Recover(opt Options, start Start, fn func(*Record) error) (*Log, Recovered,
 		err = r.replay()
 	}
 	if err == nil {
-		err = r.goOn()
+		err = r.resume()
 	}
 	if err != nil {
 		for _, f := range r.files {
@@ -116,11 +116,11 @@ type recovery struct {
 	files []*segment // all files of the log; Number is 0 if the header is invalid
 	chain []*segment // the replayed segments, in log order
 
-	ahead  ahead     // reads the segments
-	buf    *reading  // the segment being replayed
-	seq    ident.Seq // the next expected sequence number
-	end    int64     // offset after the last valid record in the last segment of chain
-	synced ident.Seq // highest sequence number known to have been durable
+	ahead  prefetcher   // reads the segments
+	buf    *segmentRead // the segment being replayed
+	seq    ident.Seq    // the next expected sequence number
+	end    int64        // offset after the last valid record in the last segment of chain
+	synced ident.Seq    // highest sequence number known to have been durable
 	found  Recovered
 }
 
@@ -287,14 +287,14 @@ func (r *recovery) endOrDamage(s *segment, off int64, cut *Cut, bad error) error
 	if cut != nil {
 		return r.damage(s, off, bad)
 	}
-	r.evidence(s, r.buf.part(off, s.Bytes))
-	for later := r.following(s.Number); later != nil; later = r.following(later.Number) {
+	r.scanSynced(s, r.buf.part(off, s.Bytes))
+	for later := r.segmentAfter(s.Number); later != nil; later = r.segmentAfter(later.Number) {
 		r.synced = max(r.synced, later.Synced)
 		b, err := r.load(later)
 		if err != nil {
 			return err
 		}
-		r.evidence(later, b.part(PageBytes, later.Bytes))
+		r.scanSynced(later, b.part(PageBytes, later.Bytes))
 	}
 	if r.synced >= r.seq {
 		return r.damage(s, off, bad)
@@ -305,8 +305,8 @@ func (r *recovery) endOrDamage(s *segment, off int64, cut *Cut, bad error) error
 // evidenceSpan is how many sequence numbers past the end of the log a record may be and still count as evidence.
 const evidenceSpan = 1 << 32
 
-// evidence scans b for valid record headers of s at any offset, and raises r.synced to the highest Synced among them.
-func (r *recovery) evidence(s *segment, b []byte) {
+// scanSynced scans b for valid record headers of s at any offset, and raises r.synced to the highest Synced among them.
+func (r *recovery) scanSynced(s *segment, b []byte) {
 	for off := int64(0); off+HeaderBytes <= int64(len(b)); {
 		kind, seq := Kind(b[off+offKind]), binary.LittleEndian.Uint64(b[off+offSeq:])
 		if kind == 0 || kind > KindEnd || seq-uint64(r.seq) > evidenceSpan {
@@ -324,8 +324,8 @@ func (r *recovery) evidence(s *segment, b []byte) {
 	}
 }
 
-// goOn syncs the replayed segments, prepares the segment in which the log continues, and computes the cuts.
-func (r *recovery) goOn() error {
+// resume syncs the replayed segments, prepares the segment in which the log continues, and computes the cuts.
+func (r *recovery) resume() error {
 	l := r.log
 	for _, s := range r.chain {
 		if err := s.file.Datasync(); err != nil {
@@ -376,10 +376,10 @@ func (r *recovery) goOn() error {
 func (r *recovery) nextSegment() (*segment, error) {
 	l := r.log
 	s, err := l.supply.first(l.opt.ShortBytes)
-	if err == nil || !noRoom(err) {
+	if err == nil || !isOutOfSpace(err) {
 		return s, err
 	}
-	for l.supply.shed(true) {
+	for l.supply.deleteSurplus(true) {
 	}
 	l.supply.maker.takeSpare()
 	if s, err = l.supply.first(l.supply.maker.tinyBytes()); err != nil {
@@ -390,7 +390,7 @@ func (r *recovery) nextSegment() (*segment, error) {
 	return s, nil
 }
 
-// account charges the log's files to its share of the budget and hands the unused files to the supply.
+// account charges the log's files to its share of the budget and hands the unused files to the segmentPool.
 func (r *recovery) account() {
 	l, first := r.log, r.chain[0]
 	l.mu.start, l.mu.startSeq = r.start.Pos, r.start.Seq
@@ -400,7 +400,7 @@ func (r *recovery) account() {
 	}
 	first.shrink(min(data, first.before(r.start.Pos)), first.room, 0)
 	for _, s := range r.files {
-		l.share.Add(s.taken())
+		l.share.Add(s.diskUsage())
 		if !slices.Contains(r.chain, s) {
 			l.supply.give([]*segment{s})
 		}

@@ -30,17 +30,17 @@ func (l *Log) tooManyLocked(b *Batch) bool {
 	return !b.Control && l.recordsLocked() >= most
 }
 
-// askLocked requests space for b and reports whether the log is full. The log does not count as full while a segment is
+// requestSpaceLocked requests space for b and reports whether the log is full. The log does not count as full while a segment is
 // being prepared.
-func (l *Log) askLocked(b *Batch) bool {
-	l.supply.ask(b.need)
-	exhausted, _ := l.supply.lack()
+func (l *Log) requestSpaceLocked(b *Batch) bool {
+	l.supply.request(b.need)
+	exhausted, _ := l.supply.shortage()
 	return exhausted || l.tooManyLocked(b)
 }
 
-func (l *Log) noRoomLocked(b *Batch) error {
+func (l *Log) noSpaceLocked(b *Batch) error {
 	err := fmt.Errorf("%w: %d bytes wanted, %d used of %d", ErrFull, b.need, l.usedLocked(), l.Limit())
-	if _, reason := l.supply.lack(); reason != nil {
+	if _, reason := l.supply.shortage(); reason != nil {
 		err = fmt.Errorf("%w: %w", err, reason)
 	}
 	return err

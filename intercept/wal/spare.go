@@ -14,20 +14,20 @@ import (
 
 const (
 	spareName   = "spare"
-	spareMost   = 1 << 20 // bytes
+	spareMax    = 1 << 20 // bytes
 	tinyDivisor = 4       // a tiny segment is this many times smaller than the spare file
 )
 
-func (m maker) spareBytes() int64 { return min(spareMost, align(m.opt.SegmentBytes/2, PageBytes)) }
+func (m fileMaker) spareBytes() int64 { return min(spareMax, align(m.opt.SegmentBytes/2, PageBytes)) }
 
 // tinyBytes is the length of a tiny segment.
-func (m maker) tinyBytes() int64 {
+func (m fileMaker) tinyBytes() int64 {
 	return min(m.opt.SegmentBytes, max(SegmentBytesMin, align(m.spareBytes()/tinyDivisor, PageBytes)))
 }
 
 // keepSpare allocates the spare file if the disk has enough free space. It returns false if the caller should retry
 // later.
-func (m maker) keepSpare() bool {
+func (m fileMaker) keepSpare() bool {
 	free, ok := m.opt.FS.Free(m.opt.Dir)
 	if ok && free < m.spareBytes()+2*m.opt.ShortBytes {
 		return false
@@ -44,7 +44,7 @@ func (m maker) keepSpare() bool {
 	return false
 }
 
-func (m maker) openSpare() (vfs.File, error) {
+func (m fileMaker) openSpare() (vfs.File, error) {
 	name := filepath.Join(m.opt.Dir, spareName)
 	f, err := m.opt.FS.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +54,7 @@ func (m maker) openSpare() (vfs.File, error) {
 }
 
 // takeSpare shrinks the spare file by enough for a tiny segment and the other data that is written at startup.
-func (m maker) takeSpare() {
+func (m fileMaker) takeSpare() {
 	f, err := m.opt.FS.Open(filepath.Join(m.opt.Dir, spareName))
 	if err != nil {
 		return // there is no spare file, so the remaining disk space has to suffice

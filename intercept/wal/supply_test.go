@@ -26,14 +26,14 @@ func TestAppetite(t *testing.T) {
 		{"after a burst", 20, 48 * time.Millisecond, 2 * time.Second, 0, true},
 		{"slow writers", 20, time.Minute, 10 * time.Millisecond, 0, true},
 	} {
-		var a appetite
+		var a rateEstimator
 		now := time.Unix(1000, 0)
 		for range c.begun {
 			now = now.Add(c.each)
 			a.begin(segment, now)
 		}
 		now = now.Add(c.since)
-		if ahead, zeroes := a.ahead(now)/segment, a.worthZeroes(now); ahead != c.ahead || zeroes != c.zeroes {
+		if ahead, zeroes := a.readyBytes(now)/segment, a.shouldPrezero(now); ahead != c.ahead || zeroes != c.zeroes {
 			t.Errorf("%s: %d ahead, zeroes %v; want %d, %v", c.name, ahead, zeroes, c.ahead, c.zeroes)
 		}
 	}
@@ -58,7 +58,7 @@ func TestZeroesTrickle(t *testing.T) {
 			}
 			return nil
 		})
-		m := maker{opt: &opt, hurried: func() bool { return false }}
+		m := fileMaker{opt: &opt, hurried: func() bool { return false }}
 		if err := m.create(&logFile{name: segmentName(opt.Dir, 0), room: pieces * int64(len(zeroes))}); err != nil || most != want {
 			t.Errorf("flushes %v: %d pieces at once, want %d (%v)", flushes, most, want, err)
 		}

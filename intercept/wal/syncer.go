@@ -15,7 +15,7 @@ import (
 type syncer struct {
 	latch  *latch
 	disk   *fair.User
-	stride fair.Stride
+	stride fair.SyncSizer
 
 	watermark                 atomic.Uint64 // every record up to here is completely written
 	synced                    atomic.Uint64 // every record up to here is on stable storage; ≤ watermark
@@ -108,10 +108,10 @@ func (l *Log) Watermark() ident.Seq { return ident.Seq(l.syncer.watermark.Load()
 // Synced is the sequence up to which every record is on stable storage.
 func (l *Log) Synced() ident.Seq { return ident.Seq(l.syncer.synced.Load()) }
 
-// Piled reports whether too much data is unsynced. While hosts are flushing, the threshold is the amount that a flush
+// NeedsSync reports whether too much data is unsynced. While hosts are flushing, the threshold is the amount that a flush
 // should have to wait for. Otherwise it is a quarter of the log's limit, because data must reach the disk before its
 // space can be freed.
-func (l *Log) Piled() bool {
+func (l *Log) NeedsSync() bool {
 	s := &l.syncer
 	n := s.writtenBytes.Load() - s.syncedBytes.Load()
 	return n > s.stride.Bytes() && (n > l.Limit()/4 || s.disk.Flushing())

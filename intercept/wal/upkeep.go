@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// upkeep is the log's only background goroutine. It prepares and removes files, and shrinks the log when it becomes
-// idle. After that no timer runs until upkeep is woken again.
-func (l *Log) upkeep() {
+// maintain is the log's only background goroutine. It prepares and removes files, and shrinks the log when it becomes
+// idle. After that no timer runs until maintain is woken again.
+func (l *Log) maintain() {
 	var retry, idle <-chan time.Time
 	limit, spare := l.share.Limit(), false
 	for {
@@ -22,14 +22,14 @@ func (l *Log) upkeep() {
 		case <-idle:
 			idle, shrunk = nil, l.shrink()
 		}
-		l.resupply(shrunk)
-		l.supply.cool()
+		l.refillPool(shrunk)
+		l.supply.evictFree()
 		spare = spare || l.supply.maker.keepSpare()
 		was := limit
 		if limit = l.share.Limit(); limit < was && l.opt.OnSqueeze != nil {
 			l.opt.OnSqueeze()
 		}
-		if _, reason := l.supply.lack(); reason != nil && retry == nil && l.Err() == nil {
+		if _, reason := l.supply.shortage(); reason != nil && retry == nil && l.Err() == nil {
 			retry = time.After(l.opt.Retry)
 		}
 		if !shrunk && idle == nil && l.Err() == nil {
@@ -38,15 +38,15 @@ func (l *Log) upkeep() {
 	}
 }
 
-// resupply prepares segments and deletes surplus free files, or all free files if the log has just shrunk. Deleting is
+// refillPool prepares segments and deletes surplus free files, or all free files if the log has just shrunk. Deleting is
 // slow on some disks, so it checks after each file whether writers need a segment.
-func (l *Log) resupply(shrunk bool) {
+func (l *Log) refillPool(shrunk bool) {
 	for l.Err() == nil {
 		if l.supply.replenish() {
 			l.mu.Lock()
 			l.queue.changedLocked()
 			l.mu.Unlock()
-		} else if !l.supply.shed(shrunk && l.supply.idle()) {
+		} else if !l.supply.deleteSurplus(shrunk && l.supply.idle()) {
 			return
 		}
 	}
@@ -99,7 +99,7 @@ func (f *logFile) shrink(from, end, least int64) shrunkFile {
 	t := shrunkFile{logFile: *f}
 	t.room = min(f.room, end)
 	t.punched = max(f.punched, min(from, t.room)/PageBytes*PageBytes-PageBytes)
-	if t.gain = f.taken() - t.taken(); t.gain <= least {
+	if t.gain = f.diskUsage() - t.diskUsage(); t.gain <= least {
 		return shrunkFile{}
 	}
 	f.room, f.punched = t.room, t.punched

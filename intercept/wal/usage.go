@@ -32,9 +32,9 @@ func (l *Log) countLocked() {
 	l.share.SetUsed(l.usedLocked())
 }
 
-// Between returns the number of log bytes between two positions. This can be less than their difference, because
+// BytesBetween returns the number of log bytes between two positions. This can be less than their difference, because
 // positions jump at the end of a short segment.
-func (l *Log) Between(from, to Pos) int64 {
+func (l *Log) BytesBetween(from, to Pos) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.betweenLocked(from, to)
@@ -59,7 +59,7 @@ func (l *Log) Logged() int64 {
 func (l *Log) Full() (since time.Time, reason error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	exhausted, reason := l.supply.lack()
+	exhausted, reason := l.supply.shortage()
 	if !exhausted && l.recordsLocked() < l.opt.BytesMax {
 		return time.Time{}, nil
 	}

@@ -8,7 +8,7 @@ import (
 
 const (
 	warmDivisor = 8         // free files may keep 1/warmDivisor of the machine's memory
-	warmLeast   = 256 << 20 // bytes
+	warmMin     = 256 << 20 // bytes
 )
 
 // warmBytes returns how many bytes of a log's free files stay in the page cache.
@@ -20,21 +20,21 @@ const (
 func warmBytes() int64 {
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
-		return warmLeast // cannot happen with a valid pointer; a smaller cache is harmless
+		return warmMin // cannot happen with a valid pointer; a smaller cache is harmless
 	}
-	return max(warmLeast, int64(info.Totalram)*int64(info.Unit)/warmDivisor)
+	return max(warmMin, int64(info.Totalram)*int64(info.Unit)/warmDivisor)
 }
 
-// cool drops free files from the page cache, except those that will be reused next. It is called by upkeep, the only
+// evictFree drops free files from the page cache, except those that will be reused next. It is called by maintain, the only
 // goroutine that reuses or closes free files.
-func (p *supply) cool() {
-	for _, f := range p.cold() {
+func (p *segmentPool) evictFree() {
+	for _, f := range p.takeEvictable() {
 		f.Drop(0, 0)
 	}
 }
 
-// cold returns the free files that should be dropped from the page cache, and marks them as dropped.
-func (p *supply) cold() []vfs.File {
+// takeEvictable returns the free files that should be dropped from the page cache, and marks them as dropped.
+func (p *segmentPool) takeEvictable() []vfs.File {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	warm := max(1, int(p.warm/p.opt.SegmentBytes)-len(p.ready))

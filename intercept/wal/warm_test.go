@@ -17,17 +17,17 @@ func (d *dropped) Drop(int64, int64) { d.times++ }
 // Of many free files only those that are used next stay in the page cache, and each of the others is dropped once.
 func TestWarmFiles(t *testing.T) {
 	const segment, more = 32 << 20, 3
-	l := &supply{opt: &Options{SegmentBytes: segment}, warm: warmBytes()}
-	if l.warm < warmLeast {
-		t.Fatalf("%d bytes stay in the page cache, at least %d should", l.warm, warmLeast)
+	l := &segmentPool{opt: &Options{SegmentBytes: segment}, warm: warmBytes()}
+	if l.warm < warmMin {
+		t.Fatalf("%d bytes stay in the page cache, at least %d should", l.warm, warmMin)
 	}
-	l.warm = warmLeast
+	l.warm = warmMin
 	var files []*dropped
-	for range warmLeast/segment + more {
+	for range warmMin/segment + more {
 		d := new(dropped)
 		files = append(files, d)
 		l.free = append(l.free, logFile{file: d})
-		l.cool()
+		l.evictFree()
 	}
 	for i, d := range files {
 		want := 0

@@ -133,8 +133,8 @@ func (b *Bucket) Cached(id pack.ID, off, n uint32) []byte {
 	return got
 }
 
-// Keep adds a verified range to the cache. If content is nil, it evicts the range.
-func (b *Bucket) Keep(id pack.ID, off uint32, content []byte) {
+// SetCached adds a verified range to the cache. If content is nil, it evicts the range.
+func (b *Bucket) SetCached(id pack.ID, off uint32, content []byte) {
 	if content == nil {
 		b.opt.Cache.drop(id, off)
 		return
@@ -167,15 +167,15 @@ func (b *Bucket) remove(ctx context.Context, name string) error {
 	return err
 }
 
-// Found is an object in the bucket.
-type Found struct {
+// ListedObject is an object in the bucket.
+type ListedObject struct {
 	ID   pack.ID
 	Size int64
 	Age  time.Duration // by the server's clock
 }
 
 // List calls f for each store pack in the bucket, until f returns an error. It skips objects with other names.
-func (b *Bucket) List(ctx context.Context, f func(Found) error) error {
+func (b *Bucket) List(ctx context.Context, f func(ListedObject) error) error {
 	now, err := b.clock(ctx)
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func (b *Bucket) List(ctx context.Context, f func(Found) error) error {
 		if err != nil || b.object(id) != i.Name {
 			return nil
 		}
-		return f(Found{ID: id, Size: i.Size, Age: now.Sub(i.Changed)})
+		return f(ListedObject{ID: id, Size: i.Size, Age: now.Sub(i.Changed)})
 	})
 }
 

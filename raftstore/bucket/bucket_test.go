@@ -67,8 +67,8 @@ func conformance(t *testing.T, c bucket.Client) {
 	if err := b.Check(ctx, name, 400_001); !errors.Is(err, bucket.ErrDamaged) {
 		t.Errorf("check with another size: %v", err)
 	}
-	var found []bucket.Found
-	if err := b.List(ctx, func(f bucket.Found) error { found = append(found, f); return nil }); err != nil || len(found) != 1 ||
+	var found []bucket.ListedObject
+	if err := b.List(ctx, func(f bucket.ListedObject) error { found = append(found, f); return nil }); err != nil || len(found) != 1 ||
 		found[0].ID != name || found[0].Size != 400_000 || found[0].Age < -5*time.Second || found[0].Age > time.Minute {
 		t.Errorf("list: %+v, %v", found, err)
 	}
@@ -93,7 +93,7 @@ func conformance(t *testing.T, c bucket.Client) {
 
 func TestMemory(t *testing.T) { conformance(t, buckettest.New()) }
 
-// TestRetries loses calls and answers: a put whose answer is lost is not an error, one that never works is ErrAway, one
+// TestRetries loses calls and answers: a put whose answer is lost is not an error, one that never works is ErrUnavailable, one
 // that is refused is not tried again.
 func TestRetries(t *testing.T) {
 	for _, c := range []struct {
@@ -104,7 +104,7 @@ func TestRetries(t *testing.T) {
 	}{
 		{"second try works", func(n int) error { return faultBelow(n, 2, buckettest.ErrInjected) }, 2, nil},
 		{"answer lost", func(n int) error { return faultBelow(n, 2, buckettest.ErrLost) }, 2, nil},
-		{"away", func(n int) error { return buckettest.ErrInjected }, 4, bucket.ErrAway},
+		{"away", func(n int) error { return buckettest.ErrInjected }, 4, bucket.ErrUnavailable},
 		{"refused", func(n int) error { return bucket.ErrRefused }, 1, bucket.ErrRefused},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -147,7 +147,7 @@ func TestCache(t *testing.T) {
 	id := pack.Sum([]byte("x"))
 	part := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 1000) }
 	for i := range 7 {
-		b.Keep(id, uint32(i), part(i))
+		b.SetCached(id, uint32(i), part(i))
 		b.Cached(id, 2, 1000)
 	}
 	check := func(b *bucket.Bucket) {
@@ -163,7 +163,7 @@ func TestCache(t *testing.T) {
 	if b.Cached(id, 3, 999) != nil || b.Cached(id, 3, 1000) != nil {
 		t.Error("a range of another length is returned, or kept")
 	}
-	b.Keep(id, 3, part(3))
+	b.SetCached(id, 3, part(3))
 	if err := os.WriteFile(filepath.Join(dir, "1.new"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -8,11 +8,11 @@ import (
 
 // Errors returned by a Client. Any other error may be temporary.
 var (
-	ErrNotFound = errors.New("object is not in the bucket")
-	ErrExists   = errors.New("object is in the bucket already")
-	ErrRefused  = errors.New("the S3 server refuses it")      // wrong credentials, no such bucket, or access denied
-	ErrAway     = errors.New("the bucket can not be reached") // all attempts have failed
-	ErrDamaged  = errors.New("object is damaged")
+	ErrNotFound    = errors.New("object is not in the bucket")
+	ErrExists      = errors.New("object is in the bucket already")
+	ErrRefused     = errors.New("the S3 server refuses it")      // wrong credentials, no such bucket, or access denied
+	ErrUnavailable = errors.New("the bucket can not be reached") // all attempts have failed
+	ErrDamaged     = errors.New("object is damaged")
 )
 
 // Info describes an object.

@@ -5,23 +5,23 @@ import (
 	"strings"
 )
 
-// PutPast durably stores one part of a group's history. See package past.
-func (b *Bucket) PutPast(ctx context.Context, name string, content []byte) error {
+// PutManifest durably stores one part of a group's history. See package past.
+func (b *Bucket) PutManifest(ctx context.Context, name string, content []byte) error {
 	return b.overwrite(ctx, b.name("past", name), content)
 }
 
-// Past returns an object that PutPast stored, or ErrNotFound.
-func (b *Bucket) Past(ctx context.Context, name string) ([]byte, error) {
+// Manifest returns an object that PutManifest stored, or ErrNotFound.
+func (b *Bucket) Manifest(ctx context.Context, name string) ([]byte, error) {
 	return b.get(ctx, b.name("past", name), 0, -1)
 }
 
-// DeletePast removes an object that PutPast stored. A missing object is not an error.
-func (b *Bucket) DeletePast(ctx context.Context, name string) error {
+// DeleteManifest removes an object that PutManifest stored. A missing object is not an error.
+func (b *Bucket) DeleteManifest(ctx context.Context, name string) error {
 	return b.remove(ctx, b.name("past", name))
 }
 
-// Pasts returns the names of the objects stored by PutPast that start with prefix.
-func (b *Bucket) Pasts(ctx context.Context, prefix string) ([]string, error) {
+// Manifests returns the names of the objects stored by PutManifest that start with prefix.
+func (b *Bucket) Manifests(ctx context.Context, prefix string) ([]string, error) {
 	root := b.name("past") + "/"
 	var out []string
 	err := b.list(ctx, root+prefix, func(i Info) error {

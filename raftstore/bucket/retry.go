@@ -20,7 +20,7 @@ func permanent(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrExists) || errors.Is(err, ErrRefused) || errors.Is(err, ErrDamaged)
 }
 
-// try runs call until it succeeds or fails permanently. It returns ErrAway if all attempts fail. written is the number
+// try runs call until it succeeds or fails permanently. It returns ErrUnavailable if all attempts fail. written is the number
 // of bytes that a successful call uploads.
 func try[T any](ctx context.Context, b *Bucket, what string, written int, call func(context.Context) (T, error)) (T, error) {
 	again := backoff.Policy{First: b.opt.RetryMin, Max: time.Minute}
@@ -38,11 +38,11 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 		case ctx.Err() != nil:
 			return got, errors.Join(ctx.Err(), err)
 		case n == b.opt.Tries:
-			return got, fmt.Errorf("%w: %d tries: %w", ErrAway, n, err)
+			return got, fmt.Errorf("%w: %d tries: %w", ErrUnavailable, n, err)
 		}
 		wait = again.Next(wait)
 		if ended := backoff.Sleep(ctx, wait/2+rand.N(wait/2+1)); ended != nil {
-			return got, fmt.Errorf("%w: %w: %w", ErrAway, ended, err)
+			return got, fmt.Errorf("%w: %w: %w", ErrUnavailable, ended, err)
 		}
 		if written > bufferedMin && errors.Is(err, errStalled) {
 			limit *= 2

@@ -48,7 +48,7 @@ func TestServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Stop()
-	if _, err := b.Fetch(t.Context(), id, 0, 7); !errors.Is(err, bucket.ErrAway) {
+	if _, err := b.Fetch(t.Context(), id, 0, 7); !errors.Is(err, bucket.ErrUnavailable) {
 		t.Errorf("fetch from a server that is away: %v", err)
 	}
 	if st := b.Stats(); st.Err == nil || st.Since.IsZero() || st.Calls["get"].Errors != 4 {

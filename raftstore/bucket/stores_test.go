@@ -96,7 +96,7 @@ func TestSlowLine(t *testing.T) {
 	if err := put(5*time.Second, 40<<20); err != nil { // more than the buffers of loopback have, and 6 s at least
 		t.Errorf("on a slow line: %v", err)
 	}
-	if err := put(50*time.Millisecond, 1); !errors.Is(err, bucket.ErrAway) || !strings.Contains(err.Error(), "nothing was sent") {
+	if err := put(50*time.Millisecond, 1); !errors.Is(err, bucket.ErrUnavailable) || !strings.Contains(err.Error(), "nothing was sent") {
 		t.Errorf("on a dead line: %v", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // Observer is notified of applied commands and restored snapshots. Its methods are called one at a time, with the State
 // locked.
 type Observer interface {
-	Agreed(s *meta.State, index uint64, r meta.Result)
+	Committed(s *meta.State, index uint64, r meta.Result)
 	Restored(s *meta.State)
 
 	// Take returns a function that acts on the notifications so far, and that is called without the lock. present is
@@ -62,7 +62,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	for i, l := range logs {
 		if l.Type == raft.LogCommand {
 			r := f.applyLocked(l)
-			f.observer.Agreed(f.state, l.Index, r)
+			f.observer.Committed(f.state, l.Index, r)
 			out[i] = r
 		}
 	}
@@ -200,5 +200,5 @@ func (s *Server) Wait(ctx context.Context, done func(*meta.State) (bool, error))
 	}
 }
 
-// AgreedRoster returns the Roster of the State without waiting for its lock.
-func (s *Server) AgreedRoster() meta.Roster { return *s.fsm.roster.Load() }
+// CommittedRoster returns the Roster of the State without waiting for its lock.
+func (s *Server) CommittedRoster() meta.Roster { return *s.fsm.roster.Load() }

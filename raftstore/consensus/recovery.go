@@ -14,9 +14,9 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// RaftBefore is the subdirectory to which Recover moves the remains of Raft's directory. A number is appended if the
+// OldRaftDir is the subdirectory to which Recover moves the remains of Raft's directory. A number is appended if the
 // name is taken.
-const RaftBefore = "raft.before"
+const OldRaftDir = "raft.before"
 
 // HasRaftState reports whether the directory has Raft log entries or snapshots. An unreadable log counts as present.
 func (d *DataDir) HasRaftState() (bool, error) {
@@ -57,7 +57,7 @@ func (d *DataDir) BootstrapFrom(s *meta.State, address string) error {
 	if err != nil {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
-	return errors.Join(snapshot{s}.Persist(sink), durable.SyncFolder(d.dir))
+	return errors.Join(snapshot{s}.Persist(sink), durable.SyncOSDir(d.dir))
 }
 
 // recordIdentity creates a Raft log that records the directory's identity.
@@ -69,14 +69,14 @@ func (d *DataDir) recordIdentity(log hclog.Logger) error {
 	return errors.Join(storeIdentity(wal, d.Identity), wal.Close())
 }
 
-// aside returns an unused path based on RaftBefore.
+// aside returns an unused path based on OldRaftDir.
 func (d *DataDir) aside() string {
-	name := d.Path(RaftBefore)
+	name := d.Path(OldRaftDir)
 	for i := 2; ; i++ {
 		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 			return name
 		}
-		name = fmt.Sprintf("%s.%d", d.Path(RaftBefore), i)
+		name = fmt.Sprintf("%s.%d", d.Path(OldRaftDir), i)
 	}
 }
 

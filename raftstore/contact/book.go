@@ -11,12 +11,12 @@ const (
 	// pauseMax is the longest normal gap between two ticks. After a longer gap, the node was paused and may have missed
 	// calls.
 	pauseMax = 10 * time.Second
-	// gatewaysMax is the capacity of a Book. Beyond it, the gateway with the oldest contact is evicted.
+	// gatewaysMax is the capacity of a Tracker. Beyond it, the gateway with the oldest contact is evicted.
 	gatewaysMax = 4096
 )
 
-// Book holds the latest call of each gateway that a node knows of. Safe for concurrent use.
-type Book struct {
+// Tracker holds the latest call of each gateway that a node knows of. Safe for concurrent use.
+type Tracker struct {
 	now func() time.Time
 
 	mu struct {
@@ -58,15 +58,15 @@ func (e entry) call(gateway string, now time.Time) Call {
 	return Call{Gateway: gateway, Stamp: e.stamp, Age: now.Sub(e.at), Report: e.report}
 }
 
-// NewBook returns an empty Book whose listening period starts now. now must be monotonic, as time.Now is.
-func NewBook(now func() time.Time) *Book {
-	b := &Book{now: now}
+// NewTracker returns an empty Tracker whose listening period starts now. now must be monotonic, as time.Now is.
+func NewTracker(now func() time.Time) *Tracker {
+	b := &Tracker{now: now}
 	b.mu.calls, b.mu.since, b.mu.ticked = make(map[string]entry), now(), now()
 	return b
 }
 
-// Record records a call that has just arrived. r is nil if the call had no report. The Book takes ownership of r.
-func (b *Book) Record(gateway string, r *Report) {
+// Record records a call that has just arrived. r is nil if the call had no report. The Tracker takes ownership of r.
+func (b *Tracker) Record(gateway string, r *Report) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, last := b.now(), b.mu.calls[gateway]
@@ -76,8 +76,8 @@ func (b *Book) Record(gateway string, r *Report) {
 	b.putLocked(gateway, entry{at: now, stamp: max(last.stamp+1, now.UnixNano()), report: r})
 }
 
-// Merge adds the calls that another node knows of, if they are newer than the Book's.
-func (b *Book) Merge(calls []Call) {
+// Merge adds the calls that another node knows of, if they are newer than the Tracker's.
+func (b *Tracker) Merge(calls []Call) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now()
@@ -99,7 +99,7 @@ func (e entry) after(o entry) bool {
 	return e.stamp > o.stamp
 }
 
-func (b *Book) putLocked(gateway string, e entry) {
+func (b *Tracker) putLocked(gateway string, e entry) {
 	last, known := b.mu.calls[gateway]
 	b.mu.urgent = b.mu.urgent || !known || last.ended() != e.ended()
 	b.mu.calls[gateway] = e
@@ -115,7 +115,7 @@ func (b *Book) putLocked(gateway string, e entry) {
 }
 
 // Calls returns the latest call of each gateway, in no order.
-func (b *Book) Calls() []Call {
+func (b *Tracker) Calls() []Call {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, calls := b.now(), make([]Call, 0, len(b.mu.calls))
@@ -127,7 +127,7 @@ func (b *Book) Calls() []Call {
 
 // Of returns the state of a gateway, given how long the cluster has been listening. The state is never Moved, which
 // applies only to groups.
-func (b *Book) Of(gateway string, listened time.Duration) Contact {
+func (b *Tracker) Of(gateway string, listened time.Duration) Contact {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := Call{Gateway: gateway}
@@ -137,8 +137,8 @@ func (b *Book) Of(gateway string, listened time.Duration) Contact {
 	return Contact{State: stateOf(c, listened), Call: c}
 }
 
-// Listened returns how long this node has been running without a pause. It requires Keep to be running.
-func (b *Book) Listened() time.Duration {
+// ListeningTime returns how long this node has been running without a pause. It requires SaveLoop to be running.
+func (b *Tracker) ListeningTime() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if now := b.now(); now.Sub(b.mu.ticked) <= pauseMax {
@@ -147,8 +147,8 @@ func (b *Book) Listened() time.Duration {
 	return 0
 }
 
-// tick records that the node is running, and reports whether the Book should be saved immediately.
-func (b *Book) tick() (urgent bool) {
+// tick records that the node is running, and reports whether the Tracker should be saved immediately.
+func (b *Tracker) tick() (urgent bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now()

@@ -14,31 +14,31 @@ func newClock() *clock          { return &clock{time.Unix(1_800_000_000, 0)} }
 func (c *clock) now() time.Time { return c.at }
 
 // run lets time pass for a node that runs.
-func (c *clock) run(b *Book, d time.Duration) {
+func (c *clock) run(b *Tracker, d time.Duration) {
 	for range d / time.Second {
 		c.at = c.at.Add(time.Second)
 		b.tick()
 	}
 }
 
-func want(t *testing.T, b *Book, state State, age time.Duration) {
+func want(t *testing.T, b *Tracker, state State, age time.Duration) {
 	t.Helper()
-	if got := b.Of("gw", b.Listened()); got.State != state || got.Age != age {
+	if got := b.Of("gw", b.ListeningTime()); got.State != state || got.Age != age {
 		t.Fatalf("%s for %s, want %s for %s", got.State, got.Age, state, age)
 	}
 }
 
 func TestSilenceCountsOnlyWhileTheNodeListens(t *testing.T) {
 	c := newClock()
-	b := NewBook(c.now)
+	b := NewTracker(c.now)
 	want(t, b, Unknown, 0)
-	c.run(b, SilentAfter)
-	want(t, b, Silent, 0)
+	c.run(b, UnreachableAfter)
+	want(t, b, Unreachable, 0)
 	b.Record("gw", nil)
 	c.run(b, 14*time.Second)
-	want(t, b, Heard, 14*time.Second)
+	want(t, b, Online, 14*time.Second)
 	c.run(b, time.Second)
-	want(t, b, Silent, 15*time.Second)
+	want(t, b, Unreachable, 15*time.Second)
 
 	b.Record("gw", nil)
 	c.at = c.at.Add(time.Hour) // frozen
@@ -46,33 +46,33 @@ func TestSilenceCountsOnlyWhileTheNodeListens(t *testing.T) {
 	c.run(b, 10*time.Second)
 	want(t, b, Unknown, time.Hour+10*time.Second)
 	c.run(b, 10*time.Second)
-	want(t, b, Silent, time.Hour+20*time.Second)
+	want(t, b, Unreachable, time.Hour+20*time.Second)
 }
 
 func TestRestart(t *testing.T) {
 	for state, r := range map[State]*Report{Stopped: {Leaving: true}, Unknown: {}} {
 		c, path := newClock(), filepath.Join(t.TempDir(), "gateways.json")
-		b := NewBook(c.now)
+		b := NewTracker(c.now)
 		b.Record("gw", r)
 		b.Record("gw", nil)
 		if err := b.save(path); err != nil {
 			t.Fatal(err)
 		}
 		c.at = c.at.Add(time.Hour)
-		b = NewBook(c.now)
+		b = NewTracker(c.now)
 		if err := b.Load(path); err != nil {
 			t.Fatal(err)
 		}
 		want(t, b, state, time.Hour)
 		b.Record("gw", nil)
-		want(t, b, Heard, 0)
+		want(t, b, Online, 0)
 	}
 }
 
 func TestCallsThatArePassedOn(t *testing.T) {
 	c := newClock()
-	a, ahead := NewBook(c.now), NewBook(func() time.Time { return c.at.Add(time.Hour) })
-	pass := func(from, to *Book) {
+	a, ahead := NewTracker(c.now), NewTracker(func() time.Time { return c.at.Add(time.Hour) })
+	pass := func(from, to *Tracker) {
 		calls := from.Calls()
 		c.run(a, time.Second)
 		to.Merge(calls)
@@ -91,12 +91,12 @@ func TestCallsThatArePassedOn(t *testing.T) {
 	c.run(a, time.Minute)
 	a.Record("gw", &Report{})
 	pass(ahead, a) // an old call with a higher stamp
-	want(t, a, Heard, time.Second)
+	want(t, a, Online, time.Second)
 }
 
 func TestBookIsBounded(t *testing.T) {
 	c := newClock()
-	b := NewBook(c.now)
+	b := NewTracker(c.now)
 	for i := range gatewaysMax + 1 {
 		b.Record(fmt.Sprint(i), nil)
 		c.run(b, time.Second)
@@ -113,9 +113,9 @@ func FuzzLoad(f *testing.F) {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		b := NewBook(newClock().now)
+		b := NewTracker(newClock().now)
 		_ = b.Load(path) // either way it has to work
 		b.Record("gw", &Report{})
-		want(t, b, Heard, 0)
+		want(t, b, Online, 0)
 	})
 }

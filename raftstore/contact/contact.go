@@ -6,19 +6,19 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// SilentAfter is how long a listening cluster may go without a call from a gateway before the gateway counts as Silent.
-const SilentAfter = 15 * time.Second
+// UnreachableAfter is how long a listening cluster may go without a call from a gateway before the gateway counts as Unreachable.
+const UnreachableAfter = 15 * time.Second
 
 // State is the cluster's view of whether a gateway is online.
 type State string
 
 const (
-	Unknown State = "unknown" // no recent call, but the cluster may have missed one
-	Heard   State = "heard"   // online: it called within SilentAfter
-	Stopped State = "stopped" // its last call announced a shutdown
-	Silent  State = "silent"  // unreachable: no call for SilentAfter, although the cluster was listening
-	Moved   State = "moved"   // its group was cut over, failed over or handed over, so no calls are expected
-	Revoked State = "revoked" // none of its certificates is accepted, so no calls are expected and its group may be failed over
+	Unknown     State = "unknown" // no recent call, but the cluster may have missed one
+	Online      State = "heard"   // online: it called within UnreachableAfter
+	Stopped     State = "stopped" // its last call announced a shutdown
+	Unreachable State = "silent"  // unreachable: no call for UnreachableAfter, although the cluster was listening
+	Moved       State = "moved"   // its group was cut over, failed over or handed over, so no calls are expected
+	Revoked     State = "revoked" // none of its certificates is accepted, so no calls are expected and its group may be failed over
 )
 
 // Report is the status that a gateway sends with a call.
@@ -69,18 +69,18 @@ type Contact struct {
 	Call
 }
 
-// Gone reports whether the gateway is known to be stopped or unable to reach the cluster.
-func (c Contact) Gone() bool { return c.State == Stopped || c.State == Silent }
+// IsDown reports whether the gateway is known to be stopped or unable to reach the cluster.
+func (c Contact) IsDown() bool { return c.State == Stopped || c.State == Unreachable }
 
 // stateOf derives a gateway's state from its latest call. listened is how long the cluster would have noticed any call.
 func stateOf(c Call, listened time.Duration) State {
 	switch {
 	case c.Report != nil && c.Report.Leaving:
 		return Stopped
-	case c.Stamp != 0 && c.Age < SilentAfter:
-		return Heard
-	case listened < SilentAfter:
+	case c.Stamp != 0 && c.Age < UnreachableAfter:
+		return Online
+	case listened < UnreachableAfter:
 		return Unknown
 	}
-	return Silent
+	return Unreachable
 }

@@ -15,14 +15,14 @@ const (
 	fileBytesMax = 4 << 20
 )
 
-// file is a Book on disk.
+// file is a Tracker on disk.
 type file struct {
 	Saved time.Time `json:"saved"` // the time to which the ages are relative
 	Calls []Call    `json:"calls"`
 }
 
-// Load merges the calls that Keep saved at path, if the file exists. The Book remains usable after an error.
-func (b *Book) Load(path string) error {
+// Load merges the calls that SaveLoop saved at path, if the file exists. The Tracker remains usable after an error.
+func (b *Tracker) Load(path string) error {
 	var f file
 	if err := durable.ReadJSON(path, fileBytesMax, &f); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -37,7 +37,7 @@ func (b *Book) Load(path string) error {
 	return nil
 }
 
-func (b *Book) save(path string) error {
+func (b *Tracker) save(path string) error {
 	f := file{Saved: b.now(), Calls: b.Calls()}
 	if len(f.Calls) == 0 {
 		return nil
@@ -45,9 +45,9 @@ func (b *Book) save(path string) error {
 	return durable.ReplaceJSON(path, f)
 }
 
-// Keep saves the Book at path until ctx is canceled: within a second after a gateway appears, stops or moves, otherwise
+// SaveLoop saves the Tracker at path until ctx is canceled: within a second after a gateway appears, stops or moves, otherwise
 // every minute, and once more before it returns.
-func (b *Book) Keep(ctx context.Context, path string, log *slog.Logger) {
+func (b *Tracker) SaveLoop(ctx context.Context, path string, log *slog.Logger) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for saved, ended := b.now(), false; !ended; {

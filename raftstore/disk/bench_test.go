@@ -99,7 +99,7 @@ func BenchmarkApply(b *testing.B) {
 	b.Run("patches", func(b *testing.B) { benchPatches(b, 512<<20, 50000) })
 }
 
-func benchDisk(b *testing.B, v *benchVolume, order *Precedence) *Disk {
+func benchDisk(b *testing.B, v *benchVolume, order *Scheduler) *Disk {
 	d, err := New(Spec{ID: ident.NewUUID(), Group: v.group, Volume: v.volume, Kind: Raw, Place: filepath.Join(b.TempDir(), "disk")}, Options{Dir: b.TempDir(), Precedence: order})
 	if err != nil {
 		b.Fatal(err)
@@ -195,9 +195,9 @@ func benchPatches(b *testing.B, size, count int) {
 // nothing beside it, while another disk of the node gets one large change after the other, and while that takes no notice of it.
 func BenchmarkBeside(b *testing.B) {
 	b.Run("nothing", func(b *testing.B) { benchBeside(b, nil, nil) })
-	order := &Precedence{}
+	order := &Scheduler{}
 	b.Run("large", func(b *testing.B) { benchBeside(b, order, order) })
-	b.Run("heedless", func(b *testing.B) { benchBeside(b, &Precedence{}, &Precedence{}) })
+	b.Run("heedless", func(b *testing.B) { benchBeside(b, &Scheduler{}, &Scheduler{}) })
 }
 
 // follow brings a disk from one point to the next until stop is called, which returns how often that was done.
@@ -222,7 +222,7 @@ func (v *benchVolume) follow(b *testing.B, d *Disk) (stop func() int) {
 	}
 }
 
-func benchBeside(b *testing.B, own, others *Precedence) {
+func benchBeside(b *testing.B, own, others *Scheduler) {
 	var changed []uint64
 	for i := range uint64(16) {
 		changed = append(changed, i*100)

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ErrGone means that the node no longer stores a point.
-var ErrGone = errors.New("point is not stored any more")
+// ErrPointDeleted means that the node no longer stores a point.
+var ErrPointDeleted = errors.New("point is not stored any more")
 
 // Content is a volume at one point. Safe for concurrent use.
 type Content interface {
@@ -39,7 +39,7 @@ type Volume interface {
 	// from deletion until the next call. It returns nil, nil if the volume is not part of the newest point.
 	Newest(needs ...uint64) (Content, error)
 
-	// At returns a point, or ErrGone.
+	// At returns a point, or ErrPointDeleted.
 	At(p ident.Point) (Content, error)
 
 	// Changed calls f, in ascending order, with runs of blocks that cover all differences between from and to. A nil

@@ -123,7 +123,7 @@ func TestRedoNeedsItsPoint(t *testing.T) {
 			h.add(content)
 			p.fail = 2
 			r.refuses(errWrite)
-			if needs := r.Needs(); !slices.Equal(needs, []uint64{1, 2}) {
+			if needs := r.NeededPoints(); !slices.Equal(needs, []uint64{1, 2}) {
 				t.Fatalf("needs %v", needs)
 			}
 			r.close()

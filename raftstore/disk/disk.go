@@ -20,7 +20,7 @@ type Options struct {
 	Dir         string          // directory for the sidecars that cannot be stored next to their disk
 	FS          vfs.FS          // for sidecars; default: the operating system's
 	OpenBacking OpenBackingFunc // default OpenBacking
-	Precedence  *Precedence     // shared by the disks of a node; default: a private one
+	Precedence  *Scheduler      // shared by the disks of a node; default: a private one
 	Logger      *slog.Logger    // default: discard
 }
 
@@ -47,12 +47,12 @@ type Disk struct {
 
 	ctx           context.Context // canceled by Close
 	end           context.CancelFunc
-	followCtx     context.Context // canceled by Leave
+	followCtx     context.Context // canceled by StopFollowing
 	stopFollowing context.CancelFunc
 
 	remote        atomic.Pointer[timedBacking] // the open NBD export, if any
-	pendingChecks atomic.Int32                 // number of Look calls in progress
-	waiting       int                          // number of Hurry calls in effect; guarded by the mutex of opt.Precedence
+	pendingChecks atomic.Int32                 // number of CheckFile calls in progress
+	waiting       int                          // number of Prioritize calls in effect; guarded by the mutex of opt.Scheduler
 }
 
 // New returns a Disk without opening or reading it.
@@ -70,7 +70,7 @@ func New(spec Spec, opt Options) (*Disk, error) {
 		opt.OpenBacking = OpenBacking
 	}
 	if opt.Precedence == nil {
-		opt.Precedence = &Precedence{}
+		opt.Precedence = &Scheduler{}
 	}
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
@@ -90,9 +90,9 @@ func (d *Disk) Spec() Spec { return d.spec }
 // Status returns the current status of the disk.
 func (d *Disk) Status() Status { return d.status.get() }
 
-// Remember is like Needs, but reads the sidecar if the disk is not open. The points of an unreachable disk must be kept
+// LoadNeededPoints is like NeededPoints, but reads the sidecar if the disk is not open. The points of an unreachable disk must be kept
 // too.
-func (d *Disk) Remember() []uint64 {
+func (d *Disk) LoadNeededPoints() []uint64 {
 	d.work.Lock()
 	defer d.work.Unlock()
 	if d.backing != nil {
@@ -105,9 +105,9 @@ func (d *Disk) Remember() []uint64 {
 	return (&Disk{side: side}).needs()
 }
 
-// Needs returns the numbers of the points that the disk needs in order to continue: the point that it holds and, during
+// NeededPoints returns the numbers of the points that the disk needs in order to continue: the point that it holds and, during
 // a change, the target point.
-func (d *Disk) Needs() []uint64 {
+func (d *Disk) NeededPoints() []uint64 {
 	d.work.Lock()
 	defer d.work.Unlock()
 	return d.needs()
@@ -123,9 +123,9 @@ func (d *Disk) needs() []uint64 {
 	return []uint64{d.side.From.Number}
 }
 
-// Leave stops the disk at the point that it holds or is currently changing to: Follow starts no further change. Leave
+// StopFollowing stops the disk at the point that it holds or is currently changing to: Follow starts no further change. StopFollowing
 // does not block.
-func (d *Disk) Leave() { d.stopFollowing() }
+func (d *Disk) StopFollowing() { d.stopFollowing() }
 
 // Close stops using the disk, even in the middle of a change. The disk's content and sidecar remain. Later calls fail
 // with errkind.Unavailable, because someone else may own the disk by then.
@@ -140,9 +140,9 @@ func (d *Disk) Close() error {
 // ErrTorn means that a disk was detached in the middle of a change between two points.
 var ErrTorn = errors.New("disk was left between two points")
 
-// LetGo closes the disk and marks it as detached in its sidecar, so that a node with an outdated list of disks does not
+// Detach closes the disk and marks it as detached in its sidecar, so that a node with an outdated list of disks does not
 // use it again. It returns ErrTorn if the disk is between two points.
-func (d *Disk) LetGo() error {
+func (d *Disk) Detach() error {
 	err := d.Close()
 	d.work.Lock()
 	defer d.work.Unlock()
@@ -212,14 +212,14 @@ func (d *Disk) failed(err error) error {
 	return fmt.Errorf("disk %s at %s: %w", d.spec.ID, d.spec.Place, err)
 }
 
-// pendingChecksMax limits the number of Look calls that can be blocked on an unresponsive file system.
+// pendingChecksMax limits the number of CheckFile calls that can be blocked on an unresponsive file system.
 const pendingChecksMax = 16
 
-// Look checks, without reading the disk, whether its file was removed, replaced or written to since it was reported
-// clean. If so, the disk stops being clean, and the next Follow checks its content. Look also returns true when a
+// CheckFile checks, without reading the disk, whether its file was removed, replaced or written to since it was reported
+// clean. If so, the disk stops being clean, and the next Follow checks its content. CheckFile also returns true when a
 // missing file has reappeared. It does not wait for other operations on the disk, and detects nothing while Weir itself
 // is writing.
-func (d *Disk) Look() (changed bool) {
+func (d *Disk) CheckFile() (changed bool) {
 	defer d.pendingChecks.Add(-1)
 	if d.pendingChecks.Add(1) > pendingChecksMax {
 		return false

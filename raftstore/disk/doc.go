@@ -11,5 +11,5 @@
 //
 // Disk makes the decisions, in the state machine Disk.follow. Its components do the work: copier reads and writes
 // blocks, watch detects other writers, records manages the state files, and statusHolder holds the Status. The disks of a node
-// share a Precedence, which schedules their I/O.
+// share a Scheduler, which schedules their I/O.
 package disk

@@ -105,7 +105,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 // apply brings a clean disk to a point.
 func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 	from, err := d.currentContent(v)
-	if errors.Is(err, ErrGone) {
+	if errors.Is(err, ErrPointDeleted) {
 		if d.spec.Policy == Refuse {
 			return fmt.Errorf("%w: point %v, which it shows, is not stored any more, so its content can not be checked; "+
 				"policy resync or overwrite brings it on", ErrConflict, d.side.From.Point)
@@ -210,11 +210,11 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 		d.side.To.State = to.State()
 		return d.finish(to, &plan{})
 	}
-	if !errors.Is(err, ErrGone) {
+	if !errors.Is(err, ErrPointDeleted) {
 		return err
 	}
 	from, err := d.currentContent(v)
-	if errors.Is(err, ErrGone) || !d.side.From.Known {
+	if errors.Is(err, ErrPointDeleted) || !d.side.From.Known {
 		if d.spec.Policy == Refuse {
 			return fmt.Errorf("%w: it was left between points %v and %v, which are not stored any more; policy resync or "+
 				"overwrite brings it on", ErrConflict, d.side.From.Point, d.side.To.Point)
@@ -282,7 +282,7 @@ func (d *Disk) recheck(ctx context.Context, v Volume) (differs bool, err error) 
 	d.status.markUnverified()
 	d.watch.fresh()
 	_, _, p, err := d.compareAll(ctx, v)
-	if errors.Is(err, ErrGone) {
+	if errors.Is(err, ErrPointDeleted) {
 		d.needsFullCheck, d.left = false, ident.UUID{}
 		return false, nil // apply handles the missing point
 	}
@@ -325,7 +325,7 @@ func (d *Disk) written() error {
 	return fmt.Errorf("%w: it was written to while it was being compared", ErrBusy)
 }
 
-// clean reports the disk as holding the point in its sidecar, unless Look has detected a change in the meantime.
+// clean reports the disk as holding the point in its sidecar, unless CheckFile has detected a change in the meantime.
 func (d *Disk) clean() {
 	d.watch.inspect(func(changed bool) {
 		d.status.set(func(s *Status) {

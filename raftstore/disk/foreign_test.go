@@ -94,7 +94,7 @@ func TestFileIsGone(t *testing.T) {
 		}
 		if restart {
 			r.restart()
-		} else if !r.Look() || r.Status().State == Clean {
+		} else if !r.CheckFile() || r.Status().State == Clean {
 			t.Error("a disk without a file is called clean")
 		}
 		m := r.h.add(bytes.Repeat([]byte{2}, 64<<10))
@@ -134,7 +134,7 @@ func TestFilePutBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !r.Look() || r.Status().State == Clean {
+	if !r.CheckFile() || r.Status().State == Clean {
 		t.Errorf("a disk whose file was exchanged is called clean: %+v", r.Status())
 	}
 	r.shows(m)
@@ -157,7 +157,7 @@ func TestLookBesideWork(t *testing.T) {
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
 	err := r.Follow(t.Context(), slowVolume{r.h, func() {
 		r.scribble(7)
-		if !r.Look() {
+		if !r.CheckFile() {
 			t.Error("a write beside the disk's work is not noticed")
 		}
 	}})
@@ -242,13 +242,13 @@ func TestForeignWrite(t *testing.T) {
 			r := newRealDisk(t, policy)
 			m := r.h.add(bytes.Repeat([]byte{1}, 64<<10))
 			r.shows(m)
-			if r.Look() {
+			if r.CheckFile() {
 				t.Fatal("a disk that nobody wrote to has changed")
 			}
 			r.scribble(7)
 			if restart {
 				r.restart()
-			} else if !r.Look() || r.Status().State == Clean {
+			} else if !r.CheckFile() || r.Status().State == Clean {
 				t.Errorf("a disk that was written to is called clean: %+v", r.Status())
 			}
 			if policy == Resync {
@@ -302,7 +302,7 @@ func TestKnownWithoutReading(t *testing.T) {
 func TestDetachedDisk(t *testing.T) {
 	r := newRealDisk(t, Overwrite)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
-	if err := r.LetGo(); err != nil {
+	if err := r.Detach(); err != nil {
 		t.Fatal(err)
 	}
 	r.scribble(2)

@@ -26,13 +26,13 @@ func (b *file) lockOutVMs() error {
 	for _, at := range []int64{qemuUsed + qemuWrite, qemuUsed + qemuResize, qemuDenied + qemuWrite, qemuDenied + qemuResize} {
 		l := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: at, Len: 1}
 		if err := unix.FcntlFlock(b.f.Fd(), unix.F_OFD_GETLK, &l); err == nil && l.Type != unix.F_UNLCK {
-			return fmt.Errorf("%w: a virtual machine or a tool of QEMU has %s open%s", ErrBusy, b.path, intercept.Holder(b.path))
+			return fmt.Errorf("%w: a virtual machine or a tool of QEMU has %s open%s", ErrBusy, b.path, intercept.DescribeHolder(b.path))
 		}
 	}
 	for _, at := range []int64{qemuDenied + qemuWrite, qemuDenied + qemuResize} {
 		l := unix.Flock_t{Type: unix.F_RDLCK, Whence: io.SeekStart, Start: at, Len: 1}
 		if err := unix.FcntlFlock(b.f.Fd(), unix.F_OFD_SETLK, &l); errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
-			return fmt.Errorf("%w: %s is locked%s", ErrBusy, b.path, intercept.Holder(b.path))
+			return fmt.Errorf("%w: %s is locked%s", ErrBusy, b.path, intercept.DescribeHolder(b.path))
 		}
 	}
 	return nil

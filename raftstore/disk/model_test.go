@@ -86,7 +86,7 @@ func (h *history) At(p ident.Point) (Content, error) {
 			return m, nil
 		}
 	}
-	return nil, ErrGone
+	return nil, ErrPointDeleted
 }
 
 func (h *history) Changed(from, to Content, f func(first, count uint64) error) error {

@@ -19,18 +19,18 @@ var ErrPlace = errors.New("not a place for disks")
 // noPlaces, as the only entry of the list, means that the node allows no disks.
 const noPlaces = "off"
 
-// Places is the allowlist of paths and NBD servers where a node may keep disks. Gateways choose the locations of disks,
-// and must not be able to reach the rest of the machine that way. The zero Places means that no list is configured.
-// Places is safe for concurrent use.
-type Places struct {
+// Allowlist is the allowlist of paths and NBD servers where a node may keep disks. Gateways choose the locations of disks,
+// and must not be able to reach the rest of the machine that way. The zero Allowlist means that no list is configured.
+// Allowlist is safe for concurrent use.
+type Allowlist struct {
 	listed  []string
 	paths   []string       // directories, files and devices
 	servers []client.Place // an empty Export allows all exports of the server
 }
 
-// ParsePlaces reads a list of absolute paths and NBD URIs, or the one word "off".
-func ParsePlaces(list []string) (Places, error) {
-	p := Places{listed: slices.Clone(list)}
+// ParseAllowlist reads a list of absolute paths and NBD URIs, or the one word "off".
+func ParseAllowlist(list []string) (Allowlist, error) {
+	p := Allowlist{listed: slices.Clone(list)}
 	for _, entry := range list {
 		switch {
 		case entry == noPlaces && len(list) == 1:
@@ -39,11 +39,11 @@ func ParsePlaces(list []string) (Places, error) {
 		case strings.Contains(entry, "://"):
 			server, err := client.ParseURI(entry)
 			if err != nil {
-				return Places{}, err
+				return Allowlist{}, err
 			}
 			p.servers = append(p.servers, server)
 		default:
-			return Places{}, fmt.Errorf("%q: want absolute paths and NBD URIs, or only %s", entry, noPlaces)
+			return Allowlist{}, fmt.Errorf("%q: want absolute paths and NBD URIs, or only %s", entry, noPlaces)
 		}
 	}
 	return p, nil
@@ -60,7 +60,7 @@ func CheckName(place string) error {
 
 // Allow returns ErrPlace unless the node may currently open the disk. Without a list, it rejects only a file that would
 // be overwritten and is not a disk image.
-func (p Places) Allow(s Spec) error {
+func (p Allowlist) Allow(s Spec) error {
 	switch {
 	case len(p.listed) == 0:
 		return refuseNonImage(s)
@@ -83,20 +83,20 @@ func (p Places) Allow(s Spec) error {
 }
 
 // AllowPath returns ErrPlace if a list is configured and does not cover the file or device.
-func (p Places) AllowPath(path string) error {
+func (p Allowlist) AllowPath(path string) error {
 	if len(p.listed) == 0 || filepath.IsAbs(path) && filepath.Clean(path) == path && p.contain(path) {
 		return nil
 	}
 	return p.refuse(path)
 }
 
-func (p Places) refuse(place string) error {
+func (p Allowlist) refuse(place string) error {
 	return fmt.Errorf("%w: %s is outside the node's setting disk_places (%s); choose a place there, or add it to the setting and restart the node",
 		ErrPlace, place, strings.Join(p.listed, ", "))
 }
 
 // contain reports whether the list covers both path, next to which sidecars are written, and its symlink target.
-func (p Places) contain(path string) bool {
+func (p Allowlist) contain(path string) bool {
 	name := resolveDirs(path)
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 		return p.cover(name)
@@ -113,7 +113,7 @@ func (p Places) contain(path string) bool {
 
 // cover reports whether path is under a listed entry. It resolves the entries on every call, because file systems and
 // devices come and go while the node runs.
-func (p Places) cover(path string) bool {
+func (p Allowlist) cover(path string) bool {
 	return slices.ContainsFunc(p.paths, func(entry string) bool {
 		real, err := filepath.EvalSymlinks(entry)
 		return below(resolveDirs(entry), path) || err == nil && below(real, path)

@@ -18,7 +18,7 @@ func TestListedPlaces(t *testing.T) {
 		os.Symlink(in, dir+"/alias")); err != nil {
 		t.Fatal(err)
 	}
-	p, err := ParsePlaces([]string{dir + "/alias/", out + "/one.img", "nbd://a.example", "nbds://b.example:99/web", "nbd+unix:///?socket=" + dir + "/s"})
+	p, err := ParseAllowlist([]string{dir + "/alias/", out + "/one.img", "nbd://a.example", "nbds://b.example:99/web", "nbd+unix:///?socket=" + dir + "/s"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestListedPlaces(t *testing.T) {
 		os.Symlink(in+"/dev", out+"/by-id"), os.Symlink(out+"/dev", in+"/by-id")) == nil {
 		cases[in+"/dev"], cases[out+"/by-id"], cases[out+"/dev"], cases[in+"/by-id"] = true, true, false, false
 	}
-	none, _ := ParsePlaces([]string{"off"})
+	none, _ := ParseAllowlist([]string{"off"})
 	for place, allowed := range cases {
 		s := Spec{Kind: Raw, Place: place, Policy: Overwrite}
 		if strings.HasPrefix(place, "nbd") {
@@ -48,7 +48,7 @@ func TestListedPlaces(t *testing.T) {
 		}
 	}
 	for _, list := range [][]string{{""}, {"srv"}, {"off", "/srv"}, {"http://a.example"}} {
-		if _, err := ParsePlaces(list); err == nil {
+		if _, err := ParseAllowlist(list); err == nil {
 			t.Errorf("%q is taken", list)
 		}
 	}
@@ -65,7 +65,7 @@ func TestOtherFilesAreSpared(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, policy := range []Policy{Resync, Overwrite} {
-			if err := (Places{}).Allow(Spec{Kind: Raw, Place: path, Policy: policy}); (err == nil) != image {
+			if err := (Allowlist{}).Allow(Spec{Kind: Raw, Place: path, Policy: policy}); (err == nil) != image {
 				t.Errorf("%.20q, %s: %v", content, policy, err)
 			}
 		}
@@ -77,7 +77,7 @@ func FuzzParsePlaces(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, entry string) {
-		if p, err := ParsePlaces([]string{entry}); err == nil && (p.Allow(Spec{Kind: NBD, Place: entry}) == nil) != (len(p.servers) == 1) {
+		if p, err := ParseAllowlist([]string{entry}); err == nil && (p.Allow(Spec{Kind: NBD, Place: entry}) == nil) != (len(p.servers) == 1) {
 			t.Errorf("%q is not what it lists", entry)
 		}
 	})

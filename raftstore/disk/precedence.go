@@ -32,18 +32,18 @@ func priorityOf(blocks uint64) priority {
 	return small
 }
 
-// Precedence schedules the disks that share it: between two steps of its work, a disk yields while others have more
+// Scheduler schedules the disks that share it: between two steps of its work, a disk yields while others have more
 // urgent changes. This affects neither a disk's content nor the order in which its own blocks are written. The zero
 // value is ready for use and is safe for concurrent use.
-type Precedence struct {
+type Scheduler struct {
 	mu      sync.Mutex
 	jobs    map[*job]bool
 	changed chan struct{} // closed when priorities may have changed; nil if nobody is waiting
 }
 
-// job is an operation on one disk. All fields except free are guarded by the mutex of its Precedence.
+// job is an operation on one disk. All fields except free are guarded by the mutex of its Scheduler.
 type job struct {
-	of           *Precedence
+	of           *Scheduler
 	free         time.Time // the job does not yield before this time; owned by the working goroutine
 	basePriority priority  // priority while nobody waits for the disk
 	waiting      *int      // number of callers waiting for the disk
@@ -51,7 +51,7 @@ type job struct {
 }
 
 // begin registers a job, which lasts until its end method is called. *waiting counts the callers waiting for the disk.
-func (p *Precedence) begin(waiting *int) *job {
+func (p *Scheduler) begin(waiting *int) *job {
 	j := &job{of: p, waiting: waiting, moved: time.Now()}
 	p.change(func() {
 		if p.jobs == nil {
@@ -68,7 +68,7 @@ func (j *job) end() { j.of.change(func() { delete(j.of.jobs, j) }) }
 func (j *job) setPriority(u priority) { j.of.change(func() { j.basePriority = u }) }
 
 // change runs f under the mutex and wakes the yielding jobs, so that they check again.
-func (p *Precedence) change(f func()) {
+func (p *Scheduler) change(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f()
@@ -132,8 +132,8 @@ func (j *job) priorityLocked() priority {
 	return j.basePriority
 }
 
-// Hurry gives this disk priority over the other disks of its Precedence until release is called.
-func (d *Disk) Hurry() (release func()) {
+// Prioritize gives this disk priority over the other disks of its Scheduler until release is called.
+func (d *Disk) Prioritize() (release func()) {
 	d.opt.Precedence.change(func() { d.waiting++ })
 	return func() { d.opt.Precedence.change(func() { d.waiting-- }) }
 }

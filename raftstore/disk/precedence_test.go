@@ -19,7 +19,7 @@ import (
 // race is two disks of one node, each operation of which takes operation. Who made which is kept.
 type race struct {
 	t     *testing.T
-	order *Precedence
+	order *Scheduler
 
 	mu  sync.Mutex
 	ops []string
@@ -82,7 +82,7 @@ func (r *race) between(name string) (others int) {
 // TestSmallChangeGoesFirst: while a small change of one disk is made, a large one of another gives way.
 func TestSmallChangeGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &race{t: t, order: &Precedence{}}
+		r := &race{t: t, order: &Scheduler{}}
 		large, _ := r.racer("large", largeBlocks)
 		time.Sleep(4 * operation)
 		tiny, _ := r.racer("small", 4*stepBlocks)
@@ -98,11 +98,11 @@ func TestSmallChangeGoesFirst(t *testing.T) {
 // TestAwaitedDiskGoesFirst: whoever is waited for goes before all others, also with a large change.
 func TestAwaitedDiskGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &race{t: t, order: &Precedence{}}
+		r := &race{t: t, order: &Scheduler{}}
 		first, _ := r.racer("first", largeBlocks)
 		second, _ := r.racer("second", largeBlocks)
 		time.Sleep(3 * operation)
-		release := second.Hurry()
+		release := second.Prioritize()
 		began := len(r.made())
 		time.Sleep(10 * operation)
 		release()
@@ -125,7 +125,7 @@ func TestAwaitedDiskGoesFirst(t *testing.T) {
 // nobody.
 func TestNoDiskStarves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &race{t: t, order: &Precedence{}}
+		r := &race{t: t, order: &Scheduler{}}
 		waits := 1
 		urgent := r.order.begin(&waits)
 		large, _ := r.racer("large", 3*largeBlocks)

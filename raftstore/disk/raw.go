@@ -51,7 +51,7 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 	case created && !isNew:
 		return nil, false, fmt.Errorf("%w: %s; is its file system mounted? If the file is lost for good: weir disk detach --force, and add the disk again", ErrNoFile, path)
 	case err == nil && info.Mode().IsRegular():
-		if err := (intercept.OS{}).Written(path); errors.Is(err, intercept.ErrLocked) {
+		if err := (intercept.OS{}).CheckNoWriter(path); errors.Is(err, intercept.ErrLocked) {
 			return nil, false, fmt.Errorf("%w: %w", ErrBusy, err)
 		}
 	}
@@ -71,7 +71,7 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 		return nil, false, errors.Join(err, f.Close())
 	}
 	if created {
-		if err := durable.SyncFolder(filepath.Dir(path)); err != nil {
+		if err := durable.SyncOSDir(filepath.Dir(path)); err != nil {
 			return nil, false, errors.Join(fmt.Errorf("sync the folder of a new disk: %w", err), f.Close())
 		}
 	}

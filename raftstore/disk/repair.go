@@ -20,7 +20,7 @@ type Repair struct {
 
 // Repair compares the whole disk with the point that it should hold, saves the blocks that differ, rewrites them, and
 // reads the disk again to verify it. After a crash, the next Follow completes the repair like any other change. A disk
-// in conflict becomes clean and is updated again, whatever its policy. Repair fails with ErrNoPoint, ErrGone or an I/O
+// in conflict becomes clean and is updated again, whatever its policy. Repair fails with ErrNoPoint, ErrPointDeleted or an I/O
 // error.
 func (d *Disk) Repair(ctx context.Context, v Volume) (Repair, error) {
 	ctx, end := d.begin(ctx)

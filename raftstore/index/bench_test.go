@@ -22,7 +22,7 @@ func benchIndex(b *testing.B, dir string, g ident.GroupID, points int) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	now := make([]Slot, 1024)
 	for n := uint64(1); n <= uint64(points); n++ {
-		k := &Intake{d: db, group: g, number: n, batch: db.db.NewBatch(), usage: usageDelta{}, changed: map[uint32][]uint64{},
+		k := &PointWriter{d: db, group: g, number: n, batch: db.db.NewBatch(), usage: usageDelta{}, changed: map[uint32][]uint64{},
 			parts: map[uint32]uint32{}}
 		for range 4 {
 			slot := rng.Uint64N(1024)

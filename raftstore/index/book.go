@@ -17,10 +17,10 @@ import (
 	"github.com/weirstor/weir/raftstore/room"
 )
 
-// Book is a temporary index of the catalogues of objects, sorted by slot. A node that is copying a group uses it to
+// CatalogueIndex is a temporary index of the catalogues of objects, sorted by slot. A node that is copying a group uses it to
 // find the blocks that are already in the bucket. It has its own directory, uses bounded memory, and is removed by
 // Close. It is not safe for concurrent use.
-type Book struct {
+type CatalogueIndex struct {
 	fs      vfs.FS
 	room    *room.FS // wraps fs for the database; stops all writes once the disk is full
 	dir     string
@@ -37,9 +37,9 @@ const bookKeyBytes = 20
 // bookBatchBytes is the size at which a batch is committed.
 const bookBatchBytes = 1 << 20
 
-// OpenBook creates an empty Book in dir, removing anything that is already there. The Book leaves reserve bytes of the
-// disk free. OpenBook returns storepack.ErrFull if the disk is full.
-func OpenBook(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*Book, error) {
+// OpenCatalogueIndex creates an empty CatalogueIndex in dir, removing anything that is already there. The CatalogueIndex leaves reserve bytes of the
+// disk free. OpenCatalogueIndex returns storepack.ErrFull if the disk is full.
+func OpenCatalogueIndex(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*CatalogueIndex, error) {
 	if err := fs.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("book of objects: %w", err)
 	}
@@ -47,7 +47,7 @@ func OpenBook(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*Book, er
 	if err != nil {
 		return nil, fmt.Errorf("book of objects: %w", err)
 	}
-	b := &Book{fs: fs, room: room.NewFS(fs, spare, nil), dir: dir, reserve: reserve, volumes: map[ident.VolumeID]uint32{}}
+	b := &CatalogueIndex{fs: fs, room: room.NewFS(fs, spare, nil), dir: dir, reserve: reserve, volumes: map[ident.VolumeID]uint32{}}
 	damaged := func(i pebble.DataCorruptionInfo) {
 		log.Debug("book of objects: damage", "file", i.Path, "err", i.Details)
 	}
@@ -61,9 +61,9 @@ func OpenBook(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*Book, er
 }
 
 // Lost reports whether a write failed because the disk was full. After that, only Close may be called.
-func (b *Book) Lost() bool { return b.room.Frozen() }
+func (b *CatalogueIndex) Lost() bool { return b.room.Frozen() }
 
-func (b *Book) lost() error {
+func (b *CatalogueIndex) lost() error {
 	if b.Lost() {
 		return fmt.Errorf("book of objects: %w", storepack.ErrFull)
 	}
@@ -72,7 +72,7 @@ func (b *Book) lost() error {
 
 // space returns storepack.ErrFull if less than the reserve is free. If the file system cannot report its usage, a full
 // disk is detected only when a write fails.
-func (b *Book) space() error {
+func (b *CatalogueIndex) space() error {
 	u, err := b.fs.GetDiskUsage(b.fs.PathDir(b.dir))
 	if err != nil || u.TotalBytes == 0 || int64(min(u.AvailBytes, 1<<62)) >= b.reserve {
 		return b.lost()
@@ -81,7 +81,7 @@ func (b *Book) space() error {
 }
 
 // Add adds the nonzero blocks listed in the catalogue of object no. It returns storepack.ErrFull if the disk is full.
-func (b *Book) Add(no uint32, c *storepack.Catalogue) error {
+func (b *CatalogueIndex) Add(no uint32, c *storepack.Catalogue) error {
 	if err := b.closeIter(); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (b *Book) Add(no uint32, c *storepack.Catalogue) error {
 	return b.flush()
 }
 
-func (b *Book) number(v ident.VolumeID) uint32 {
+func (b *CatalogueIndex) number(v ident.VolumeID) uint32 {
 	n, known := b.volumes[v]
 	if !known {
 		n = uint32(len(b.volumes))
@@ -135,7 +135,7 @@ func bookValue(f *storepack.FrameAt, s storepack.SlotChange, first int) []byte {
 	return v
 }
 
-func (b *Book) flush() error {
+func (b *CatalogueIndex) flush() error {
 	err := errors.Join(b.batch.Commit(pebble.NoSync), b.batch.Close())
 	b.batch = b.db.NewBatch()
 	if err != nil {
@@ -146,13 +146,13 @@ func (b *Book) flush() error {
 
 // Find looks up the blocks of a slot that have the leaves in want, skipping leaves that are 0. If several usable
 // objects have a block, the one with the highest number wins. Blocks that are not found are zero in the result. Find
-// returns storepack.ErrFull if the Book is Lost.
-func (b *Book) Find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool) (Slot, error) {
+// returns storepack.ErrFull if the CatalogueIndex is Lost.
+func (b *CatalogueIndex) Find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool) (Slot, error) {
 	out, err := b.find(v, slot, want, usable)
 	return out, errors.Join(err, b.lost())
 }
 
-func (b *Book) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool) (out Slot, err error) {
+func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool) (out Slot, err error) {
 	volume, known := b.volumes[v]
 	if !known {
 		return out, nil
@@ -207,7 +207,7 @@ func fillFromFrame(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no 
 	return nil
 }
 
-func (b *Book) closeIter() error {
+func (b *CatalogueIndex) closeIter() error {
 	if b.it == nil {
 		return nil
 	}
@@ -216,8 +216,8 @@ func (b *Book) closeIter() error {
 	return err
 }
 
-// Close closes the Book and removes its directory.
-func (b *Book) Close() error {
+// Close closes the CatalogueIndex and removes its directory.
+func (b *CatalogueIndex) Close() error {
 	err := errors.Join(b.closeIter(), b.batch.Close(), b.db.Close())
 	if b.Lost() {
 		err = nil // the errors concern data that is discarded anyway

@@ -22,7 +22,7 @@ func TestBook(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	fs := vfs.NewMem()
-	b, err := OpenBook(fs, "book", 0, slog.New(slog.DiscardHandler))
+	b, err := OpenCatalogueIndex(fs, "book", 0, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestBookOnFullDisk(t *testing.T) {
 	for _, left := range []int{0, 1, 3, 10, 40} {
 		mem, disk := vfs.NewMem(), &brim{left: left}
 		fs := errorfs.Wrap(mem, errorfs.InjectorFunc(disk.take))
-		b, err := OpenBook(fs, "book", 0, slog.New(slog.DiscardHandler))
+		b, err := OpenCatalogueIndex(fs, "book", 0, slog.New(slog.DiscardHandler))
 		if err == nil {
 			err = fillBook(b, volume)
 		}
@@ -127,7 +127,7 @@ func TestBookOnFullDisk(t *testing.T) {
 }
 
 // fillBook adds some 8 MiB, and looks something up.
-func fillBook(b *Book, volume ident.VolumeID) error {
+func fillBook(b *CatalogueIndex, volume ident.VolumeID) error {
 	heads := make([]storepack.BlockHead, SlotBlocks)
 	for i := range heads {
 		heads[i].Leaf = 1

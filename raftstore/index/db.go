@@ -33,7 +33,7 @@ type Options struct {
 }
 
 // DB is the snapshot index of one node. It handles slot entries itself, and has a component for each other kind of key.
-// It is safe for concurrent use, but at most one Intake, Mover or Forget may work on a group at a time.
+// It is safe for concurrent use, but at most one PointWriter, Mover or Forget may work on a group at a time.
 type DB struct {
 	Points  *Points
 	Volumes *Volumes
@@ -163,7 +163,7 @@ func (d *DB) Sync() error {
 
 // Close closes the database. All Readers must be closed first.
 func (d *DB) Close() error {
-	d.Leave()
+	d.StopWaiting()
 	err := d.db.Close()
 	d.cache.Unref()
 	if err != nil {

@@ -50,6 +50,6 @@ func (d *DB) Full() error {
 // Waiting returns the number of database operations that are waiting for free space.
 func (d *DB) Waiting() int { return d.fs.Waiting() }
 
-// Leave makes current and future calls that wait for free space return storepack.ErrFull. Only Close may be called
+// StopWaiting makes current and future calls that wait for free space return storepack.ErrFull. Only Close may be called
 // afterwards.
-func (d *DB) Leave() { d.fs.StopWaiting() }
+func (d *DB) StopWaiting() { d.fs.StopWaiting() }

@@ -250,7 +250,7 @@ func TestFullDiskStops(t *testing.T) {
 	k := 0
 	for onBrim(t, k, 2, func(t *testing.T, b *brim, mem vfs.FS, c *course, ended <-chan error, err error, over bool) {
 		c.check(t) // while it waits
-		c.db.Leave()
+		c.db.StopWaiting()
 		if !over {
 			err = <-ended
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Intake writes the entries of one new point. They take effect together at Commit. Lookups at older points never see
-// them. An Intake is not safe for concurrent use.
-type Intake struct {
+// PointWriter writes the entries of one new point. They take effect together at Commit. Lookups at older points never see
+// them. A PointWriter is not safe for concurrent use.
+type PointWriter struct {
 	d      *DB
 	group  ident.GroupID
 	number uint64
@@ -28,10 +28,10 @@ type Intake struct {
 	flushed bool
 }
 
-// Begin starts an Intake for a point whose number must be higher than all others in the group. It first cleans up after
-// an unfinished Intake or an interrupted ForgetLast of the group. It returns storepack.ErrFull if the disk has no space
+// Begin starts a PointWriter for a point whose number must be higher than all others in the group. It first cleans up after
+// an unfinished PointWriter or an interrupted ForgetLast of the group. It returns storepack.ErrFull if the disk has no space
 // for new points.
-func (d *DB) Begin(g ident.GroupID, number uint64) (*Intake, error) {
+func (d *DB) Begin(g ident.GroupID, number uint64) (*PointWriter, error) {
 	if err := d.Full(); err != nil {
 		return nil, err
 	}
@@ -41,13 +41,13 @@ func (d *DB) Begin(g ident.GroupID, number uint64) (*Intake, error) {
 	if err := d.finishForgetLast(g); err != nil {
 		return nil, err
 	}
-	return &Intake{d: d, group: g, number: number, batch: d.db.NewBatch(), usage: usageDelta{},
+	return &PointWriter{d: d, group: g, number: number, batch: d.db.NewBatch(), usage: usageDelta{},
 		changed: map[uint32][]uint64{}, parts: map[uint32]uint32{}}, nil
 }
 
 // PutSlot writes s as the slot's state at the new point. older is the slot at the previous point. own is the state that
-// this Intake has already flushed for the slot, or nil. PutSlot may be called only once per slot between two Flushes.
-func (k *Intake) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error {
+// this PointWriter has already flushed for the slot, or nil. PutSlot may be called only once per slot between two Flushes.
+func (k *PointWriter) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error {
 	for i := range s {
 		now, before := s[i].Loc, older[i].Loc
 		var mine Loc
@@ -72,18 +72,18 @@ func (k *Intake) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error 
 	return nil
 }
 
-// Wrote records how many of the blocks passed to PutSlot were newly written to store packs, and their size in bytes.
-func (k *Intake) Wrote(blocks, bytes int64) {
+// RecordWritten records how many of the blocks passed to PutSlot were newly written to store packs, and their size in bytes.
+func (k *PointWriter) RecordWritten(blocks, bytes int64) {
 	k.size.fresh += blocks
 	k.size.bytes += bytes
 }
 
 // Len returns the size in bytes of the entries added since the last Flush.
-func (k *Intake) Len() int { return k.batch.Len() }
+func (k *PointWriter) Len() int { return k.batch.Len() }
 
 // Flush commits the entries added so far, so that a new Reader sees them at the new point. It does not make them
 // durable.
-func (k *Intake) Flush() error {
+func (k *PointWriter) Flush() error {
 	if err := k.putLists(); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (k *Intake) Flush() error {
 	return k.commit(pebble.NoSync)
 }
 
-func (k *Intake) putLists() error {
+func (k *PointWriter) putLists() error {
 	for v, slots := range k.changed {
 		next, err := putChanged(k.batch, v, k.number, k.parts[v], slots)
 		if err != nil {
@@ -111,7 +111,7 @@ func (k *Intake) putLists() error {
 	return nil
 }
 
-func (k *Intake) commit(o *pebble.WriteOptions) error {
+func (k *PointWriter) commit(o *pebble.WriteOptions) error {
 	if err := k.usage.write(k.batch); err != nil {
 		return err
 	}
@@ -132,9 +132,9 @@ func (k *Intake) commit(o *pebble.WriteOptions) error {
 	return nil
 }
 
-// Commit makes the point and all of its entries durable and visible, and ends the Intake. p must have the Intake's
+// Commit makes the point and all of its entries durable and visible, and ends the PointWriter. p must have the PointWriter's
 // group and number. The frames that the entries refer to must already be durable.
-func (k *Intake) Commit(p *Point) error {
+func (k *PointWriter) Commit(p *Point) error {
 	if p.Group != k.group || p.Number != k.number {
 		return fmt.Errorf("snapshot index: point %d of group %s does not end the intake of %d of %s", p.Number, p.Group,
 			k.number, k.group)
@@ -159,8 +159,8 @@ func (k *Intake) Commit(p *Point) error {
 	return k.batch.Close()
 }
 
-// Abort ends the Intake and removes what it has written.
-func (k *Intake) Abort() error {
+// Abort ends the PointWriter and removes what it has written.
+func (k *PointWriter) Abort() error {
 	if err := k.batch.Close(); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
@@ -189,7 +189,7 @@ func decodeIntake(b []byte) (number uint64, volumes []uint32, err error) {
 	return number, volumes, d.err
 }
 
-// ForgetUnfinished removes the entries of the group's unfinished point, if there is one. No Intake of the group may be
+// ForgetUnfinished removes the entries of the group's unfinished point, if there is one. No PointWriter of the group may be
 // open. It is idempotent, and is not durable until Sync.
 func (d *DB) ForgetUnfinished(g ident.GroupID) error {
 	v, err := d.get(intakeKey(g))

@@ -47,7 +47,7 @@ func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
 	return nil
 }
 
-// lost returns storepack.ErrFull if writes may not have reached the disk because Leave was called while the disk was
+// lost returns storepack.ErrFull if writes may not have reached the disk because StopWaiting was called while the disk was
 // full.
 func (d *kv) lost() error {
 	if d.fs.Frozen() {

@@ -14,7 +14,7 @@ import (
 )
 
 // Objects records which objects in the bucket this node has indexed, and which objects each group's history in the
-// bucket (see Past) refers to. It keeps no state in memory.
+// bucket (see Manifest) refers to. It keeps no state in memory.
 type Objects struct{ kv *kv }
 
 func objectUsedKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyObjectUsed}, no) }
@@ -56,8 +56,8 @@ func (d *DB) ForgetObject(no uint32) error {
 	return d.Packs.Forget(no)
 }
 
-// PutPast durably replaces the set of objects that a group's history in the bucket refers to.
-func (o *Objects) PutPast(g ident.GroupID, objects *roaring64.Bitmap) error {
+// PutManifest durably replaces the set of objects that a group's history in the bucket refers to.
+func (o *Objects) PutManifest(g ident.GroupID, objects *roaring64.Bitmap) error {
 	b, err := objects.ToBytes()
 	if err == nil {
 		err = o.kv.db.Set(pastKey(g), b, pebble.Sync)
@@ -68,16 +68,16 @@ func (o *Objects) PutPast(g ident.GroupID, objects *roaring64.Bitmap) error {
 	return o.kv.lost()
 }
 
-// ForgetPast removes the set that PutPast stored for a group.
-func (o *Objects) ForgetPast(g ident.GroupID) error {
+// ForgetManifest removes the set that PutManifest stored for a group.
+func (o *Objects) ForgetManifest(g ident.GroupID) error {
 	if err := o.kv.db.Delete(pastKey(g), pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return nil
 }
 
-// Pasts returns the sets that PutPast stored, by group.
-func (o *Objects) Pasts() (map[ident.GroupID]*roaring64.Bitmap, error) {
+// Manifests returns the sets that PutManifest stored, by group.
+func (o *Objects) Manifests() (map[ident.GroupID]*roaring64.Bitmap, error) {
 	out := map[ident.GroupID]*roaring64.Bitmap{}
 	err := o.kv.scan([]byte{keyPast}, func(k, v []byte) error {
 		objects := roaring64.New()

@@ -203,9 +203,9 @@ func (p *Packs) Loose() (packs []uint32, err error) {
 	return packs, err
 }
 
-// Know creates zero counts for a pack that has none, to record that the pack is intended even if it holds no blocks.
+// Register creates zero counts for a pack that has none, to record that the pack is intended even if it holds no blocks.
 // The counts become durable with the next durable commit.
-func (p *Packs) Know(no uint32) error {
+func (p *Packs) Register(no uint32) error {
 	p.mu.Lock()
 	u, known := p.usage[no]
 	p.usage[no] = u
@@ -219,8 +219,8 @@ func (p *Packs) Know(no uint32) error {
 	return nil
 }
 
-// OnlyNotes reports whether a pack is known, and no entry has ever referred to it.
-func (p *Packs) OnlyNotes(no uint32) bool {
+// NeverReferenced reports whether a pack is known, and no entry has ever referred to it.
+func (p *Packs) NeverReferenced(no uint32) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	u, known := p.usage[no]

@@ -20,13 +20,13 @@ import (
 // ErrLocal means that a point needs a block that is only in a local store pack, and not yet in the bucket.
 var ErrLocal = errors.New("a block of the point is not in the bucket yet")
 
-// WritePast writes a group's "past": the history of its points up to number upTo, for a bucket that holds their blocks.
+// WriteManifest writes a group's "past": the history of its points up to number upTo, for a bucket that holds their blocks.
 // The output has the point records and each block's location. Leaves and classes are in the objects' catalogues
-// instead. WritePast returns the numbers of the referenced objects, with storepack.Shared set.
+// instead. WriteManifest returns the numbers of the referenced objects, with storepack.Shared set.
 //
-// A point that is forgotten during the call may be incomplete in the output. If a block is not in the bucket, WritePast
+// A point that is forgotten during the call may be incomplete in the output. If a block is not in the bucket, WriteManifest
 // returns ErrLocal, possibly after writing partial output.
-func (d *DB) WritePast(w io.Writer, g ident.GroupID, upTo uint64) (*roaring64.Bitmap, error) {
+func (d *DB) WriteManifest(w io.Writer, g ident.GroupID, upTo uint64) (*roaring64.Bitmap, error) {
 	p := &pastWriter{w: bufio.NewWriterSize(w, 64<<10), objects: roaring64.New(), upTo: upTo}
 	volumes := map[uint32]bool{}
 	err := d.scan(pointKey(g, 0)[:17], func(_, v []byte) error {
@@ -128,7 +128,7 @@ type pastRun struct {
 	at     Loc    // location of the first block
 }
 
-// pastReader reads what WritePast wrote.
+// pastReader reads what WriteManifest wrote.
 type pastReader struct {
 	in interface {
 		io.Reader

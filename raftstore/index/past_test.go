@@ -34,7 +34,7 @@ func FuzzPast(f *testing.F) {
 		f.Fatal(err)
 	}
 	var b bytes.Buffer
-	objects, err := d.WritePast(&b, g, 1)
+	objects, err := d.WriteManifest(&b, g, 1)
 	if err != nil || objects.GetCardinality() != 4 {
 		f.Fatalf("objects %v, %v", objects, err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Points looks up point records, which Intake adds and Forget removes. It guards a cache of each group's point numbers,
+// Points looks up point records, which PointWriter adds and Forget removes. It guards a cache of each group's point numbers,
 // and depends only on the database.
 type Points struct {
 	kv *kv

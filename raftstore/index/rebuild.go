@@ -36,7 +36,7 @@ type Rebuilt struct {
 // Rebuild creates a new index in dir, which must not exist, from the store packs and from pasts (at most one per
 // group). states returns the state hashes that a point's commit specifies for its volumes. A point that does not match
 // them is left out. report is called with the pack bytes read so far and their total. The index is durable on return.
-func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Past, opt Options,
+func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Manifest, opt Options,
 	states func(*Point) (map[ident.VolumeID]leaf.State, error), report func(done, of int64)) (Rebuilt, error) {
 	d, err := Open(dir, opt)
 	if err != nil {

@@ -16,10 +16,10 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Past is the history of a group's points as stored in the bucket.
-type Past struct {
+// Manifest is the history of a group's points as stored in the bucket.
+type Manifest struct {
 	Group ident.GroupID
-	// In is what WritePast wrote.
+	// In is what WriteManifest wrote.
 	In interface {
 		io.Reader
 		io.ByteReader
@@ -38,7 +38,7 @@ func headsKey(at storepack.Ref) []byte {
 }
 
 // past loads p. For all points up to p's newest, it supersedes the information from local packs.
-func (r *rebuild) past(p *Past) error {
+func (r *rebuild) past(p *Manifest) error {
 	in := &pastReader{in: p.In}
 	var points []*Point
 	err := in.points(func(rec *Point) error {
@@ -69,11 +69,11 @@ func (r *rebuild) past(p *Past) error {
 	if err != nil {
 		return err
 	}
-	return r.d.Objects.PutPast(p.Group, objects)
+	return r.d.Objects.PutManifest(p.Group, objects)
 }
 
 // heads stores the catalogues' frame descriptions under keyHeads keys, and returns the numbers of the objects.
-func (r *rebuild) heads(p *Past) (*roaring64.Bitmap, error) {
+func (r *rebuild) heads(p *Manifest) (*roaring64.Bitmap, error) {
 	objects := roaring64.New()
 	err := p.Catalogues(func(no uint32, c *storepack.Catalogue) error {
 		objects.Add(uint64(no))

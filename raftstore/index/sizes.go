@@ -123,7 +123,7 @@ func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
 	if err := d.Volumes.OfGroup(g, func(v Volume) { c.volumes[v.Number] = true }); err != nil {
 		return nil, err
 	}
-	v, err := d.get(intakeKey(g)) // count the entries of a failed Intake too; the next Intake removes them
+	v, err := d.get(intakeKey(g)) // count the entries of a failed PointWriter too; the next PointWriter removes them
 	if err == nil {
 		var left []uint32
 		_, left, err = decodeIntake(v)
@@ -195,5 +195,5 @@ func (c *Count) volume(ctx context.Context, volume uint32, f func(pack uint32)) 
 	return c.r.failed()
 }
 
-// Shrunk records that recompression has reduced a group's size by the given number of bytes.
-func (s *Sizes) Shrunk(g ident.GroupID, bytes int64) { s.apply(g, sizeDelta{bytes: -bytes}) }
+// RecordShrink records that recompression has reduced a group's size by the given number of bytes.
+func (s *Sizes) RecordShrink(g ident.GroupID, bytes int64) { s.apply(g, sizeDelta{bytes: -bytes}) }

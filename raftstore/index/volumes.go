@@ -133,8 +133,8 @@ func (t *Volumes) NewNumber() (uint32, error) {
 	return t.last, nil
 }
 
-// Fresh reports whether no volume number has ever been allocated, which means that no point was ever ingested.
-func (t *Volumes) Fresh() bool {
+// IsUnused reports whether no volume number has ever been allocated, which means that no point was ever ingested.
+func (t *Volumes) IsUnused() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.leased == 0

@@ -32,7 +32,7 @@ type Admission struct {
 // there is a leader. The saved roster prevents a revoked key from being accepted again during that time.
 func (a *Admission) roster() meta.Roster {
 	caughtUp := a.raft.CaughtUp()
-	r := a.raft.AgreedRoster()
+	r := a.raft.CommittedRoster()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if caughtUp {
@@ -46,7 +46,7 @@ func (a *Admission) roster() meta.Roster {
 
 // known reports whether b is a member, or a gateway that has owned a group. Members are taken from Raft's
 // configuration, which is available as soon as the node starts.
-func (a *Admission) known(b meta.Bearer) bool {
+func (a *Admission) known(b meta.Subject) bool {
 	switch b.Role {
 	case rights.Node:
 		return slices.ContainsFunc(a.raft.Members(), func(m raft.Server) bool { return port.NodeName(m) == b.Name })
@@ -66,7 +66,7 @@ func (a *Admission) admit(who port.Identity, joining bool) error {
 		return nil
 	}
 	listed, err := rights.Admit(a.roster(), rights.Peer{Key: who.Key, Authority: a.raft.Identity().Issuer, Joining: joining,
-		Known: func() bool { return a.known(who.Key.Bearer) }})
+		Known: func() bool { return a.known(who.Key.Subject) }})
 	if err == nil && !listed && a.current() {
 		a.seen.add(who.Key)
 	}

@@ -40,7 +40,7 @@ func (h *Reports) Collect(ctx context.Context) {
 	wg.Wait()
 	h.Replace(got, nodes)
 	h.recordAnswers(nodes, func(id string) bool { _, ok := got[id]; return ok }, h.clock())
-	h.peers.Keep(addrs)
+	h.peers.CloseExcept(addrs)
 }
 
 // collectIfMissing calls Collect if any member has not yet reported to this leader. Members that do not respond remain unknown.

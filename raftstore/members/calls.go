@@ -103,7 +103,7 @@ func groupsToCopy(s *meta.State, name string) (groups uint64) {
 		return 0 // the other nodes already have all groups
 	}
 	for _, g := range s.Groups() {
-		if g.Points > 0 && slices.Contains(s.Members.Ideal(g.ID), name) {
+		if g.Points > 0 && slices.Contains(s.Members.IdealPlacement(g.ID), name) {
 			groups++
 		}
 	}
@@ -114,7 +114,7 @@ func groupsToCopy(s *meta.State, name string) (groups uint64) {
 func (ms *Membership) Moving() []meta.Group {
 	return consensus.View(ms.raft, func(s *meta.State) []meta.Group {
 		return slices.DeleteFunc(s.Groups(), func(g meta.Group) bool {
-			return len(g.Joining) == 0 && len(g.Replicas) == len(s.Members.Ideal(g.ID))
+			return len(g.Joining) == 0 && len(g.Replicas) == len(s.Members.IdealPlacement(g.ID))
 		})
 	})
 }

@@ -12,13 +12,13 @@ import (
 // Contact asks all members for their latest contact with a gateway. It takes two seconds if a member hangs.
 func (h *Reports) Contact(ctx context.Context, gateway string) contact.Contact {
 	_, reports := h.NodeStatus(ctx, "")
-	return h.contacts.Of(gateway, Listened(reports))
+	return h.contacts.Of(gateway, ListeningTime(reports))
 }
 
-// Listened returns how long the cluster has been able to notice calls from a gateway. reports has one entry per member,
+// ListeningTime returns how long the cluster has been able to notice calls from a gateway. reports has one entry per member,
 // which is nil for an unreachable one. The result is 0 if the gateway could be calling nodes that do not report it: an
 // unreachable majority, or a node of an older version.
-func Listened(reports []*peer.ReportReply) time.Duration {
+func ListeningTime(reports []*peer.ReportReply) time.Duration {
 	var longest int64
 	answered := 0
 	for _, r := range reports {

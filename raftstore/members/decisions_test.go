@@ -88,7 +88,7 @@ func TestListened(t *testing.T) {
 		"the majority away":          {[]*peer.ReportReply{up(60_000), nil, nil}, 0},
 		"one of an older version":    {[]*peer.ReportReply{up(60_000), up(60_000), {}}, 0},
 	} {
-		if got := Listened(tc.reports); got != tc.want {
+		if got := ListeningTime(tc.reports); got != tc.want {
 			t.Errorf("%s: %s, want %s", name, got, tc.want)
 		}
 	}

@@ -74,7 +74,7 @@ func (e *Enrolment) Enroll(ctx context.Context, r *peer.EnrollRequest) (*peer.En
 		return nil, err
 	}
 	hash := meta.TokenHash(enroll.Hash(r.GetSecret()))
-	newcomer := meta.Key{Hash: key, Bearer: meta.Bearer{Role: r.GetRole(), Name: r.GetName()}, Issued: e.opt.Now().Unix()}
+	newcomer := meta.Key{Hash: key, Subject: meta.Subject{Role: r.GetRole(), Name: r.GetName()}, Issued: e.opt.Now().Unix()}
 	if err := e.mayEnroll(ctx, hash, newcomer); err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Tok
 // gateway name.
 func (e *Enrolment) freeForGateway(ctx context.Context, name string) error {
 	for _, g := range consensus.View(e.raft, func(s *meta.State) []meta.Group { return s.OwnedBy(name) }) {
-		if e.reports.Contact(ctx, g.GatewayName).State == contact.Heard {
+		if e.reports.Contact(ctx, g.GatewayName).State == contact.Online {
 			return fmt.Errorf("%w: the name %s opens group %s, whose gateway runs; take another name, or a token for that one "+
 				"(weir cluster token --role gateway --name %s)", rpc.ErrExists, name, rights.Title(g), name)
 		}

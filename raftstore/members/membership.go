@@ -73,7 +73,7 @@ func (ms *Membership) join(targets []string) {
 	defer func() { _ = c.Close() }() // the calls have finished
 	for ms.ctx.Err() == nil {
 		for _, a := range ms.raft.ReportedAddresses() {
-			c.Learn(a)
+			c.AddFallback(a)
 		}
 		ctx, cancel := context.WithTimeout(ms.ctx, joinTimeout)
 		_, err := rpc.NewProviderClient(c).Join(ctx, &rpc.JoinRequest{Level: Level, Id: ms.raft.ID(), Name: ms.raft.Name(), Address: ms.raft.Address()})

@@ -31,7 +31,7 @@ type Options struct {
 	SavedRoster          meta.Roster // the roster saved before the node last stopped
 
 	Report   func() *peer.ReportReply // returns this node's report
-	Contacts *contact.Book
+	Contacts *contact.Tracker
 	Audit    port.Audit
 	Now      func() time.Time // the wall clock
 	Clock    func() time.Time // a monotonic clock

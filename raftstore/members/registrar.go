@@ -136,10 +136,10 @@ func (r *registrar) Enrolled(ctx context.Context, k meta.Key) error {
 	return r.setLocked(ctx, &meta.SetKeys{Keys: []meta.Key{k}})
 }
 
-// LowerStanding lowers the standing of all keys of a bearer to the given one. If the bearer is a node and nodes hold the
-// authority's key, it could sign new certificates for itself. LowerStanding then closes the roster, after listing all keys known
+// LowerKeyStatus lowers the standing of all keys of a bearer to the given one. If the bearer is a node and nodes hold the
+// authority's key, it could sign new certificates for itself. LowerKeyStatus then closes the roster, after listing all keys known
 // so far.
-func (r *registrar) LowerStanding(ctx context.Context, b meta.Bearer, to meta.Standing) error {
+func (r *registrar) LowerKeyStatus(ctx context.Context, b meta.Subject, to meta.KeyStatus) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c, now := r.collectKeys(ctx), r.opt.Now().Unix()
@@ -148,12 +148,12 @@ func (r *registrar) LowerStanding(ctx context.Context, b meta.Bearer, to meta.St
 		cmd.Leaked = r.leaked(c)
 	}
 	for i, k := range cmd.Keys {
-		if k.Bearer == b && k.Standing < to {
+		if k.Subject == b && k.Standing < to {
 			cmd.Keys[i].Standing, cmd.Keys[i].Since = to, now
 		}
 	}
 	if to == meta.Revoked {
-		cmd.Bans = []meta.Ban{{Bearer: b, Before: now}}
+		cmd.Bans = []meta.Ban{{Subject: b, Before: now}}
 	}
 	return r.setLocked(ctx, cmd)
 }
@@ -168,7 +168,7 @@ func (r *registrar) leaked(c keyInventory) meta.KeyHash {
 
 // removed marks the keys of a node that is being removed as meta.Removed.
 func (r *registrar) removed(name string) error {
-	return r.unlessTooOld(name, r.LowerStanding(r.ctx, meta.Bearer{Role: rights.Node, Name: name}, meta.Removed))
+	return r.unlessTooOld(name, r.LowerKeyStatus(r.ctx, meta.Subject{Role: rights.Node, Name: name}, meta.Removed))
 }
 
 // Replacing marks a member's other keys as removed before node, with key k, replaces that member. Those keys stay valid
@@ -185,7 +185,7 @@ func (r *registrar) Replacing(ctx context.Context, node meta.Node, k meta.Key) e
 	defer r.mu.Unlock()
 	cmd := &meta.SetKeys{Keys: r.collectKeys(ctx).keys}
 	for i, o := range cmd.Keys {
-		if o.Bearer == k.Bearer && o.Hash != k.Hash && o.Standing == meta.Accepted {
+		if o.Subject == k.Subject && o.Hash != k.Hash && o.Standing == meta.Accepted {
 			cmd.Keys[i].Standing, cmd.Keys[i].Since = meta.Removed, r.opt.Now().Unix()
 		}
 	}
@@ -196,7 +196,7 @@ func (r *registrar) Replacing(ctx context.Context, node meta.Node, k meta.Key) e
 func (r *registrar) joining(ctx context.Context, k meta.Key) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	removed := slices.ContainsFunc(r.Roster().Keys(), func(o meta.Key) bool { return o.Bearer == k.Bearer && o.Standing == meta.Removed })
+	removed := slices.ContainsFunc(r.Roster().Keys(), func(o meta.Key) bool { return o.Subject == k.Subject && o.Standing == meta.Removed })
 	if !removed {
 		return nil
 	}
@@ -205,7 +205,7 @@ func (r *registrar) joining(ctx context.Context, k meta.Key) error {
 	for i, o := range cmd.Keys {
 		if o.Hash == k.Hash {
 			cmd.Keys[i] = k
-		} else if o.Bearer == k.Bearer && o.Standing != meta.Revoked {
+		} else if o.Subject == k.Subject && o.Standing != meta.Revoked {
 			cmd.Keys[i].Standing, cmd.Keys[i].Since, cmd.Leaked = meta.Revoked, r.opt.Now().Unix(), r.leaked(c)
 		}
 	}
@@ -231,7 +231,7 @@ func (r *registrar) maintain(ctx context.Context) error {
 	roster := r.Roster()
 	cmd := &meta.SetKeys{Keys: unlisted(roster, r.admission.seen.list())}
 	for _, k := range roster.Keys() {
-		if k.Standing == meta.Removed && r.opt.Now().Sub(time.Unix(k.Since, 0)) > RejoinTime && !r.admission.known(k.Bearer) {
+		if k.Standing == meta.Removed && r.opt.Now().Sub(time.Unix(k.Since, 0)) > RejoinTime && !r.admission.known(k.Subject) {
 			k.Standing = meta.Revoked
 			cmd.Keys = append(cmd.Keys, k)
 		}

@@ -64,7 +64,7 @@ func (ms *Membership) checkReplicated(name string, newest map[ident.GroupID]uint
 
 // checkNotSoleHolder returns an error if the member is the only reachable replica that has some older points of the group.
 func (ms *Membership) checkNotSoleHolder(s *meta.State, g meta.Group, name string) error {
-	n := ms.reports.Stranded(s, g, without(g.Replicas, name))
+	n := ms.reports.CountUnavailable(s, g, without(g.Replicas, name))
 	if n == 0 {
 		return nil
 	}

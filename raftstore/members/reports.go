@@ -26,7 +26,7 @@ const (
 type Reports struct {
 	raft      *consensus.Server
 	peers     *port.Peers
-	contacts  *contact.Book
+	contacts  *contact.Tracker
 	discovery *consensus.Discovery
 	report    func() *peer.ReportReply // returns this node's report
 	clock     func() time.Time

@@ -60,17 +60,17 @@ func (x rightsServer) Revoke(ctx context.Context, r *rpc.RevokeRequest) (*rpc.Ke
 			return nil, fmt.Errorf("node %s is a member, and has to be removed first: %w", b.Name, err)
 		}
 	}
-	if err := x.registrar.LowerStanding(ctx, b, meta.Revoked); err != nil {
+	if err := x.registrar.LowerKeyStatus(ctx, b, meta.Revoked); err != nil {
 		return nil, err
 	}
 	x.log.Warn("certificates revoked", "of", b, "by", port.Owner(port.Caller(ctx)))
-	return x.reply(keyInventory{keys: slices.DeleteFunc(x.registrar.Roster().Keys(), func(k meta.Key) bool { return k.Bearer != b })}), nil
+	return x.reply(keyInventory{keys: slices.DeleteFunc(x.registrar.Roster().Keys(), func(k meta.Key) bool { return k.Subject != b })}), nil
 }
 
 // bearer resolves the target of a revocation. A name that the cluster has never seen needs an explicit role, because it
 // may be a typo.
-func (x rightsServer) bearer(ctx context.Context, r *rpc.RevokeRequest) (meta.Bearer, error) {
-	b, roles := meta.Bearer{Role: r.GetRole(), Name: r.GetName()}, []string{rights.Node, rights.Gateway, rights.Operator}
+func (x rightsServer) bearer(ctx context.Context, r *rpc.RevokeRequest) (meta.Subject, error) {
+	b, roles := meta.Subject{Role: r.GetRole(), Name: r.GetName()}, []string{rights.Node, rights.Gateway, rights.Operator}
 	if slices.Contains(roles, b.Role) {
 		return b, nil
 	}
@@ -79,8 +79,8 @@ func (x rightsServer) bearer(ctx context.Context, r *rpc.RevokeRequest) (meta.Be
 	}
 	keys := x.registrar.collectKeys(ctx).keys
 	roles = slices.DeleteFunc(roles, func(role string) bool {
-		b := meta.Bearer{Role: role, Name: b.Name}
-		return !x.admission.known(b) && !slices.ContainsFunc(keys, func(k meta.Key) bool { return k.Bearer == b })
+		b := meta.Subject{Role: role, Name: b.Name}
+		return !x.admission.known(b) && !slices.ContainsFunc(keys, func(k meta.Key) bool { return k.Subject == b })
 	})
 	switch len(roles) {
 	case 0:
@@ -137,7 +137,7 @@ func (x rightsServer) reply(c keyInventory) *rpc.KeysReply {
 func toKeys(keys []*rpc.Key) (out []meta.Key) {
 	for _, k := range keys {
 		if len(k.GetHash()) == len(meta.KeyHash{}) && max(len(k.GetRole()), len(k.GetName())) <= bearerBytesMax {
-			out = append(out, meta.Key{Hash: meta.KeyHash(k.GetHash()), Bearer: meta.Bearer{Role: k.GetRole(), Name: k.GetName()}, Issued: k.GetIssued()})
+			out = append(out, meta.Key{Hash: meta.KeyHash(k.GetHash()), Subject: meta.Subject{Role: k.GetRole(), Name: k.GetName()}, Issued: k.GetIssued()})
 		}
 	}
 	return out

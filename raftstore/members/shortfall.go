@@ -26,9 +26,9 @@ func shared(nodes []gaps, number uint64) bool {
 	return !slices.ContainsFunc(nodes, func(l gaps) bool { return !l.has(number) })
 }
 
-// Stranded counts the kept points of a group that no reachable replica would have if only the replicas in stay
+// CountUnavailable counts the kept points of a group that no reachable replica would have if only the replicas in stay
 // remained. It considers only points in those replicas' gaps, and excludes points that no replica has at all.
-func (h *Reports) Stranded(s *meta.State, g meta.Group, stay []string) (points int) {
+func (h *Reports) CountUnavailable(s *meta.State, g meta.Group, stay []string) (points int) {
 	var all gaps // the gaps of all replicas that stay
 	var staying, leaving []gaps
 	nodes := NodeIDs(s)
@@ -111,7 +111,7 @@ func shortfallOf(s *meta.State, g meta.Group, own *peer.GroupReport, all map[str
 		}
 	}
 	if lost > 0 {
-		points.Back(lost+1, func(e meta.Entry) bool {
+		points.Descend(lost+1, func(e meta.Entry) bool {
 			f.OldestLost = cmp.Or(e.Name, strconv.FormatUint(uint64(e.Point.End), 10))
 			return false
 		})

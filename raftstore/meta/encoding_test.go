@@ -37,7 +37,7 @@ func samples() []Command {
 		&BanObjects{IDs: []pack.ID{packID(1), packID(2)}},
 		&SetQuota{Group: groupID(1), Bytes: 1 << 40},
 		&Upgrade{Level: 5, Default: Rule{Last: 2, Minutely: 60}},
-		&SetKeys{Keys: []Key{{KeyHash{1}, Bearer{"node", "n1"}, 5, Revoked, 9}}, Bans: []Ban{{Bearer{"node", "n1"}, 9}}, Leaked: KeyHash{7}},
+		&SetKeys{Keys: []Key{{KeyHash{1}, Subject{"node", "n1"}, 5, Revoked, 9}}, Bans: []Ban{{Subject{"node", "n1"}, 9}}, Leaked: KeyHash{7}},
 		&SetOwners{Group: groupID(1), Term: 2, Founder: "a", Former: []string{"a", "b"}, CutOver: 7},
 		&AdoptDefault{Group: groupID(1)},
 		&ShiftedCommit{Commit{Group: groupID(1), Term: 3, Data: []byte{1, 2, 3}}, -1e12},

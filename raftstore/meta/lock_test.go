@@ -94,7 +94,7 @@ func TestRemnantKeepsLockPinsAndTimes(t *testing.T) {
 		c.thinned()
 	}
 	want := c.thinned()
-	only, err := c.s.Only(g)
+	only, err := c.s.ExtractGroup(g)
 	if err != nil {
 		t.Fatal(err)
 	}

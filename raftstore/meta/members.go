@@ -39,8 +39,8 @@ func (m *Members) Named(name string) (Node, bool) {
 	return n, ok
 }
 
-// Ideal returns the nodes on which a group would be placed if it were created now.
-func (m *Members) Ideal(group ident.GroupID) []string {
+// IdealPlacement returns the nodes on which a group would be placed if it were created now.
+func (m *Members) IdealPlacement(group ident.GroupID) []string {
 	names := make([]string, 0, len(m.nodes))
 	for n := range m.nodes {
 		names = append(names, n)

@@ -189,8 +189,8 @@ func (o *Objects) Of(g ident.GroupID) []Object {
 	return o.known.list(func(r *objectRow) bool { return r.group == no })
 }
 
-// Numbered returns the object with the given number.
-func (o *Objects) Numbered(number uint32) (Object, bool) {
+// ByNumber returns the object with the given number.
+func (o *Objects) ByNumber(number uint32) (Object, bool) {
 	r := o.known.numbered(number)
 	if r == nil {
 		return Object{}, false
@@ -198,5 +198,5 @@ func (o *Objects) Numbered(number uint32) (Object, bool) {
 	return o.known.object(r), true
 }
 
-// Knows reports whether an object with the given ID has been added and not dropped.
-func (o *Objects) Knows(id pack.ID) bool { return o.known.named(id) != nil }
+// Has reports whether an object with the given ID has been added and not dropped.
+func (o *Objects) Has(id pack.ID) bool { return o.known.named(id) != nil }

@@ -49,7 +49,7 @@ func TestObjects(t *testing.T) {
 		}
 	}
 	c.must(&MarkObjects{Mark: Drop, Numbers: []uint32{1}})
-	if _, ok := c.s.Objects.Numbered(1); !ok {
+	if _, ok := c.s.Objects.ByNumber(1); !ok {
 		t.Error("an object that is not condemned was dropped")
 	}
 	c.must(&MarkObjects{Mark: Condemn, Numbers: []uint32{1, 2, 55}})
@@ -69,12 +69,12 @@ func TestObjects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(back.Objects.All(), c.s.Objects.All()) || back.Objects.Bucket() != c.s.Objects.Bucket() || !back.Objects.Knows(packID(2)) {
+	if !slices.Equal(back.Objects.All(), c.s.Objects.All()) || back.Objects.Bucket() != c.s.Objects.Bucket() || !back.Objects.Has(packID(2)) {
 		t.Errorf("after a snapshot %+v, want %+v", back.Objects.All(), c.s.Objects.All())
 	}
 	c.s = back
 	c.must(&MarkObjects{Mark: Drop, Numbers: []uint32{1, 2}})
-	if o := c.s.Objects.Of(g); len(o) != 1 || o[0].Number != 2 || c.s.Objects.Knows(packID(1)) {
+	if o := c.s.Objects.Of(g); len(o) != 1 || o[0].Number != 2 || c.s.Objects.Has(packID(1)) {
 		t.Errorf("objects at the end: %+v", o)
 	}
 	if n := c.must(add(1)).Object.Number; n != 3 {

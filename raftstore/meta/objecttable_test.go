@@ -86,7 +86,7 @@ func BenchmarkObjects(b *testing.B) {
 			i := uint32(0)
 			for b.Loop() {
 				i = i*1664525 + 1013904223
-				if !s.Objects.Knows(madeObject(1 + i%n).ID) {
+				if !s.Objects.Has(madeObject(1 + i%n).ID) {
 					b.Fatal(i % n)
 				}
 			}

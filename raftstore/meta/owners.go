@@ -82,8 +82,8 @@ func (s *State) OwnedBy(gateway string) []Group {
 	return slices.DeleteFunc(s.Groups(), func(g Group) bool { return !s.HasOwned(g.ID, gateway) })
 }
 
-// Standby reports whether a gateway is a standby gateway: one that has not created any group that has or had a point.
-func (s *State) Standby(gateway string) bool {
+// IsStandbyGateway reports whether a gateway is a standby gateway: one that has not created any group that has or had a point.
+func (s *State) IsStandbyGateway(gateway string) bool {
 	for _, g := range s.groups {
 		if g.founder() == gateway {
 			return false

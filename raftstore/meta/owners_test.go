@@ -70,7 +70,7 @@ func TestCutoverLeavesTheGroup(t *testing.T) {
 			t.Errorf("after %s: left is %v", step.what, !step.left)
 		}
 	}
-	if h.Standby("a") || !h.Standby("b") || !h.HasOwned(groupID(1), "a") || h.HasOwned(groupID(1), "c") {
+	if h.IsStandbyGateway("a") || !h.IsStandbyGateway("b") || !h.HasOwned(groupID(1), "a") || h.HasOwned(groupID(1), "c") {
 		t.Errorf("holders are %+v", h.groups[groupID(1)].owners)
 	}
 }
@@ -84,10 +84,10 @@ func TestRightsLast(t *testing.T) {
 	}
 	h.do(h.UnsavedOwners()[0])
 	h.take("c", 3, "")
-	thief := Bearer{"gateway", "x"}
-	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief, Standing: Revoked}}, Bans: []Ban{{thief, 100}}, Leaked: KeyHash{7}})
-	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief}}})
-	only, err := h.Only(groupID(1))
+	thief := Subject{"gateway", "x"}
+	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Subject: thief, Standing: Revoked}}, Bans: []Ban{{thief, 100}}, Leaked: KeyHash{7}})
+	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Subject: thief}}})
+	only, err := h.ExtractGroup(groupID(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,13 +99,13 @@ func TestRightsLast(t *testing.T) {
 		}
 	}
 	for name, s := range states {
-		if s = h.reread(s); !s.HasOwned(groupID(1), "a") || !s.HasOwned(groupID(1), "b") || s.Standby("a") || !s.Roster().Closed(KeyHash{7}) {
+		if s = h.reread(s); !s.HasOwned(groupID(1), "a") || !s.HasOwned(groupID(1), "b") || s.IsStandbyGateway("a") || !s.Roster().Closed(KeyHash{7}) {
 			t.Errorf("%s: holders are %+v, closed: %v", name, s.groups[groupID(1)].owners, s.Roster().Closed(KeyHash{7}))
 		}
-		for k, want := range map[Key]Standing{
-			{Hash: KeyHash{1}, Bearer: thief, Issued: 200}: Revoked,
-			{Hash: KeyHash{2}, Bearer: thief, Issued: 99}:  Revoked,
-			{Hash: KeyHash{3}, Bearer: thief, Issued: 100}: Accepted,
+		for k, want := range map[Key]KeyStatus{
+			{Hash: KeyHash{1}, Subject: thief, Issued: 200}: Revoked,
+			{Hash: KeyHash{2}, Subject: thief, Issued: 99}:  Revoked,
+			{Hash: KeyHash{3}, Subject: thief, Issued: 100}: Accepted,
 		} {
 			if got, _ := s.Roster().Find(k); got.Standing != want {
 				t.Errorf("%s: key %d is %s, want %s", name, k.Hash[0], got.Standing, want)

@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Back calls f for each kept point, newest first, until f returns false. If before is not 0, only points with lower
+// Descend calls f for each kept point, newest first, until f returns false. If before is not 0, only points with lower
 // numbers are visited. The cost is proportional to the number of points visited.
-func (ps *Points) Back(before uint64, f func(Entry) bool) {
+func (ps *Points) Descend(before uint64, f func(Entry) bool) {
 	each := func(p packedPoint) bool { return p.hidden || f(ps.entry(p)) }
 	if before == 0 || before > ps.numbers {
 		ps.tree.Reverse(each)

@@ -44,7 +44,7 @@ func (s *State) adjustPlacement() []ident.GroupID {
 	for id, g := range s.groups {
 		gone := func(n string) bool { _, ok := s.Members.nodes[n]; return !ok }
 		replicas := slices.DeleteFunc(slices.Clone(g.replicas), gone)
-		ideal := s.Members.Ideal(id)
+		ideal := s.Members.IdealPlacement(id)
 		if g.tree.Len() == 0 {
 			replicas = ideal
 		}
@@ -127,6 +127,6 @@ func (m *Assign) apply(s *State, _ uint64) Result {
 		return refuse(errBadAssignment, "group %s on no node", m.Group)
 	}
 	g.replicas, g.assigned = m.After, g.numbers
-	g.joining = slices.DeleteFunc(s.Members.Ideal(m.Group), func(n string) bool { return slices.Contains(m.After, n) })
+	g.joining = slices.DeleteFunc(s.Members.IdealPlacement(m.Group), func(n string) bool { return slices.Contains(m.After, n) })
 	return Result{Changed: []ident.GroupID{m.Group}}
 }

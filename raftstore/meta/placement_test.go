@@ -86,7 +86,7 @@ func TestRebalance(t *testing.T) {
 			c.must(c.s.Promotion(groupID(g+1), joining[0]))
 		}
 		replicas, _ := c.placed(g + 1)
-		ideal := c.s.Members.Ideal(groupID(g + 1))
+		ideal := c.s.Members.IdealPlacement(groupID(g + 1))
 		slices.Sort(ideal)
 		got := slices.Sorted(slices.Values(replicas))
 		if !slices.Equal(got, ideal) {

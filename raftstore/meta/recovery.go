@@ -10,9 +10,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Only returns a State with just one group and its objects. A snapshot of that State is enough to recover the group if
+// ExtractGroup returns a State with just one group and its objects. A snapshot of that State is enough to recover the group if
 // the rest of the cluster is lost.
-func (s *State) Only(id ident.GroupID) (*State, error) {
+func (s *State) ExtractGroup(id ident.GroupID) (*State, error) {
 	g := s.groups[id]
 	if g == nil {
 		return nil, fmt.Errorf("%w: group %s", rpc.ErrUnknown, id)
@@ -36,7 +36,7 @@ func (s *State) Only(id ident.GroupID) (*State, error) {
 	return c, nil
 }
 
-// lastRounding rounds up the last object number, so that the result of Only does not change whenever another group adds
+// lastRounding rounds up the last object number, so that the result of ExtractGroup does not change whenever another group adds
 // an object.
 const lastRounding = 1<<16 - 1
 
@@ -62,7 +62,7 @@ type RecoveryInput struct {
 	Bucket    ident.UUID       // zero if there is no bucket
 	Replicas  uint32           // replicas per group, once there are enough nodes again
 	KeepLast  uint32           // number of unnamed points that new groups keep
-	Manifests []*State         // results of Only, at most one per group
+	Manifests []*State         // results of ExtractGroup, at most one per group
 	Saved     []*State         // results of GroupMetadata, or complete States; each may be newer than Manifests for a group
 	Points    []SurvivingPoint // the points that the node has
 	Objects   map[uint32]bool  // numbers of the objects in the bucket that are still needed

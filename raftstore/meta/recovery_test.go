@@ -33,7 +33,7 @@ func TestRemnant(t *testing.T) {
 	for i := range byte(3) {
 		c.must(&AddObject{Bucket: id(7), Object: Object{Group: g, ID: pack.ID{i}, Size: 1000, Catalogue: 900, Newest: uint64(i) + 3}})
 	}
-	told, err := c.s.Only(g)
+	told, err := c.s.ExtractGroup(g)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,16 +12,16 @@ import (
 // MaxKeys is the maximum combined number of keys and bans in a cluster.
 const MaxKeys = 1 << 16
 
-// Bearer is the subject of a certificate.
-type Bearer struct {
+// Subject is the subject of a certificate.
+type Subject struct {
 	Role string `json:"role"`
 	Name string `json:"name"`
 }
 
 // String returns ROLE/NAME, the form used in pins and tokens.
-func (b Bearer) String() string { return b.Role + "/" + b.Name }
+func (b Subject) String() string { return b.Role + "/" + b.Name }
 
-func (b *Bearer) code(c *coder) {
+func (b *Subject) code(c *coder) {
 	c.text(&b.Role, MaxTextBytes)
 	c.text(&b.Name, MaxTextBytes)
 }
@@ -31,29 +31,29 @@ type KeyHash [32]byte
 
 func (h KeyHash) String() string { return hex.EncodeToString(h[:]) }
 
-// Standing is the trust status of a key. The values are part of the stored format.
-type Standing uint32
+// KeyStatus is the trust status of a key. The values are part of the stored format.
+type KeyStatus uint32
 
 const (
-	Accepted Standing = 0
-	Removed  Standing = 1 // the node was removed, but may join again
-	Revoked  Standing = 2 // permanent
+	Accepted KeyStatus = 0
+	Removed  KeyStatus = 1 // the node was removed, but may join again
+	Revoked  KeyStatus = 2 // permanent
 )
 
-func (s Standing) String() string { return [...]string{"accepted", "removed", "revoked"}[s] }
+func (s KeyStatus) String() string { return [...]string{"accepted", "removed", "revoked"}[s] }
 
 // Key is the public key of a certificate. Times are Unix seconds.
 type Key struct {
 	Hash KeyHash
-	Bearer
+	Subject
 	Issued   int64
-	Standing Standing
+	Standing KeyStatus
 	Since    int64 // when it was removed or revoked
 }
 
 func (k *Key) code(c *coder) {
 	c.fixed(k.Hash[:])
-	k.Bearer.code(c)
+	k.Subject.code(c)
 	c.varint(&k.Issued)
 	c.uint32((*uint32)(&k.Standing))
 	c.varint(&k.Since)
@@ -65,7 +65,7 @@ func (k *Key) code(c *coder) {
 // Ban revokes those certificates of a bearer that the cluster has never seen and that were issued before the time
 // Before, in Unix seconds.
 type Ban struct {
-	Bearer
+	Subject
 	Before int64
 }
 
@@ -74,7 +74,7 @@ type Roster struct {
 	version uint64
 	leaked  KeyHash
 	keys    map[KeyHash]Key
-	bans    map[Bearer]int64
+	bans    map[Subject]int64
 }
 
 // Roster returns the cluster's Roster.
@@ -92,16 +92,16 @@ func (r Roster) Find(k Key) (found Key, listed bool) {
 	if have, ok := r.keys[k.Hash]; ok {
 		return have, true
 	}
-	if before, ok := r.bans[k.Bearer]; ok && k.Issued < before {
+	if before, ok := r.bans[k.Subject]; ok && k.Issued < before {
 		k.Standing, k.Since = Revoked, before
 	}
 	return k, false
 }
 
-// Knows reports whether a bearer has a key or a ban.
-func (r Roster) Knows(b Bearer) bool {
+// Has reports whether a bearer has a key or a ban.
+func (r Roster) Has(b Subject) bool {
 	for _, k := range r.keys {
-		if k.Bearer == b {
+		if k.Subject == b {
 			return true
 		}
 	}
@@ -110,12 +110,12 @@ func (r Roster) Knows(b Bearer) bool {
 }
 
 // Banned reports whether a bearer was revoked and has no accepted key.
-func (r Roster) Banned(b Bearer) bool {
+func (r Roster) Banned(b Subject) bool {
 	if _, banned := r.bans[b]; !banned {
 		return false
 	}
 	for _, k := range r.keys {
-		if k.Bearer == b && k.Standing == Accepted {
+		if k.Subject == b && k.Standing == Accepted {
 			return false
 		}
 	}
@@ -127,10 +127,10 @@ func (r Roster) Keys() []Key { return sorted(r.keys, CompareKeys) }
 
 // CompareKeys orders by role, name, time of issue and hash.
 func CompareKeys(a, b Key) int {
-	return cmp.Or(compareBearers(a.Bearer, b.Bearer), cmp.Compare(a.Issued, b.Issued), slices.Compare(a.Hash[:], b.Hash[:]))
+	return cmp.Or(compareBearers(a.Subject, b.Subject), cmp.Compare(a.Issued, b.Issued), slices.Compare(a.Hash[:], b.Hash[:]))
 }
 
-func compareBearers(a, b Bearer) int {
+func compareBearers(a, b Subject) int {
 	return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name))
 }
 
@@ -156,7 +156,7 @@ func (r Roster) With(m *SetKeys) Roster {
 		}
 	}
 	for _, b := range m.Bans {
-		next.bans[b.Bearer] = max(next.bans[b.Bearer], b.Before)
+		next.bans[b.Subject] = max(next.bans[b.Subject], b.Before)
 	}
 	return next
 }
@@ -173,7 +173,7 @@ func (*SetKeys) Kind() Kind { return KindSetKeys }
 func (m *SetKeys) code(c *coder) {
 	list(c, &m.Keys, MaxListItems, 37, func(k *Key) { k.code(c) })
 	list(c, &m.Bans, MaxListItems, 3, func(b *Ban) {
-		b.Bearer.code(c)
+		b.Subject.code(c)
 		c.varint(&b.Before)
 	})
 	c.fixed(m.Leaked[:])

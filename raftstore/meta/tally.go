@@ -40,8 +40,8 @@ func (r Replicas) Bit(id string) uint64 {
 	return 0
 }
 
-// Enough reports whether set is a quorum. This is the only rule by which a pack counts as durable (G4).
-func (r Replicas) Enough(set uint64) bool {
+// IsQuorum reports whether set is a quorum. This is the only rule by which a pack counts as durable (G4).
+func (r Replicas) IsQuorum(set uint64) bool {
 	return bits.OnesCount64(set&(1<<len(r)-1)) >= Quorum(len(r))
 }
 
@@ -87,7 +87,7 @@ func (t *Tally) Count(i int, acks ...Ack) {
 // Missing returns the indexes of the packs that are not on a quorum.
 func (t *Tally) Missing() (packs []int) {
 	for i, set := range t.have {
-		if !t.Replicas.Enough(set) {
+		if !t.Replicas.IsQuorum(set) {
 			packs = append(packs, i)
 		}
 	}
@@ -130,8 +130,8 @@ func (m *Commit) acknowledged(s *State, packs []pack.Ref) error {
 			}
 		}
 		switch {
-		case t.Replicas.Enough(t.have[i]):
-		case t.Replicas.Enough(t.have[i] | t.old[i]):
+		case t.Replicas.IsQuorum(t.have[i]):
+		case t.Replicas.IsQuorum(t.have[i] | t.old[i]):
 			return fmt.Errorf("%w: pack %s", ErrOldAcks, p.ID)
 		default:
 			return fmt.Errorf("%w: %s: %d of %d replicas acknowledged", rpc.ErrMissing, p.ID, bits.OnesCount64(t.have[i]), len(t.Replicas))

@@ -8,10 +8,10 @@ import (
 
 // Delete removes all pasts of a group from the bucket.
 func Delete(ctx context.Context, b Bucket, g ident.GroupID) error {
-	names, err := b.Pasts(ctx, g.String()+"/")
+	names, err := b.Manifests(ctx, g.String()+"/")
 	for _, name := range names {
 		if err == nil {
-			err = b.DeletePast(ctx, name)
+			err = b.DeleteManifest(ctx, name)
 		}
 	}
 	return err

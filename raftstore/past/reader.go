@@ -32,7 +32,7 @@ func Groups(ctx context.Context, b Bucket) ([]ident.GroupID, error) {
 
 // versions lists the pasts whose names begin with prefix, the newest first.
 func versions(ctx context.Context, b Bucket, prefix string) ([]version, error) {
-	names, err := b.Pasts(ctx, prefix)
+	names, err := b.Manifests(ctx, prefix)
 	if err != nil {
 		return nil, fmt.Errorf("list the pasts of groups: %w", err)
 	}
@@ -46,18 +46,18 @@ func versions(ctx context.Context, b Bucket, prefix string) ([]version, error) {
 	return slices.Compact(all), nil
 }
 
-// Made identifies a past in the bucket, which may be incomplete.
-type Made struct {
+// Ref identifies a past in the bucket, which may be incomplete.
+type Ref struct {
 	Name string
 	By   ident.UUID // ID of the data directory of the node that wrote it; zero if unknown
 }
 
 // All returns the pasts of a group, newest first. Older ones are removed when a newer one is complete.
-func All(ctx context.Context, b Bucket, g ident.GroupID) ([]Made, error) {
+func All(ctx context.Context, b Bucket, g ident.GroupID) ([]Ref, error) {
 	all, err := versions(ctx, b, g.String()+"/")
-	out := make([]Made, len(all))
+	out := make([]Ref, len(all))
 	for i, v := range all {
-		out[i] = Made{v.name, v.by}
+		out[i] = Ref{v.name, v.by}
 	}
 	return out, err
 }
@@ -129,7 +129,7 @@ func (p *parts) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 		name := p.prefix + strconv.Itoa(p.next)
-		content, err := p.bucket.Past(p.ctx, name)
+		content, err := p.bucket.Manifest(p.ctx, name)
 		if err == nil {
 			p.piece, p.last, err = decodePart(name, content, p.ring)
 		}

@@ -15,11 +15,11 @@ import (
 
 // Bucket stores the parts of pasts as named objects. The errors are those of package bucket.
 type Bucket interface {
-	PutPast(ctx context.Context, name string, content []byte) error
-	Past(ctx context.Context, name string) ([]byte, error)
-	DeletePast(ctx context.Context, name string) error
-	// Pasts lists the names that begin with prefix, in no order.
-	Pasts(ctx context.Context, prefix string) ([]string, error)
+	PutManifest(ctx context.Context, name string, content []byte) error
+	Manifest(ctx context.Context, name string) ([]byte, error)
+	DeleteManifest(ctx context.Context, name string) error
+	// Manifests lists the names that begin with prefix, in no order.
+	Manifests(ctx context.Context, prefix string) ([]string, error)
 }
 
 // The name prefixes of the parts of a past's two streams.
@@ -85,7 +85,7 @@ func (w *Writer) Abandon() error { return w.remove(w.parts) }
 func (w *Writer) remove(names []string) error {
 	var errs []error
 	for _, name := range names {
-		errs = append(errs, w.bucket.DeletePast(w.ctx, name))
+		errs = append(errs, w.bucket.DeleteManifest(w.ctx, name))
 	}
 	return errors.Join(errs...)
 }
@@ -93,7 +93,7 @@ func (w *Writer) remove(names []string) error {
 // begin chooses a name that is newer than those of all existing pasts of the group. The name is unique, because two
 // nodes may be writing at the same time.
 func (w *Writer) begin() (err error) {
-	if w.older, err = w.bucket.Pasts(w.ctx, w.group.String()+"/"); err != nil {
+	if w.older, err = w.bucket.Manifests(w.ctx, w.group.String()+"/"); err != nil {
 		return err
 	}
 	age := uint64(0)
@@ -149,7 +149,7 @@ func (s *stream) put(piece []byte, last bool) error {
 	name := w.prefix + s.kind + strconv.Itoa(s.parts)
 	s.parts++
 	w.parts = append(w.parts, name)
-	return w.bucket.PutPast(w.ctx, name, encodePart(name, piece, last, w.encrypter))
+	return w.bucket.PutManifest(w.ctx, name, encodePart(name, piece, last, w.encrypter))
 }
 
 func (s *stream) finish() error {

@@ -33,7 +33,7 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	for _, u := range cert.URIs {
 		r, name, ok := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 		if u.Scheme == "weir" && ok && name != "" {
-			return Identity{Cluster: u.Host, Role: r, Name: name, Key: KeyIn(cert, meta.Bearer{Role: r, Name: name}),
+			return Identity{Cluster: u.Host, Role: r, Name: name, Key: KeyIn(cert, meta.Subject{Role: r, Name: name}),
 				Issuer: sha256.Sum256(cert.AuthorityKeyId)}, nil
 		}
 	}
@@ -70,8 +70,8 @@ func OwnIdentity(conf *tls.Config, name string) (Identity, error) {
 }
 
 // KeyIn returns the roster key of a certificate whose subject is b.
-func KeyIn(cert *x509.Certificate, b meta.Bearer) meta.Key {
-	return meta.Key{Hash: sha256.Sum256(cert.RawSubjectPublicKeyInfo), Bearer: b, Issued: cert.NotBefore.Add(backdated).Unix()}
+func KeyIn(cert *x509.Certificate, b meta.Subject) meta.Key {
+	return meta.Key{Hash: sha256.Sum256(cert.RawSubjectPublicKeyInfo), Subject: b, Issued: cert.NotBefore.Add(backdated).Unix()}
 }
 
 // ErrOptions means that a node's startup options are inconsistent.

@@ -44,8 +44,8 @@ func (p *Peers) To(addr string) (*grpc.ClientConn, error) {
 	return cc, err
 }
 
-// Keep closes the connections to all addresses that are not in addrs.
-func (p *Peers) Keep(addrs map[string]bool) {
+// CloseExcept closes the connections to all addresses that are not in addrs.
+func (p *Peers) CloseExcept(addrs map[string]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for a, cc := range p.conns {

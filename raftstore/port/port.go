@@ -142,7 +142,7 @@ func (p *Port) handshake(raw net.Conn) {
 	var err error
 	if right := rights.Protocols[state.NegotiatedProtocol]; !right.Token {
 		if id, err = peerIdentity(state); err == nil {
-			err = right.Who.Allow(id.Key.Bearer)
+			err = right.Who.Allow(id.Key.Subject)
 		}
 	}
 	if err != nil {

@@ -62,7 +62,9 @@ func (m *member) Add(_ context.Context, g ident.GroupID, o storepack.Object) (ui
 
 func (m *member) Rank(ident.GroupID) int { return m.turn }
 
-func (m *member) About(g ident.GroupID) ([]byte, error) { return []byte("about " + g.String()), nil }
+func (m *member) GroupMetadata(g ident.GroupID) ([]byte, error) {
+	return []byte("about " + g.String()), nil
+}
 
 func (p *pool) tellLocked(changed []BucketObject, gone []uint32) {
 	for _, n := range p.nodes {
@@ -392,7 +394,7 @@ func TestAway(t *testing.T) {
 	if !errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, storepack.ErrDamaged) || ingest.Repairable(err) {
 		t.Errorf("reading without the bucket: %v", err)
 	}
-	if _, err := n.Scrub(t.Context(), 0); !errors.Is(err, bucket.ErrAway) {
+	if _, err := n.Scrub(t.Context(), 0); !errors.Is(err, bucket.ErrUnavailable) {
 		t.Errorf("scrub without the bucket: %v", err)
 	}
 	if r, err := n.ScrubLocal(t.Context(), 0); err != nil || len(r.Damages) != 0 {
@@ -402,7 +404,7 @@ func TestAway(t *testing.T) {
 	next := src.seal()
 	n.Advance(next.entry)
 	n.wait(next, false)
-	if err := n.lift(); !errors.Is(err, bucket.ErrAway) {
+	if err := n.lift(); !errors.Is(err, bucket.ErrUnavailable) {
 		t.Errorf("lift without the bucket: %v", err)
 	}
 	p.mem.Away(false)

@@ -176,7 +176,7 @@ func TestPeerThatLagsMakesNoGap(t *testing.T) {
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) {
 		o.Peer = &pickyPeer{from, func(ident.Point) error {
 			if !asked.Swap(true) {
-				return ErrNowhere
+				return ErrNoReplica
 			}
 			return nil
 		}}
@@ -196,7 +196,7 @@ func TestLonePointWaitsForItsPacks(t *testing.T) {
 	n.Advance(all[0].entry)
 	n.Reconcile(src.group, entriesOf(all[1:]))
 	n.Retry(src.group)
-	_ = n.failing(src, ErrNowhere)
+	_ = n.failing(src, ErrNoReplica)
 	for id, b := range saved {
 		src.packs.put(id, b)
 	}

@@ -23,11 +23,11 @@ type peer struct{ n *node }
 
 func (p *peer) point(q ident.Point) (*Point, error) {
 	if p.n == nil {
-		return nil, ErrNowhere
+		return nil, ErrNoReplica
 	}
 	r, err := p.n.Point(q)
 	if errors.Is(err, ErrNotIngested) {
-		err = ErrNowhere
+		err = ErrNoReplica
 	}
 	return r, err
 }

@@ -27,7 +27,7 @@ func (n *node) tell(t *cloud.ManifestWriter) {
 }
 
 // pasts is what the bucket tells of a source's group.
-func (p *pool) pasts(n *node, src *source) []index.Past {
+func (p *pool) pasts(n *node, src *source) []index.Manifest {
 	p.tb.Helper()
 	m := n.opt.Bucket.(*member)
 	r, err := past.Open(context.Background(), m, src.group, n.opt.Keys)
@@ -38,7 +38,7 @@ func (p *pool) pasts(n *node, src *source) []index.Past {
 	if want := "about " + src.group.String(); string(r.About) != want {
 		p.tb.Errorf("the group is described as %q, want %q", r.About, want)
 	}
-	return []index.Past{{Group: src.group, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
+	return []index.Manifest{{Group: src.group, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
 		for no, o := range p.all {
 			b, err := m.Fetch(context.Background(), o.ID, o.Catalogue, o.Size-o.Catalogue)
 			if err != nil {
@@ -75,7 +75,7 @@ func (p *pool) remake(n *node, src *source, packsToo bool) index.Rebuilt {
 	}
 	n.open()
 	p.join(n)
-	if err := n.fs.RemoveAll(n.fs.PathJoin(n.opt.Dir, StoreBefore)); err != nil {
+	if err := n.fs.RemoveAll(n.fs.PathJoin(n.opt.Dir, OldStoreDir)); err != nil {
 		p.tb.Fatal(err)
 	}
 	return out
@@ -258,7 +258,7 @@ func TestLostIndexIsNoticed(t *testing.T) {
 	if _, err := RebuildIndex(context.Background(), n.opt, nil, false, func(int64, int64) {}); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(n.fs.Rename(at("index"), at(store.IndexMade)), n.fs.RemoveAll(at(IndexBefore))); err != nil {
+	if err := errors.Join(n.fs.Rename(at("index"), at(store.RebuiltIndexDir)), n.fs.RemoveAll(at(OldIndexDir))); err != nil {
 		t.Fatal(err)
 	}
 	n.open()

@@ -30,7 +30,7 @@ func (n *node) rebuild(lose func(dir string)) index.Rebuilt {
 		n.tb.Fatal(err)
 	}
 	n.open()
-	if err := n.fs.RemoveAll(n.fs.PathJoin(n.opt.Dir, StoreBefore)); err != nil {
+	if err := n.fs.RemoveAll(n.fs.PathJoin(n.opt.Dir, OldStoreDir)); err != nil {
 		n.tb.Fatal(err)
 	}
 	return out
@@ -98,7 +98,7 @@ func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
 	n.wait(p, false)
 	n.seal()
 	n.rebuild(func(dir string) {
-		if err := n.fs.Rename(dir, n.fs.PathJoin(n.opt.Dir, store.IndexMade)); err != nil {
+		if err := n.fs.Rename(dir, n.fs.PathJoin(n.opt.Dir, store.RebuiltIndexDir)); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -52,7 +52,7 @@ func TestRebuildKeepsWhatIsLeftOut(t *testing.T) {
 	if left := sizes("node/replica/store"); len(left) >= len(before) {
 		t.Errorf("%d of %d packs are left after a start: the test means nothing", len(left), len(before))
 	}
-	kept := sizes("node/replica/" + StoreBefore)
+	kept := sizes("node/replica/" + OldStoreDir)
 	if len(kept) < 2 {
 		t.Errorf("kept are %v", kept)
 	}
@@ -61,10 +61,10 @@ func TestRebuildKeepsWhatIsLeftOut(t *testing.T) {
 			t.Errorf("pack %s of %d bytes: %d are kept", name, size, kept[name])
 		}
 	}
-	if _, err := RebuildIndex(context.Background(), n.opt, nil, false, func(int64, int64) {}); err == nil || !strings.Contains(err.Error(), StoreBefore) {
+	if _, err := RebuildIndex(context.Background(), n.opt, nil, false, func(int64, int64) {}); err == nil || !strings.Contains(err.Error(), OldStoreDir) {
 		t.Errorf("a second rebuild: %v", err)
 	}
-	if after := sizes("node/replica/" + StoreBefore); len(after) != len(kept) {
+	if after := sizes("node/replica/" + OldStoreDir); len(after) != len(kept) {
 		t.Errorf("a second rebuild has changed what was kept: %v, %v", kept, after)
 	}
 }

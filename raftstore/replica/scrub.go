@@ -12,10 +12,10 @@ import (
 // Set may be open on opt.Dir. Only Dir, FS, Keys and Logger of opt are used. report receives the bytes of packs read so far, and
 // their total.
 //
-// The old index is moved to IndexBefore once the new one is durable, so one of them survives a failure or a crash. If points had
-// to be left out, the packs are also kept in StoreBefore, which only the administrator removes. While that directory exists,
+// The old index is moved to OldIndexDir once the new one is durable, so one of them survives a failure or a crash. If points had
+// to be left out, the packs are also kept in OldStoreDir, which only the administrator removes. While that directory exists,
 // RebuildIndex refuses to run, unless again says that the call is part of the same attempt.
-func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bool, report func(done, of int64)) (index.Rebuilt, error) {
+func RebuildIndex(ctx context.Context, opt Options, pasts []index.Manifest, again bool, report func(done, of int64)) (index.Rebuilt, error) {
 	opt.fill()
 	return store.RebuildIndex(ctx, opt.forStore(), pasts, again, report)
 }

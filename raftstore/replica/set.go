@@ -126,7 +126,7 @@ func (s *Set) start() {
 
 // PrepareClose unblocks a shutdown. From now on, calls that would wait for space on a full disk fail with ErrFull or as if the Set were
 // closed. It has no effect while there is free space. Only Close may follow.
-func (s *Set) PrepareClose() { s.store.Index.Leave() }
+func (s *Set) PrepareClose() { s.store.Index.StopWaiting() }
 
 // Close stops all work, waits for it to end, and closes the store. Points must not be read afterwards.
 func (s *Set) Close() error {

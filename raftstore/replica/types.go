@@ -14,7 +14,7 @@ import (
 // Errors that callers may need to distinguish.
 var (
 	ErrNotIngested = store.ErrNotIngested // this node does not store the point
-	ErrNowhere     = store.ErrNowhere     // no other replica stores the point
+	ErrNoReplica   = store.ErrNoReplica   // no other replica stores the point
 	ErrNoVolume    = store.ErrNoVolume    // the volume is not part of the point
 	ErrNoDisk      = store.ErrNoDisk      // the node has no such standby disk
 	ErrMismatch    = store.ErrMismatch    // the content does not match the state hash of its commit
@@ -23,8 +23,8 @@ var (
 
 // Directories below Options.Dir in which RebuildIndex keeps the previous index and store packs.
 const (
-	IndexBefore = store.IndexBefore
-	StoreBefore = store.StoreBefore
+	OldIndexDir = store.OldIndexDir
+	OldStoreDir = store.OldStoreDir
 )
 
 // Types for ingesting points. They are documented in the internal packages that define them.

@@ -35,13 +35,13 @@ func Admit(r meta.Roster, p Peer) (listed bool, err error) {
 	switch {
 	case k.Standing == meta.Revoked:
 		return refuse(ErrRevoked, since(k))
-	case k.Bearer != p.Key.Bearer:
-		return listed, fmt.Errorf("%w: the key of %s is that of %s", rpc.ErrRevoked, p.Key.Bearer, k.Bearer)
+	case k.Subject != p.Key.Subject:
+		return listed, fmt.Errorf("%w: the key of %s is that of %s", rpc.ErrRevoked, p.Key.Subject, k.Subject)
 	case outside && k.Standing == meta.Removed:
 		return refuse(ErrRemoved, since(k))
 	case outside:
 		return refuse(errors.New("is no member of the cluster"), "")
-	case !listed && r.Closed(p.Authority) && (r.Knows(k.Bearer) || !p.Known()): // exempts a known peer that has been offline since before keys were listed
+	case !listed && r.Closed(p.Authority) && (r.Has(k.Subject) || !p.Known()): // exempts a known peer that has been offline since before keys were listed
 		return refuse(ErrUnlisted, "; enter by a token, or run weir cert issue on a cluster node")
 	}
 	return listed, nil

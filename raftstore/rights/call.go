@@ -17,7 +17,7 @@ var ErrNoObject = errors.New("the object of the call is not known here")
 
 // Call describes an RPC call to be authorized.
 type Call struct {
-	Caller  meta.Bearer
+	Caller  meta.Subject
 	Request any
 	Clone   *rpc.Clone // the clone that the request names; nil if there is none
 	Gone    string     // name of a gateway that is known to be stopped or unreachable

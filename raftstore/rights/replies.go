@@ -9,9 +9,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Narrow removes from a reply the information about groups that the gateway has never owned. A status reply still lists
+// FilterReply removes from a reply the information about groups that the gateway has never owned. A status reply still lists
 // those groups, without their volumes, because a standby gateway finds the group to take over by its name.
-func Narrow(s *meta.State, gateway meta.Bearer, reply any) {
+func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 	hidden := func(of withGroup) bool {
 		g, err := findGroup(s, of.GetGroup())
 		return err != nil || !s.HasOwned(g.ID, gateway.Name)

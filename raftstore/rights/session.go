@@ -52,11 +52,11 @@ func mayOpen(s *meta.State, c Call) error {
 	switch {
 	case err != nil || s.HasOwned(g.ID, name):
 		return err
-	case g.Gateway.IsZero() && !r.GetReplace() && s.Standby(name):
+	case g.Gateway.IsZero() && !r.GetReplace() && s.IsStandbyGateway(name):
 		return nil // recovered without an owner: the gateway that continues its history gets it
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
 		return nil // the handler rejects it, and can tell a lost group from a takeover that the cluster forgot
-	case !s.Standby(name):
+	case !s.IsStandbyGateway(name):
 		return takeoverDenied(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
 	case restores(r) && partial(s, g):
 		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), chain.ErrPartial)
@@ -82,7 +82,7 @@ func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 }
 
 // partial reports whether the owner has the only complete copy of a volume. Other gateways cannot check that
-// themselves, because Narrow hides the volumes.
+// themselves, because FilterReply hides the volumes.
 func partial(s *meta.State, g meta.Group) bool {
 	head := s.PointsOf(g.ID).Head()
 	c, err := head.Commit()
@@ -90,7 +90,7 @@ func partial(s *meta.State, g meta.Group) bool {
 		return false // there is no point yet
 	}
 	for _, v := range c.Volumes {
-		if v.Partial && !ident.Arriving(v.Name) {
+		if v.Partial && !ident.IsIncoming(v.Name) {
 			return true
 		}
 	}

@@ -25,7 +25,7 @@ func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]error{"a": rpc.ErrOwned, "b": nil} {
-		c := Call{Caller: meta.Bearer{Role: Gateway, Name: name}, Request: &rpc.OpenSessionRequest{Group: second.UUID[:], GatewayName: name}}
+		c := Call{Caller: meta.Subject{Role: Gateway, Name: name}, Request: &rpc.OpenSessionRequest{Group: second.UUID[:], GatewayName: name}}
 		if err := mayOpen(s, c); !errors.Is(err, want) {
 			t.Errorf("gateway %s: %v, want %v", name, err, want)
 		}

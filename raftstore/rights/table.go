@@ -64,7 +64,7 @@ type Method struct {
 }
 
 // Methods holds the access rule for every gRPC method of the port, keyed by service and name. Replies that cover
-// several groups are also filtered by Narrow.
+// several groups are also filtered by FilterReply.
 var Methods = map[string]Method{
 	"Provider/OpenSession": {everybody, mayOpen, AtLeader},
 	"Provider/HavePacks":   {everybody, inSession, Never},
@@ -139,7 +139,7 @@ var Methods = map[string]Method{
 func Of(fullMethod string) Method { return Methods[strings.TrimPrefix(fullMethod, "/weir.v1.")] }
 
 // Allow returns rpc.ErrDenied unless the caller has one of the roles.
-func (r Roles) Allow(who meta.Bearer) error {
+func (r Roles) Allow(who meta.Subject) error {
 	switch {
 	case slices.Contains(r, who.Role):
 		return nil

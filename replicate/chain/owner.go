@@ -22,12 +22,12 @@ func Successor(p ident.Point) ident.UUID {
 // HandedOver reports whether a group with this head and owner was handed over, with all writes of its last gateway
 // included in head.
 func HandedOver(head ident.Point, owner ident.UUID) bool {
-	return !head.IsZero() && MayBeNobody(owner) && owner == Successor(head)
+	return !head.IsZero() && MayBeSyntheticOwner(owner) && owner == Successor(head)
 }
 
-// MayBeNobody reports whether owner could have come from FailedOver or Successor. It is a cheap test that avoids
+// MayBeSyntheticOwner reports whether owner could have come from FailedOver or Successor. It is a cheap test that avoids
 // computing their hashes.
-func MayBeNobody(owner ident.UUID) bool { return owner[6]&0xf0 == 0x80 }
+func MayBeSyntheticOwner(owner ident.UUID) bool { return owner[6]&0xf0 == 0x80 }
 
 func syntheticOwner(seed []byte) ident.UUID {
 	sum := sha256.Sum256(seed)

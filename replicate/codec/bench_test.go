@@ -127,7 +127,7 @@ func benchEncode(b *testing.B, opt Options, hurry bool, make func(*rand.Rand, []
 	}
 	e := NewEncoder(opt)
 	if hurry {
-		e.SetPace(Hurried, 0)
+		e.SetPace(PaceCPUBound, 0)
 	}
 	ch := []VolumeChange{{Volume: volumeID(1), Size: benchBytes, Extents: xs, Old: memView(old), New: memView(new)}}
 	benchEpochs(b, e, ch, n)
@@ -265,7 +265,7 @@ func BenchmarkScan(b *testing.B) {
 		for s.Read() {
 		}
 		at := threadTime(b)
-		e.Learn(s)
+		e.AddScan(s)
 		longest = max(longest, threadTime(b)-at)
 		rounds++
 	}

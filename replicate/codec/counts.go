@@ -15,7 +15,7 @@ const (
 	EncodedStream                  // deflate streams, sent as their uncompressed content
 	EncodedLiteral                 // literal bytes, compressed
 	EncodedRaw                     // incompressible literal bytes
-	EncodedLent                    // content that the provider already stores, referenced by its location
+	EncodedDedup                   // content that the provider already stores, referenced by its location
 	NumEncodings
 )
 

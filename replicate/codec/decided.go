@@ -132,7 +132,7 @@ func (e *Encoder) Decisions(v ident.VolumeID, off, n int64, limit int) (out []De
 			break
 		}
 		out = append(out, Decision{Volume: v, Off: d.off, Len: int64(d.n), Class: d.class, Search: d.search,
-			Why: e.opt.Model.Why(d.sensitivity, &d.run), Encoding: d.encoding, From: d.from, Out: d.out})
+			Why: e.opt.Model.ExplainSearch(d.sensitivity, &d.run), Encoding: d.encoding, From: d.from, Out: d.out})
 	}
 	return out
 }

@@ -26,7 +26,7 @@ type dedupState struct {
 	stored map[int]map[int64]pack.Location // for the piece, by index into changes and block number
 	frame  []dedupRun                      // of the open frame
 	bytes  int                             // total size of the runs in frame
-	pack   []pack.Lent                     // of the open pack
+	pack   []pack.DedupRange               // of the open pack
 }
 
 // dedupRun is a run of deduplicated blocks in the column of raw literals.
@@ -75,13 +75,13 @@ func (j *job) deduplicate(i int, w *window, from, to int) {
 	}
 	f.token(opNone, uint8(classify.LargeData), w.new[a:b], true, 0)
 	f.end = off + int64(b-a)
-	f.account(classify.LargeData, EncodedLent, before)
-	f.shares[share{f.volume, classify.LargeData, EncodedLent}][colRaw] -= b - a
+	f.account(classify.LargeData, EncodedDedup, before)
+	f.shares[share{f.volume, classify.LargeData, EncodedDedup}][colRaw] -= b - a
 	j.dedup.frame, j.dedup.bytes = append(j.dedup.frame, run), j.dedup.bytes+b-a
 	j.learn(c.Volume, off, w.new[a:b], 1)
 	s := &j.summary.Volumes[i]
 	s.Counts[classify.LargeData].Chunks++
-	n := &s.Encodings[classify.LargeData][EncodedLent]
+	n := &s.Encodings[classify.LargeData][EncodedDedup]
 	n.Chunks, n.Bytes = n.Chunks+1, n.Bytes+uint64(b-a)
 	j.traits, j.answer = j.features(i, passData, w, from, to, a, b), 0
 	got := f.sizes()
@@ -89,7 +89,7 @@ func (j *job) deduplicate(i int, w *window, from, to int) {
 		got[col] -= before[col]
 	}
 	got[colRaw] = 0
-	j.decided(c.Volume, off, b-a, j.blocks[from:to], EncodedLent, nil, got)
+	j.decided(c.Volume, off, b-a, j.blocks[from:to], EncodedDedup, nil, got)
 }
 
 // literalBytes returns the number of bytes that count against frameLiterals in the open frame. Deduplicated bytes do not count,
@@ -105,13 +105,13 @@ func (j *job) literalBytes() int {
 // closeFrame moves the frame's runs to the open pack. raw is the offset of the frame's raw literals in that pack.
 func (l *dedupState) closeFrame(raw int) {
 	for _, r := range l.frame {
-		l.pack = pack.AppendLent(l.pack, raw+r.at, r.locations)
+		l.pack = pack.AppendDedupRange(l.pack, raw+r.at, r.locations)
 	}
 	l.frame, l.bytes = nil, 0
 }
 
 // closePack returns and resets the deduplicated ranges of the open pack.
-func (l *dedupState) closePack() []pack.Lent {
+func (l *dedupState) closePack() []pack.DedupRange {
 	lent := l.pack
 	l.pack = nil
 	return lent

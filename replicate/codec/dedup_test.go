@@ -60,18 +60,18 @@ func TestStoredIsNamed(t *testing.T) {
 			packs = append(packs, p.Bytes)
 			end := 0
 			for _, l := range p.Lent {
-				if l.At < end || l.At+l.Blocks*pack.LentBlock > len(p.Bytes) {
+				if l.At < end || l.At+l.Blocks*pack.DedupBlockBytes > len(p.Bytes) {
 					t.Fatalf("%+v of a pack of %d bytes, after %d", l, len(p.Bytes), end)
 				}
 				for k := range l.Blocks {
 					place := l.From
 					place.Block += uint64(k)
 					at, ok := where[place]
-					if !ok || !bytes.Equal(content[at*blockSize:][:blockSize], p.Bytes[l.At+k*pack.LentBlock:][:pack.LentBlock]) {
+					if !ok || !bytes.Equal(content[at*blockSize:][:blockSize], p.Bytes[l.At+k*pack.DedupBlockBytes:][:pack.DedupBlockBytes]) {
 						t.Fatalf("block %d of %+v is not what is stored there", k, l)
 					}
 				}
-				end = l.At + l.Blocks*pack.LentBlock
+				end = l.At + l.Blocks*pack.DedupBlockBytes
 				borrowed += l.Blocks
 			}
 			return nil
@@ -112,7 +112,7 @@ func TestStoredCostsNothing(t *testing.T) {
 	if n := v.Counts[classify.LargeData].WireBytes; n > 1<<10 {
 		t.Errorf("%d bytes are counted", n)
 	}
-	if n := v.Encodings[classify.LargeData][EncodedLent]; n.Bytes != 2<<20 {
+	if n := v.Encodings[classify.LargeData][EncodedDedup]; n.Bytes != 2<<20 {
 		t.Errorf("counted as stored: %+v", n)
 	}
 }

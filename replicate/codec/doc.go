@@ -21,7 +21,7 @@
 //
 // # Structure
 //
-// An epoch is split into pieces (pieces.go). Each piece is encoded by a job, and a Crew runs the jobs in parallel. The
+// An epoch is split into pieces (pieces.go). Each piece is encoded by a job, and a WorkerPool runs the jobs in parallel. The
 // collector (epoch.go) takes their packs and index updates in order. Only the collector and Accept modify the Encoder.
 //
 // look (granularity.go) classifies each changed block, and job.blocksOf (choose.go) chooses the encoding from that class.

@@ -35,7 +35,7 @@ type Encoder struct {
 	pieceSize  int64
 	pace       Pace
 	burstBytes int64   // see SetPace
-	packaged   float64 // see Packaged
+	packaged   float64 // see Progress
 
 	decisions decisions
 	spent     *account
@@ -80,9 +80,9 @@ func (e *Encoder) WriteUpTo(formatMax uint32) {
 	e.frameType = uint8(min(max(formatMax, oldestFrameType), FrameType))
 }
 
-// Packaged returns the approximate fraction of the epoch covered by the packs passed to put so far. Call it only from
+// Progress returns the approximate fraction of the epoch covered by the packs passed to put so far. Call it only from
 // put.
-func (e *Encoder) Packaged() float64 { return e.packaged }
+func (e *Encoder) Progress() float64 { return e.packaged }
 
 // Accept must be called when the last encoded epoch has been committed. Later epochs can then copy from its content.
 func (e *Encoder) Accept() { e.Advance()() }

@@ -54,7 +54,7 @@ type collector struct {
 	done    int       // pieces collected so far
 }
 
-// running is a job that has been handed to the Crew.
+// running is a job that has been handed to the WorkerPool.
 type running struct {
 	job   *job
 	free  func()
@@ -78,7 +78,7 @@ func (c *collector) run(ctx context.Context) error {
 func (c *collector) wave(ctx context.Context, pieces []piece) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	width := c.enc.opt.Crew.Width()
+	width := c.enc.opt.Crew.Parallelism()
 	if c.enc.opt.Recorder != nil { // a Recorder needs its samples in order
 		width = 1
 	}
@@ -99,7 +99,7 @@ func (c *collector) wave(ctx context.Context, pieces []piece) (err error) {
 	return err
 }
 
-// start hands pieces to the Crew as slots become free. Pieces acquire memory in order, so later pieces cannot starve the
+// start hands pieces to the WorkerPool as slots become free. Pieces acquire memory in order, so later pieces cannot starve the
 // one that the collector waits for.
 func (ep *epoch) start(ctx context.Context, pieces []piece, slots chan<- struct{}, started chan<- running) {
 	defer close(started)

@@ -112,7 +112,7 @@ func (ep *epoch) trace(ctx context.Context) (map[ident.VolumeID][]openStream, er
 func (t *tracer) turn(bytes int64) {
 	t.endTurn()
 	t.endTurn, t.turnUntil = func() {}, t.content-traceTurn
-	if end, err := t.enc.opt.Crew.Turn(t.ctx, bytes); err == nil {
+	if end, err := t.enc.opt.Crew.AcquireCPU(t.ctx, bytes); err == nil {
 		t.endTurn = end
 	}
 }
@@ -120,7 +120,7 @@ func (t *tracer) turn(bytes int64) {
 // looksDeep reports whether there is time for the searches beyond the model's answer: those for slices and moved rows.
 func (ep *epoch) looksDeep(c *VolumeChange) bool {
 	s := ep.sensitivityOf(c)
-	return c.Old != nil && (s == Thorough || s == Balanced && ep.enc.pace != Hurried)
+	return c.Old != nil && (s == Thorough || s == Balanced && ep.enc.pace != PaceCPUBound)
 }
 
 // source implements sources.

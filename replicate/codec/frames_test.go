@@ -31,7 +31,7 @@ func TestWorkersChangeNothing(t *testing.T) {
 		e := NewEncoder(Options{Sensitivity: Fast, Crew: Goroutines(workers)})
 		e.pieceSize = 10 << 20
 		var parts []float64
-		sum, err := e.Encode(t.Context(), changes, func(pack.Pack) error { parts = append(parts, e.Packaged()); return refusal })
+		sum, err := e.Encode(t.Context(), changes, func(pack.Pack) error { parts = append(parts, e.Progress()); return refusal })
 		return sum, parts, err
 	}
 	want, parts, err := encode(1, nil)

@@ -173,7 +173,7 @@ func (j *job) turn(ctx context.Context, n int64) (err error) {
 		j.endTurn()
 	}
 	j.turnBytes = 0
-	j.endTurn, err = j.enc.opt.Crew.Turn(ctx, j.piece.bytes+j.piece.zeroes)
+	j.endTurn, err = j.enc.opt.Crew.AcquireCPU(ctx, j.piece.bytes+j.piece.zeroes)
 	return err
 }
 

@@ -37,7 +37,7 @@ type Options struct {
 	// WarmBytes is the amount of old content that is indexed with each epoch, until all of it is indexed. 0 means 32 MiB,
 	// and a negative value means none.
 	WarmBytes int64
-	Crew      Crew         // encodes the pieces of an epoch; nil: sequentially
+	Crew      WorkerPool   // encodes the pieces of an epoch; nil: sequentially
 	Logger    *slog.Logger // nil: none
 }
 

@@ -6,11 +6,11 @@ import "github.com/weirstor/weir/classify/engine"
 type Pace uint8
 
 const (
-	Even    Pace = iota // no bottleneck: the model decides
-	Hurried             // the link waits for packaging
-	Thrifty             // packaging waits for the link
+	PaceBalanced  Pace = iota // no bottleneck: the model decides
+	PaceCPUBound              // the link waits for packaging
+	PaceLinkBound             // packaging waits for the link
 
-	// rushed replaces Hurried for a piece that consists mostly of large writes, and compresses even less. Large writes
+	// rushed replaces PaceCPUBound for a piece that consists mostly of large writes, and compresses even less. Large writes
 	// make up a burst and end with it. Small writes may continue all day, so they keep most of their compression.
 	rushed
 )
@@ -25,9 +25,9 @@ func (e *Encoder) SetPace(p Pace, beside int64) { e.pace, e.burstBytes = p, besi
 // pace returns the pace for the open frame.
 func (j *job) pace() Pace {
 	if j.sensitivity != Balanced {
-		return Even
+		return PaceBalanced
 	}
-	if j.enc.pace == Hurried && j.piece.bulk() {
+	if j.enc.pace == PaceCPUBound && j.piece.bulk() {
 		return rushed
 	}
 	return j.enc.pace
@@ -36,9 +36,9 @@ func (j *job) pace() Pace {
 // squeeze adjusts the model's answer for a column of n bytes to the pace.
 func (p Pace) squeeze(s engine.Squeeze, n int) engine.Squeeze {
 	switch {
-	case n < pacedMin || p == Even:
+	case n < pacedMin || p == PaceBalanced:
 		return s
-	case p == Hurried:
+	case p == PaceCPUBound:
 		return min(s, engine.SqueezeSplit)
 	case p == rushed:
 		return min(s, engine.SqueezeS2)
@@ -48,7 +48,7 @@ func (p Pace) squeeze(s engine.Squeeze, n int) engine.Squeeze {
 
 // search adjusts the model's answer for a chunk to the pace.
 func (p Pace) search(s engine.Search) engine.Search {
-	if p == Thrifty {
+	if p == PaceLinkBound {
 		return max(s, engine.SearchIndex)
 	}
 	return s

@@ -81,19 +81,19 @@ func TestCuttingReadsInLongSteps(t *testing.T) {
 	}
 }
 
-// slowCrew gives a processor after a second, and counts what is not given back.
-type slowCrew struct {
+// slowPool gives a processor after a second, and counts what is not given back.
+type slowPool struct {
 	Goroutines
 	out atomic.Int32
 }
 
-func (c *slowCrew) Start(_ context.Context, _ int64, work func()) (func(), error) {
+func (c *slowPool) Start(_ context.Context, _ int64, work func()) (func(), error) {
 	c.out.Add(1)
 	go work()
 	return func() { c.out.Add(-1) }, nil
 }
 
-func (c *slowCrew) Turn(context.Context, int64) (func(), error) {
+func (c *slowPool) AcquireCPU(context.Context, int64) (func(), error) {
 	c.out.Add(1)
 	time.Sleep(time.Second)
 	return func() { c.out.Add(-1) }, nil
@@ -105,7 +105,7 @@ func TestEightSideBySide(t *testing.T) {
 	decompressor() // its channel belongs to no simulation
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct{ limit, want time.Duration }{{time.Hour, 3 * time.Second}, {1500 * time.Millisecond, 2 * time.Second}} {
-			crew, began := &slowCrew{Goroutines: 8}, time.Now()
+			crew, began := &slowPool{Goroutines: 8}, time.Now()
 			e := NewEncoder(Options{Sensitivity: Fast, Crew: crew})
 			e.pieceSize = blockSize
 			ctx, cancel := context.WithTimeout(t.Context(), c.limit)
@@ -128,8 +128,8 @@ func TestEffortOfABurst(t *testing.T) {
 		sum, _ := encodeAll(t, e, changes)
 		return sum.Packs[0].Size
 	}
-	got := []uint32{size(Thrifty, classify.LargeData), size(Even, classify.LargeData), size(Hurried, classify.SmallData), size(Hurried, classify.LargeData)}
-	if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != 4 || size(Even, classify.SmallData) != got[1] {
+	got := []uint32{size(PaceLinkBound, classify.LargeData), size(PaceBalanced, classify.LargeData), size(PaceCPUBound, classify.SmallData), size(PaceCPUBound, classify.LargeData)}
+	if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != 4 || size(PaceBalanced, classify.SmallData) != got[1] {
 		t.Errorf("bytes: %v", got)
 	}
 }

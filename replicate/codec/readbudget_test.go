@@ -54,7 +54,7 @@ func TestRushReadsWhatPays(t *testing.T) {
 			t.Fatal(err)
 		}
 		counter.Store(0)
-		e.SetPace(Hurried, 0)
+		e.SetPace(PaceCPUBound, 0)
 		_, packs := encodeAll(t, e, changes)
 		reads[i] = counter.Load()
 		if got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: int64(len(now))}); !bytes.Equal(got[v], now) {

@@ -11,7 +11,7 @@ import (
 // Bounds of a Scan.
 const (
 	scanPiece     = 256 << 10 // bytes that are read at a time
-	scanSubBlocks = 1 << 17   // maximum sub-blocks per Scan, at 8 bytes each; also bounds one call of Learn
+	scanSubBlocks = 1 << 17   // maximum sub-blocks per Scan, at 8 bytes each; also bounds one call of AddScan
 )
 
 // Sparse is implemented by a View that can locate its holes.
@@ -33,7 +33,7 @@ func dataFrom(v View, off, end int64) int64 {
 }
 
 // Scan fingerprints a range of a volume's old content for the index. It runs independently of its Encoder, which may be
-// in use meanwhile. Pass the finished Scan to Encoder.Learn. If the content changes after it was read, the resulting
+// in use meanwhile. Pass the finished Scan to Encoder.AddScan. If the content changes after it was read, the resulting
 // index entries merely fail to match. A Scan is not safe for concurrent use.
 type Scan struct {
 	index    *index
@@ -92,9 +92,9 @@ func (s *Scan) Read() (more bool) {
 	return s.at < s.to
 }
 
-// Learn adds the results of a finished Scan to the index, and returns the number of bytes that the Scan covered. It takes
+// AddScan adds the results of a finished Scan to the index, and returns the number of bytes that the Scan covered. It takes
 // at most a few milliseconds.
-func (e *Encoder) Learn(s *Scan) int64 {
+func (e *Encoder) AddScan(s *Scan) int64 {
 	if s.index != e.index {
 		return 0 // the index was replaced, and the new one is scanned from the beginning
 	}
@@ -115,7 +115,7 @@ func (e *Encoder) Warm(ctx context.Context, changes []VolumeChange, limit int64)
 				return err
 			}
 		}
-		limit -= e.Learn(s)
+		limit -= e.AddScan(s)
 	}
 	return ctx.Err()
 }

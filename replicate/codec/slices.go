@@ -17,7 +17,7 @@ const (
 	sliceWork    = 16                                      // one uncompressed byte takes as much CPU time as this many bytes of other chunks
 )
 
-var makers = newKept(deflate.NewMaker)
+var makers = newKept(deflate.NewRebuilder)
 
 // slice is a part of a deflate stream that is sent as its uncompressed content and a recipe for recompressing it.
 type slice struct {
@@ -132,7 +132,7 @@ func (j *job) slice(w *window, a, b int, matches []match) {
 	s.found = append(s.found, match{at: a, n: b - a, op: opInner, inner: z})
 }
 
-// proof identifies the arguments of a call to Maker.Make. The decoder that verifies a frame uses it to skip calls that
+// proof identifies the arguments of a call to Rebuilder.Rebuild. The decoder that verifies a frame uses it to skip calls that
 // the encoder has already made.
 type proof struct {
 	recipe, content xxh3.Uint128
@@ -183,7 +183,7 @@ func (d *decoder) slice(out []byte, size uint64, off, stream int64) (used uint64
 	}
 	maker := makers.get()
 	defer makers.put(maker)
-	b, err := maker.Make(recipe, d.inner.content, len(out))
+	b, err := maker.Rebuild(recipe, d.inner.content, len(out))
 	switch {
 	case err == nil:
 		copy(out, b)

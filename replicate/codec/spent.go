@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Spent is the total cost, over committed epochs, of the data chunks with one offset, length and class.
-type Spent struct {
+// ChunkCost is the total cost, over committed epochs, of the data chunks with one offset, length and class.
+type ChunkCost struct {
 	Off, Len int64
 	Class    classify.Class
 	Changed  int64 // bytes that differed from the old content
@@ -78,25 +78,27 @@ func (a *account) pruneLocked() {
 }
 
 // of returns the entries of volume v sorted by address, and the total of its pruned entries.
-func (a *account) of(v ident.VolumeID) (list []Spent, rest Spent) {
+func (a *account) of(v ident.VolumeID) (list []ChunkCost, rest ChunkCost) {
 	a.mu.Lock()
 	for k, s := range a.chunks {
 		if k.volume == v {
-			list = append(list, Spent{Off: k.off, Len: k.len, Class: k.class, Changed: s.changed, Wire: s.wire})
+			list = append(list, ChunkCost{Off: k.off, Len: k.len, Class: k.class, Changed: s.changed, Wire: s.wire})
 		}
 	}
 	r := a.rest[v]
 	a.mu.Unlock()
-	slices.SortFunc(list, func(x, y Spent) int {
+	slices.SortFunc(list, func(x, y ChunkCost) int {
 		if x.Off != y.Off {
 			return int(max(-1, min(1, x.Off-y.Off)))
 		}
 		return int(max(-1, min(1, x.Len-y.Len)))*8 + int(x.Class) - int(y.Class)
 	})
-	return list, Spent{Changed: r.changed, Wire: r.wire}
+	return list, ChunkCost{Changed: r.changed, Wire: r.wire}
 }
 
-// Spent returns the cost of the data chunks of volume v, by address, over all epochs that the Encoder has accepted. Only
+// ChunkCosts returns the cost of the data chunks of volume v, by address, over all epochs that the Encoder has accepted. Only
 // the most expensive locations are listed; rest is the total of the others. It is safe for concurrent use, including with
 // Encode.
-func (e *Encoder) Spent(v ident.VolumeID) (list []Spent, rest Spent) { return e.spent.of(v) }
+func (e *Encoder) ChunkCosts(v ident.VolumeID) (list []ChunkCost, rest ChunkCost) {
+	return e.spent.of(v)
+}

@@ -32,8 +32,8 @@ func TestSpent(t *testing.T) {
 	cheap := epoch(0, 4096, true)
 	epoch(262144, 4096, false)
 	e.Forget()
-	list, rest := e.Spent(volumeID(1))
-	if len(list) != 2 || rest != (Spent{}) {
+	list, rest := e.ChunkCosts(volumeID(1))
+	if len(list) != 2 || rest != (ChunkCost{}) {
 		t.Fatalf("spent %+v, and %+v elsewhere; want two places", list, rest)
 	}
 	if s := list[0]; s.Off != 0 || s.Len != 4096 || s.Changed < 4000 || s.Wire < 4096 || s.Wire > cheap {
@@ -42,7 +42,7 @@ func TestSpent(t *testing.T) {
 	if s := list[1]; s.Off != 65536 || s.Len != 16384 || s.Changed < 32000 || s.Wire < 32768 || s.Wire > dear {
 		t.Errorf("two epochs of %d bytes on the wire: %+v", dear, s)
 	}
-	if list, _ := e.Spent(volumeID(2)); list != nil {
+	if list, _ := e.ChunkCosts(volumeID(2)); list != nil {
 		t.Errorf("another volume spent %+v", list)
 	}
 }

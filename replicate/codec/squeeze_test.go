@@ -15,7 +15,7 @@ func TestHurry(t *testing.T) {
 	v := volumeID(1)
 	for s, want := range map[Sensitivity]bool{Fast: false, Balanced: true, Thorough: false} {
 		var sizes [2]int
-		for i, pace := range []Pace{Even, Hurried} {
+		for i, pace := range []Pace{PaceBalanced, PaceCPUBound} {
 			e := NewEncoder(Options{Sensitivity: s})
 			e.SetPace(pace, 0)
 			_, packs := encodeAll(t, e, []VolumeChange{{Volume: v, Size: int64(len(content)), Extents: []Extent{{Len: int64(len(content))}}, New: memView(content)}})

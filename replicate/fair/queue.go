@@ -38,8 +38,8 @@ func NewQueue(turns, spare int) *Queue { return &Queue{turns: turns, spare: spar
 // Share returns a new Share with weight 1.
 func (q *Queue) Share() *Share { return &Share{queue: q, weight: 1} }
 
-// Crowded reports whether any caller is waiting for a turn.
-func (q *Queue) Crowded() bool {
+// HasWaiters reports whether any caller is waiting for a turn.
+func (q *Queue) HasWaiters() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting) > 0

@@ -43,7 +43,7 @@ func TestTimeGoesByWeight(t *testing.T) {
 			}
 		}
 		cancel()
-		if all.Wait(); q.used != 0 || q.long != 0 || q.Crowded() {
+		if all.Wait(); q.used != 0 || q.long != 0 || q.HasWaiters() {
 			t.Errorf("%d turns are left, %d long ones", q.used, q.long)
 		}
 	})

@@ -49,13 +49,13 @@ func TestSplitJoin(t *testing.T) {
 				p.Bytes = append(p.Bytes, rapid.SliceOfN(rapid.Byte(), 0, 50).Draw(t, "literal")...)
 				continue
 			}
-			b := bytes.Repeat([]byte{byte(at.Block), byte(at.Number)}, pack.LentBlock/2)
+			b := bytes.Repeat([]byte{byte(at.Block), byte(at.Number)}, pack.DedupBlockBytes/2)
 			store[at] = b
-			p.Lent = pack.AppendLent(p.Lent, len(p.Bytes), []pack.Location{at})
+			p.Lent = pack.AppendDedupRange(p.Lent, len(p.Bytes), []pack.Location{at})
 			p.Bytes = append(p.Bytes, b...)
 		}
 		read := func(from pack.Location, b []byte) error {
-			for ; len(b) > 0; b = b[pack.LentBlock:] {
+			for ; len(b) > 0; b = b[pack.DedupBlockBytes:] {
 				if copy(b, store[from]) == 0 {
 					return errors.New("not there")
 				}
@@ -84,7 +84,7 @@ func TestSplitJoin(t *testing.T) {
 			}
 		}
 		for at := range store {
-			store[at] = bytes.Repeat([]byte{byte(at.Block) + 1}, pack.LentBlock)
+			store[at] = bytes.Repeat([]byte{byte(at.Block) + 1}, pack.DedupBlockBytes)
 		}
 		other := Proof(ident.ClusterID{}, ident.GroupID{}, key())
 		if _, err := Join(len(p.Bytes), literals, parts, other, read); err != nil || bytes.Equal(other.Sum(nil), given.Sum(nil)) {

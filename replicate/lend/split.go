@@ -12,7 +12,7 @@ import (
 func Split(p pack.Pack, proof hash.Hash) (literals []byte, parts []uint64) {
 	at := 0
 	for _, l := range p.Lent {
-		n := l.Blocks * pack.LentBlock
+		n := l.Blocks * pack.DedupBlockBytes
 		literals = append(literals, p.Bytes[at:l.At]...)
 		parts = append(parts, uint64(l.At-at), uint64(l.Blocks), uint64(l.From.Volume), l.From.Number, l.From.Block)
 		proof.Write(p.Bytes[l.At : l.At+n])
@@ -38,7 +38,7 @@ func Join(size int, literals []byte, parts []uint64, proof hash.Hash, read func(
 		}
 		out = append(out, literals[:r.before]...)
 		literals = literals[r.before:]
-		b := out[len(out) : len(out)+r.blocks*pack.LentBlock]
+		b := out[len(out) : len(out)+r.blocks*pack.DedupBlockBytes]
 		if err := read(r.from, b); err != nil {
 			return nil, err
 		}
@@ -57,11 +57,11 @@ func check(size int, literals []byte, parts []uint64) error {
 			return err
 		}
 		before, blocks = before+r.before, blocks+r.blocks
-		if before > len(literals) || blocks > size/pack.LentBlock {
+		if before > len(literals) || blocks > size/pack.DedupBlockBytes {
 			return fmt.Errorf("%w: parts of a pack of %d bytes beyond %d bytes of literals", ErrBad, size, len(literals))
 		}
 	}
-	if got := len(literals) + blocks*pack.LentBlock; got != size {
+	if got := len(literals) + blocks*pack.DedupBlockBytes; got != size {
 		return fmt.Errorf("%w: the parts come to %d bytes, want %d", ErrBad, got, size)
 	}
 	return nil

@@ -85,5 +85,5 @@ type Pack struct {
 	Ref
 	Bytes []byte
 
-	Lent []Lent // ranges that the provider is known to store already, in order
+	Lent []DedupRange // ranges that the provider is known to store already, in order
 }

@@ -16,33 +16,33 @@ func (p Location) Next(q Location) bool {
 	return q.Volume == p.Volume && q.Number == p.Number && q.Block == p.Block+1
 }
 
-// Lent is a range of a pack that the provider already stores. It consists of Blocks 4 KiB blocks starting at byte At of
+// DedupRange is a range of a pack that the provider already stores. It consists of Blocks 4 KiB blocks starting at byte At of
 // the pack, which are stored consecutively starting at From.
-type Lent struct {
+type DedupRange struct {
 	At     int
 	Blocks int
 	From   Location
 }
 
-// LentBlock is the block size of deduplication, in bytes.
-const LentBlock = 4096
+// DedupBlockBytes is the block size of deduplication, in bytes.
+const DedupBlockBytes = 4096
 
-// AppendLent appends consecutive blocks of a pack to list, merging adjacent ranges. The blocks start at byte at and are
+// AppendDedupRange appends consecutive blocks of a pack to list, merging adjacent ranges. The blocks start at byte at and are
 // stored at locations. list must end at or before at.
-func AppendLent(list []Lent, at int, locations []Location) []Lent {
+func AppendDedupRange(list []DedupRange, at int, locations []Location) []DedupRange {
 	for _, p := range locations {
 		if n := len(list); n > 0 {
 			l := &list[n-1]
 			last := l.From
 			last.Block += uint64(l.Blocks - 1)
-			if l.At+l.Blocks*LentBlock == at && last.Next(p) {
+			if l.At+l.Blocks*DedupBlockBytes == at && last.Next(p) {
 				l.Blocks++
-				at += LentBlock
+				at += DedupBlockBytes
 				continue
 			}
 		}
-		list = append(list, Lent{At: at, Blocks: 1, From: p})
-		at += LentBlock
+		list = append(list, DedupRange{At: at, Blocks: 1, From: p})
+		at += DedupBlockBytes
 	}
 	return list
 }

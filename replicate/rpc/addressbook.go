@@ -29,9 +29,9 @@ func digest(addresses []string) string {
 	return hex.EncodeToString([]byte{byte(h >> 24), byte(h >> 16), byte(h >> 8), byte(h)})
 }
 
-// TellBook adds the cluster's node addresses to the reply's trailer if the caller's address book differs. The order of
+// SendAddressBook adds the cluster's node addresses to the reply's trailer if the caller's address book differs. The order of
 // the addresses does not matter, and the slice is not retained. Outside a handler it does nothing.
-func TellBook(ctx context.Context, addresses func() []string) {
+func SendAddressBook(ctx context.Context, addresses func() []string) {
 	known := metadata.ValueFromIncomingContext(ctx, addressBookKey)
 	if len(known) == 0 {
 		return
@@ -55,19 +55,19 @@ func (c *Client) updateAddressBook(trailer metadata.MD) {
 	if len(v) != 1 {
 		return
 	}
-	c.LearnBook(strings.Split(v[0], ","))
+	c.SetAddressBook(strings.Split(v[0], ","))
 }
 
-// Book returns the node addresses that the cluster reported last, or nil if it has reported none.
-func (c *Client) Book() []string {
+// AddressBook returns the node addresses that the cluster reported last, or nil if it has reported none.
+func (c *Client) AddressBook() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.mu.latest)
 }
 
-// LearnBook replaces the address book with a list obtained elsewhere, as if a reply had carried it. It ignores an invalid
+// SetAddressBook replaces the address book with a list obtained elsewhere, as if a reply had carried it. It ignores an invalid
 // list.
-func (c *Client) LearnBook(list []string) {
+func (c *Client) SetAddressBook(list []string) {
 	if len(list) == 0 || len(list) > addressBookMax || slices.ContainsFunc(list, func(a string) bool { return a == "" || len(a) > addressSize }) {
 		return
 	}

@@ -22,11 +22,11 @@ func TestClientLearnsWhereNodesAre(t *testing.T) {
 		n.book = func() []string { return all }
 	}
 	c := dialNodes(t, conf, nil, nodes[0].address)
-	if got := c.Book(); got != nil {
+	if got := c.AddressBook(); got != nil {
 		t.Errorf("a new client has the book %v", got)
 	}
 	askLeader(t, c)
-	if got := c.Book(); !slices.Equal(got, all) {
+	if got := c.AddressBook(); !slices.Equal(got, all) {
 		t.Fatalf("learnt %v, want %v", got, all)
 	}
 	stop[0]()
@@ -38,7 +38,7 @@ func TestClientLearnsWhereNodesAre(t *testing.T) {
 		n.book = func() []string { return []string{nodes[2].address} }
 	}
 	askLeader(t, c)
-	if got := c.Book(); !slices.Equal(got, []string{nodes[2].address}) {
+	if got := c.AddressBook(); !slices.Equal(got, []string{nodes[2].address}) {
 		t.Errorf("learnt %v, want what was told last", got)
 	}
 	if got := c.Addresses(); !slices.Contains(got, nodes[1].address) || !slices.Contains(got, nodes[0].address) {
@@ -52,16 +52,16 @@ func TestBookRefusesNonsense(t *testing.T) {
 	c := dialNodes(t, conf, nil, "127.0.0.1:1")
 	for _, v := range []string{"", ",", "a:1,", strings.Repeat("a:1,", addressBookMax) + "a:1", strings.Repeat("a", addressSize+1)} {
 		c.updateAddressBook(metadata.Pairs(nodesKey, v))
-		if c.Book() != nil {
-			t.Errorf("%.20q was taken for %v", v, c.Book())
+		if c.AddressBook() != nil {
+			t.Errorf("%.20q was taken for %v", v, c.AddressBook())
 		}
 	}
 	c.updateAddressBook(metadata.Pairs(nodesKey, "a:1", nodesKey, "b:1"))
-	if c.Book() != nil {
+	if c.AddressBook() != nil {
 		t.Error("two lists were taken")
 	}
 	for i := range 10 * fallbackAddressesMax {
-		c.LearnBook([]string{fmt.Sprintf("a:%d", i+1)})
+		c.SetAddressBook([]string{fmt.Sprintf("a:%d", i+1)})
 	}
 	if n := len(c.Addresses()); n != fallbackAddressesMax+2 {
 		t.Errorf("%d addresses are known", n)

@@ -9,11 +9,11 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Unreached reports whether a call failed because no connection to a node could be made or kept.
-func Unreached(err error) bool { return status.Code(err) == codes.Unavailable }
+// IsUnreachable reports whether a call failed because no connection to a node could be made or kept.
+func IsUnreachable(err error) bool { return status.Code(err) == codes.Unavailable }
 
-// Unanswered reports whether a call timed out without any more specific error.
-func Unanswered(err error) bool {
+// IsTimeout reports whether a call timed out without any more specific error.
+func IsTimeout(err error) bool {
 	return status.Code(err) == codes.DeadlineExceeded || errors.Is(err, context.DeadlineExceeded) && !retryable(err)
 }
 
@@ -23,7 +23,7 @@ func Cause(err error) string {
 	const late = "no answer in time"
 	var failed interface{ GRPCStatus() *status.Status }
 	switch {
-	case Unanswered(err):
+	case IsTimeout(err):
 		return late
 	case !errors.As(err, &failed):
 		return err.Error()

@@ -24,7 +24,7 @@ var _ grpc.ClientConnInterface = (*Client)(nil)
 
 // ClientOptions specify the provider's addresses and the caller's credentials.
 type ClientOptions struct {
-	Addresses []string    // HOST:PORT of one or more nodes; more are added from replies and by Learn
+	Addresses []string    // HOST:PORT of one or more nodes; more are added from replies and by AddFallback
 	TLS       *tls.Config // mutual TLS: the caller's certificate and the cluster's CA
 	Traffic   *Traffic    // counts the bytes of all connections; nil: not counted
 }
@@ -110,7 +110,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		c.trouble.note(err, began)
 		if !retryable(err) {
 			if account != nil {
-				account.Add(SpentOf(trailer))
+				account.Add(ServerTimingOf(trailer))
 			}
 			return err
 		}
@@ -152,7 +152,7 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 		}
 		var nl *NotLeader
 		if errors.As(err, &nl) && nl.Address != "" {
-			c.Learn(nl.Address)
+			c.AddFallback(nl.Address)
 			queue = slices.Insert(queue, 0, nl.Address)
 			continue
 		}
@@ -177,8 +177,8 @@ func retryable(err error) bool {
 	return status.Code(err) == codes.Unavailable
 }
 
-// Learn adds a fallback address, which is tried when the other nodes are unreachable.
-func (c *Client) Learn(addr string) {
+// AddFallback adds a fallback address, which is tried when the other nodes are unreachable.
+func (c *Client) AddFallback(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !slices.Contains(c.mu.latest, addr) && !slices.Contains(c.opt.Addresses, addr) {

@@ -35,7 +35,7 @@ type fakeNode struct {
 func (n *fakeNode) Points(ctx context.Context, _ *PointsRequest) (*PointsReply, error) {
 	n.calls.Add(1)
 	if n.book != nil {
-		TellBook(ctx, n.book)
+		SendAddressBook(ctx, n.book)
 	}
 	if at := n.leader.Load().(string); at != n.address {
 		return nil, ToStatus(&NotLeader{Address: at})
@@ -146,8 +146,8 @@ func TestClientFollowsTheLeader(t *testing.T) {
 func TestClientOutlivesTheOnlyNodeItWasToldOf(t *testing.T) {
 	nodes, stop, conf := startNodes(t, 2)
 	c := dialNodes(t, conf, nil, nodes[0].address)
-	c.Learn(nodes[1].address)
-	c.Learn("")
+	c.AddFallback(nodes[1].address)
+	c.AddFallback("")
 	stop[0]()
 	nodes[0].leader.Store(nodes[1].address)
 	if got := askLeader(t, c); got != nodes[1].address {

@@ -15,28 +15,28 @@ import (
 // Errors with which a provider refuses a call. They keep their identity across the wire: the server converts them with
 // ToStatus, and the client restores them with FromStatus, together with the server's text.
 var (
-	ErrNotLeader   = errkind.Unavailable.Errorf("this node does not lead the cluster")
-	ErrStaleTerm   = errors.New("another gateway session has taken over the group")
-	ErrOwned       = errkind.Conflict.Errorf("the group belongs to another gateway; take it over explicitly")
-	ErrForeign     = errors.New("the gateway belongs to another cluster")
-	ErrNotHead     = errors.New("the commit does not build on the head")
-	ErrFork        = errors.New("another commit with the same end exists")
-	ErrHistory     = errors.New("the cluster's head is not in the gateway's history")
-	ErrOtherGroup  = errors.New("the cluster holds another group of this gateway and name")
-	ErrForgotten   = errors.New("the cluster went back to before this gateway took over the group")
-	ErrMissing     = errors.New("a pack is not on a quorum of replicas; send it again")
-	ErrNoQuorum    = errkind.Unavailable.Errorf("too few replicas are reachable")
-	ErrUnknown     = errkind.NotFound.Errorf("no such object")
-	ErrInUse       = errkind.Conflict.Errorf("in use")
-	ErrExists      = errkind.Conflict.Errorf("exists already")
-	ErrBadRequest  = errkind.Invalid.Errorf("bad request")
-	ErrDamaged     = errkind.Damaged.Errorf("stored data is damaged")
-	ErrFull        = errkind.Full.Errorf("no space left on the provider")
-	ErrQuota       = errors.New("the group is at its quota")
-	ErrNotIngested = errkind.NotHere.Errorf("this node does not hold the point yet")
-	ErrBucketAway  = errors.New("the content is in the bucket, which can not be used now")
-	ErrToken       = errkind.Unauthorized.Errorf("the token is not accepted")
-	ErrTooOld      = errkind.Conflict.Errorf("a node of the cluster is too old for it; update that node first")
+	ErrNotLeader         = errkind.Unavailable.Errorf("this node does not lead the cluster")
+	ErrStaleTerm         = errors.New("another gateway session has taken over the group")
+	ErrOwned             = errkind.Conflict.Errorf("the group belongs to another gateway; take it over explicitly")
+	ErrForeign           = errors.New("the gateway belongs to another cluster")
+	ErrNotHead           = errors.New("the commit does not build on the head")
+	ErrFork              = errors.New("another commit with the same end exists")
+	ErrHistory           = errors.New("the cluster's head is not in the gateway's history")
+	ErrOtherGroup        = errors.New("the cluster holds another group of this gateway and name")
+	ErrForgotten         = errors.New("the cluster went back to before this gateway took over the group")
+	ErrMissing           = errors.New("a pack is not on a quorum of replicas; send it again")
+	ErrNoQuorum          = errkind.Unavailable.Errorf("too few replicas are reachable")
+	ErrUnknown           = errkind.NotFound.Errorf("no such object")
+	ErrInUse             = errkind.Conflict.Errorf("in use")
+	ErrExists            = errkind.Conflict.Errorf("exists already")
+	ErrBadRequest        = errkind.Invalid.Errorf("bad request")
+	ErrDamaged           = errkind.Damaged.Errorf("stored data is damaged")
+	ErrFull              = errkind.Full.Errorf("no space left on the provider")
+	ErrQuota             = errors.New("the group is at its quota")
+	ErrNotIngested       = errkind.NotHere.Errorf("this node does not hold the point yet")
+	ErrBucketUnavailable = errors.New("the content is in the bucket, which can not be used now")
+	ErrToken             = errkind.Unauthorized.Errorf("the token is not accepted")
+	ErrTooOld            = errkind.Conflict.Errorf("a node of the cluster is too old for it; update that node first")
 )
 
 const errorDomain = "weir"
@@ -66,7 +66,7 @@ var reasons = []struct {
 	{ErrFull, "FULL", codes.ResourceExhausted},
 	{ErrQuota, "QUOTA", codes.ResourceExhausted},
 	{ErrNotIngested, "NOT_INGESTED", codes.Unavailable},
-	{ErrBucketAway, "BUCKET_AWAY", codes.Aborted},
+	{ErrBucketUnavailable, "BUCKET_AWAY", codes.Aborted},
 	{ErrToken, "TOKEN", codes.PermissionDenied},
 	{ErrTooOld, "TOO_OLD", codes.FailedPrecondition},
 }

@@ -70,18 +70,18 @@ func TestEndedCallsAreTold(t *testing.T) {
 }
 
 func TestSpentCrossesTheWire(t *testing.T) {
-	want := Spent{Disk: 3 * time.Second, Quorum: 7}
-	if got := SpentOf(metadata.Pairs(spentKey, want.String())); got != want {
+	want := ServerTiming{Disk: 3 * time.Second, Quorum: 7}
+	if got := ServerTimingOf(metadata.Pairs(spentKey, want.String())); got != want {
 		t.Errorf("%v came back as %v", want, got)
 	}
 	for _, text := range []string{"", "1", "a b", "-1 2", "1 -2"} {
-		if got := SpentOf(metadata.Pairs(spentKey, text)); got != (Spent{}) {
+		if got := ServerTimingOf(metadata.Pairs(spentKey, text)); got != (ServerTiming{}) {
 			t.Errorf("%q is read as %v", text, got)
 		}
 	}
 	var a Account
-	NoteSpent(WithAccount(t.Context(), &a), want)
-	NoteSpent(context.Background(), want)
+	RecordServerTiming(WithAccount(t.Context(), &a), want)
+	RecordServerTiming(context.Background(), want)
 	if a.Sum() != want {
 		t.Errorf("account %v", a.Sum())
 	}

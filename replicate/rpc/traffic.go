@@ -35,8 +35,8 @@ func (t *Traffic) Queued() int64 {
 	return sum
 }
 
-// Carried returns the total bytes that have reached the peer.
-func (t *Traffic) Carried() int64 { return int64(t.Sent.Load()) - t.Queued() }
+// Delivered returns the total bytes that have reached the peer.
+func (t *Traffic) Delivered() int64 { return int64(t.Sent.Load()) - t.Queued() }
 
 // Limited reports whether t.Limit is in effect, meaning that it is set and Common is nil.
 func (t *Traffic) Limited() bool { return t.Common.Load() == nil && t.Limit.limited() }

@@ -24,7 +24,7 @@ type Meter struct {
 		recent   []Epoch // oldest first, at most epochsKept
 		total    Times   // of all epochs that ended
 		counted  Totals
-		answered Spent // since the last Divide
+		answered CallTimes // since the last Apportion
 		progress progress
 
 		working, awaiting int // number of pieces in Work and in Await
@@ -103,8 +103,8 @@ func (m *Meter) during(pieces *int) (end func()) {
 	return func() { add(-1) }
 }
 
-// Answered records the timing of one reply from the provider.
-func (m *Meter) Answered(s Spent) {
+// RecordReply records the timing of one reply from the provider.
+func (m *Meter) RecordReply(s CallTimes) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.answered.Wall += s.Wall
@@ -112,19 +112,19 @@ func (m *Meter) Answered(s Spent) {
 	m.mu.answered.Quorum += s.Quorum
 }
 
-// Divide apportions the Sending time so far among Link, ProviderDisk and Quorum, according to the replies since the last
-// Divide. It then switches to stage s.
-func (m *Meter) Divide(s Stage) {
+// Apportion apportions the Sending time so far among Link, ProviderDisk and Quorum, according to the replies since the last
+// Apportion. It then switches to stage s.
+func (m *Meter) Apportion(s Stage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.passLocked(m.stageLocked())
 	m.mu.open.Times.divide(m.mu.answered)
-	m.mu.answered = Spent{}
+	m.mu.answered = CallTimes{}
 	m.mu.stage = s
 }
 
-// Packaged adds CPU time spent on packaging the current epoch.
-func (m *Meter) Packaged(cpu time.Duration) {
+// AddCPUTime adds CPU time spent on packaging the current epoch.
+func (m *Meter) AddCPUTime(cpu time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.open.CPU += cpu
@@ -152,7 +152,7 @@ func (m *Meter) endLocked(hostBytes, packBytes int64) Times {
 	e := m.mu.open
 	e.Times.divide(m.mu.answered)
 	e.Ended, e.HostBytes, e.PackBytes = m.mu.since, hostBytes, packBytes
-	m.mu.open, m.mu.answered = Epoch{}, Spent{}
+	m.mu.open, m.mu.answered = Epoch{}, CallTimes{}
 	m.mu.total.Add(&e.Times)
 	m.mu.counted.CPU += e.CPU
 	m.mu.counted.HostBytes += hostBytes
@@ -173,7 +173,7 @@ type Reading struct {
 	Last   Epoch         // the last finished epoch, however old; zero if there is none
 	Totals Totals        // totals of all epochs, including the one in progress
 
-	UnderWay UnderWay
+	UnderWay Progress
 }
 
 // Reading sums the epochs that ended within Window and the one in progress. Each stage time of the epoch in progress is

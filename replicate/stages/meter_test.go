@@ -33,10 +33,10 @@ func TestStagesOfAnEpoch(t *testing.T) {
 		t.Errorf("left %v", before)
 	}
 	c.pass(4 * time.Second)
-	m.Answered(Spent{Wall: 8 * time.Second, Disk: 4 * time.Second, Quorum: 2 * time.Second})
-	m.Divide(Log)
+	m.RecordReply(CallTimes{Wall: 8 * time.Second, Disk: 4 * time.Second, Quorum: 2 * time.Second})
+	m.Apportion(Log)
 	c.pass(5 * time.Second)
-	m.Packaged(time.Second)
+	m.AddCPUTime(time.Second)
 	m.Enter(Sending)
 	c.pass(6 * time.Second) // not answered: the link's
 	m.End(1000, 100)
@@ -70,12 +70,12 @@ func TestTimesAddUp(t *testing.T) {
 			case 0:
 				m.Enter(Stage(rapid.IntRange(0, int(count)-1).Draw(t, "stage")))
 			case 1:
-				m.Divide(Stage(rapid.IntRange(0, int(count)-1).Draw(t, "stage")))
+				m.Apportion(Stage(rapid.IntRange(0, int(count)-1).Draw(t, "stage")))
 			case 2:
 				d := func(name string) time.Duration {
 					return time.Duration(rapid.Int64Range(0, int64(time.Minute)).Draw(t, name))
 				}
-				m.Answered(Spent{d("wall"), d("disk"), d("quorum")})
+				m.RecordReply(CallTimes{d("wall"), d("disk"), d("quorum")})
 			case 3:
 				m.End(1, 1)
 			}
@@ -106,8 +106,8 @@ func BenchmarkEpoch(b *testing.B) {
 	for b.Loop() {
 		m.Enter(Packaging)
 		m.Enter(Sending)
-		m.Answered(Spent{Wall: time.Millisecond})
-		m.Divide(Log)
+		m.RecordReply(CallTimes{Wall: time.Millisecond})
+		m.Apportion(Log)
 		m.End(1, 1)
 	}
 }

@@ -11,7 +11,7 @@ const (
 	Idle                      // waits for the next epoch
 	Packaging                 // reads, compares and encodes
 	Log                       // durably records the intent to commit, or the outcome, on the gateway
-	Sending                   // waits for the provider; Divide splits this time among the next three
+	Sending                   // waits for the provider; Apportion splits this time among the next three
 	Link                      // data is in transit or queued for the link
 	ProviderDisk              // a node's disk makes the data durable
 	Quorum                    // other nodes store the data or reach consensus
@@ -53,15 +53,15 @@ func (t *Times) Sum() time.Duration {
 // Busy returns the time of all stages except Connecting and Idle.
 func (t *Times) Busy() time.Duration { return t.Sum() - t[Connecting] - t[Idle] }
 
-// Spent holds the total duration (Wall) of some calls, and the parts of it that the provider attributed to its disk and
+// CallTimes holds the total duration (Wall) of some calls, and the parts of it that the provider attributed to its disk and
 // its quorum.
-type Spent struct {
+type CallTimes struct {
 	Wall, Disk, Quorum time.Duration
 }
 
 // divide splits the Sending time among Link, ProviderDisk and Quorum in the proportions of s. If s is empty, all of it
 // goes to Link.
-func (t *Times) divide(s Spent) {
+func (t *Times) divide(s CallTimes) {
 	all := t[Sending]
 	t[Sending] = 0
 	wall := max(s.Wall, s.Disk+s.Quorum)

@@ -8,9 +8,9 @@ const (
 	linkSpanMin = 2 * time.Second
 )
 
-// UnderWay is the progress of the epoch that is being shipped. On a slow link it can be the only sign of progress for
+// Progress is the progress of the epoch that is being shipped. On a slow link it can be the only sign of progress for
 // hours.
-type UnderWay struct {
+type Progress struct {
 	HostBytes int64         // bytes that hosts wrote in the epoch; 0: no epoch is in progress
 	For       time.Duration // time since packaging began
 	Packaged  float64       // fraction of the epoch that has been packaged
@@ -21,7 +21,7 @@ type UnderWay struct {
 }
 
 // OnLink reports whether some offered bytes have not reached the provider yet.
-func (u *UnderWay) OnLink() bool { return u.Carried < u.Offered }
+func (u *Progress) OnLink() bool { return u.Carried < u.Offered }
 
 // mark is a sample of the total bytes that the link has carried.
 type mark struct {
@@ -31,7 +31,7 @@ type mark struct {
 
 // progress is a Meter's state for the epoch in progress.
 type progress struct {
-	UnderWay
+	Progress
 	link                func() int64 // returns the total bytes carried; nil: unknown
 	began, older, newer mark
 }
@@ -44,11 +44,11 @@ func (p *progress) mark(now time.Time) mark {
 }
 
 // at returns the progress at time now, and updates the rate samples.
-func (p *progress) at(now time.Time) UnderWay {
+func (p *progress) at(now time.Time) Progress {
 	if p.began.at.IsZero() {
-		return UnderWay{}
+		return Progress{}
 	}
-	u, m := p.UnderWay, p.mark(now)
+	u, m := p.Progress, p.mark(now)
 	if now.Sub(p.newer.at) >= linkSpan {
 		p.older, p.newer = p.newer, m
 	}
@@ -62,7 +62,7 @@ func (p *progress) at(now time.Time) UnderWay {
 // Begin records that packaging of an epoch starts or restarts. link returns the total bytes that have reached the
 // provider, and may be nil.
 func (m *Meter) Begin(hostBytes int64, link func() int64) {
-	p := progress{UnderWay: UnderWay{HostBytes: hostBytes}, link: link}
+	p := progress{Progress: Progress{HostBytes: hostBytes}, link: link}
 	p.began = p.mark(m.now())
 	p.older, p.newer = p.began, p.began
 	m.mu.Lock()
@@ -70,23 +70,23 @@ func (m *Meter) Begin(hostBytes int64, link func() int64) {
 	m.mu.progress = p
 }
 
-// Made records a finished pack, and the fraction of the epoch that is now packaged.
-func (m *Meter) Made(bytes int64, packaged float64) {
+// PackFinished records a finished pack, and the fraction of the epoch that is now packaged.
+func (m *Meter) PackFinished(bytes int64, packaged float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.progress.Made += bytes
 	m.mu.progress.Packaged = packaged
 }
 
-// Offered records that a pack is handed to the link.
-func (m *Meter) Offered(bytes int64) {
+// PackQueued records that a pack is handed to the link.
+func (m *Meter) PackQueued(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.progress.Offered += bytes
 }
 
-// Spared records pack bytes that did not have to be sent, because the provider already had them.
-func (m *Meter) Spared(bytes int64) {
+// PackSkipped records pack bytes that did not have to be sent, because the provider already had them.
+func (m *Meter) PackSkipped(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.progress.Made -= bytes

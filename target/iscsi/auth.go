@@ -83,7 +83,7 @@ func (a *auth) choose(out []byte) ([]byte, error) {
 		return nil, refuse(loginInitiatorError, "AuthMethod negotiated twice")
 	}
 	want, step := "None", authDone
-	if len(a.access.Users) > 0 || a.insists(offers) {
+	if len(a.access.Users) > 0 || a.demandsAuth(offers) {
 		want, step = "CHAP", authMethodSet
 	}
 	if _, ok := wire.Choose(offers, want); !ok {
@@ -93,9 +93,9 @@ func (a *auth) choose(out []byte) ([]byte, error) {
 	return wire.AppendText(out, wire.Pair{Key: "AuthMethod", Value: want}), nil
 }
 
-// insists reports whether the initiator demands authentication although none is required, and some target has CHAP
+// demandsAuth reports whether the initiator demands authentication although none is required, and some target has CHAP
 // users to check it against. ESXi does this: it runs discovery with the CHAP settings that it has for the targets.
-func (a *auth) insists(offers string) bool {
+func (a *auth) demandsAuth(offers string) bool {
 	_, none := wire.Choose(offers, "None")
 	return !none && a.others != nil && len(a.others()) > 0
 }
@@ -122,7 +122,7 @@ func (a *auth) verify(out []byte, got map[string]string) ([]byte, error) {
 		return nil, refuse(loginInitiatorError, "CHAP_R: %w", err)
 	}
 	user := got["CHAP_N"]
-	if !a.knows(user, response) {
+	if !a.validResponse(user, response) {
 		return nil, refuse(loginAuthFailed, "CHAP failed for user %.64q", user)
 	}
 	a.step, a.user = authDone, user
@@ -133,9 +133,9 @@ func (a *auth) verify(out []byte, got map[string]string) ([]byte, error) {
 	return a.respond(out, got["CHAP_I"], challenge)
 }
 
-// knows reports whether response is valid for user. If the user belongs to one of a.others, a.access is set to that
+// validResponse reports whether response is valid for user. If the user belongs to one of a.others, a.access is set to that
 // entry.
-func (a *auth) knows(user string, response []byte) bool {
+func (a *auth) validResponse(user string, response []byte) bool {
 	all := []Access{a.access}
 	if len(a.access.Users) == 0 && a.others != nil {
 		all = a.others()

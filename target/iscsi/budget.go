@@ -69,12 +69,12 @@ func (b *budget) forget(t *task) bool {
 	return false
 }
 
-// shareLeast is the minimum memory of a session, in bytes. It equals the optimal transfer length in the Block Limits
+// shareMin is the minimum memory of a session, in bytes. It equals the optimal transfer length in the Block Limits
 // VPD page.
-const shareLeast = 1 << 20
+const shareMin = 1 << 20
 
 // shareOf returns the memory that each of n sessions may use: an equal share of MemoryTotal, so that no session can
-// starve another, but at least shareLeast and at most Memory.
+// starve another, but at least shareMin and at most Memory.
 func (o *Options) shareOf(n int) int64 {
-	return min(o.Memory, max(shareLeast, o.MemoryTotal/int64(max(n, 1))))
+	return min(o.Memory, max(shareMin, o.MemoryTotal/int64(max(n, 1))))
 }

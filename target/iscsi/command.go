@@ -169,7 +169,7 @@ func (c *conn) collect(t *task, mark *uint64) error {
 		}
 		c.enlarge(t)
 	}
-	c.ask(t)
+	c.requestData(t)
 	return nil
 }
 

@@ -47,9 +47,9 @@ type conn struct {
 		commands, read, written atomic.Uint64 // read and written in bytes, by the initiator
 	}
 
-	role   role
+	role   readerRole
 	batch  *batch // writes that have not been started; used only by the reader
-	paces  [scsi.Other + 1]pace
+	paces  [scsi.Other + 1]latencyTracker
 	budget budget
 
 	nextTTT uint32 // last target transfer tag issued; guarded by mu
@@ -103,7 +103,7 @@ func (c *conn) serve() {
 	c.intake.Leave()
 	c.srv.leave(c)
 	c.detach()
-	_ = c.nc.SetWriteDeadline(time.Now().Add(lastWords))
+	_ = c.nc.SetWriteDeadline(time.Now().Add(closeTimeout))
 	c.out.drain()
 	_ = c.nc.Close()
 	c.srv.opt.Logger.Info("iscsi connection ends", "initiator", c.id.initiator, "target", c.info.IQN,

@@ -7,9 +7,9 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// ask sends R2Ts for the missing data of t, up to the limit on outstanding R2Ts.
-func (c *conn) ask(t *task) {
-	c.out.makeRoom()
+// requestData sends R2Ts for the missing data of t, up to the limit on outstanding R2Ts.
+func (c *conn) requestData(t *task) {
+	c.out.waitForSpace()
 	c.mu.Lock()
 	if t.aborted != nil {
 		c.mu.Unlock()
@@ -17,11 +17,11 @@ func (c *conn) ask(t *task) {
 		return
 	}
 	t.state = collecting
-	c.askLocked(t)
+	c.requestDataLocked(t)
 	c.mu.Unlock()
 }
 
-func (c *conn) askLocked(t *task) {
+func (c *conn) requestDataLocked(t *task) {
 	t.asked = max(t.asked, t.got)
 	for t.nBursts < c.neg.maxR2T && t.asked < t.takes {
 		b := &t.bursts[t.nBursts]
@@ -140,6 +140,6 @@ func (c *conn) received(t *task, h *wire.Header, end int, mark *uint64) error {
 	if t.got >= t.takes {
 		return c.collect(t, mark)
 	}
-	c.ask(t)
+	c.requestData(t)
 	return nil
 }

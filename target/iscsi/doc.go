@@ -1,6 +1,6 @@
 // Package iscsi implements the iSCSI target (RFC 7143). Each volume appears as LUN 0 of its own target.
 //
-// A session has one connection. One goroutine at a time, the reader, reads its PDUs (see role). The reader executes
+// A session has one connection. One goroutine at a time, the reader, reads its PDUs (see readerRole). The reader executes
 // commands inline if the device has been completing them quickly, and passes writes that arrived together to the device
 // as one batch. Slower commands run in worker goroutines, so the commands of a session run concurrently and are
 // answered as they finish. If an inline command blocks unexpectedly, a new goroutine takes over as the reader.

@@ -22,7 +22,7 @@ func TestDocumentedLimits(t *testing.T) {
 		fmt.Sprintf("| commands of a session | %d,", o.QueueDepth),
 		fmt.Sprintf("| silence | a NOP-In after %.0f s, the end after %.0f s |", o.PingAfter.Seconds(), o.DropAfter.Seconds()),
 		fmt.Sprintf("| data of one session | %d MiB", o.Memory>>20),
-		fmt.Sprintf("| data of all sessions | an equal part for each of %d GiB, at least %d MiB;", o.MemoryTotal>>30, shareLeast>>20),
+		fmt.Sprintf("| data of all sessions | an equal part for each of %d GiB, at least %d MiB;", o.MemoryTotal>>30, shareMin>>20),
 		fmt.Sprintf("MaxOutstandingR2T (ours is %d)", ourMaxR2T),
 	} {
 		if !strings.Contains(string(text), line) {

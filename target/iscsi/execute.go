@@ -9,18 +9,18 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// pace tracks whether the commands of one class are fast enough to run inline in the reader.
-type pace struct{ ns atomic.Int64 } // moving average of the duration
+// latencyTracker tracks whether the commands of one class are fast enough to run inline in the reader.
+type latencyTracker struct{ ns atomic.Int64 } // moving average of the duration
 
 // quickNs is the average duration, in nanoseconds, below which commands run inline. It is roughly the cost of waking a
 // worker on another core and switching back.
 const quickNs = 60_000
 
-func (p *pace) quick() bool { return p.ns.Load() < quickNs }
+func (p *latencyTracker) quick() bool { return p.ns.Load() < quickNs }
 
 // note records that n commands took d in total. A slow command takes effect at once, so a device that starts to block
 // is noticed at the first command. A device that has become fast again is noticed after about eight.
-func (p *pace) note(d time.Duration, n int) {
+func (p *latencyTracker) note(d time.Duration, n int) {
 	each := int64(d) / int64(max(n, 1))
 	avg := p.ns.Load()
 	if each > 4*quickNs {
@@ -151,7 +151,7 @@ func (c *conn) execute(t *task) {
 	c.paces[t.op.Class].note(time.Since(begin), 1)
 }
 
-// submit starts a command whose data-out is complete. Only the reader calls it, passing its mark (see role).
+// submit starts a command whose data-out is complete. Only the reader calls it, passing its mark (see readerRole).
 func (c *conn) submit(t *task, mark *uint64) error {
 	if t.ticket = 0; t.op.Class == scsi.Other {
 		c.intake.AwaitOlder()
@@ -187,7 +187,7 @@ func (c *conn) submitWrite(t *task, mark *uint64) error {
 // reserveRead reserves memory for the read t and allocates its buffer. If the budget is exhausted, it queues t and
 // returns false.
 func (c *conn) reserveRead(t *task) bool {
-	t.wants = int64(min(t.op.InLen, t.room()))
+	t.wants = int64(min(t.op.InLen, t.dataInLimit()))
 	c.setState(t, queued)
 	if !c.budget.acquire(t) {
 		return false
@@ -211,7 +211,7 @@ func (c *conn) granted(t *task) {
 		c.dispatch(t)
 	default:
 		c.enlarge(t)
-		c.ask(t)
+		c.requestData(t)
 		c.out.flush()
 	}
 }
@@ -283,7 +283,7 @@ func (c *conn) endRound(mark *uint64) error {
 
 func (c *conn) enter(mark uint64) {
 	c.role.enter(mark)
-	c.srv.watcher.stir()
+	c.srv.watcher.wakeUp()
 }
 
 // leave ends a section in which the reader might have blocked. If another goroutine has become the reader meanwhile, it

@@ -7,7 +7,7 @@ func (c *conn) finish(t *task) {
 		c.finishAfterAbort(t)
 		return
 	}
-	c.out.makeRoom()
+	c.out.waitForSpace()
 	c.count(t)
 	c.mu.Lock()
 	delete(c.tasks, t.itt)

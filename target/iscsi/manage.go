@@ -212,7 +212,7 @@ func (c *conn) onNopOut(h *wire.Header, n int) error {
 	r.SetLUN(h.LUN())
 	r.SetITT(h.ITT())
 	r.SetWord(wire.OffTTT, wire.NoTag)
-	c.out.makeRoom()
+	c.out.waitForSpace()
 	c.out.mu.Lock()
 	c.window.numberLocked(&r, true)
 	c.out.addLocked(&r, buf.b[:min(n, c.neg.maxSend)], buf)

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// maxSendMost limits the data segments that the target sends, in bytes, even if the initiator accepts longer ones.
-const maxSendMost = 1 << 20
+// sendSegmentMax limits the data segments that the target sends, in bytes, even if the initiator accepts longer ones.
+const sendSegmentMax = 1 << 20
 
 // negotiated holds the values of the operational keys (RFC 7143, section 13). They start at their defaults.
 type negotiated struct {
@@ -39,7 +39,7 @@ var negotiable = map[string]func(n *negotiated, value string) (string, error){
 	},
 	"MaxRecvDataSegmentLength": func(n *negotiated, v string) (string, error) {
 		size, err := wire.ParseNumber(v, 512, 1<<24-1)
-		n.maxSend = min(int(size), maxSendMost)
+		n.maxSend = min(int(size), sendSegmentMax)
 		return "", err
 	},
 	"MaxBurstLength": func(n *negotiated, v string) (string, error) {

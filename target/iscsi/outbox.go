@@ -14,11 +14,11 @@ const (
 	slabKeep    = 256 << 10 // larger slabs are not kept for reuse
 )
 
-// parcel is a sequence of encoded PDUs that are written to the socket together.
+// sendBatch is a sequence of encoded PDUs that are written to the socket together.
 //
 // Invariant: slab holds the headers, small data segments, padding and digests in order. Each large data segment
 // marks[i].data belongs immediately before slab[marks[i].at].
-type parcel struct {
+type sendBatch struct {
 	slab  []byte
 	marks []mark
 	bufs  []*buffer
@@ -37,13 +37,13 @@ type outbox struct {
 
 	mu                       sync.Mutex
 	drained                  *sync.Cond
-	open                     parcel // being filled
-	closed                   parcel // being written, while writing is set
+	open                     sendBatch // being filled
+	closed                   sendBatch // being written, while writing is set
 	writing                  bool
 	err                      error
 	headerDigest, dataDigest bool
 
-	vecs net.Buffers // buffers of the parcel being written
+	vecs net.Buffers // buffers of the sendBatch being written
 	rest net.Buffers // a copy of vecs that WriteTo consumes
 }
 
@@ -78,9 +78,9 @@ func (o *outbox) addLocked(h *wire.Header, data []byte, buf *buffer) {
 	p.bytes += len(p.slab) - before
 }
 
-// makeRoom blocks until the outbox is below its size limit. It writes the queued PDUs itself if no other goroutine is
+// waitForSpace blocks until the outbox is below its size limit. It writes the queued PDUs itself if no other goroutine is
 // doing so.
-func (o *outbox) makeRoom() {
+func (o *outbox) waitForSpace() {
 	o.mu.Lock()
 	for o.open.bytes >= outboxBytes && o.err == nil {
 		if o.writing {
@@ -153,7 +153,7 @@ func (o *outbox) fail(err error) {
 	o.mu.Unlock()
 }
 
-func (o *outbox) send(p *parcel) error {
+func (o *outbox) send(p *sendBatch) error {
 	if len(p.marks) == 0 {
 		_, err := o.nc.Write(p.slab)
 		return err
@@ -173,7 +173,7 @@ func (o *outbox) send(p *parcel) error {
 	return err
 }
 
-func (p *parcel) reset() {
+func (p *sendBatch) reset() {
 	for _, b := range p.bufs {
 		b.release()
 	}

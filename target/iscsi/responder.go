@@ -44,7 +44,7 @@ func (p responder) violation(h *wire.Header, what string) error {
 
 // reply queues a PDU that carries a status and therefore consumes a StatSN.
 func (p responder) reply(h *wire.Header, data []byte) {
-	p.out.makeRoom()
+	p.out.waitForSpace()
 	p.out.mu.Lock()
 	p.window.numberLocked(h, true)
 	p.out.addLocked(h, data, nil)
@@ -56,7 +56,7 @@ func (p responder) reply(h *wire.Header, data []byte) {
 func (p responder) answer(t *task) {
 	p.out.mu.Lock()
 	defer p.out.mu.Unlock()
-	if t.op.Status == scsi.Good && len(t.op.In) > 0 && t.room() > 0 {
+	if t.op.Status == scsi.Good && len(t.op.In) > 0 && t.dataInLimit() > 0 {
 		p.sendDataInLocked(t)
 		return
 	}
@@ -66,7 +66,7 @@ func (p responder) answer(t *task) {
 // residual returns the overflow or underflow flag and the residual count: the difference between the transfer length
 // that the initiator expects and that of the command (RFC 7143, section 11.4.5).
 func (t *task) residual() (flag byte, count int) {
-	moves, expects := max(t.op.InLen, len(t.op.In)), t.room()
+	moves, expects := max(t.op.InLen, len(t.op.In)), t.dataInLimit()
 	if t.isWrite || t.op.OutLen > 0 {
 		moves, expects = t.op.OutLen, t.expects()
 	} else if t.op.Failed() {
@@ -84,7 +84,7 @@ func (t *task) residual() (flag byte, count int) {
 // sendDataInLocked queues the data-in of t, split into PDUs and sequences of the negotiated lengths. The last PDU
 // carries the status (RFC 7143, section 11.7.3).
 func (p responder) sendDataInLocked(t *task) {
-	data := t.op.In[:min(len(t.op.In), t.room())]
+	data := t.op.In[:min(len(t.op.In), t.dataInLimit())]
 	maxPDU, sequence := p.neg.maxSend, 0
 	for off := 0; off < len(data); {
 		n := min(len(data)-off, maxPDU, p.neg.maxBurst-sequence)

@@ -9,27 +9,27 @@ import (
 // errRoleLost tells a reader to exit because another goroutine has replaced it.
 var errRoleLost = errors.New("reading role taken over")
 
-// role decides which goroutine is the reader of a connection. The reader holds a mark, which is the current value of a
+// readerRole decides which goroutine is the reader of a connection. The reader holds a mark, which is the current value of a
 // counter. It calls enter and leave around any operation that may block, other than waiting for input. If the watcher
 // sees the same odd value twice in a row, it starts a new reader.
 //
 // Invariant: the value only increases, and it is odd while the reader may be blocked.
-type role struct {
+type readerRole struct {
 	v    atomic.Uint64
 	seen uint64 // the value at the watcher's last check; watcher only
 }
 
 // enter records that the reader with the given mark may now block.
-func (r *role) enter(mark uint64) { r.v.Store(mark | 1) }
+func (r *readerRole) enter(mark uint64) { r.v.Store(mark | 1) }
 
 // leave returns the reader's new mark, or false if the reader has been replaced.
-func (r *role) leave(mark uint64) (uint64, bool) {
+func (r *readerRole) leave(mark uint64) (uint64, bool) {
 	return mark + 2, r.v.CompareAndSwap(mark|1, mark+2)
 }
 
 // take revokes the role if the reader has been blocked since the previous call, and returns the mark for the new
 // reader.
-func (r *role) take() (mark uint64, ok bool) {
+func (r *readerRole) take() (mark uint64, ok bool) {
 	v := r.v.Load()
 	if v&1 == 0 || v != r.seen {
 		r.seen = v
@@ -49,8 +49,8 @@ type watcher struct {
 	wake   chan struct{}
 }
 
-// stir wakes the watcher. It is cheap if the watcher is already awake.
-func (w *watcher) stir() {
+// wakeUp wakes the watcher. It is cheap if the watcher is already awake.
+func (w *watcher) wakeUp() {
 	if w.asleep.Load() && w.asleep.CompareAndSwap(true, false) {
 		w.wake <- struct{}{}
 	}
@@ -68,7 +68,7 @@ func (s *Server) watch() {
 			return
 		case <-tick.C:
 		}
-		if s.relieve() {
+		if s.replaceBlockedReaders() {
 			quiet = 0
 		} else if quiet++; quiet > watchIdle {
 			tick.Stop()
@@ -84,7 +84,7 @@ func (s *Server) watch() {
 // sleep blocks until a connection becomes busy. It returns false if the server is closed.
 func (s *Server) sleep() bool {
 	s.watcher.asleep.Store(true)
-	if s.relieve() && s.watcher.asleep.CompareAndSwap(true, false) { // a connection became busy before asleep was set
+	if s.replaceBlockedReaders() && s.watcher.asleep.CompareAndSwap(true, false) { // a connection became busy before asleep was set
 		return true
 	}
 	select {
@@ -95,9 +95,9 @@ func (s *Server) sleep() bool {
 	}
 }
 
-// relieve starts a new reader for each connection whose reader is blocked. It reports whether any connection has been
+// replaceBlockedReaders starts a new reader for each connection whose reader is blocked. It reports whether any connection has been
 // busy since the previous call.
-func (s *Server) relieve() bool {
+func (s *Server) replaceBlockedReaders() bool {
 	busy := false
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -31,9 +31,9 @@ type Server struct {
 		sync.Mutex
 		listeners map[net.Listener]struct{}
 		conns     map[*conn]struct{}
-		handles   map[uint16]*conn     // sessions by TSIH
-		sessions  map[sessionKey]*conn // normal sessions
-		units     map[string]shownUnit // by target name
+		handles   map[uint16]*conn       // sessions by TSIH
+		sessions  map[sessionKey]*conn   // normal sessions
+		units     map[string]exposedUnit // by target name
 		lastTSIH  uint16
 		order     []*conn // connections that have not logged in, oldest first
 	}
@@ -50,10 +50,10 @@ func NewServer(targets Targets, opt Options) *Server {
 	s.mu.conns = make(map[*conn]struct{})
 	s.mu.handles = make(map[uint16]*conn)
 	s.mu.sessions = make(map[sessionKey]*conn)
-	s.mu.units = make(map[string]shownUnit)
+	s.mu.units = make(map[string]exposedUnit)
 	s.wg.Add(2)
 	go s.watch()
-	go s.keepHouse()
+	go s.housekeep()
 	return s
 }
 
@@ -154,8 +154,8 @@ func (s *Server) Sessions() []SessionInfo {
 	return list
 }
 
-// keepHouse updates the clock, pings idle initiators and closes dead connections once a second, until quit is closed.
-func (s *Server) keepHouse() {
+// housekeep updates the clock, pings idle initiators and closes dead connections once a second, until quit is closed.
+func (s *Server) housekeep() {
 	defer s.wg.Done()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -165,13 +165,13 @@ func (s *Server) keepHouse() {
 			return
 		case now := <-tick.C:
 			s.clock.Store(now.Unix())
-			s.visit(now.Unix())
+			s.checkIdle(now.Unix())
 		}
 	}
 }
 
-// visit pings or closes the logged-in connections that have been idle for too long. A login has its own deadline.
-func (s *Server) visit(now int64) {
+// checkIdle pings or closes the logged-in connections that have been idle for too long. A login has its own deadline.
+func (s *Server) checkIdle(now int64) {
 	var silent, dead []*conn
 	s.mu.Lock()
 	for _, c := range s.mu.handles {
@@ -213,18 +213,18 @@ func (s *Server) Close() error {
 		conns = append(conns, c)
 	}
 	s.mu.Unlock()
-	s.farewell(conns)
+	s.logoutAll(conns)
 	close(s.quit)
 	s.wg.Wait()
 	s.workers.close()
 	return nil
 }
 
-// lastWords is how long a closing connection may take to send its final responses.
-const lastWords = 5 * time.Second
+// closeTimeout is how long a closing connection may take to send its final responses.
+const closeTimeout = 5 * time.Second
 
-// farewell ends conns. It first asks normal sessions to log out and gives them LogoutGrace to do so.
-func (s *Server) farewell(conns []*conn) {
+// logoutAll ends conns. It first asks normal sessions to log out and gives them LogoutGrace to do so.
+func (s *Server) logoutAll(conns []*conn) {
 	var asked []*conn
 	for _, c := range conns {
 		if c.loggedIn.Load() && c.info.IQN != "" {
@@ -246,7 +246,7 @@ func (s *Server) farewell(conns []*conn) {
 	}
 	for _, c := range asked {
 		_ = c.nc.SetReadDeadline(time.Now()) // stops the reader; commands in progress are still answered
-		_ = c.nc.SetWriteDeadline(time.Now().Add(lastWords))
+		_ = c.nc.SetWriteDeadline(time.Now().Add(closeTimeout))
 	}
 }
 

@@ -210,8 +210,8 @@ func (s *Server) peer(port string, id [16]byte) *scsi.Unit {
 	return nil
 }
 
-// shownUnit pairs a logical unit with the device behind it.
-type shownUnit struct {
+// exposedUnit pairs a logical unit with the device behind it.
+type exposedUnit struct {
 	dev  target.Device
 	unit *scsi.Unit
 }
@@ -228,6 +228,6 @@ func (s *Server) unitLocked(dev target.Device, info TargetInfo) (*scsi.Unit, err
 	if err != nil {
 		return nil, err
 	}
-	s.mu.units[info.IQN] = shownUnit{dev, unit}
+	s.mu.units[info.IQN] = exposedUnit{dev, unit}
 	return unit, nil
 }

@@ -93,8 +93,8 @@ func (t *task) expects() int {
 	return 0
 }
 
-// room returns how many bytes of data-in the initiator accepts.
-func (t *task) room() int {
+// dataInLimit returns how many bytes of data-in the initiator accepts.
+func (t *task) dataInLimit() int {
 	if t.isRead && !t.isWrite {
 		return t.edtl
 	}

@@ -90,7 +90,7 @@ func (c *conn) answerText(pairs []wire.Pair) []byte {
 		case "MaxRecvDataSegmentLength":
 			if n, err := wire.ParseNumber(p.Value, 512, 1<<24-1); err == nil {
 				c.out.mu.Lock() // another goroutine may be queuing data-in
-				c.neg.maxSend = min(int(n), maxSendMost)
+				c.neg.maxSend = min(int(n), sendSegmentMax)
 				c.out.mu.Unlock()
 			} else {
 				out = wire.AppendText(out, wire.Pair{Key: p.Key, Value: "Reject"})

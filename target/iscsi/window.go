@@ -79,13 +79,13 @@ func (w *window) size() int32 {
 	return min(w.depth, windowFor(w.share.Load(), w.firstBurst))
 }
 
-// windowFor returns the number of commands whose unsolicited data fits in memory bytes, but at least windowLeast.
+// windowFor returns the number of commands whose unsolicited data fits in memory bytes, but at least windowMin.
 func windowFor(memory int64, firstBurst int) int32 {
-	return int32(min(max(windowLeast, memory/int64(max(firstBurst, 4096))), math.MaxInt16))
+	return int32(min(max(windowMin, memory/int64(max(firstBurst, 4096))), math.MaxInt16))
 }
 
-// windowLeast is the smallest command window of a session.
-const windowLeast = 8
+// windowMin is the smallest command window of a session.
+const windowMin = 8
 
 // numberLocked fills in StatSN, ExpCmdSN and MaxCmdSN (RFC 7143, section 4.2.2). MaxCmdSN never decreases.
 func (w *window) numberLocked(h *wire.Header, status bool) {

@@ -7,20 +7,20 @@ import (
 )
 
 const (
-	replyRoom  = 64       // bytes for the headers of a data reply; other replies grow their buffer as needed
-	warmStep   = 1 << 20  // bytes that CACHE reads at once
-	holeMin    = 4096     // shorter holes are sent as zeroes
-	holesFrom  = 64 << 10 // a READ of at least this many bytes checks for holes
-	denseAfter = 16
+	replyHeaderBytes = 64       // bytes for the headers of a data reply; other replies grow their buffer as needed
+	warmStep         = 1 << 20  // bytes that CACHE reads at once
+	holeMin          = 4096     // shorter holes are sent as zeroes
+	holesFrom        = 64 << 10 // a READ of at least this many bytes checks for holes
+	denseAfter       = 16
 )
 
 // replySize returns the maximum size of a successful reply to r. Holes only make a READ reply smaller, because a hole
 // of at least holeMin bytes is replaced by two headers.
 func replySize(r *request) int {
 	if r.cmd == cmdRead {
-		return int(r.n) + replyRoom
+		return int(r.n) + replyHeaderBytes
 	}
-	return replyRoom
+	return replyHeaderBytes
 }
 
 // answer executes r and appends the complete reply to b. For a READ, b must have spare capacity for replySize(r) bytes.

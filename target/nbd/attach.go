@@ -40,15 +40,15 @@ type Attachment interface {
 	Detach()
 }
 
-// leash lets another goroutine close a connection, whichever phase the connection is in.
-type leash struct {
+// connCloser lets another goroutine close a connection, whichever phase the connection is in.
+type connCloser struct {
 	mu  sync.Mutex
 	why error       // the reason for closing; nil until cut is called
 	end func(error) // closes the connection; called with mu held; nil if there is nothing to close
 }
 
 // cut closes the connection and keeps the first reason given.
-func (l *leash) cut(why error) {
+func (l *connCloser) cut(why error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.why == nil {
@@ -61,7 +61,7 @@ func (l *leash) cut(why error) {
 
 // hold installs end as the function that closes the connection, and calls it at once if cut was already called. Pass
 // nil when the connection has ended. The previous function is not called after hold returns.
-func (l *leash) hold(end func(error)) {
+func (l *connCloser) hold(end func(error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.end = end
@@ -112,7 +112,7 @@ func (p Peer) String() string {
 
 // attach asks Options.Attach to admit the client, and registers a writable connection with the device's Intakes. t.end
 // undoes both.
-func (h *handshake) attach(ctx context.Context, t *terms) error {
+func (h *handshake) attach(ctx context.Context, t *negotiated) error {
 	if h.opt.Attach != nil {
 		h.leash.hold(func(error) { _ = h.conn.Close() })
 		a, err := h.opt.Attach(ctx, Attempt{Peer: peerOf(h.conn), Export: t.export, Access: Access{ReadOnly: t.readOnly}, Cut: h.leash.cut})
@@ -128,7 +128,7 @@ func (h *handshake) attach(ctx context.Context, t *terms) error {
 }
 
 // end releases the intake, the attachment and the device of t.
-func (t *terms) end() {
+func (t *negotiated) end() {
 	t.intake.Leave()
 	if t.attachment != nil {
 		t.attachment.Detach()

@@ -9,10 +9,10 @@ import (
 // errBroken is returned to a goroutine that waits for memory when the connection ends.
 var errBroken = errors.New("connection is broken")
 
-// ownLeast and ownMost bound a connection's private share of Options.TotalBytes, in bytes.
+// ownMin and ownMax bound a connection's private share of Options.TotalBytes, in bytes.
 const (
-	ownLeast = 1 << 20
-	ownMost  = 16 << 20
+	ownMin = 1 << 20
+	ownMax = 16 << 20
 )
 
 // pool is the shared memory allowance for requests that exceed a connection's private share: very large reads, and deep
@@ -34,7 +34,7 @@ func newPool(free int64) *pool {
 
 // share divides total among n connections.
 func (p *pool) share(n int, total int64) {
-	p.own.Store(min(ownMost, max(ownLeast, total/int64(max(n, 1)))))
+	p.own.Store(min(ownMax, max(ownMin, total/int64(max(n, 1)))))
 }
 
 // take reserves n bytes. If they are not available, it registers b to be woken and returns false.

@@ -14,7 +14,7 @@ type buffer struct {
 const (
 	smallestClass = 12 // 4 KiB
 	largestClass  = 25 // 32 MiB
-	headroom      = 2 * replyRoom
+	headroom      = 2 * replyHeaderBytes
 )
 
 // buffers holds a pool for each power of two from 4 KiB to 32 MiB. Every buffer has headroom beyond it for the headers

@@ -19,14 +19,14 @@ import (
 // Invariant: exactly one goroutine, the leader, receives and parses requests. Leadership changes only under the role
 // lock.
 type conn struct {
-	*terms
+	*negotiated
 	log     *slog.Logger
 	opt     *Options
 	tr      transport
 	budget  budget
 	queue   target.Queuer // the device, if it implements target.Queuer
 	monitor *monitor
-	paces   [kinds]pace
+	paces   [kinds]latencyTracker
 
 	ctx    context.Context // canceled when the connection fails or ends
 	cancel context.CancelFunc
@@ -42,7 +42,7 @@ type conn struct {
 	jobs       chan job       // to the workers; closed by the last leader
 	unfinished atomic.Int64   // jobs given to the workers
 	workers    int64          // number of workers started; leader only
-	aside      atomic.Int64   // batches of writes that wait in a goroutine of their own; see goAside
+	aside      atomic.Int64   // batches of writes that wait in a goroutine of their own; see runAsync
 	others     sync.WaitGroup // workers and the leaders after the first
 
 	dense atomic.Int64 // consecutive large reads that found no hole
@@ -50,7 +50,7 @@ type conn struct {
 
 	dead    atomic.Bool // the connection has failed, so nothing more can be sent
 	goodbye atomic.Bool // the client has sent NBD_CMD_DISC
-	stopped atomic.Bool // reading was stalled for a while; see stillThere
+	stopped atomic.Bool // reading was stalled for a while; see awaitPeerAck
 	broken  struct {
 		sync.Mutex
 		err error // the first failure
@@ -61,8 +61,8 @@ type conn struct {
 	}
 }
 
-func newConn(s *Server, t *terms, tr transport, log *slog.Logger) *conn {
-	c := &conn{terms: t, log: log, opt: &s.opt, tr: tr, monitor: s.monitor, jobs: make(chan job, s.opt.Workers)}
+func newConn(s *Server, t *negotiated, tr transport, log *slog.Logger) *conn {
+	c := &conn{negotiated: t, log: log, opt: &s.opt, tr: tr, monitor: s.monitor, jobs: make(chan job, s.opt.Workers)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.queue, _ = t.dev.(target.Queuer)
 	c.budget.init(s.bytes, s.opt.ConnBytes)
@@ -103,9 +103,9 @@ func (c *conn) fail(err error) {
 	c.tr.Abort()
 }
 
-// lateMost bounds the bytes still received from a client that keeps sending while the server shuts down. It is large
+// drainBytesMax bounds the bytes still received from a client that keeps sending while the server shuts down. It is large
 // enough for the data that the client had sent before the shutdown.
-const lateMost = 8 << 20
+const drainBytesMax = 8 << 20
 
 // shutdown ends the connection after the received requests have been answered. It never fails a request, because a
 // client resends unanswered requests after it reconnects but treats an error reply as a disk error.
@@ -119,7 +119,7 @@ func (c *conn) shutdown() {
 func (c *conn) lead(l *lane) {
 	defer c.leaveLane(l)
 	c.sendLane(l) // send any replies inherited from the previous leader
-	l.arrive()
+	l.takeTurn()
 	for {
 		c.parse(l)
 		if l.pending() {
@@ -150,7 +150,7 @@ func (c *conn) lead(l *lane) {
 			c.ended(l, err)
 			break
 		}
-		l.arrive()
+		l.takeTurn()
 	}
 	close(c.jobs)
 }
@@ -170,13 +170,13 @@ func (c *conn) ended(l *lane, err error) {
 
 // receive blocks until more bytes arrive and appends them to the window, which must have free space.
 func (c *conn) receive(l *lane) error {
-	l.makeRoom()
+	l.compact()
 	for {
 		closing := c.closing.Load()
-		if closing && c.late >= lateMost {
+		if closing && c.late >= drainBytesMax {
 			return io.EOF
 		}
-		n, err := c.readSocket(l.in[l.end:min(len(l.in), l.end+l.appetite())])
+		n, err := c.readSocket(l.in[l.end:min(len(l.in), l.end+l.nextReadSize())])
 		if n > 0 {
 			if closing {
 				c.late += n

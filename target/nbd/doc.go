@@ -19,7 +19,7 @@
 // commands inline, and sends all replies at once. At queue depth 1 a request thus costs one recv and one send, and 32
 // requests together cost little more.
 //
-// Commands that have been slow on this device (see pace) go to the connection's worker goroutines instead. If an inline
+// Commands that have been slow on this device (see latencyTracker) go to the connection's worker goroutines instead. If an inline
 // command blocks the leader for longer than stuckAfter, the server's monitor starts a new leader with a new lane, which
 // continues receiving. The old leader finishes its command, sends its replies and exits. No command therefore delays
 // the others for long, and fast commands pay nothing for this.

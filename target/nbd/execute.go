@@ -42,7 +42,7 @@ func (c *conn) leave(l *lane) {
 	if l.lost || c.busy.CompareAndSwap(l.entered, 0) {
 		return
 	}
-	c.role.Lock() // wait until relieve has finished copying from this lane
+	c.role.Lock() // wait until replaceLeader has finished copying from this lane
 	l.lost = true
 	c.role.Unlock()
 	l.out = l.out[:copy(l.out, l.out[len(l.done):])]
@@ -90,7 +90,7 @@ func (c *conn) serveRest(l *lane) {
 func (c *conn) inPlace(l *lane, r *request) {
 	need := replySize(r)
 	if need > outBytes {
-		c.alone(l, r, need)
+		c.executeLarge(l, r, need)
 		return
 	}
 	if cap(l.out)-len(l.out) < need {
@@ -101,8 +101,8 @@ func (c *conn) inPlace(l *lane, r *request) {
 	c.leave(l)
 }
 
-// alone executes a request with a large reply inline, and sends the reply from a separate buffer.
-func (c *conn) alone(l *lane, r *request, need int) {
+// executeLarge executes a request with a large reply inline, and sends the reply from a separate buffer.
+func (c *conn) executeLarge(l *lane, r *request, need int) {
 	c.sendLane(l)
 	g, err := c.acquire(need)
 	if err != nil {
@@ -123,12 +123,12 @@ func (c *conn) sendLane(l *lane) {
 	l.out = l.out[:0]
 }
 
-// tally counts requests that were parsed.
-type tally struct {
+// requestCounts counts requests that were parsed.
+type requestCounts struct {
 	requests, read, written uint64 // read and written in bytes
 }
 
-func (t *tally) add(r *request) {
+func (t *requestCounts) add(r *request) {
 	t.requests++
 	if r.refused == nil && r.cmd == cmdRead {
 		t.read += r.n
@@ -138,7 +138,7 @@ func (t *tally) add(r *request) {
 }
 
 // count adds t to the connection's statistics and clears t.
-func (c *conn) count(t *tally) {
+func (c *conn) count(t *requestCounts) {
 	c.stats.requests.Add(t.requests)
 	if t.written > 0 {
 		c.stats.written.Add(t.written)
@@ -146,7 +146,7 @@ func (c *conn) count(t *tally) {
 	if t.read > 0 {
 		c.stats.read.Add(t.read)
 	}
-	*t = tally{}
+	*t = requestCounts{}
 }
 
 // leaveLane releases the queue position and the memory of a lane when its goroutine exits.

@@ -90,7 +90,7 @@ func FuzzTransmission(f *testing.F) {
 	f.Cleanup(func() { _ = s.Close() })
 	f.Fuzz(func(t *testing.T, said []byte, form, packet uint8) {
 		dev := newProbe(1<<20, 512)
-		terms := &terms{dev: dev, size: 1 << 20, block: 512, style: style(form % 3)}
+		terms := &negotiated{dev: dev, size: 1 << 20, block: 512, style: style(form % 3)}
 		if terms.style != simple {
 			terms.contexts = []metaContext{{baseAllocation, allocation{dev}}}
 		}

@@ -36,7 +36,7 @@ type handshake struct {
 	fixed    bool // the client speaks fixed newstyle
 	noZeroes bool
 	tls      bool
-	leash    leash
+	leash    connCloser
 
 	// State that STARTTLS resets.
 	style       style
@@ -46,7 +46,7 @@ type handshake struct {
 
 // run negotiates until the client has chosen an export. It returns io.EOF or errAborted if the client disconnects
 // cleanly. The caller sets the connection's deadline and closes the connection.
-func (h *handshake) run(ctx context.Context) (*terms, error) {
+func (h *handshake) run(ctx context.Context) (*negotiated, error) {
 	if err := h.greet(); err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (h *handshake) greet() error {
 }
 
 // next handles one option. It returns the terms if the option begins the transmission phase.
-func (h *handshake) next(ctx context.Context) (*terms, error) {
+func (h *handshake) next(ctx context.Context) (*negotiated, error) {
 	var head [16]byte
 	if _, err := io.ReadFull(h.r, head[:]); err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (h *handshake) known(o option) bool {
 }
 
 // handle answers option o.
-func (h *handshake) handle(ctx context.Context, o option, data []byte) (*terms, error) {
+func (h *handshake) handle(ctx context.Context, o option, data []byte) (*negotiated, error) {
 	if o == optAbort {
 		return nil, h.abort()
 	}

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	windowBytes  = 1<<20 + 64<<10 // receive window: a write of 1 MiB, its header, and requests beside it
-	receiveBytes = 256 << 10      // bytes per receive; small enough to still be in the CPU cache when served
-	largeWrite   = 64 << 10       // writes with at least this much payload are received one at a time
-	parkedBytes  = 4 << 10        // receive window of an idle connection
-	outBytes     = 256 << 10      // replies of one pass, with the data of small reads
-	laneBytes    = windowBytes + outBytes
-	passMost     = 512 // requests of one kind that are served in one pass
+	windowBytes     = 1<<20 + 64<<10 // receive window: a write of 1 MiB, its header, and requests beside it
+	receiveBytes    = 256 << 10      // bytes per receive; small enough to still be in the CPU cache when served
+	largeWrite      = 64 << 10       // writes with at least this much payload are received one at a time
+	parkedBytes     = 4 << 10        // receive window of an idle connection
+	outBytes        = 256 << 10      // replies of one pass, with the data of small reads
+	laneBytes       = windowBytes + outBytes
+	passRequestsMax = 512 // requests of one kind that are served in one pass
 )
 
 // lane is the working state of a leader. Only one goroutine uses it, except that the monitor can claim the requests in
@@ -32,7 +32,7 @@ type lane struct {
 	zero  writes       // TRIM and WRITE_ZEROES; used only if turn is set
 	rest  []request    // all other commands
 	next  atomic.Int64 // index of the first request in rest that has not been started
-	tally tally
+	tally requestCounts
 
 	grant grant // budget to release when the lane ends; guarded by conn.role
 
@@ -109,9 +109,9 @@ func (l *lane) pending() bool {
 	return len(l.plain.ops)+len(l.sync.ops)+len(l.zero.ops)+len(l.rest) > 0
 }
 
-// appetite returns how many bytes to receive next. For a large write it asks for exactly the missing bytes. The window
+// nextReadSize returns how many bytes to receive next. For a large write it asks for exactly the missing bytes. The window
 // is then empty once the write is stored, so the next write starts at the beginning and no data has to be moved.
-func (l *lane) appetite() int {
+func (l *lane) nextReadSize() int {
 	switch {
 	case l.missing >= largeWrite/4:
 		return l.missing
@@ -121,8 +121,8 @@ func (l *lane) appetite() int {
 	return receiveBytes
 }
 
-// makeRoom moves the unparsed bytes to the start of the window when little space is left after them.
-func (l *lane) makeRoom() {
+// compact moves the unparsed bytes to the start of the window when little space is left after them.
+func (l *lane) compact() {
 	if l.pos == l.end {
 		l.pos, l.end = 0, 0
 	} else if l.pos > 0 && len(l.in)-l.end < windowBytes/8 {
@@ -131,10 +131,10 @@ func (l *lane) makeRoom() {
 	}
 }
 
-// parse moves complete requests from the window into the lane's lists, until a list has reached passMost.
+// parse moves complete requests from the window into the lane's lists, until a list has reached passRequestsMax.
 func (c *conn) parse(l *lane) {
 	head := c.style.requestSize()
-	for !l.over && !l.big && len(l.plain.ops) < passMost && len(l.sync.ops) < passMost && len(l.zero.ops)+len(l.rest) < passMost {
+	for !l.over && !l.big && len(l.plain.ops) < passRequestsMax && len(l.sync.ops) < passRequestsMax && len(l.zero.ops)+len(l.rest) < passRequestsMax {
 		if l.skip > 0 && !l.drop() {
 			return
 		}

@@ -46,7 +46,7 @@ func TestIdleConnectionParks(t *testing.T) {
 	tr := &steps{packets: [][]byte{
 		write, nil, nil, write[:100], nil, write[100:1000], write[1000:], nil, write[:parkedBytes], write[parkedBytes:],
 	}, seen: func(n int) { rooms = append(rooms, n) }}
-	terms := &terms{dev: dev, size: 1 << 20, block: 512, style: structured}
+	terms := &negotiated{dev: dev, size: 1 << 20, block: 512, style: structured}
 	if err := newConn(s, terms, tr, s.opt.Logger).serve(nil); err != nil {
 		t.Fatal(err)
 	}

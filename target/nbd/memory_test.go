@@ -36,7 +36,7 @@ func TestBudget(t *testing.T) {
 				all = append(all[:i], all[i+1:]...)
 			} else {
 				b := &conns[rapid.IntRange(0, len(conns)-1).Draw(t, "who")]
-				n := rapid.Int64Range(1, MaxPayload+replyRoom).Draw(t, "bytes")
+				n := rapid.Int64Range(1, MaxPayload+replyHeaderBytes).Draw(t, "bytes")
 				fits := b.own+n <= p.own.Load() && b.own+b.pooled+n <= b.most
 				g, ok := b.tryAcquire(n)
 				if ok {
@@ -54,7 +54,7 @@ func TestBudget(t *testing.T) {
 					own += h.g.n
 				}
 			}
-			if pooled+p.free != total || own > max(total, int64(len(conns))*ownLeast) {
+			if pooled+p.free != total || own > max(total, int64(len(conns))*ownMin) {
 				t.Fatalf("%d of the pool and %d of their own are out, %d are free", pooled, own, p.free)
 			}
 		}
@@ -77,7 +77,7 @@ func TestBudgetWakes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPool(2 * big)
-			p.share(2, 2*ownLeast)
+			p.share(2, 2*ownMin)
 			var a, b budget
 			a.init(p, minConnBytes)
 			b.init(p, 3*big)

@@ -16,14 +16,14 @@ type metaContext struct {
 }
 
 // bind looks m up again in t, the export that will be served, which has the name for which m was selected.
-func (m *metaContext) bind(t *terms) {
+func (m *metaContext) bind(t *negotiated) {
 	if c, ok := t.findContext(m.name); ok {
 		m.from = c
 	}
 }
 
 // findContext returns the context of t called name.
-func (t *terms) findContext(name string) (Context, bool) {
+func (t *negotiated) findContext(name string) (Context, bool) {
 	if name == baseAllocation {
 		return allocation{t.dev}, true
 	}
@@ -39,7 +39,7 @@ func (t *terms) findContext(name string) (Context, bool) {
 }
 
 // providers returns the sources of metadata contexts for t: the device and its ExportInfo.
-func (t *terms) providers() (list []ContextProvider) {
+func (t *negotiated) providers() (list []ContextProvider) {
 	if p, ok := t.dev.(ContextProvider); ok {
 		list = append(list, p)
 	}
@@ -50,7 +50,7 @@ func (t *terms) providers() (list []ContextProvider) {
 }
 
 // contextNames lists the contexts of t.
-func (t *terms) contextNames() []string {
+func (t *negotiated) contextNames() []string {
 	names := []string{baseAllocation}
 	for _, p := range t.providers() {
 		names = append(names, p.Contexts()...)
@@ -85,7 +85,7 @@ func (h *handshake) metaContext(o option, data []byte) error {
 }
 
 // listContexts shows every context that a query matches, once; all when there is no query.
-func (h *handshake) listContexts(t *terms, queries []string) error {
+func (h *handshake) listContexts(t *negotiated, queries []string) error {
 	names := t.contextNames()
 	seen := make(map[string]bool)
 	show := func(name string) error {
@@ -123,7 +123,7 @@ func matchesAny(name string, queries []string) bool {
 }
 
 // setContexts selects the contexts that queries name; unknown ones and wildcards are ignored.
-func (h *handshake) setContexts(t *terms, q metaRequest) error {
+func (h *handshake) setContexts(t *negotiated, q metaRequest) error {
 	var chosen []metaContext
 	for _, query := range q.queries {
 		if _, ok := t.findContext(query); !ok || selected(chosen, query) {

@@ -72,7 +72,7 @@ func (m *monitor) run() {
 			return
 		case <-ticker.C:
 		}
-		if m.look() {
+		if m.check() {
 			quiet = 0
 			continue
 		}
@@ -91,7 +91,7 @@ func (m *monitor) run() {
 // sleep blocks until a connection has work. It returns false if the monitor is being stopped.
 func (m *monitor) sleep() bool {
 	m.asleep.Store(true)
-	if m.look() && m.asleep.CompareAndSwap(true, false) {
+	if m.check() && m.asleep.CompareAndSwap(true, false) {
 		return true
 	}
 	select {
@@ -102,8 +102,8 @@ func (m *monitor) sleep() bool {
 	}
 }
 
-// look replaces every blocked leader, and reports whether any leader was in a device call.
-func (m *monitor) look() bool {
+// check replaces every blocked leader, and reports whether any leader was in a device call.
+func (m *monitor) check() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	active, t := false, now()
@@ -114,16 +114,16 @@ func (m *monitor) look() bool {
 		}
 		active = true
 		if t-since > int64(stuckAfter) {
-			c.relieve(since)
+			c.replaceLeader(since)
 		}
 	}
 	return active
 }
 
-// relieve starts a new leader for c, provided that the current leader is still in the call that began at since and that
+// replaceLeader starts a new leader for c, provided that the current leader is still in the call that began at since and that
 // the budget allows another lane. The new leader takes over the unparsed bytes, the commands that have not been
 // started, and the unsent replies.
-func (c *conn) relieve(since int64) {
+func (c *conn) replaceLeader(since int64) {
 	c.role.Lock()
 	defer c.role.Unlock()
 	g, ok := c.budget.tryAcquire(laneBytes)

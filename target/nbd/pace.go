@@ -32,9 +32,9 @@ func kindOf(c command) kind {
 	return kindRead
 }
 
-// pace tracks the latency of one kind of command on one connection, and decides whether the leader executes that kind
+// latencyTracker tracks the latency of one kind of command on one connection, and decides whether the leader executes that kind
 // inline. Initially it does not: a device first has to prove that it is fast.
-type pace struct {
+type latencyTracker struct {
 	mean    atomic.Int64 // exponential moving average over about eight commands, in ns
 	inPlace atomic.Bool
 
@@ -54,13 +54,13 @@ var paceLimits = [kinds][2]time.Duration{
 	kindAwait: {50 * time.Microsecond, 200 * time.Microsecond},
 }
 
-func (p *pace) init(k kind) {
+func (p *latencyTracker) init(k kind) {
 	p.fast, p.slow = int64(paceLimits[k][0]), int64(paceLimits[k][1])
 	p.mean.Store(2 * p.slow)
 }
 
 // observe counts one command that took ns.
-func (p *pace) observe(ns int64) {
+func (p *latencyTracker) observe(ns int64) {
 	old := p.mean.Load()
 	mean := old + (ns-old)/8
 	p.mean.Store(mean) // a lost update costs one observation
@@ -72,13 +72,13 @@ func (p *pace) observe(ns int64) {
 }
 
 // stuck records that an inline command blocked for too long, and sends its kind to the workers.
-func (p *pace) stuck() {
+func (p *latencyTracker) stuck() {
 	p.inPlace.Store(false)
 	p.mean.Store(2 * p.slow)
 }
 
-// began is the origin of the clock that now reads.
-var began = time.Now()
+// clockOrigin is the origin of the clock that now reads.
+var clockOrigin = time.Now()
 
 // now is a monotonic clock, in ns, never 0.
-func now() int64 { return int64(time.Since(began)) + 1 }
+func now() int64 { return int64(time.Since(clockOrigin)) + 1 }

@@ -35,8 +35,8 @@ func (c *conn) current(l *lane) error {
 	if c.stopped.Load() {
 		c.stopped.Store(false)
 		l.leave() // do not block other writers while waiting for this client
-		defer l.arrive()
-		return c.stillThere()
+		defer l.takeTurn()
+		return c.awaitPeerAck()
 	}
 	if l.late > 0 {
 		l.late--
@@ -47,10 +47,10 @@ func (c *conn) current(l *lane) error {
 	return nil
 }
 
-// stillThere blocks until the client's TCP stack has acknowledged all replies, the last of which was sent after the
+// awaitPeerAck blocks until the client's TCP stack has acknowledged all replies, the last of which was sent after the
 // server had to stop reading. This proves that the requests that waited unread are not stale: the client might
 // otherwise have abandoned the connection or become unreachable.
-func (c *conn) stillThere() error {
+func (c *conn) awaitPeerAck() error {
 	for began := now(); !c.closing.Load() && !c.goodbye.Load(); time.Sleep(time.Millisecond) {
 		unheard := 0
 		c.tr.Socket(func(fd int) {
@@ -71,8 +71,8 @@ func (c *conn) stillThere() error {
 	return nil
 }
 
-// arrived returns the number of unread bytes in the socket's receive buffer.
-func (c *conn) arrived() (n int) {
+// unreadBytes returns the number of unread bytes in the socket's receive buffer.
+func (c *conn) unreadBytes() (n int) {
 	c.tr.Socket(func(fd int) {
 		if k, err := unix.IoctlGetInt(fd, unix.SIOCINQ); err == nil {
 			n = k

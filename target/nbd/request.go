@@ -65,7 +65,7 @@ var allowedFlags = [...]uint16{
 
 // check returns the reason why r cannot be served under t, or nil. It has no side effects. The range of a BLOCK_STATUS
 // with a payload is checked later, when the payload is known.
-func (t *terms) check(r *request) *refusal {
+func (t *negotiated) check(r *request) *refusal {
 	if int(r.cmd) >= len(allowedFlags) {
 		return refuse(eINVAL, "command %d is not known", r.cmd)
 	}
@@ -90,7 +90,7 @@ func (t *terms) check(r *request) *refusal {
 	return t.checkRange(r)
 }
 
-func (t *terms) checkFlags(r *request) *refusal {
+func (t *negotiated) checkFlags(r *request) *refusal {
 	allowed := allowedFlags[r.cmd]
 	if t.style == extended && (r.cmd == cmdWrite || r.cmd == cmdBlockStatus) {
 		allowed |= cmdFlagPayloadLen
@@ -106,7 +106,7 @@ func (t *terms) checkFlags(r *request) *refusal {
 
 // checkRange validates r against the size of the export and the constraints that the client has accepted; proto.md,
 // "Size constraints".
-func (t *terms) checkRange(r *request) *refusal {
+func (t *negotiated) checkRange(r *request) *refusal {
 	if r.off > t.size || r.n > t.size-r.off {
 		return refuse(outOfRange(r.cmd), "%d+%d lies beyond the end of the export, %d bytes", r.off, r.n, t.size)
 	}

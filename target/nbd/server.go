@@ -130,7 +130,7 @@ func (s *Server) Close() error {
 	}
 	s.mu.Unlock()
 	s.cancel()
-	cutOff := time.AfterFunc(s.opt.DrainTimeout, s.cutOff)
+	cutOff := time.AfterFunc(s.opt.DrainTimeout, s.disconnect)
 	defer cutOff.Stop()
 	s.joined.Wait()
 	if first {
@@ -139,7 +139,7 @@ func (s *Server) Close() error {
 	return nil
 }
 
-func (s *Server) cutOff() {
+func (s *Server) disconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.sessions {
@@ -185,8 +185,8 @@ func (s *Server) admit(conn net.Conn) {
 	}()
 }
 
-// greeted removes conn from the list of unfinished handshakes.
-func (s *Server) greeted(conn net.Conn) {
+// endHandshake removes conn from the list of unfinished handshakes.
+func (s *Server) endHandshake(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, c := range s.mu.greeting {
@@ -209,7 +209,7 @@ func (s *Server) handle(conn net.Conn) {
 		log.Debug("a host that dies will be noticed late", "error", err)
 	}
 	t, err := h.run(s.ctx)
-	s.greeted(conn)
+	s.endHandshake(conn)
 	if err != nil {
 		logEnd(log, "handshake failed", err)
 		_ = h.conn.Close()
@@ -220,7 +220,7 @@ func (s *Server) handle(conn net.Conn) {
 }
 
 // transmit runs the transmission phase, closes the connection and ends t.
-func (s *Server) transmit(h *handshake, t *terms, early []byte, log *slog.Logger) {
+func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.Logger) {
 	defer t.end()
 	conn := h.conn
 	if c, ok := conn.(*tls.Conn); ok {

@@ -9,7 +9,7 @@ import "github.com/weirstor/weir/target"
 //   - Writes that arrived together are all stored before any of them waits for stable storage.
 //   - A waiting write keeps its position in the queue (target.Turn), and is dropped if its client hangs up.
 //   - Requests that stayed unread while the server was stalled are served only if the client is still connected.
-//     See stillThere.
+//     See awaitPeerAck.
 //   - A new connection waits until older ones have stored the writes that they received. See target.Intakes.
 
 // newLane returns the lane of a new leader.
@@ -21,8 +21,8 @@ func (c *conn) newLane() *lane {
 	return l
 }
 
-// arrive takes a position in the device's write queue for the complete writes in the window. leave releases it.
-func (l *lane) arrive() {
+// takeTurn takes a position in the device's write queue for the complete writes in the window. leave releases it.
+func (l *lane) takeTurn() {
 	if l.turn != nil {
 		l.turn.Take()
 	}
@@ -41,7 +41,7 @@ func (c *conn) store(l *lane) {
 		return
 	}
 	ticket := c.intake.Begin()
-	if l.lost || !c.queue.Waiting() || !c.putAside(l, ticket) {
+	if l.lost || !c.queue.Waiting() || !c.storeAsync(l, ticket) {
 		c.storeNow(l, ticket)
 	}
 }
@@ -60,7 +60,7 @@ func (c *conn) storeNow(l *lane, ticket target.Ticket) {
 	l.turn.Leave()
 	c.intake.End(ticket)
 	c.leave(l)
-	if !c.awaitAside(l) {
+	if !c.awaitAsync(l) {
 		c.await(l)
 	}
 }
@@ -89,28 +89,28 @@ func (c *conn) awaitKind(l *lane, fua bool) {
 	c.answerWrites(l, fua, err)
 }
 
-// awaitAside runs await in a separate goroutine if the writes are large, acknowledgements are slow, and the client has
+// awaitAsync runs await in a separate goroutine if the writes are large, acknowledgements are slow, and the client has
 // sent more data. It reports whether it did. Large writes are received one at a time, so each would otherwise get its
 // own sync, with the disk idle in between.
-func (c *conn) awaitAside(l *lane) bool {
-	if !l.large || l.lost || c.paces[kindAwait].inPlace.Load() || l.pos == l.end && c.arrived() == 0 {
+func (c *conn) awaitAsync(l *lane) bool {
+	if !l.large || l.lost || c.paces[kindAwait].inPlace.Load() || l.pos == l.end && c.unreadBytes() == 0 {
 		return false
 	}
 	aside := c.split(l)
 	if aside != nil {
-		c.goAside(aside, func() { c.await(aside) })
+		c.runAsync(aside, func() { c.await(aside) })
 	}
 	return aside != nil
 }
 
-// putAside copies the lane's writes and lets them wait for their turn in a separate goroutine, so that the leader can
+// storeAsync copies the lane's writes and lets them wait for their turn in a separate goroutine, so that the leader can
 // continue reading. It returns false if the budget has no memory for the copy.
-func (c *conn) putAside(l *lane, ticket target.Ticket) bool {
+func (c *conn) storeAsync(l *lane, ticket target.Ticket) bool {
 	aside := c.split(l)
 	if aside == nil {
 		return false
 	}
-	l.arrive() // the window may hold more complete writes
+	l.takeTurn() // the window may hold more complete writes
 	v := getBuffer(int(aside.grant.n))
 	for _, w := range aside.writes() {
 		for i := range w.ops {
@@ -119,7 +119,7 @@ func (c *conn) putAside(l *lane, ticket target.Ticket) bool {
 			w.ops[i].Data = v.b[at:len(v.b):len(v.b)]
 		}
 	}
-	c.goAside(aside, func() {
+	c.runAsync(aside, func() {
 		defer v.free()
 		c.storeNow(aside, ticket)
 	})
@@ -132,7 +132,7 @@ func (c *conn) split(l *lane) *lane {
 	size := 0
 	for _, w := range l.writes() {
 		for i := range w.ops {
-			size += len(w.ops[i].Data) + replyRoom
+			size += len(w.ops[i].Data) + replyHeaderBytes
 		}
 	}
 	g, ok := c.budget.tryAcquire(int64(size))
@@ -145,7 +145,7 @@ func (c *conn) split(l *lane) *lane {
 	return aside
 }
 
-func (c *conn) goAside(aside *lane, serve func()) {
+func (c *conn) runAsync(aside *lane, serve func()) {
 	c.aside.Add(1)
 	c.others.Go(func() {
 		defer c.aside.Add(-1)

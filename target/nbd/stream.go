@@ -17,7 +17,7 @@ func (c *conn) stream(l *lane) {
 		return
 	}
 	l.pos += head
-	failed, err := c.takeIn(l, &r)
+	failed, err := c.receivePayload(l, &r)
 	l.big = false
 	if err != nil {
 		l.over, l.bad = true, err
@@ -39,10 +39,10 @@ func (c *conn) stream(l *lane) {
 	c.sendLane(l)
 }
 
-// takeIn receives and stores the payload of r. It keeps its position in the device's write queue across chunks that
+// receivePayload receives and stores the payload of r. It keeps its position in the device's write queue across chunks that
 // have already arrived, but releases the position before it waits for more data. failed is the result to report to the
 // client, and err ends the connection.
-func (c *conn) takeIn(l *lane, r *request) (failed, err error) {
+func (c *conn) receivePayload(l *lane, r *request) (failed, err error) {
 	defer l.leave()
 	dev := c.dev
 	if l.turn != nil {
@@ -50,14 +50,14 @@ func (c *conn) takeIn(l *lane, r *request) (failed, err error) {
 	}
 	for off, left := r.off, r.n; left > 0; {
 		n := min(left, streamStep-off%streamStep)
-		if l.turn != nil && l.end-l.pos+c.arrived() < int(n) {
+		if l.turn != nil && l.end-l.pos+c.unreadBytes() < int(n) {
 			l.leave()
 		}
 		if err := c.fill(l, int(n)); err != nil {
 			return failed, err
 		}
 		if failed == nil {
-			l.arrive()
+			l.takeTurn()
 			began := now()
 			failed = dev.WriteAt(l.in[l.pos:l.pos+int(n)], int64(off), false)
 			if now()-began > int64(stuckAfter) {

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// terms holds the parameters that a handshake has negotiated. They do not change during the transmission phase.
-type terms struct {
+// negotiated holds the parameters that a handshake has negotiated. They do not change during the transmission phase.
+type negotiated struct {
 	export   ExportInfo
 	dev      target.Device
 	size     uint64 // bytes, as reported to the client; the device may have grown since
@@ -26,7 +26,7 @@ type terms struct {
 }
 
 // open looks up the named export and authorizes the client for it. The caller must release the device of the result.
-func (h *handshake) open(name string) (*terms, error) {
+func (h *handshake) open(name string) (*negotiated, error) {
 	dev, info, err := lookup(h.exports, name)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (h *handshake) open(name string) (*terms, error) {
 		release(dev)
 		return nil, fmt.Errorf("export %q has size %d and block size %d", name, size, block)
 	}
-	return &terms{
+	return &negotiated{
 		export: info, dev: dev, size: uint64(size), block: uint32(block), readOnly: access.ReadOnly || dev.ReadOnly(),
 		style: h.style, tls: h.tls, peer: peerOf(h.conn),
 	}, nil
@@ -57,7 +57,7 @@ func (h *handshake) authorize(e ExportInfo) (Access, error) {
 
 // flags are the transmission flags. CAN_MULTI_CONN is true because every connection to an export calls the same
 // Device, whose Flush covers the writes of all of them.
-func (t *terms) flags() uint16 {
+func (t *negotiated) flags() uint16 {
 	f := flagHasFlags | flagSendFlush | flagSendFUA | flagCanMultiConn | flagSendCache
 	if t.readOnly {
 		f |= flagReadOnly
@@ -74,7 +74,7 @@ func (t *terms) flags() uint16 {
 }
 
 // exportName begins transmission without a way to report errors; proto.md, "NBD_OPT_EXPORT_NAME (1)".
-func (h *handshake) exportName(ctx context.Context, data []byte) (*terms, error) {
+func (h *handshake) exportName(ctx context.Context, data []byte) (*negotiated, error) {
 	if h.style == extended {
 		return nil, fmt.Errorf("%w: EXPORT_NAME after EXTENDED_HEADERS", errProtocol)
 	}
@@ -106,7 +106,7 @@ func (h *handshake) exportName(ctx context.Context, data []byte) (*terms, error)
 }
 
 // adopt gives t the metadata contexts if they were selected for the same export name.
-func (h *handshake) adopt(t *terms, name string) {
+func (h *handshake) adopt(t *negotiated, name string) {
 	if len(h.contexts) > 0 && h.contextsFor == name {
 		t.contexts = h.contexts
 		for i := range t.contexts {
@@ -116,7 +116,7 @@ func (h *handshake) adopt(t *terms, name string) {
 }
 
 // info answers INFO and GO; proto.md, "NBD_OPT_INFO (6) and NBD_OPT_GO (7)".
-func (h *handshake) info(ctx context.Context, o option, data []byte) (*terms, error) {
+func (h *handshake) info(ctx context.Context, o option, data []byte) (*negotiated, error) {
 	q, err := parseInfo(data)
 	if err != nil {
 		return nil, h.refuse(o, repErrInvalid, err.Error())
@@ -148,7 +148,7 @@ func (h *handshake) info(ctx context.Context, o option, data []byte) (*terms, er
 }
 
 // describe sends the information about t, and the final acknowledgement.
-func (h *handshake) describe(o option, t *terms, q infoRequest) error {
+func (h *handshake) describe(o option, t *negotiated, q infoRequest) error {
 	b := binary.BigEndian.AppendUint16(nil, infoExport)
 	b = binary.BigEndian.AppendUint64(b, t.size)
 	b = binary.BigEndian.AppendUint16(b, t.flags())

@@ -81,7 +81,7 @@ func (d *Daemon) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	err := d.poll(ctx, func() error {
-		found, err := runfile.InFolder(d.Data)
+		found, err := runfile.InDir(d.Data)
 		d.Addresses = found.Addresses
 		return err
 	})

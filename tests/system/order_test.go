@@ -200,7 +200,7 @@ func trouble(t *testing.T, ctx context.Context, g *intercept.Group, lines []*lin
 		case 2, 3:
 			g.Release()
 		case 4:
-			g.Hurry(rng.IntN(2) == 0)
+			g.SetHardThrottle(rng.IntN(2) == 0)
 		case 5:
 			g.SetThrottle(rng.IntN(2) == 0)
 		default:
@@ -209,7 +209,7 @@ func trouble(t *testing.T, ctx context.Context, g *intercept.Group, lines []*lin
 		}
 	}
 	g.Release()
-	g.Hurry(false)
+	g.SetHardThrottle(false)
 	g.SetThrottle(false)
 	all.Wait()
 	return cuts

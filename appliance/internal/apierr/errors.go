@@ -61,7 +61,7 @@ func FromCluster(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case rpc.Unreached(err) || rpc.Unanswered(err):
+	case rpc.IsUnreachable(err) || rpc.IsTimeout(err):
 		return unreachedError{err}
 	case problemFor(err) != nil:
 		return Wrap(err)
@@ -75,7 +75,7 @@ func FromCluster(err error) error {
 type unreachedError struct{ call error }
 
 func (e unreachedError) Error() string {
-	if rpc.Unanswered(e.call) {
+	if rpc.IsTimeout(e.call) {
 		return fmt.Sprintf("%v: the provider cluster does not answer in time", api.ErrUnavailable)
 	}
 	return fmt.Sprintf("%v: no provider is reached (%s)", api.ErrUnavailable, rpc.Cause(e.call))
@@ -84,7 +84,7 @@ func (e unreachedError) Error() string {
 func (e unreachedError) Action() string { return "try again when weir status shows the cluster" }
 
 func (e unreachedError) Unwrap() []error {
-	if rpc.Unanswered(e.call) {
+	if rpc.IsTimeout(e.call) {
 		return []error{api.ErrUnavailable, e.call, context.DeadlineExceeded}
 	}
 	return []error{api.ErrUnavailable, e.call}

@@ -30,7 +30,7 @@ func TestErrorsAsProblems(t *testing.T) {
 		{remote, 401, "unauthorized", "not authorized: ", []error{rpc.ErrToken}},
 		{remote, 503, "unavailable", "not available now: ", []error{rpc.ErrNoQuorum, rpc.ErrNotIngested}},
 		{remote, 500, "internal", "provider: ", []error{rpc.ErrStaleTerm, rpc.ErrForeign, rpc.ErrNotHead, rpc.ErrFork, rpc.ErrHistory,
-			rpc.ErrOtherGroup, rpc.ErrForgotten, rpc.ErrMissing, rpc.ErrDamaged, rpc.ErrFull, rpc.ErrQuota, rpc.ErrBucketAway}},
+			rpc.ErrOtherGroup, rpc.ErrForgotten, rpc.ErrMissing, rpc.ErrDamaged, rpc.ErrFull, rpc.ErrQuota, rpc.ErrBucketUnavailable}},
 		{FromCluster, 503, "unavailable", "not available now: ", []error{&rpc.NotLeader{}, context.Canceled}},
 		{FromCluster, 400, "invalid", "invalid request: ", []error{clone.ErrSpec}},
 		{FromCluster, 409, "conflict", "conflict: ", []error{clone.ErrExists}},

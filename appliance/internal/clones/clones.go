@@ -272,7 +272,7 @@ func (s *CloneManager) clonePlace(place string) (string, error) {
 		return "", api.Advise(fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, place),
 			"give the whole path, as the machine of the daemon sees it")
 	}
-	places, err := s.proc.Config.Places()
+	places, err := s.proc.Config.DiskAllowlist()
 	if err = errors.Join(err, disk.CheckName(place), places.AllowPath(filepath.Clean(place))); err != nil {
 		return "", fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}

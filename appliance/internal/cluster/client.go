@@ -68,8 +68,8 @@ func New(p *daemon.Process) *Client {
 type Reporter interface {
 	// Request returns the status request for the next poll.
 	Request() *rpc.StatusRequest
-	// Farewell is the last call before the connection is closed.
-	Farewell(rpc.ProviderClient)
+	// ReportShutdown is the last call before the connection is closed.
+	ReportShutdown(rpc.ProviderClient)
 }
 
 // Start connects to the cluster with the identity l, and starts polling. local is nil if this process runs no provider node.
@@ -80,7 +80,7 @@ func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (e
 	}
 	c.Calls, c.identity, c.mu.groupClients = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]*rpc.Traffic)
 	c.proc.Closers.Add("connection to the cluster", func() error {
-		c.self.Farewell(c.Calls)
+		c.self.ReportShutdown(c.Calls)
 		return c.Conn.Close()
 	})
 	c.proc.Closers.Run("view of the cluster", c.watch)
@@ -94,7 +94,7 @@ func (c *Client) watch(ctx context.Context) {
 	for {
 		c.poll(ctx)
 		c.notifyObservers()
-		addresses := c.Conn.Book()
+		addresses := c.Conn.AddressBook()
 		if status, _, err := c.Latest(); err == nil && len(addresses) == 0 { // the nodes do not publish an address book
 			addresses = memberAddresses(status)
 		}
@@ -155,7 +155,7 @@ func (c *Client) shareAddresses(addresses []string) {
 	clients := slices.Collect(maps.Keys(c.mu.groupClients))
 	c.mu.Unlock()
 	for _, client := range clients {
-		client.LearnBook(addresses)
+		client.SetAddressBook(addresses)
 	}
 }
 
@@ -305,7 +305,7 @@ func (s *addressBook) providers() []string {
 	list := slices.Clone(s.proc.Config.Providers)
 	if s.local != nil {
 		list = []string{s.local.Address()}
-		if s.proc.Role == api.RoleProvider || s.local.Alone() {
+		if s.proc.Role == api.RoleProvider || s.local.IsOnlyMember() {
 			return list
 		}
 	}

@@ -37,7 +37,7 @@ func (c *Client) Outage() *api.Outage {
 	}
 	o := &api.Outage{LastSeen: c.mu.at}
 	if err := c.mu.err; err != nil {
-		o.Reason, o.Slow = rpc.Cause(err), rpc.Unanswered(err) && time.Since(c.mu.shipping.at) < linkQuiet
+		o.Reason, o.Slow = rpc.Cause(err), rpc.IsTimeout(err) && time.Since(c.mu.shipping.at) < linkQuiet
 	}
 	for _, n := range c.mu.status.GetNodes() {
 		o.Nodes = append(o.Nodes, n.GetName())

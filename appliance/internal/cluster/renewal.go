@@ -66,7 +66,7 @@ func (r *Renewer) RunInBackground(client *rpc.Client, renewed func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for _, l := range r.list {
-		wg.Go(func() { r.renewer(l, client.Addresses, func() { r.whenUp(ctx, renewed) }).Keep(ctx) })
+		wg.Go(func() { r.renewer(l, client.Addresses, func() { r.whenUp(ctx, renewed) }).Run(ctx) })
 	}
 	r.proc.Closers.Add("renewal of certificates", func() error {
 		cancel()

@@ -127,9 +127,9 @@ func FailedOver(g *rpc.GroupStatus) bool {
 	return err == nil && bytes.Equal(g.GetGateway(), holder[:])
 }
 
-// Elsewhere returns what a provider knows about a group that was cut over or failed over. It returns nil while a gateway holds the
+// DescribeRelocation returns what a provider knows about a group that was cut over or failed over. It returns nil while a gateway holds the
 // group.
-func Elsewhere(g *rpc.GroupStatus) *api.Elsewhere {
+func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
 	if !FailedOver(g) && g.GetContact().GetState() != string(contact.Moved) {
 		return nil
 	}
@@ -218,7 +218,7 @@ func Groups(st *rpc.StatusReply, now time.Time) (groups []api.Group, volumes []a
 	for _, g := range st.GetGroups() {
 		out := api.Group{Name: g.GetName(), ID: UUID(g.GetGroup()), Replication: "on", Committed: RPCPoint(g.GetHead()),
 			Error: g.GetIngestError(), Quota: Quota(g), Kept: Kept(g)}
-		out.Timeline, out.Elsewhere = out.Committed.Timeline, Elsewhere(g)
+		out.Timeline, out.Elsewhere = out.Committed.Timeline, DescribeRelocation(g)
 		describeContact(&out, g, now)
 		for _, v := range g.GetVolumes() {
 			out.Volumes = append(out.Volumes, v.GetName())

@@ -121,7 +121,7 @@ func iscsiAccess(r access.Rules) iscsi.Access {
 	if r.Mutual != nil {
 		out.Mutual = &iscsi.Credential{Name: r.Mutual.Name, Secret: string(r.Mutual.Secret)}
 	}
-	if !r.Opens(access.ISCSI) {
+	if !r.Allows(access.ISCSI) {
 		out.Hosts = []netip.Prefix{{}} // matches no address, which also hides the target from discovery
 	}
 	for _, e := range r.Hosts {
@@ -191,7 +191,7 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 
 // attachable reports whether any client could meet the rules at a machine's servers.
 func attachable(r access.Rules, at api.Addresses, knowsTLSClients bool) bool {
-	return at.ISCSIListeners != "" && r.Opens(access.ISCSI) || at.NBDListeners != "" && r.Opens(access.NBD) && (len(r.TLS) == 0 || knowsTLSClients)
+	return at.ISCSIListeners != "" && r.Allows(access.ISCSI) || at.NBDListeners != "" && r.Allows(access.NBD) && (len(r.TLS) == 0 || knowsTLSClients)
 }
 
 // accessKey returns the key under which a node stores the rules of a clone's volume.

@@ -124,7 +124,7 @@ func (gw *Gateway) eraseLocked(entry *group.Entry) error {
 	}
 	for _, path := range gone {
 		if err == nil {
-			err = errors.Join(os.RemoveAll(path), unlessMissing(durable.SyncFolder(filepath.Dir(path))))
+			err = errors.Join(os.RemoveAll(path), unlessMissing(durable.SyncOSDir(filepath.Dir(path))))
 		}
 	}
 	if err != nil {

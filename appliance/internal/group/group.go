@@ -186,7 +186,7 @@ func (g *Group) startShipper() error {
 		Act: g.act(file), Holder: file.holder(g.Shared.GatewayID), OnAct: g.actDone,
 		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.recordTerm, OnWentBack: g.clusterWentBack,
 		Pool: g.Shared.shippers, Weight: g.Home.weight(), Limited: g.Home.Traffic.Limited,
-		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Carried,
+		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Delivered,
 		Logger: g.Proc.Log.With("room", "replicate", "group", g.Name),
 	})
 	g.Shipper.SetSensitivity(chosen.Sensitivities())

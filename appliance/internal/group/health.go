@@ -19,7 +19,7 @@ func (s *groupStatus) health() api.Health {
 	case s.group.Moved():
 		return api.Health{State: api.HealthOK}
 	case err != nil:
-		if e := s.group.Elsewhere(); e != nil {
+		if e := s.group.DescribeRelocation(); e != nil {
 			return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: it was failed over", Action: e.Action()}
 		}
 		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: divergenceAdvice(s.group.Name, err)}
@@ -58,7 +58,7 @@ func (s *groupStatus) health() api.Health {
 		h.Reason = "the provider takes in no points: " + h.Reason
 		return h
 	}
-	if h := refusedHealth(cmp.Or(st.Refused, stalled(s.group.client.Trouble()))); h.State != api.HealthOK {
+	if h := refusedHealth(cmp.Or(st.Refused, stalled(s.group.client.RetryReason()))); h.State != api.HealthOK {
 		return h
 	}
 	if h := wentBackHealth(st); h.State != api.HealthOK {
@@ -105,7 +105,7 @@ func (s *groupStatus) spaceHealth() api.Health {
 var errUnreached = errors.New("none is reached")
 
 // stalled returns the reason why calls to the cluster have been failing for longer than an election takes, or nil.
-func stalled(t rpc.Trouble) error {
+func stalled(t rpc.RetryReason) error {
 	switch {
 	case t.Err == nil || time.Since(t.Since) < cluster.ElectionGrace:
 		return nil

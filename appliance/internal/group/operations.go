@@ -88,14 +88,14 @@ func (g *Group) MoveDestination(volume string) string {
 
 // LeftCopy is the copy of a volume that remains in its former group until the move is finished.
 type LeftCopy struct {
-	intercept.Hidden
+	intercept.HiddenVolume
 	In *Group
 }
 
 // LeftCopies lists the copies that moved volumes have left in the group. A read-only group lists none, because its copies wait for
 // the operator's decision.
 func (g *Group) LeftCopies() (list []LeftCopy) {
-	for _, h := range g.Path.Hidden() {
+	for _, h := range g.Path.HiddenVolumes() {
 		if h.Left && g.Path.Err() == nil {
 			list = append(list, LeftCopy{h, g})
 		}

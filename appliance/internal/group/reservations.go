@@ -59,7 +59,7 @@ func (r *reservations) Save(id [16]byte, record []byte) error {
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("reservations: %w", err)
 		}
-		return durable.SyncFolder(r.dir)
+		return durable.SyncOSDir(r.dir)
 	}
 	if err := durable.Replace(path, record); err != nil {
 		return fmt.Errorf("reservations: %w", err)

@@ -46,7 +46,7 @@ func (s *Set) BeginChange() (end func()) {
 }
 
 // MoveVolume moves v to another group. Lookups by name find it in one of the two groups throughout.
-func (s *Set) MoveVolume(ctx context.Context, v *intercept.Volume, to *Group, report func(copied, left int64)) (intercept.Moved, error) {
+func (s *Set) MoveVolume(ctx context.Context, v *intercept.Volume, to *Group, report func(copied, left int64)) (intercept.MoveStats, error) {
 	return v.MoveTo(ctx, to.Path, intercept.MoveOptions{Lists: &s.lists, Report: report})
 }
 

@@ -94,7 +94,7 @@ func (g *Shared) MakeDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(durable.SyncFolder(filepath.Dir(dir)), durable.SyncFolder(g.Proc.Config.Data))
+	return errors.Join(durable.SyncOSDir(filepath.Dir(dir)), durable.SyncOSDir(g.Proc.Config.Data))
 }
 
 // codecOptions returns the codec options of all groups: the model, and the default sensitivity.

@@ -68,7 +68,7 @@ func (s *groupStatus) describe() api.Group {
 	}
 	out.Deciding, out.DecidingProgress = string(s.group.Record.Get().Act), s.overwriting()
 	out.Choices, out.Branches = s.group.choices(), s.group.Home.Branches()
-	out.Moved, out.Elsewhere = s.group.Moved(), s.group.Elsewhere()
+	out.Moved, out.Elsewhere = s.group.Moved(), s.group.DescribeRelocation()
 	if s.group.Shipper == nil {
 		return out
 	}
@@ -131,7 +131,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	if err := s.group.Diverged.Get(); err != nil && st.State != replicate.Following {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}
-	f.Stages, f.Trouble = s.group.Shipper.Stages(), s.group.client.Trouble()
+	f.Stages, f.Trouble = s.group.Shipper.Stages(), s.group.client.RetryReason()
 	if f.Waiting > 0 || !p.Oldest().IsZero() { // Queued costs a system call per connection
 		f.Queued = s.group.Home.Traffic.Queued()
 	}
@@ -156,15 +156,15 @@ func (s *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
 	return out, t.CPU.Seconds()
 }
 
-// Elsewhere returns where the group's servers run after a cutover or failover, or nil if they have not left this gateway.
-func (g *Group) Elsewhere() *api.Elsewhere {
+// DescribeRelocation returns where the group's servers run after a cutover or failover, or nil if they have not left this gateway.
+func (g *Group) DescribeRelocation() *api.Elsewhere {
 	if g.Diverged.Get() == nil {
 		return nil
 	}
 	c, _, err := g.Cluster.LatestOf(g.Path.ID())
 	out := &api.Elsewhere{From: g.Proc.CertName + "/" + g.Name, Unknown: c == nil && err != nil}
 	if c != nil {
-		if e := describe.Elsewhere(c); e != nil {
+		if e := describe.DescribeRelocation(c); e != nil {
 			out = e
 		} else if c.GetGatewayName() != g.Proc.CertName {
 			out.Holder = c.GetGatewayName()
@@ -216,8 +216,8 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 	return &rpc.StatusRequest{Gateway: m}
 }
 
-// Farewell notifies the cluster if an operator has stopped the gateway. It must be the last call to the cluster.
-func (r *SelfReport) Farewell(calls rpc.ProviderClient) {
+// ReportShutdown notifies the cluster if an operator has stopped the gateway. It must be the last call to the cluster.
+func (r *SelfReport) ReportShutdown(calls rpc.ProviderClient) {
 	if !r.stopped.Load() || len(r.groups.All()) == 0 {
 		return
 	}

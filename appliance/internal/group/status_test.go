@@ -29,13 +29,13 @@ func TestRefusedHealth(t *testing.T) {
 func TestHeldCalls(t *testing.T) {
 	long, now := time.Now().Add(-time.Hour), time.Now()
 	for _, c := range []struct {
-		trouble rpc.Trouble
+		trouble rpc.RetryReason
 		want    error
 	}{
-		{rpc.Trouble{}, nil},
-		{rpc.Trouble{Err: rpc.ErrNotLeader, Since: now, Quorum: true}, nil},
-		{rpc.Trouble{Err: rpc.ErrNotLeader, Since: long, Quorum: true}, rpc.ErrNoQuorum},
-		{rpc.Trouble{Err: errors.New("connection refused"), Since: long}, errUnreached},
+		{rpc.RetryReason{}, nil},
+		{rpc.RetryReason{Err: rpc.ErrNotLeader, Since: now, Quorum: true}, nil},
+		{rpc.RetryReason{Err: rpc.ErrNotLeader, Since: long, Quorum: true}, rpc.ErrNoQuorum},
+		{rpc.RetryReason{Err: errors.New("connection refused"), Since: long}, errUnreached},
 	} {
 		err := stalled(c.trouble)
 		if !errors.Is(err, c.want) {

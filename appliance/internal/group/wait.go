@@ -84,7 +84,7 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 	var said lastRefusal
 	why := "disks have not caught up"
 	for {
-		point = g.OrResent(point)
+		point = g.PointOrResent(point)
 		all := g.confirm(ctx, point, true) == nil
 		disks, listErr := g.DisksOf(ctx, volume)
 		switch {
@@ -129,7 +129,7 @@ type lastRefusal struct{ err error }
 
 // note takes an error of confirm, and returns the reason why the wait continues.
 func (r *lastRefusal) note(err error) string {
-	if !rpc.Unanswered(err) && !errors.Is(err, context.Canceled) {
+	if !rpc.IsTimeout(err) && !errors.Is(err, context.Canceled) {
 		r.err = err
 	}
 	why := "the provider has not confirmed the point; if it has lost it, it is sent anew"
@@ -139,9 +139,9 @@ func (r *lastRefusal) note(err error) string {
 	return why
 }
 
-// OrResent returns point, or the newest committed point if that is on another timeline. A new timeline means that the cluster lost
+// PointOrResent returns point, or the newest committed point if that is on another timeline. A new timeline means that the cluster lost
 // point and was sent its content again.
-func (g *Group) OrResent(point ident.Point) ident.Point {
+func (g *Group) PointOrResent(point ident.Point) ident.Point {
 	if now := g.Path.Ledger().Committed; now.Timeline != point.Timeline {
 		return now
 	}

@@ -26,7 +26,7 @@ func (s *Inspector) TopFiles(ctx context.Context, volume string, limit int) (api
 		return api.TopFiles{}, api.Advise(fmt.Errorf("%w: nothing is sent with replication off", api.ErrConflict), "start with --replication on")
 	}
 	out := api.TopFiles{Volume: v.Name(), Since: g.Shipper.Since()}
-	spent, rest := g.Shipper.Spent(v.ID())
+	spent, rest := g.Shipper.ChunkCosts(v.ID())
 	places := make([]target.Range, len(spent))
 	for i, x := range spent {
 		places[i] = target.Range{Off: x.Off, Len: x.Len}
@@ -63,9 +63,9 @@ type topCount struct {
 }
 
 // add divides the cost of a range among the files and regions in it, in proportion to their length.
-func (t *topCount) add(tree *origin.Tree, x codec.Spent) {
+func (t *topCount) add(tree *origin.Tree, x codec.ChunkCost) {
 	share := func(sum, to int64) int64 { return int64(float64(sum) * (float64(to) / float64(x.Len))) }
-	tree.Spread(x.Off, x.Len, func(o origin.Origin, off, n int64) {
+	tree.SplitByOrigin(x.Off, x.Len, func(o origin.Origin, off, n int64) {
 		at := off - x.Off
 		wire, changed := share(x.Wire, at+n)-share(x.Wire, at), share(x.Changed, at+n)-share(x.Changed, at)
 		s := t.sum(o)
@@ -110,7 +110,7 @@ func (t *topCount) describe(out *api.TopFiles, limit int) {
 	})
 }
 
-// FilePlace implements admin.Places.
+// FilePlace implements admin.FileLocator.
 func (s *Inspector) FilePlace(ctx context.Context, volume, path string) (api.FilePlace, error) {
 	_, d, name, err := s.explained(volume)
 	if err != nil {

@@ -245,7 +245,7 @@ func awaitLostMajority(ctx context.Context, calls rpc.ProviderClient) error {
 // only a leader knows the factor for certain and the start does not wait for one.
 func (s *Membership) CheckReplicas() {
 	set := s.proc.Config.Replicas
-	if set == 0 || s.proc.Role == api.RoleGateway || s.proc.Role == api.RoleAll && s.cluster.LocalNode.Alone() {
+	if set == 0 || s.proc.Role == api.RoleGateway || s.proc.Role == api.RoleAll && s.cluster.LocalNode.IsOnlyMember() {
 		return // a single-node weir up applies the setting
 	}
 	s.proc.Closers.Run("check of replicas", func(ctx context.Context) {

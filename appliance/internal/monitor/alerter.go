@@ -72,12 +72,12 @@ func (a *Alerter) Start() error {
 // Evaluate evaluates all rules once, and sends and publishes the changes.
 func (a *Alerter) Evaluate(now time.Time) {
 	f := a.facts(now)
-	seen, groupOf := alerts.Look(f), alerts.GroupsOf(&f.Status)
+	seen, groupOf := alerts.Evaluate(f), alerts.GroupsOf(&f.Status)
 	a.mu.Lock()
 	a.mu.groupOf = groupOf
 	a.mu.engine.SetOwnRules(a.lagRules())
 	changes := a.mu.engine.Step(now, seen)
-	told := a.mu.engine.Tell(now, changes)
+	told := a.mu.engine.Notifications(now, changes)
 	for _, m := range a.mu.engine.Messages(a.proc.DisplayName(), now, told) { // under mu, so that saved state has each message as either unsent or queued
 		a.Sender.Send(m)
 	}

@@ -71,7 +71,7 @@ func addCounters(g *group.Group, st *api.Status) {
 	st.Groups = append(st.Groups, api.Group{ID: g.Path.ID().String(), Wire: wire})
 }
 
-// SupportBundle implements admin.Supporter.
+// SupportBundle implements admin.SupportBundler.
 func (s *Overview) SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error {
 	now := time.Now()
 	conf, err := yaml.Marshal(support.Redact(s.proc.Config))
@@ -109,7 +109,7 @@ func (s *Overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 	return support.Write(w, "weir-support-"+now.UTC().Format("20060102T150405Z"), now, files)
 }
 
-// Backup implements admin.Keeper.
+// Backup implements admin.BackupExporter.
 func (s *Overview) Backup(w io.Writer) error {
 	return backup.Save(w, s.proc.Config.Data, daemon.CertsDir(s.proc.Config), s.proc.Clock.Now())
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/weirstor/weir/raftstore/enroll"
 )
 
-// Found creates in dir the authority of a new cluster and the certificate of its first node. The authority's key stays in dir.
-func Found(dir, name string) (certs.Identity, error) {
-	id, err := certs.Found(dir, name, time.Now())
+// InitCluster creates in dir the authority of a new cluster and the certificate of its first node. The authority's key stays in dir.
+func InitCluster(dir, name string) (certs.Identity, error) {
+	id, err := certs.InitCluster(dir, name, time.Now())
 	if errors.Is(err, os.ErrExist) {
 		return id, api.Advise(fmt.Errorf("%w: %s holds certificates already", api.ErrConflict, dir), "start it with weir provider --bootstrap, or give another folder")
 	}
@@ -50,7 +50,7 @@ func Join(ctx context.Context, dir, token, name string) (certs.Identity, []strin
 	if err != nil {
 		return certs.Identity{}, nil, joinError(err)
 	}
-	id, err := certs.Adopt(dir, certs.Enrolled{
+	id, err := certs.Adopt(dir, certs.Enrollment{
 		Certificate: reply.Certificate, Authority: reply.Authority, Key: reply.Key, Members: reply.Addresses,
 	})
 	return id, reply.Addresses, err

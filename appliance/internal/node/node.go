@@ -34,7 +34,7 @@ func New(p *daemon.Process) *Node {
 // Start opens the provider node. In role all it also waits until a single-node cluster works. A joining node connects in the
 // background, because it may be started before the others.
 func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clones, audited *audit.Log) error {
-	places, err := s.proc.Config.Places()
+	places, err := s.proc.Config.DiskAllowlist()
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		DiskPlace:  func(path string) error { return s.proc.CheckOutsideData(config.Disk{Place: path}) },
 		DiskPlaces: places,
 		Encryption: encryption(s.proc.Config.Encryption),
-		Lending:    raftstore.Lending(s.proc.Config.Lending),
+		Lending:    raftstore.DedupScope(s.proc.Config.Lending),
 		Bucket:     bucketOf(s.proc.Config.S3),
 		Bootstrap:  s.proc.Config.Bootstrap, ReplicationFactor: s.proc.Config.Replicas, KeepLast: s.proc.Config.KeepLast,
 		Clones: clones, Now: s.proc.Clock.Now, Logger: s.proc.Log.With("room", "provider"),
@@ -169,7 +169,7 @@ const ownNodeTimeout = 20 * time.Second
 
 // ownNode is the provider node inside weir up.
 type ownNode interface {
-	Alone() bool
+	IsOnlyMember() bool
 	WaitReady(context.Context) error
 	ApplyReplicationFactor(context.Context) error
 }
@@ -177,7 +177,7 @@ type ownNode interface {
 // awaitOwnNode waits until the node inside weir up works, unless it has peers: hosts need their volumes even if those are down. The
 // replication factor is applied in the background, because even reading it requires the node to write and replay its Raft log.
 func awaitOwnNode(ctx context.Context, s *daemon.Process, node ownNode) error {
-	if !node.Alone() {
+	if !node.IsOnlyMember() {
 		return nil
 	}
 	patience, stop := context.WithTimeout(ctx, ownNodeTimeout)
@@ -194,7 +194,7 @@ func awaitOwnNode(ctx context.Context, s *daemon.Process, node ownNode) error {
 
 // applyReplicas retries until the node has the configured replication factor, and warns once.
 func applyReplicas(ctx context.Context, s *daemon.Process, node ownNode) {
-	for first := true; node.Alone(); first = false {
+	for first := true; node.IsOnlyMember(); first = false {
 		err := node.ApplyReplicationFactor(ctx)
 		if err == nil || ctx.Err() != nil {
 			return

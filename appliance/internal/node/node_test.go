@@ -14,7 +14,7 @@ import (
 // fullNode is a node whose writes wait until it is told what becomes of them.
 type fullNode chan error
 
-func (fullNode) Alone() bool { return true }
+func (fullNode) IsOnlyMember() bool { return true }
 
 // WaitReady ends as it would, without taking the time.
 func (fullNode) WaitReady(ctx context.Context) error {

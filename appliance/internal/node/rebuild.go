@@ -44,7 +44,7 @@ func readingPacks(report func(api.Progress)) func(done, of int64) {
 func describeRebuilt(cfg config.Config, r index.Rebuilt) IndexRebuilt {
 	out := IndexRebuilt{Packs: r.Packs, Bytes: r.Bytes, Points: r.Points}
 	if r.Kept {
-		out.Kept = filepath.Join(cfg.Data, "provider", "replica", replica.StoreBefore)
+		out.Kept = filepath.Join(cfg.Data, "provider", "replica", replica.OldStoreDir)
 	}
 	for _, l := range r.Left {
 		out.Left = append(out.Left, l.Point.String()+": "+l.Err.Error())

@@ -57,7 +57,7 @@ func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Log
 		opt.Listen, opt.ReplicationFactor = "127.0.0.1:0", 1
 	}
 	r, err := raftstore.Recover(ctx, opt, how.Aside, readingPacks(report))
-	if errors.Is(err, raftstore.ErrRaftThere) {
+	if errors.Is(err, raftstore.ErrRaftStateExists) {
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err),
 			"if the other nodes are lost for good, or points can not be had any more, add --force: it keeps all that this node holds; otherwise start the node")
 	} else if errors.Is(err, raftstore.ErrBucketNeeded) {
@@ -95,7 +95,7 @@ func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alo
 	if err != nil {
 		return nil, false, fmt.Errorf("%w: cluster: %w", api.ErrInvalid, err)
 	}
-	if _, err := certs.FoundAgain(ident.ClusterID{UUID: id}, dir, how.Name, now); err != nil {
+	if _, err := certs.ReinitCluster(ident.ClusterID{UUID: id}, dir, how.Name, now); err != nil {
 		return nil, false, err
 	}
 	l, err = certs.Load(dir, now)

@@ -222,7 +222,7 @@ func (d *Device) AwaitAt(p []byte, off int64, closing func() bool) error {
 		}
 	}()
 	err := d.read(ctx, p, off)
-	for errors.Is(err, rpc.ErrBucketAway) && backoff.Sleep(ctx, hostWaitStep) == nil {
+	for errors.Is(err, rpc.ErrBucketUnavailable) && backoff.Sleep(ctx, hostWaitStep) == nil {
 		err = d.read(ctx, p, off)
 	}
 	if err != nil && errors.Is(context.Cause(ctx), target.ErrClosed) {

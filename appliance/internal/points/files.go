@@ -96,7 +96,7 @@ func (s *Reader) PointFiles(ctx context.Context, group, point, volume, path stri
 
 func listPoint(ctx context.Context, d *pointdev.Device, files *origin.Files, path string, limit int) (api.PointFiles, error) {
 	volume, _, _ := strings.Cut(d.Name, "@")
-	out := api.PointFiles{Volume: volume, Path: path, FileSystem: files.FileSystem(), Complete: files.Cut() == "", Items: []api.PointFile{}}
+	out := api.PointFiles{Volume: volume, Path: path, FileSystem: files.FileSystem(), Complete: files.ReplayWarning() == "", Items: []api.PointFile{}}
 	if out.FileSystem == "" {
 		out.Notes = append(out.Notes, "no file system is known on the volume: open the point as a clone to look at it")
 		return out, nil
@@ -104,12 +104,12 @@ func listPoint(ctx context.Context, d *pointdev.Device, files *origin.Files, pat
 	if files.Unreplayed() {
 		out.Notes = append(out.Notes, "NTFS is read without its log: what was changed in the last seconds before the point may be missing or old; a clone that is mounted shows all of it")
 	}
-	if why := files.Cut(); why != "" {
+	if why := files.ReplayWarning(); why != "" {
 		out.Notes = append(out.Notes, "what was changed last may be missing or old: "+why+"; a clone that is mounted shows all of it")
 	}
 	if path == "/" {
-		out.Notes = append(out.Notes, files.Unread()...)
-	} else if why := files.Absent(path); why != "" {
+		out.Notes = append(out.Notes, files.Unreadable()...)
+	} else if why := files.PathWarning(path); why != "" {
 		out.Notes = append(out.Notes, why)
 	}
 	list, ok, err := files.List(ctx, path)
@@ -133,7 +133,7 @@ func listPoint(ctx context.Context, d *pointdev.Device, files *origin.Files, pat
 // notInPoint returns the error for a missing path, with the reason why the path may exist on the machine nevertheless.
 func notInPoint(what, path string, d *pointdev.Device, files *origin.Files) error {
 	err := fmt.Errorf("%w: %s %q in %s", api.ErrNotFound, what, path, d.Name)
-	if why := cmp.Or(files.Absent(path), files.Cut()); why != "" {
+	if why := cmp.Or(files.PathWarning(path), files.ReplayWarning()); why != "" {
 		return api.Advise(fmt.Errorf("%w: %s", err, why), "open the point as a clone, mount it, and look there")
 	}
 	return err

@@ -42,13 +42,13 @@ const markDigits = 16
 // 6.2), becomes a colon. Volumes that were created before names included the ID keep the names that their hosts know.
 func IQN(device string, volume ident.UUID) string {
 	name, of, isPart := strings.Cut(device, "@")
-	if volume.TellsApart() {
+	if volume.HasUniqueNames() {
 		name = strings.ReplaceAll(name, "_", ":") + ":" + markOf(volume)
 	}
 	if isPart {
 		name += PointInTarget(of)
 	}
-	if !volume.TellsApart() {
+	if !volume.HasUniqueNames() {
 		name = strings.ReplaceAll(name, escapeName.Replace("_"), "_")
 	}
 	return iscsi.IQN(name)
@@ -62,7 +62,7 @@ func markOf(volume ident.UUID) string { return hex.EncodeToString(volume[:])[:ma
 // Unit returns the name from which a logical unit derives its identifier, or "" to use the target name. id identifies the unit's
 // content, so that a clone that replaces another appears as a different disk.
 func Unit(device string, volume ident.UUID, id [16]byte) string {
-	if !volume.TellsApart() && !strings.Contains(device, "@") {
+	if !volume.HasUniqueNames() && !strings.Contains(device, "@") {
 		return ""
 	}
 	return iscsi.IQN("unit:" + hex.EncodeToString(id[:]))

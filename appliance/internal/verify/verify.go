@@ -54,7 +54,7 @@ func New(c *cluster.Client, groups Groups, alerts Alerts) *Verifier {
 	return &Verifier{cluster: c, groups: groups, alerts: alerts}
 }
 
-// Verify implements admin.Worker. It commits a point, compares block hashes that gateway and provider compute from their own data,
+// Verify implements admin.Verifier. It commits a point, compares block hashes that gateway and provider compute from their own data,
 // and verifies each disk against its point. A range that a host writes meanwhile is compared again after the next commit.
 func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error) {
 	out := api.VerifyResult{Equal: true}
@@ -269,7 +269,7 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 	return out, nil
 }
 
-// Wait implements admin.Worker.
+// Wait implements admin.Verifier.
 func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Progress)) (api.WaitResult, error) {
 	began := time.Now()
 	g, v, err := s.groups.Volume(volume)
@@ -299,5 +299,5 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	return api.WaitResult{Volume: v.Name(), Point: describe.Point(g.OrResent(point)), Committed: true, Disks: disks, Seconds: time.Since(began).Seconds()}, nil
+	return api.WaitResult{Volume: v.Name(), Point: describe.Point(g.PointOrResent(point)), Committed: true, Disks: disks, Seconds: time.Since(began).Seconds()}, nil
 }

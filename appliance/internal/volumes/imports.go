@@ -125,9 +125,9 @@ func importError(err error) error {
 		return fmt.Errorf("%w: %w", api.ErrUnsupported, err)
 	case errors.Is(err, importer.ErrBusy):
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "shut down what uses it, or import a snapshot of it")
-	case errors.Is(err, importer.ErrOthers):
+	case errors.Is(err, importer.ErrExternalFiles):
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "if you trust who made it, have them read too: --with-backing; or make one image of it first: qemu-img convert")
-	case errors.Is(err, importer.ErrSilent):
+	case errors.Is(err, importer.ErrUnresponsive):
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "bring the server of the source back, and give the command again")
 	case errors.Is(err, importer.ErrSource):
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)

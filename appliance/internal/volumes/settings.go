@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// Writes implements admin.Answers.
+// Writes implements admin.WritePolicy.
 func (s *Service) Writes(_ context.Context, volume string) (api.Writes, error) {
 	_, v, err := s.groups.Volume(volume)
 	if err != nil {
@@ -19,7 +19,7 @@ func (s *Service) Writes(_ context.Context, volume string) (api.Writes, error) {
 	return api.Writes{Writes: group.WritesOf(v)}, nil
 }
 
-// SetWrites implements admin.Answers.
+// SetWrites implements admin.WritePolicy.
 func (s *Service) SetWrites(_ context.Context, volume string, w api.Writes) (api.Writes, error) {
 	if err := s.groups.Up(); err != nil {
 		return w, err

@@ -12,7 +12,7 @@ import (
 
 // setUp asks for the initial settings, applies them and starts the roles.
 func (c *Console) setUp(ctx context.Context) error {
-	if c.Machine.Unset() == "" {
+	if c.Machine.UnconfiguredReason() == "" {
 		return fmt.Errorf("%w: attach a seed with another instance-id to replace its settings, or use n for the network", firstboot.ErrIsSetUp)
 	}
 	for _, d := range c.Machine.Disks() {
@@ -23,7 +23,7 @@ func (c *Console) setUp(ctx context.Context) error {
 	}
 	a := firstboot.Answers{Roles: firstboot.DefaultRoles}
 	var err error
-	if a.Format, err = c.agree("Format the empty disk as data disk?"); err != nil {
+	if a.Format, err = c.confirm("Format the empty disk as data disk?"); err != nil {
 		return err
 	}
 	if a.Hostname, err = c.ask("Name of this machine: "); err != nil {
@@ -78,15 +78,15 @@ func (c *Console) network(ctx context.Context) error {
 // update installs an attached update file and reboots into the new version.
 func (c *Console) update(ctx context.Context) error {
 	c.say("installing, this takes a minute")
-	var agreed slots.Agreed
+	var agreed slots.Overrides
 	m, err := c.install(ctx, agreed)
 	if errors.Is(err, slots.ErrUnsigned) {
-		if agreed.Unsigned, err = c.insists(err, "It may come from anybody.", "unsigned"); err == nil {
+		if agreed.Unsigned, err = c.confirmOverride(err, "It may come from anybody.", "unsigned"); err == nil {
 			m, err = c.install(ctx, agreed)
 		}
 	}
 	if errors.Is(err, slots.ErrOlder) {
-		if agreed.Older, err = c.insists(err, "It may bring back a fault that was mended since.", "older"); err == nil {
+		if agreed.Older, err = c.confirmOverride(err, "It may bring back a fault that was mended since.", "older"); err == nil {
 			m, err = c.install(ctx, agreed)
 		}
 	}
@@ -98,7 +98,7 @@ func (c *Console) update(ctx context.Context) error {
 }
 
 // install installs the update file that is attached.
-func (c *Console) install(ctx context.Context, agreed slots.Agreed) (m slots.Manifest, err error) {
+func (c *Console) install(ctx context.Context, agreed slots.Overrides) (m slots.Manifest, err error) {
 	r, err := c.Update()
 	if err != nil {
 		return m, err
@@ -107,9 +107,9 @@ func (c *Console) install(ctx context.Context, agreed slots.Agreed) (m slots.Man
 	return m, errors.Join(err, r.Close())
 }
 
-// insists shows why an update file was refused, and reports whether the user overrides that by typing word. Any other
+// confirmOverride shows why an update file was refused, and reports whether the user overrides that by typing word. Any other
 // input returns why as the error.
-func (c *Console) insists(why error, danger, word string) (bool, error) {
+func (c *Console) confirmOverride(why error, danger, word string) (bool, error) {
 	c.say("%v", why)
 	line, err := c.ask(danger + " Type " + word + " to install it all the same: ")
 	if err == nil && line != word {
@@ -118,17 +118,17 @@ func (c *Console) insists(why error, danger, word string) (bool, error) {
 	return err == nil, err
 }
 
-func (c *Console) back(ctx context.Context) error {
+func (c *Console) rollback(ctx context.Context) error {
 	e, err := c.Versions.Env()
 	if err != nil {
 		return err
 	}
 	if e.Previous != "" {
-		if ok, err := c.agree("Restart with version %s? Data written by this version in a newer format can not be read by it.", e.Previous); err != nil || !ok {
+		if ok, err := c.confirm("Restart with version %s? Data written by this version in a newer format can not be read by it.", e.Previous); err != nil || !ok {
 			return err
 		}
 	}
-	to, err := c.Versions.Back(ctx)
+	to, err := c.Versions.Rollback(ctx)
 	if err != nil {
 		return err
 	}

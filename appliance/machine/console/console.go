@@ -14,7 +14,7 @@ import (
 
 // Machine is the appliance that the console configures.
 type Machine interface {
-	Unset() string
+	UnconfiguredReason() string
 	Disks() []firstboot.Disk
 	Configure(ctx context.Context, s firstboot.Settings) ([]string, error)
 	Readdress(ctx context.Context, n *firstboot.Network) error
@@ -26,8 +26,8 @@ type Versions interface {
 	Env() (slots.Env, error)
 	Running() string
 	OnTrial() bool
-	Install(ctx context.Context, r io.Reader, agreed slots.Agreed) (slots.Manifest, error)
-	Back(ctx context.Context) (string, error)
+	Install(ctx context.Context, r io.Reader, agreed slots.Overrides) (slots.Manifest, error)
+	Rollback(ctx context.Context) (string, error)
 }
 
 var (
@@ -61,7 +61,7 @@ var actions = []action{
 	{"s", "set up", (*Console).setUp},
 	{"n", "network", (*Console).network},
 	{"u", "update from an attached disk", (*Console).update},
-	{"b", "back to the version before", (*Console).back},
+	{"b", "back to the version before", (*Console).rollback},
 	{"r", "restart", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "reboot") }},
 	{"p", "power off", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "poweroff") }},
 }
@@ -111,8 +111,8 @@ func (c *Console) ask(prompt string) (string, error) {
 	return strings.TrimSpace(c.lines.Text()), nil
 }
 
-// agree asks a question and reports whether the answer is "yes".
-func (c *Console) agree(format string, args ...any) (bool, error) {
+// confirm asks a question and reports whether the answer is "yes".
+func (c *Console) confirm(format string, args ...any) (bool, error) {
 	line, err := c.ask(fmt.Sprintf(format, args...) + " [yes/no] ")
 	return line == "yes", err
 }
@@ -127,7 +127,7 @@ func (c *Console) show() {
 	for _, line := range c.Status() {
 		c.say("  %s", line)
 	}
-	if why := c.Machine.Unset(); why != "" {
+	if why := c.Machine.UnconfiguredReason(); why != "" {
 		c.say("  not set up: %s", why)
 	}
 	if e, err := c.Versions.Env(); err == nil && e.Previous != "" {

@@ -23,8 +23,8 @@ type fake struct {
 	then  error // of an update file that may be unsigned
 }
 
-func (f *fake) Unset() string           { return f.unset }
-func (f *fake) Disks() []firstboot.Disk { return []firstboot.Disk{{Name: "vdb"}} }
+func (f *fake) UnconfiguredReason() string { return f.unset }
+func (f *fake) Disks() []firstboot.Disk    { return []firstboot.Disk{{Name: "vdb"}} }
 func (f *fake) Configure(_ context.Context, s firstboot.Settings) ([]string, error) {
 	f.got = s
 	return []string{"up"}, f.fail
@@ -41,7 +41,7 @@ func (f *fake) Start(_ context.Context, roles []string) error {
 func (f *fake) Env() (slots.Env, error) { return f.env, nil }
 func (f *fake) Running() string         { return "1" }
 func (f *fake) OnTrial() bool           { return false }
-func (f *fake) Install(_ context.Context, _ io.Reader, agreed slots.Agreed) (slots.Manifest, error) {
+func (f *fake) Install(_ context.Context, _ io.Reader, agreed slots.Overrides) (slots.Manifest, error) {
 	did, err := "install", f.fail
 	if agreed.Unsigned {
 		did, err = did+" unsigned", f.then
@@ -52,7 +52,7 @@ func (f *fake) Install(_ context.Context, _ io.Reader, agreed slots.Agreed) (slo
 	f.did = append(f.did, did)
 	return slots.Manifest{Version: "2"}, err
 }
-func (f *fake) Back(context.Context) (string, error) {
+func (f *fake) Rollback(context.Context) (string, error) {
 	f.did = append(f.did, "back")
 	return f.env.Previous, f.fail
 }

@@ -32,15 +32,15 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	}
 	m.Say("%v", err)
 	path := filepath.Join(m.Root, unsetPath)
-	asks := errors.Join(m.withdraw(), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(err.Error()), 0o644), m.network(nil, nil))
+	asks := errors.Join(m.removeRoleConfigs(), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(err.Error()), 0o644), m.network(nil, nil))
 	if errors.Is(err, ErrNoSettings) || errors.Is(err, ErrNoDisk) || errors.Is(err, ErrSeed) {
 		return nil, asks
 	}
 	return nil, errors.Join(err, asks)
 }
 
-// Unset returns the reason why the appliance is unconfigured, or "" if it is configured.
-func (m *Machine) Unset() string {
+// UnconfiguredReason returns the reason why the appliance is unconfigured, or "" if it is configured.
+func (m *Machine) UnconfiguredReason() string {
 	b, _ := os.ReadFile(filepath.Join(m.Root, unsetPath))
 	return string(b)
 }
@@ -54,7 +54,7 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 		return nil, err
 	}
 	defer unlock()
-	if m.Unset() == "" {
+	if m.UnconfiguredReason() == "" {
 		return nil, ErrIsSetUp
 	}
 	if err := s.check(); err != nil {
@@ -63,7 +63,7 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	if err := m.takeDisk(ctx, s.FormatDataDisk); err != nil {
 		return nil, err
 	}
-	k, err := m.kept()
+	k, err := m.savedSettings()
 	switch {
 	case errors.Is(err, ErrSeed): // the saved settings are invalid; keep them under another name
 		m.Say("%v", err)
@@ -75,12 +75,12 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 		return nil, err
 	}
 	if err := m.apply(ctx, &s); err != nil {
-		return nil, errors.Join(err, m.withdraw())
+		return nil, errors.Join(err, m.removeRoleConfigs())
 	}
-	if err := m.keep(&s); err != nil {
-		return nil, errors.Join(err, m.withdraw())
+	if err := m.saveSettings(&s); err != nil {
+		return nil, errors.Join(err, m.removeRoleConfigs())
 	}
-	if err := m.remember(ctx); err != nil {
+	if err := m.saveDataDiskID(ctx); err != nil {
 		return nil, err
 	}
 	return s.roles(), os.Remove(filepath.Join(m.Root, unsetPath))
@@ -95,7 +95,7 @@ func (m *Machine) takeDisk(ctx context.Context, format bool) error {
 	if err := m.awaitDisks(ctx); err != nil {
 		return err
 	}
-	id := m.remembered()
+	id := m.savedDataDiskID()
 	if len(m.dataDisks("")) == 0 {
 		id = ""
 	}
@@ -109,7 +109,7 @@ func (m *Machine) Readdress(ctx context.Context, n *Network) error {
 		return err
 	}
 	defer unlock()
-	s, err := m.kept()
+	s, err := m.savedSettings()
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (m *Machine) Readdress(ctx context.Context, n *Network) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	if err := m.keep(s); err != nil {
+	if err := m.saveSettings(s); err != nil {
 		return err
 	}
 	return errors.Join(m.network(n, s.NTP), m.Run(ctx, "networkctl", "reload"))
@@ -165,7 +165,7 @@ func (m *Machine) Disks() []Disk {
 	var out []Disk
 	for _, n := range names {
 		if isDisk(n.Name()) {
-			out = append(out, Disk{Name: n.Name(), Reason: m.taken(n.Name())})
+			out = append(out, Disk{Name: n.Name(), Reason: m.whyNotEmpty(n.Name())})
 		}
 	}
 	return out

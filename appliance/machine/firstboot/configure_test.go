@@ -21,8 +21,8 @@ func TestAsked(t *testing.T) {
 	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 {
 		t.Fatalf("roles %v, %v", roles, err)
 	}
-	if b.Unset() == "" || !strings.Contains(b.read(t, "etc/systemd/network/10-weir.network"), "DHCP=yes") {
-		t.Errorf("it can not be asked: %q", b.Unset())
+	if b.UnconfiguredReason() == "" || !strings.Contains(b.read(t, "etc/systemd/network/10-weir.network"), "DHCP=yes") {
+		t.Errorf("it can not be asked: %q", b.UnconfiguredReason())
 	}
 	if d := b.Disks(); len(d) != 1 || d[0].Name != "vdb" || d[0].Reason != "" {
 		t.Errorf("disks %+v", d)
@@ -43,8 +43,8 @@ func TestAsked(t *testing.T) {
 	if err != nil || !slices.Equal(roles, []string{"up"}) {
 		t.Fatalf("roles %v, %v", roles, err)
 	}
-	if !slices.Contains(b.ran, "mkfs.ext4 -q -F -L weir-data -m 1 "+disk+" 1047552k") || b.Unset() != "" {
-		t.Errorf("unset %q, ran %q", b.Unset(), b.ran)
+	if !slices.Contains(b.ran, "mkfs.ext4 -q -F -L weir-data -m 1 "+disk+" 1047552k") || b.UnconfiguredReason() != "" {
+		t.Errorf("unset %q, ran %q", b.UnconfiguredReason(), b.ran)
 	}
 	if got := b.read(t, "etc/weir/up.yaml"); !strings.Contains(got, "0.0.0.0:8480") {
 		t.Errorf("configuration %q", got)
@@ -95,7 +95,7 @@ func TestSeveralDataDisks(t *testing.T) {
 	if _, err := b.Setup(t.Context()); !errors.Is(err, ErrNoDisk) || !strings.Contains(err.Error(), "vdb") || !strings.Contains(err.Error(), "vdc") {
 		t.Errorf("with two: %v", err)
 	}
-	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || b.Unset() == "" {
+	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || b.UnconfiguredReason() == "" {
 		t.Errorf("it does not ask: %v, %v", roles, err)
 	}
 }

@@ -106,8 +106,8 @@ func TestConfigureFails(t *testing.T) {
 			if *count < n {
 				break
 			}
-			if !errors.Is(err, errCut) || b.Unset() == "" {
-				t.Errorf("step %d: %v, unset %q", n, err, b.Unset())
+			if !errors.Is(err, errCut) || b.UnconfiguredReason() == "" {
+				t.Errorf("step %d: %v, unset %q", n, err, b.UnconfiguredReason())
 			}
 			if again {
 				b.Run, b.Own, b.Memory.(*memory).fail = run, func(string) error { return nil }, nil
@@ -116,7 +116,7 @@ func TestConfigureFails(t *testing.T) {
 				if _, err := b.SetupOrAsk(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				if b.Unset() == "" {
+				if b.UnconfiguredReason() == "" {
 					continue // it was kept, and is in force
 				}
 			}
@@ -137,8 +137,8 @@ func TestUnreadableSettings(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("newer: yes\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || !strings.Contains(b.Unset(), "newer") {
-		t.Fatalf("%v, %v, %q", roles, err, b.Unset())
+	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || !strings.Contains(b.UnconfiguredReason(), "newer") {
+		t.Fatalf("%v, %v, %q", roles, err, b.UnconfiguredReason())
 	}
 	s, err := FromAnswers(Answers{Roles: DefaultRoles})
 	if err != nil {

@@ -17,8 +17,8 @@ type Memory interface {
 	SetDataDisk(ctx context.Context, id string) error
 }
 
-// remembered returns the stored UUID of the data disk, or "" if there is none.
-func (m *Machine) remembered() string {
+// savedDataDiskID returns the stored UUID of the data disk, or "" if there is none.
+func (m *Machine) savedDataDiskID() string {
 	if m.Memory == nil {
 		return ""
 	}
@@ -29,10 +29,10 @@ func (m *Machine) remembered() string {
 	return id
 }
 
-// remember stores the UUID of the mounted data disk.
-func (m *Machine) remember(ctx context.Context) error {
+// saveDataDiskID stores the UUID of the mounted data disk.
+func (m *Machine) saveDataDiskID(ctx context.Context) error {
 	id := extID(m.mounted())
-	if m.Memory == nil || id == "" || id == m.remembered() {
+	if m.Memory == nil || id == "" || id == m.savedDataDiskID() {
 		return nil
 	}
 	return m.Memory.SetDataDisk(ctx, id)
@@ -41,7 +41,7 @@ func (m *Machine) remember(ctx context.Context) error {
 // dataDisks returns the completely formatted disks with the data label. If id is not empty, their UUID must match it.
 func (m *Machine) dataDisks(id string) []string {
 	return slices.DeleteFunc(m.labelled(dataLabel), func(dev string) bool {
-		return half(dev) || id != "" && extID(dev) != id
+		return isHalfFormatted(dev) || id != "" && extID(dev) != id
 	})
 }
 

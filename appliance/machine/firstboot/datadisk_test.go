@@ -126,8 +126,8 @@ func TestDataDiskOfAServer(t *testing.T) {
 	}
 	b.disk(t, "vdd", 1<<30)
 	b.ran = nil
-	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || !strings.Contains(b.Unset(), "is not attached") || b.formatted() > 0 {
-		t.Errorf("without its disk: %v, %v, %q, ran %q", roles, err, b.Unset(), b.ran)
+	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || !strings.Contains(b.UnconfiguredReason(), "is not attached") || b.formatted() > 0 {
+		t.Errorf("without its disk: %v, %v, %q, ran %q", roles, err, b.UnconfiguredReason(), b.ran)
 	}
 	s, err := FromAnswers(Answers{Format: true, Roles: DefaultRoles})
 	if err != nil {
@@ -165,11 +165,11 @@ func TestMarkInAFile(t *testing.T) {
 		}
 		_, err1 := f.WriteAt(binary.LittleEndian.AppendUint32(nil, blocks), 1024+4)
 		_, err2 := f.WriteAt([]byte{2}, 1024+0x18)
-		_, err3 := f.WriteAt([]byte(halfMark), size-tailBytes)
+		_, err3 := f.WriteAt([]byte(formattingMark), size-tailBytes)
 		if err := errors.Join(err1, err2, err3, f.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if got := half(disk); got == whole {
+		if got := isHalfFormatted(disk); got == whole {
 			t.Errorf("file system on all of the disk %v: cut off %v", whole, got)
 		}
 		b.seed(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
@@ -185,8 +185,8 @@ func TestMemoryFails(t *testing.T) {
 	b.Memory = &memory{fail: errCut}
 	b.disk(t, "vdb", 1<<30)
 	b.seed(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
-	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 1 || b.Unset() != "" {
-		t.Errorf("%v, %v, %q", roles, err, b.Unset())
+	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 1 || b.UnconfiguredReason() != "" {
+		t.Errorf("%v, %v, %q", roles, err, b.UnconfiguredReason())
 	}
 }
 

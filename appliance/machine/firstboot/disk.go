@@ -31,7 +31,7 @@ func (m *Machine) emptyDisk() (string, error) {
 	}
 	var found, why []string
 	for _, n := range names {
-		if reason := m.taken(n.Name()); reason != "" {
+		if reason := m.whyNotEmpty(n.Name()); reason != "" {
 			why = append(why, n.Name()+": "+reason)
 			continue
 		}
@@ -46,8 +46,8 @@ func (m *Machine) emptyDisk() (string, error) {
 	return "", fmt.Errorf("%w: %s are all empty, and it is not known which one to take: attach one only", ErrNoDisk, strings.Join(found, ", "))
 }
 
-// taken returns the reason why a disk cannot be formatted, or "" if it is empty.
-func (m *Machine) taken(name string) string {
+// whyNotEmpty returns the reason why a disk cannot be formatted, or "" if it is empty.
+func (m *Machine) whyNotEmpty(name string) string {
 	at := filepath.Join(m.Sys, "block", name)
 	if ro, _ := os.ReadFile(filepath.Join(at, "ro")); strings.TrimSpace(string(ro)) != "0" {
 		return "read-only"
@@ -67,14 +67,14 @@ func (m *Machine) taken(name string) string {
 		return err.Error()
 	}
 	defer f.Close()
-	if half(dev) {
+	if isHalfFormatted(dev) {
 		return "" // its formatting was interrupted, so it holds no data
 	}
-	return edges(f)
+	return checkEnds(f)
 }
 
-// edges checks that a disk is large enough and zero at both ends. It returns the reason if not, and otherwise "".
-func edges(f *os.File) string {
+// checkEnds checks that a disk is large enough and zero at both ends. It returns the reason if not, and otherwise "".
+func checkEnds(f *os.File) string {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err.Error()

@@ -11,9 +11,9 @@ import (
 
 const (
 	// tailBytes is the space at the end of a data disk that lies outside its file system. During formatting, it starts
-	// with halfMark.
-	tailBytes = 1 << 20
-	halfMark  = "weir: this disk was being formatted, and holds nothing yet\n"
+	// with formattingMark.
+	tailBytes      = 1 << 20
+	formattingMark = "weir: this disk was being formatted, and holds nothing yet\n"
 )
 
 // format durably creates the data disk's file system. It marks the end of the disk until it has finished, so that a run
@@ -29,7 +29,7 @@ func (m *Machine) format(ctx context.Context, dev string) error {
 		return err
 	}
 	at := size - tailBytes
-	if err := mark(f, at, halfMark); err != nil {
+	if err := mark(f, at, formattingMark); err != nil {
 		return err
 	}
 	if err := m.Run(ctx, "mkfs.ext4", "-q", "-F", "-L", dataLabel, "-m", "1", dev, fmt.Sprintf("%dk", at>>10)); err != nil {
@@ -38,7 +38,7 @@ func (m *Machine) format(ctx context.Context, dev string) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return mark(f, at, string(make([]byte, len(halfMark))))
+	return mark(f, at, string(make([]byte, len(formattingMark))))
 }
 
 // mark writes text at the given offset of a disk and syncs it.
@@ -47,9 +47,9 @@ func mark(f *os.File, at int64, text string) error {
 	return errors.Join(err, f.Sync())
 }
 
-// half reports whether the formatting of a disk was interrupted. It ignores a mark that lies inside the file system,
+// isHalfFormatted reports whether the formatting of a disk was interrupted. It ignores a mark that lies inside the file system,
 // where it is file content. That can happen on disks from early versions, whose file system fills the whole disk.
-func half(dev string) bool {
+func isHalfFormatted(dev string) bool {
 	f, err := os.Open(dev)
 	if err != nil {
 		return false
@@ -59,8 +59,8 @@ func half(dev string) bool {
 	if err != nil || size < diskBytesMin {
 		return false
 	}
-	b := make([]byte, len(halfMark))
-	if _, err = f.ReadAt(b, size-tailBytes); err != nil || !bytes.Equal(b, []byte(halfMark)) {
+	b := make([]byte, len(formattingMark))
+	if _, err = f.ReadAt(b, size-tailBytes); err != nil || !bytes.Equal(b, []byte(formattingMark)) {
 		return false
 	}
 	return extBytes(f) <= uint64(size-tailBytes)

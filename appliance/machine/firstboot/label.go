@@ -145,14 +145,14 @@ func fatLabel(r io.ReaderAt) string {
 		return ""
 	}
 	at += (int64(le.Uint16(b[14:])) + fats*perFAT) * sector
-	if l := folderLabel(r, at, size); l != "" {
+	if l := rootDirLabel(r, at, size); l != "" {
 		label = l
 	}
 	return strings.TrimRight(label, " ")
 }
 
-// folderLabel finds the volume label among the entries of a FAT root directory of size bytes.
-func folderLabel(r io.ReaderAt, at, size int64) string {
+// rootDirLabel finds the volume label among the entries of a FAT root directory of size bytes.
+func rootDirLabel(r io.ReaderAt, at, size int64) string {
 	const attributes, volume, long = 11, 0x08, 0x0f
 	p := make([]byte, min(max(size, 0), 64<<10))
 	if n, err := r.ReadAt(p, at); err != nil {

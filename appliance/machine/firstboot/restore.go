@@ -45,7 +45,7 @@ func (m *Machine) restore(backups map[string][]byte) error {
 		if _, err := backup.Load(bytes.NewReader(backups[role]), part); err != nil {
 			return fmt.Errorf("%w: %s.tar: %w", ErrSeed, role, err)
 		}
-		if err := m.ownAll(part); err != nil {
+		if err := m.chownAll(part); err != nil {
 			return err
 		}
 		err := durable.Rename(part, to)
@@ -62,8 +62,8 @@ func (m *Machine) restore(backups map[string][]byte) error {
 	return nil
 }
 
-// ownAll recursively changes the owner of dir to the user that runs the roles.
-func (m *Machine) ownAll(dir string) error {
+// chownAll recursively changes the owner of dir to the user that runs the roles.
+func (m *Machine) chownAll(dir string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err

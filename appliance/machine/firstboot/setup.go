@@ -46,8 +46,8 @@ func (m *Machine) etc(name string) string { return filepath.Join(m.Root, "etc/we
 // A new appliance accepts a seed from any disk. Later, a protected machine could forge a seed on its own disk, so Setup
 // then accepts a seed only from a medium that such a machine cannot write to.
 func (m *Machine) Setup(ctx context.Context) ([]string, error) {
-	id := m.remembered()
-	if err := m.arrive(ctx, id); err != nil {
+	id := m.savedDataDiskID()
+	if err := m.awaitDataDisk(ctx, id); err != nil {
 		return nil, err
 	}
 	if id == "" { // a second labelled or empty disk may still appear
@@ -66,7 +66,7 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	if err := m.mountData(ctx, id, seed != nil && seed.FormatDataDisk); err != nil {
 		return nil, err
 	}
-	s, kerr := m.kept()
+	s, kerr := m.savedSettings()
 	if !asNew {
 		if seed, err = m.readSeed(ctx, id == "" && s == nil && kerr == nil); err != nil && s == nil {
 			return nil, errors.Join(kerr, err)
@@ -80,7 +80,7 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	if s, err = m.enforce(ctx, s, seed); err != nil {
 		return nil, err
 	}
-	if err := m.remember(ctx); err != nil { // not a reason to keep the roles from starting
+	if err := m.saveDataDiskID(ctx); err != nil { // not a reason to keep the roles from starting
 		m.Say("which data disk belongs to this system disk is not remembered, and tried again at the next start: %v", err)
 	}
 	return s.roles(), nil
@@ -96,7 +96,7 @@ func (m *Machine) enforce(ctx context.Context, kept, seed *Settings) (*Settings,
 			err = m.restore(seed.backups)
 		}
 		if err == nil {
-			return seed, m.keep(seed)
+			return seed, m.saveSettings(seed)
 		}
 		if kept == nil {
 			return nil, err
@@ -175,8 +175,8 @@ func readSmall(path string, bytesMax int64) ([]byte, error) {
 	return b, err
 }
 
-// kept returns the settings saved on the data disk, or nil if there are none.
-func (m *Machine) kept() (*Settings, error) {
+// savedSettings returns the settings saved on the data disk, or nil if there are none.
+func (m *Machine) savedSettings() (*Settings, error) {
 	b, err := os.ReadFile(filepath.Join(m.data(), settingsPath))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -188,8 +188,8 @@ func (m *Machine) kept() (*Settings, error) {
 	return &s, err
 }
 
-// keep durably replaces the settings on the data disk.
-func (m *Machine) keep(s *Settings) error {
+// saveSettings durably replaces the settings on the data disk.
+func (m *Machine) saveSettings(s *Settings) error {
 	b, err := s.Encode()
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (m *Machine) keep(s *Settings) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return errors.Join(durable.Replace(path, b), durable.SyncFolder(m.data()))
+	return errors.Join(durable.Replace(path, b), durable.SyncOSDir(m.data()))
 }
 
 // setAside renames invalid saved settings, replacing any that were set aside earlier.
@@ -214,7 +214,7 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	if name == "" {
 		name = "weir"
 	}
-	if err := m.withdraw(); err != nil {
+	if err := m.removeRoleConfigs(); err != nil {
 		return err
 	}
 	err := errors.Join(os.MkdirAll(m.etc(""), 0o755), os.MkdirAll(m.data(), 0o755))
@@ -246,8 +246,8 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	return m.Own(m.data())
 }
 
-// withdraw removes the configuration files of all roles, so that no role starts with incomplete or outdated settings.
-func (m *Machine) withdraw() error {
+// removeRoleConfigs removes the configuration files of all roles, so that no role starts with incomplete or outdated settings.
+func (m *Machine) removeRoleConfigs() error {
 	var err error
 	for _, role := range Roles {
 		if e := os.Remove(m.etc(role + ".yaml")); !errors.Is(e, os.ErrNotExist) {

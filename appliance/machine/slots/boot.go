@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrOlder means that an update is older than a version that has already booted successfully. Agreed.Older overrides
+// ErrOlder means that an update is older than a version that has already booted successfully. Overrides.Older overrides
 // it.
 var ErrOlder = errors.New("the update file is older than what this appliance has run already")
 
@@ -24,8 +24,8 @@ type Boot struct {
 	Run     func(ctx context.Context, args ...string) error // runs a program
 }
 
-func (b *Boot) env() string               { return filepath.Join(b.Dir, "weir/boot.env") }
-func (b *Boot) folder(name string) string { return filepath.Join(b.Dir, "weir", name) }
+func (b *Boot) env() string                   { return filepath.Join(b.Dir, "weir/boot.env") }
+func (b *Boot) versionDir(name string) string { return filepath.Join(b.Dir, "weir", name) }
 func (b *Boot) option(name string) (v string, found bool) {
 	for _, w := range strings.Fields(b.Cmdline) {
 		if k, v, _ := strings.Cut(w, "="); k == name {
@@ -52,7 +52,7 @@ func (b *Boot) writable(ctx context.Context, do func() error) error {
 	if err := b.Run(ctx, "mount", "-o", "remount,rw", b.Dir); err != nil {
 		return err
 	}
-	return errors.Join(do(), durable.SyncFolder(b.folder("")), b.Run(context.WithoutCancel(ctx), "mount", "-o", "remount,ro", b.Dir))
+	return errors.Join(do(), durable.SyncOSDir(b.versionDir("")), b.Run(context.WithoutCancel(ctx), "mount", "-o", "remount,ro", b.Dir))
 }
 
 // change reads boot.env, lets do modify it, and writes it back.
@@ -80,15 +80,15 @@ func (b *Boot) Confirm(ctx context.Context) error {
 	})
 }
 
-// Back swaps the current and the previous version, and returns the version that the next boot will run.
-func (b *Boot) Back(ctx context.Context) (string, error) {
+// Rollback swaps the current and the previous version, and returns the version that the next boot will run.
+func (b *Boot) Rollback(ctx context.Context) (string, error) {
 	to := ""
 	err := b.change(ctx, func(e *Env) error {
 		if e.Previous == "" {
 			return errkind.NotFound.Errorf("there is no version before this one on the boot partition")
 		}
 		for name := range parts {
-			if _, err := os.Stat(filepath.Join(b.folder(e.Previous), name)); err != nil {
+			if _, err := os.Stat(filepath.Join(b.versionDir(e.Previous), name)); err != nil {
 				return fmt.Errorf("version %s is not whole: %w", e.Previous, err)
 			}
 		}
@@ -99,8 +99,8 @@ func (b *Boot) Back(ctx context.Context) (string, error) {
 	return to, err
 }
 
-// trusted returns the keys that are trusted to sign updates.
-func (b *Boot) trusted() ([]PublicKey, error) {
+// trustedKeys returns the keys that are trusted to sign updates.
+func (b *Boot) trustedKeys() ([]PublicKey, error) {
 	if b.Keys == nil {
 		return nil, nil
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	// ErrUnsigned means that no trusted key has signed an update file. Agreed.Unsigned overrides it.
+	// ErrUnsigned means that no trusted key has signed an update file. Overrides.Unsigned overrides it.
 	ErrUnsigned = errors.New("the update file is not signed by a key that this appliance trusts")
 	// ErrKey means that a key is malformed.
 	ErrKey = errors.New("key of updates")

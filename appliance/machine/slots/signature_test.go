@@ -92,7 +92,7 @@ func TestSigned(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBoot(t, "weir.version=1")
 			b.Keys = func() ([]PublicKey, error) { return x.keys, nil }
-			_, err := b.Install(t.Context(), bytes.NewReader(signedFile(t, x.key, x.change)), Agreed{Unsigned: x.unsigned})
+			_, err := b.Install(t.Context(), bytes.NewReader(signedFile(t, x.key, x.change)), Overrides{Unsigned: x.unsigned})
 			if !errors.Is(err, x.want) || err != nil && !strings.Contains(err.Error(), x.says) {
 				t.Errorf("installed: %v, want %v with %q", err, x.want, x.says)
 			}

@@ -28,11 +28,11 @@ func newBoot(t *testing.T, cmdline string) *Boot {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.MkdirAll(b.folder("1"), 0o755), os.WriteFile(b.env(), p, 0o600)); err != nil {
+	if err := errors.Join(os.MkdirAll(b.versionDir("1"), 0o755), os.WriteFile(b.env(), p, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	for name := range parts {
-		if err := os.WriteFile(filepath.Join(b.folder("1"), name), []byte("old "+name), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(b.versionDir("1"), name), []byte("old "+name), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -94,18 +94,18 @@ func updateFile(t *testing.T, name string, change func(m *Manifest, entries map[
 func TestUpdate(t *testing.T) {
 	ctx := t.Context()
 	b := newBoot(t, "weir.version=1")
-	if _, err := b.Back(ctx); !errors.Is(err, errkind.NotFound) {
+	if _, err := b.Rollback(ctx); !errors.Is(err, errkind.NotFound) {
 		t.Errorf("back from the first version: %v", err)
 	}
 	if err := b.SetDataDisk(ctx, "a-disk"); err != nil {
 		t.Fatal(err)
 	}
-	m, err := b.Install(ctx, bytes.NewReader(updateFile(t, "2", nil)), Agreed{Unsigned: true})
+	m, err := b.Install(ctx, bytes.NewReader(updateFile(t, "2", nil)), Overrides{Unsigned: true})
 	if err != nil || m.Version != "2" {
 		t.Fatalf("%+v, %v", m, err)
 	}
 	b.wants(t, Env{Current: "1", Next: "2", Data: "a-disk"})
-	if p, err := os.ReadFile(filepath.Join(b.folder("2"), "initrd")); err != nil || string(p) != "initrd of 2" {
+	if p, err := os.ReadFile(filepath.Join(b.versionDir("2"), "initrd")); err != nil || string(p) != "initrd of 2" {
 		t.Errorf("part %q, %v", p, err)
 	}
 
@@ -128,21 +128,21 @@ func TestUpdate(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.wants(t, Env{Current: "2", Previous: "1", Data: "a-disk", Floor: "2"})
-	if to, err := b.Back(ctx); err != nil || to != "1" {
+	if to, err := b.Rollback(ctx); err != nil || to != "1" {
 		t.Errorf("back to %q, %v", to, err)
 	}
 	b.wants(t, Env{Current: "1", Previous: "2", Data: "a-disk", Floor: "2"})
 
 	// Another one takes the place of the one that was left.
 	b.Cmdline = "weir.version=1"
-	if _, err := b.Install(ctx, bytes.NewReader(updateFile(t, "3", nil)), Agreed{Unsigned: true}); err != nil {
+	if _, err := b.Install(ctx, bytes.NewReader(updateFile(t, "3", nil)), Overrides{Unsigned: true}); err != nil {
 		t.Fatal(err)
 	}
 	b.wants(t, Env{Current: "1", Next: "3", Data: "a-disk", Floor: "2"})
 	if id, err := b.DataDisk(); err != nil || id != "a-disk" {
 		t.Errorf("the data disk is %q, %v", id, err)
 	}
-	if _, err := os.Stat(b.folder("2")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(b.versionDir("2")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("version 2 is still there: %v", err)
 	}
 }
@@ -161,7 +161,7 @@ func TestOlderUpdate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = b.Install(ctx, bytes.NewReader(updateFile(t, version, nil)), Agreed{Unsigned: true, Older: agreed})
+		_, err = b.Install(ctx, bytes.NewReader(updateFile(t, version, nil)), Overrides{Unsigned: true, Older: agreed})
 		if !errors.Is(err, want) {
 			t.Errorf("installed %s: %v, want %v", version, err, want)
 		}
@@ -170,7 +170,7 @@ func TestOlderUpdate(t *testing.T) {
 		}
 	}
 	install("1.9", false, ErrOlder)
-	if _, err := b.Back(ctx); err != nil {
+	if _, err := b.Rollback(ctx); err != nil {
 		t.Fatal(err)
 	}
 	b.Cmdline = "weir.version=1"
@@ -225,12 +225,12 @@ func TestBadUpdates(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBoot(t, "weir.version=1")
-			_, err := b.Install(t.Context(), bytes.NewReader(updateFile(t, "2", change)), Agreed{Unsigned: true})
+			_, err := b.Install(t.Context(), bytes.NewReader(updateFile(t, "2", change)), Overrides{Unsigned: true})
 			if !errors.Is(err, ErrUpdate) && !errors.Is(err, errkind.Conflict) {
 				t.Errorf("installed: %v", err)
 			}
 			b.wants(t, Env{Current: "1"})
-			list, err := os.ReadDir(b.folder(""))
+			list, err := os.ReadDir(b.versionDir(""))
 			if err != nil || len(list) != 2 {
 				t.Errorf("left behind: %v, %v", list, err)
 			}
@@ -239,7 +239,7 @@ func TestBadUpdates(t *testing.T) {
 	good := updateFile(t, "2", nil)
 	for n := 0; n < len(good)-1024; n += 512 { // the end of an archive is 1,024 zero bytes, which nobody misses
 		b := newBoot(t, "weir.version=1")
-		if _, err := b.Install(t.Context(), bytes.NewReader(good[:n]), Agreed{Unsigned: true}); !errors.Is(err, ErrUpdate) && err == nil {
+		if _, err := b.Install(t.Context(), bytes.NewReader(good[:n]), Overrides{Unsigned: true}); !errors.Is(err, ErrUpdate) && err == nil {
 			t.Errorf("the first %d of %d bytes were installed", n, len(good))
 		}
 		b.wants(t, Env{Current: "1"})

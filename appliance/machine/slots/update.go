@@ -86,8 +86,8 @@ func Peek(r io.Reader) (Manifest, error) {
 	return m, err
 }
 
-// Agreed lists the safety checks that the user has chosen to override.
-type Agreed struct {
+// Overrides lists the safety checks that the user has chosen to override.
+type Overrides struct {
 	Unsigned bool // allow a file that no trusted key has signed
 	Older    bool // allow a downgrade, which may bring back a bug that has since been fixed
 }
@@ -96,13 +96,13 @@ type Agreed struct {
 // other versions. Unless agreed overrides the check, it writes nothing and returns ErrUnsigned if none of b.Keys has
 // signed the file, or ErrOlder if the version is older than Env.Floor. On success, the new version has been synced and
 // read back. After an error, the current version still boots.
-func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Agreed) (Manifest, error) {
+func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Overrides) (Manifest, error) {
 	t := tar.NewReader(r)
 	m, _, err := readManifest(t)
 	if err != nil {
 		return m, err
 	}
-	keys, err := b.trusted()
+	keys, err := b.trustedKeys()
 	if err != nil {
 		return m, err
 	}
@@ -127,20 +127,20 @@ func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Agreed) (Manifes
 		if err := b.setEnv(e); err != nil {
 			return err
 		}
-		if err := b.onlyKeep(e.Current, b.Running()); err != nil {
+		if err := b.removeExcept(e.Current, b.Running()); err != nil {
 			return err
 		}
 		if err := b.unpack(ctx, t, m); err != nil {
-			return errors.Join(err, b.onlyKeep(e.Current, b.Running()))
+			return errors.Join(err, b.removeExcept(e.Current, b.Running()))
 		}
 		e.Next = m.Version
 		return b.setEnv(e)
 	})
 }
 
-// onlyKeep removes all versions except the named ones.
-func (b *Boot) onlyKeep(names ...string) error {
-	list, err := os.ReadDir(b.folder(""))
+// removeExcept removes all versions except the named ones.
+func (b *Boot) removeExcept(names ...string) error {
+	list, err := os.ReadDir(b.versionDir(""))
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (b *Boot) onlyKeep(names ...string) error {
 		if kept {
 			continue
 		}
-		if err := os.RemoveAll(b.folder(d.Name())); err != nil {
+		if err := os.RemoveAll(b.versionDir(d.Name())); err != nil {
 			return err
 		}
 	}
@@ -161,7 +161,7 @@ func (b *Boot) onlyKeep(names ...string) error {
 
 // unpack writes the parts of a version and verifies them by reading them back.
 func (b *Boot) unpack(ctx context.Context, t *tar.Reader, m Manifest) error {
-	part := b.folder(m.Version + ".new")
+	part := b.versionDir(m.Version + ".new")
 	if err := os.Mkdir(part, 0o755); err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (b *Boot) unpack(ctx context.Context, t *tar.Reader, m Manifest) error {
 			return err
 		}
 	}
-	if err := durable.SyncFolder(part); err != nil {
+	if err := durable.SyncOSDir(part); err != nil {
 		return err
 	}
 	for name := range m.Files {
@@ -193,7 +193,7 @@ func (b *Boot) unpack(ctx context.Context, t *tar.Reader, m Manifest) error {
 			return fmt.Errorf("%w: part missing: %w", ErrUpdate, err)
 		}
 	}
-	return durable.Rename(part, b.folder(m.Version))
+	return durable.Rename(part, b.versionDir(m.Version))
 }
 
 // write creates and syncs a file, and drops it from the page cache so that verify reads from the disk.

@@ -20,8 +20,8 @@ const bodyBytesMax = 4 << 20
 
 // System is the appliance being configured.
 type System interface {
-	// Unset returns the reason why the appliance is unconfigured, or "" if it is configured.
-	Unset() string
+	// UnconfiguredReason returns the reason why the appliance is unconfigured, or "" if it is configured.
+	UnconfiguredReason() string
 	Disks() []firstboot.Disk
 	// Configure applies the settings and returns the roles to start.
 	Configure(ctx context.Context, s firstboot.Settings) ([]string, error)
@@ -63,12 +63,12 @@ func (s *Server) Handler() http.Handler {
 	})
 }
 
-func (s *Server) knows(token string) bool {
+func (s *Server) validToken(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(token), []byte(s.Token)) == 1
 }
 
 func (s *Server) form(w http.ResponseWriter, r *http.Request) {
-	if token := r.URL.Query().Get("token"); s.knows(token) {
+	if token := r.URL.Query().Get("token"); s.validToken(token) {
 		s.show(w, http.StatusOK, view{Token: token, Answers: firstboot.Answers{Hostname: "weir", Roles: firstboot.DefaultRoles}})
 		return
 	}
@@ -77,7 +77,7 @@ func (s *Server) form(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) show(w http.ResponseWriter, status int, v view) {
 	if v.Token != "" {
-		v.Reason, v.Disks = s.sys.Unset(), s.sys.Disks()
+		v.Reason, v.Disks = s.sys.UnconfiguredReason(), s.sys.Disks()
 	}
 	var b bytes.Buffer
 	if err := page.Execute(&b, v); err != nil {
@@ -95,7 +95,7 @@ func (s *Server) filled(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	if !s.knows(r.PostForm.Get("token")) {
+	if !s.validToken(r.PostForm.Get("token")) {
 		s.show(w, http.StatusUnauthorized, view{})
 		return
 	}
@@ -133,10 +133,10 @@ func statusOf(err error) int {
 	return http.StatusInternalServerError
 }
 
-// asked reports whether an API request has the right token. If not, it responds with status 401.
-func (s *Server) asked(w http.ResponseWriter, r *http.Request) bool {
+// authorize reports whether an API request has the right token. If not, it responds with status 401.
+func (s *Server) authorize(w http.ResponseWriter, r *http.Request) bool {
 	token, found := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	if found && s.knows(token) {
+	if found && s.validToken(token) {
 		return true
 	}
 	w.Header().Set("WWW-Authenticate", "Bearer")
@@ -145,13 +145,13 @@ func (s *Server) asked(w http.ResponseWriter, r *http.Request) bool {
 }
 
 func (s *Server) state(w http.ResponseWriter, r *http.Request) {
-	if s.asked(w, r) {
-		answer(w, http.StatusOK, map[string]any{"unset": s.sys.Unset(), "disks": s.sys.Disks()})
+	if s.authorize(w, r) {
+		answer(w, http.StatusOK, map[string]any{"unset": s.sys.UnconfiguredReason(), "disks": s.sys.Disks()})
 	}
 }
 
 func (s *Server) settings(w http.ResponseWriter, r *http.Request) {
-	if !s.asked(w, r) {
+	if !s.authorize(w, r) {
 		return
 	}
 	b, err := io.ReadAll(r.Body)

@@ -20,7 +20,7 @@ type machine struct {
 	err error
 }
 
-func (m *machine) Unset() string { return "nobody has set it up" }
+func (m *machine) UnconfiguredReason() string { return "nobody has set it up" }
 func (m *machine) Disks() []firstboot.Disk {
 	return []firstboot.Disk{{Name: "vdb"}, {Name: "vda", Reason: "it has partitions"}}
 }

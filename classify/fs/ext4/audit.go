@@ -12,16 +12,16 @@ import (
 // Audit implements fs.Locator. Inodes trusts the group descriptors and inode bitmaps, but e2fsck trusts the inode records
 // and can recover files that damaged descriptors or bitmaps hide.
 func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
-	t := f.newTables(fs.NewFuel(2*int64(f.blocks)), nil)
+	t := f.newTables(fs.NewReadBudget(2*int64(f.blocks)), nil)
 	err := f.visitGroups(func(g uint64, d group) error {
 		if sound, err := t.audit(g, d); err != nil {
 			return fmt.Errorf("ext4 group %d: %w", g, err)
 		} else if !sound {
-			return errEnough
+			return errStopWalk
 		}
 		return ctx.Err()
 	})
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errStopWalk) {
 		return false, nil
 	}
 	return err == nil, err

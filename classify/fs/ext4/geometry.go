@@ -154,11 +154,11 @@ func (f *FileSystem) parse(sb []byte) bool {
 	}
 	f.journalInode = uint64(le32(sb, 0xe0))
 	f.recover = incompat&incompatRecover != 0
-	return incompat&^incompatKnown == 0 && f.sound()
+	return incompat&^incompatKnown == 0 && f.checkGeometry()
 }
 
-// sound checks the geometry against the size of the device, which bounds every later loop and allocation.
-func (f *FileSystem) sound() bool {
+// checkGeometry checks the geometry against the size of the device, which bounds every later loop and allocation.
+func (f *FileSystem) checkGeometry() bool {
 	room := uint64(f.size / f.block)
 	switch {
 	case f.blocks == 0, f.blocks > room, f.firstData > 1, f.firstData >= f.blocks:

@@ -25,42 +25,42 @@ const (
 
 // Inodes implements fs.FileSystem. It skips inodes that the bitmap marks as free.
 func (f *FileSystem) Inodes(visit func(*fs.Inode) bool) error {
-	return f.visitInodes(visit, fs.NewFuel(int64(f.blocks)), false)
+	return f.visitInodes(visit, fs.NewReadBudget(int64(f.blocks)), false)
 }
 
 // Inode implements fs.FileSystem.
 func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
-	ino, _, err := f.readInode(number, fs.NewFuel(int64(f.blocks)))
+	ino, _, err := f.readInode(number, fs.NewReadBudget(int64(f.blocks)))
 	return ino, err
 }
 
 // visitInodes reads the inode tables. With nodesOnly, it fills Runs only for directories; other inodes get only Nodes.
-func (f *FileSystem) visitInodes(visit func(*fs.Inode) bool, fuel *fs.Fuel, nodesOnly bool) error {
+func (f *FileSystem) visitInodes(visit func(*fs.Inode) bool, fuel *fs.ReadBudget, nodesOnly bool) error {
 	t := f.newTables(fuel, visit)
 	t.nodesOnly = nodesOnly
 	return t.all()
 }
 
-// errEnough ends a walk early.
-var errEnough = errors.New("enough")
+// errStopWalk ends a walk early.
+var errStopWalk = errors.New("enough")
 
 // tables walks the inode tables.
 type tables struct {
 	*FileSystem
-	fuel          *fs.Fuel
+	fuel          *fs.ReadBudget
 	nodesOnly     bool
 	visit         func(*fs.Inode) bool
 	only          fs.Ranges // records outside these ranges are skipped
 	table, bitmap []byte
 }
 
-func (f *FileSystem) newTables(fuel *fs.Fuel, visit func(*fs.Inode) bool) *tables {
+func (f *FileSystem) newTables(fuel *fs.ReadBudget, visit func(*fs.Inode) bool) *tables {
 	return &tables{FileSystem: f, fuel: fuel, visit: visit, only: fs.Ranges{{Len: f.Size()}}, table: make([]byte, step), bitmap: make([]byte, f.block)}
 }
 
 // all visits the inodes of all groups.
 func (t *tables) all() error {
-	if err := t.visitGroups(t.group); !errors.Is(err, errEnough) {
+	if err := t.visitGroups(t.group); !errors.Is(err, errStopWalk) {
 		return err
 	}
 	return nil
@@ -92,7 +92,7 @@ func (t *tables) group(g uint64, d group) error {
 // part visits n inodes of group g, starting at index first.
 func (t *tables) part(g uint64, d group, first, n uint64) error {
 	if !t.fuel.Use(1 + int64(n)*t.inodeSize/t.block) {
-		return errEnough
+		return errStopWalk
 	}
 	at := int64(d.inodeTable)*t.block + int64(first)*t.inodeSize
 	if err := t.r.ReadAt(t.table[:int64(n)*t.inodeSize], at); err != nil {
@@ -108,14 +108,14 @@ func (t *tables) part(g uint64, d group, first, n uint64) error {
 			return err
 		}
 		if ino != nil && !t.visit(ino) {
-			return errEnough
+			return errStopWalk
 		}
 	}
 	return nil
 }
 
 // readInode returns inode number, counted from 1, or nil if it is out of bounds or not in use.
-func (f *FileSystem) readInode(number uint64, fuel *fs.Fuel) (*fs.Inode, []byte, error) {
+func (f *FileSystem) readInode(number uint64, fuel *fs.ReadBudget) (*fs.Inode, []byte, error) {
 	if number == 0 || number > f.groups*f.inodesPerGroup {
 		return nil, nil, nil
 	}
@@ -137,7 +137,7 @@ func (f *FileSystem) readInode(number uint64, fuel *fs.Fuel) (*fs.Inode, []byte,
 }
 
 // parseInode returns nil for an inode that is not in use.
-func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.Fuel, nodesOnly bool) (*fs.Inode, error) {
+func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.ReadBudget, nodesOnly bool) (*fs.Inode, error) {
 	mode, links := le16(raw, 0x0), le16(raw, 0x1a)
 	if mode == 0 || links == 0 || number == resizeInode {
 		return nil, nil
@@ -203,7 +203,7 @@ func modified(raw []byte) time.Time {
 
 // journalFile returns the journal's inode, or nil. If the inode maps no blocks, it uses the backup of the block map in
 // the superblock.
-func (f *FileSystem) journalFile(fuel *fs.Fuel) (*fs.Inode, error) {
+func (f *FileSystem) journalFile(fuel *fs.ReadBudget) (*fs.Inode, error) {
 	if f.journalInode == 0 {
 		return nil, nil
 	}

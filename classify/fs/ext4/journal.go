@@ -38,7 +38,7 @@ const (
 // or empty, the View is the original one. Descriptor checksums are not verified: a transaction counts if its commit block
 // exists, and the scan ends at the first block that is out of sequence, as in kernel recovery.
 func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
-	ino, err := f.journalFile(fs.NewFuel(maxNodes))
+	ino, err := f.journalFile(fs.NewReadBudget(maxNodes))
 	if err != nil || ino == nil {
 		return f.r, f.unreplayed("its journal is on another device"), err
 	}

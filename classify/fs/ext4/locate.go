@@ -14,7 +14,7 @@ const flexGroups = 16
 // InodesNear implements fs.Locator. It visits the inodes of the flex group that contains off, and then those of the
 // previous flex group, whose files can overflow into it.
 func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
-	t := f.newTables(fs.NewFuel(int64(f.blocks)), visit)
+	t := f.newTables(fs.NewReadBudget(int64(f.blocks)), visit)
 	own := off / f.block / int64(f.blocksPerGroup) / flexGroups * flexGroups
 	for _, first := range []int64{own, own - flexGroups} {
 		for g := max(first, 0); g < min(first+flexGroups, int64(f.groups)); g++ {
@@ -22,7 +22,7 @@ func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 			if err == nil {
 				err = t.group(uint64(g), d)
 			}
-			if errors.Is(err, errEnough) {
+			if errors.Is(err, errStopWalk) {
 				return nil
 			}
 			if err != nil {
@@ -66,7 +66,7 @@ func (f *FileSystem) Tables() (fs.Ranges, error) {
 
 // InodesAt implements fs.Locator.
 func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
-	t := f.newTables(fs.NewFuel(int64(f.blocks)), func(ino *fs.Inode) bool {
+	t := f.newTables(fs.NewReadBudget(int64(f.blocks)), func(ino *fs.Inode) bool {
 		visit(ino)
 		return true
 	})
@@ -102,8 +102,8 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 	return fs.Union(out), err
 }
 
-// FreeMatters implements fs.Locator. A frozen file system, as in a snapshot, has the same s_state as an unmounted one.
-func (f *FileSystem) FreeMatters() (string, error) {
+// FreeSpaceWarning implements fs.Locator. A frozen file system, as in a snapshot, has the same s_state as an unmounted one.
+func (f *FileSystem) FreeSpaceWarning() (string, error) {
 	const unmounted = 1 // s_state: cleanly unmounted and without errors
 	if f.recover || le16(f.sb[:], 0x3a) != unmounted {
 		return fs.NotUnmounted, nil

@@ -9,7 +9,7 @@ type regions struct {
 }
 
 // Regions implements fs.FileSystem.
-func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) Regions(fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	r := regions{f, add}
 	add(0, f.Size(), fs.Data)
 	for g := range f.groups {
@@ -81,7 +81,7 @@ func (r regions) all(first []uint64, n uint64, kind fs.Region) {
 
 // journal reports the blocks of the journal.
 func (r regions) journal() error {
-	ino, err := r.journalFile(fs.NewFuel(maxNodes))
+	ino, err := r.journalFile(fs.NewReadBudget(maxNodes))
 	if err != nil || ino == nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (r regions) journal() error {
 }
 
 // directories reports directory blocks and extent tree blocks until the fuel runs out.
-func (r regions) directories(fuel *fs.Fuel) error {
+func (r regions) directories(fuel *fs.ReadBudget) error {
 	return r.visitInodes(func(ino *fs.Inode) bool {
 		if ino.Number != r.journalInode {
 			for _, n := range ino.Nodes {

@@ -12,7 +12,7 @@ const extentMagic = 0xf30a
 type walk struct {
 	f          *FileSystem
 	ino        *fs.Inode
-	fuel       *fs.Fuel
+	fuel       *fs.ReadBudget
 	skipLeaves bool // collect only Nodes, not Runs
 }
 

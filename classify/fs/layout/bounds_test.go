@@ -58,7 +58,7 @@ func TestLayersThatHoldThemselves(t *testing.T) {
 		t.Error(err)
 	}
 	l := &Layout{add: func(int64, int64, fs.Region) {}}
-	if err := l.look(whole(bytesView(b), 0, int64(len(b))), "", 0); err != nil || l.layers < 200 || l.layers > maxLayers {
+	if err := l.probe(whole(bytesView(b), 0, int64(len(b))), "", 0); err != nil || l.layers < 200 || l.layers > maxLayers {
 		t.Errorf("%d layers, %v", l.layers, err)
 	}
 }

@@ -5,14 +5,14 @@ import "github.com/weirstor/weir/classify/fs"
 // unconfirmed explains why the file system may not be stored the way its first sectors suggest. It returns "" if the layout is confirmed.
 // Without that confirmation, its block numbers may point into another volume, so it must be neither trimmed nor read.
 func (s Found) unconfirmed() (string, error) {
-	if why, err := s.contested(); why != "" || err != nil {
+	if why, err := s.checkConflicts(); why != "" || err != nil {
 		return why, err
 	}
 	return s.misplaced()
 }
 
-// contested checks the partition table and looks for other claims to the file system's device.
-func (s Found) contested() (string, error) {
+// checkConflicts checks the partition table and looks for other claims to the file system's device.
+func (s Found) checkConflicts() (string, error) {
 	if s.on.doubt != "" {
 		return s.on.doubt, nil
 	}

@@ -23,7 +23,7 @@ const (
 // Layout lists the file systems and other content found on a volume.
 type Layout struct {
 	Systems    []Found
-	Unread     []Unread // filled by Survey, and by Find with replay
+	Unread     []Unreadable // filled by Survey, and by Find with replay
 	names      []string
 	add        func(off, n int64, kind fs.Region)
 	replay     bool
@@ -52,7 +52,7 @@ func (s Found) OnVolume(off, n int64, f func(in, out, n int64)) {
 }
 
 // Regions is like fs.FileSystem.Regions, but reports volume offsets.
-func (s Found) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (s Found) Regions(fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	return s.FileSystem.Regions(fuel, func(off, n int64, kind fs.Region) {
 		s.OnVolume(off, n, func(_, out, n int64) { add(out, n, kind) })
 	})
@@ -67,7 +67,7 @@ func Find(r fs.View, size int64, replay bool, add func(off, n int64, kind fs.Reg
 	return (&Layout{add: add, replay: replay, listUnread: replay}).find(r, size)
 }
 
-// Survey is Find without replay, but it lists in Unread everything that is recognized and cannot be opened. Systems also has the file
+// Survey is Find without replay, but it lists in Unreadable everything that is recognized and cannot be opened. Systems also has the file
 // systems whose layout is not confirmed, and their Unused method gives the reason.
 func Survey(r fs.View, size int64) (*Layout, error) {
 	return (&Layout{listUnread: true}).find(r, size)
@@ -77,7 +77,7 @@ func (l *Layout) find(r fs.View, size int64) (*Layout, error) {
 	if l.add == nil {
 		l.add = func(int64, int64, fs.Region) {}
 	}
-	if err := l.look(whole(r, 0, size), "", 0); err != nil {
+	if err := l.probe(whole(r, 0, size), "", 0); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -86,8 +86,8 @@ func (l *Layout) find(r fs.View, size int64) (*Layout, error) {
 // Name summarizes the layout for the user, such as "ext4" or "gpt: ext4, xfs". It returns "" if nothing was found.
 func (l *Layout) Name() string { return strings.Join(l.names, ", ") }
 
-// look searches one device for a file system, an array member, a physical volume or a partition table, in that order.
-func (l *Layout) look(on *layer, label string, depth int) error {
+// probe searches one device for a file system, an array member, a physical volume or a partition table, in that order.
+func (l *Layout) probe(on *layer, label string, depth int) error {
 	if depth >= maxDepth || l.layers == maxLayers {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (l *Layout) look(on *layer, label string, depth int) error {
 			return err
 		}
 	}
-	return l.unread(on, label)
+	return l.identify(on, label)
 }
 
 // system opens the file system at the start of a device, and reports whether there is one.
@@ -120,7 +120,7 @@ func (l *Layout) system(on *layer, label string) (bool, error) {
 		case err != nil:
 			return false, wrap(err, "file system", label)
 		case why != "":
-			l.addUnread(Unread{f.Kind(), label, why})
+			l.addUnreadable(Unreadable{f.Kind(), label, why})
 		default:
 			l.Systems, l.names = append(l.Systems, s), append(l.names, f.Kind())
 		}
@@ -184,12 +184,12 @@ func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	before := len(l.names)
 	for _, p := range parts {
 		in, name, known := on.within([]segment{{0, p.len, p.off}}), join(label, fmt.Sprintf("partition %d", p.number)), len(l.names)
-		in.doubt = cmp.Or(in.doubt, p.doubt(parts))
-		if err := l.look(in, name, depth+1); err != nil {
+		in.doubt = cmp.Or(in.doubt, p.whyUntrusted(parts))
+		if err := l.probe(in, name, depth+1); err != nil {
 			return true, err
 		}
 		if known == len(l.names) && containerTypes[p.kind] != "" {
-			l.addUnread(Unread{"container", name, in.doubt})
+			l.addUnreadable(Unreadable{"container", name, in.doubt})
 		}
 	}
 	l.prefix(table, before)

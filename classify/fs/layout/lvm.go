@@ -31,7 +31,7 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 	before, first := len(l.names), len(l.Systems)
 	vg := parseVG(text, pv.uuid)
 	for _, lv := range vg.volumes {
-		if err := l.look(on.within(vg.segmentsOf(lv)), join(label, "lvm "+vg.name+"/"+lv.name), depth+1); err != nil {
+		if err := l.probe(on.within(vg.segmentsOf(lv)), join(label, "lvm "+vg.name+"/"+lv.name), depth+1); err != nil {
 			return true, err
 		}
 	}
@@ -39,7 +39,7 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 		l.Systems[i].beside = true
 	}
 	for _, name := range vg.others {
-		l.addUnread(Unread{"logical volume", join(label, "lvm "+vg.name+"/"+name), "it is not linear, or not on this volume alone"})
+		l.addUnreadable(Unreadable{"logical volume", join(label, "lvm "+vg.name+"/"+name), "it is not linear, or not on this volume alone"})
 	}
 	l.prefix("lvm", before)
 	return true, nil

@@ -32,7 +32,7 @@ func (l *Layout) array(on *layer, label string, depth int) (bool, error) {
 		}
 		l.report(on, at, 4096, fs.GroupDesc)
 		before := len(l.names)
-		err := l.look(on.within([]segment{{0, n, off}}), join(label, fmt.Sprintf("md member %d", binary.LittleEndian.Uint32(sb[160:]))), depth+1)
+		err := l.probe(on.within([]segment{{0, n, off}}), join(label, fmt.Sprintf("md member %d", binary.LittleEndian.Uint32(sb[160:]))), depth+1)
 		l.prefix("md", before)
 		return true, err
 	}

@@ -84,8 +84,8 @@ func gptType(b []byte) string {
 	return fmt.Sprintf("%08X-%04X-%04X-%X-%X", le.Uint32(b), le.Uint16(b[4:]), le.Uint16(b[6:]), b[8:10], b[10:16])
 }
 
-// doubt explains why p cannot be trusted to hold its content in one piece. It returns "" if the table confirms that it does.
-func (p partition) doubt(table []partition) string {
+// whyUntrusted explains why p cannot be trusted to hold its content in one piece. It returns "" if the table confirms that it does.
+func (p partition) whyUntrusted(table []partition) string {
 	switch {
 	case p.badChecksum:
 		return "the checksum of the partition table is wrong"

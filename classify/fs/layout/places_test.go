@@ -40,7 +40,7 @@ func numberIn(t *testing.T, text, pattern string) int64 {
 // wantNeeded fails unless the files are found to have something in the 512 bytes at off.
 func wantNeeded(t *testing.T, path, what string, off int64) {
 	t.Helper()
-	if avoid, err := onlySystem(t, path).filesAvoid(t.Context(), fs.Ranges{{Off: off, Len: 512}}); avoid || err != nil {
+	if avoid, err := onlySystem(t, path).filesOutside(t.Context(), fs.Ranges{{Off: off, Len: 512}}); avoid || err != nil {
 		t.Errorf("%s at %d may be free: %v", what, off, err)
 	}
 }

@@ -2,19 +2,19 @@ package layout
 
 import "cmp"
 
-// Unread describes content that was recognized on a volume but whose files cannot be read.
-type Unread struct {
+// Unreadable describes content that was recognized on a volume but whose files cannot be read.
+type Unreadable struct {
 	Kind  string // "fat", "btrfs", "swap", "luks", …
 	Label string // location, as in Found.Label
 	Why   string // reason for the user; "" if this kind is never read
 }
 
 // MayBeRoot reports whether the content could hold a machine's root file system.
-func (u Unread) MayBeRoot() bool {
+func (u Unreadable) MayBeRoot() bool {
 	return u.Kind != "fat" && u.Kind != "exfat" && u.Kind != "swap" && u.Kind != "iso9660"
 }
 
-const notUnderstood = "it is larger than its place, damaged, or has features that are not known"
+const unsupportedReason = "it is larger than its place, damaged, or has features that are not known"
 
 // signature is a magic string at a fixed offset that identifies the content of a device.
 type signature struct {
@@ -44,15 +44,15 @@ var signatures = []signature{
 	{4<<10 - 10, "SWAPSPACE2", "swap", ""}, // at the end of the first page
 	{64<<10 - 10, "SWAPSPACE2", "swap", ""},
 	{32<<10 + 1, "CD001", "iso9660", ""},
-	{0, "XFSB", "xfs", notUnderstood},
-	{3, "NTFS    ", "ntfs", notUnderstood},
-	{1024 + 0x38, "\x53\xef\x01\x00", "ext4", notUnderstood}, // magic and usual state: two bytes often match by chance
+	{0, "XFSB", "xfs", unsupportedReason},
+	{3, "NTFS    ", "ntfs", unsupportedReason},
+	{1024 + 0x38, "\x53\xef\x01\x00", "ext4", unsupportedReason}, // magic and usual state: two bytes often match by chance
 	{4096, "\xfc\x4e\x2b\xa9", "md", "it is not a whole member of a mirror"},
 	{0, "\xfc\x4e\x2b\xa9", "md", "it is not a whole member of a mirror"},
 }
 
-// unread identifies, by its signature, the content of a device that cannot be opened.
-func (l *Layout) unread(on *layer, label string) error {
+// identify identifies, by its signature, the content of a device that cannot be opened.
+func (l *Layout) identify(on *layer, label string) error {
 	if !l.listUnread {
 		return nil
 	}
@@ -65,14 +65,14 @@ func (l *Layout) unread(on *layer, label string) error {
 			if s.why != "" { // A kind that is never read needs no other reason.
 				s.why = cmp.Or(on.doubt, s.why)
 			}
-			l.addUnread(Unread{s.kind, label, s.why})
+			l.addUnreadable(Unreadable{s.kind, label, s.why})
 			break
 		}
 	}
 	return nil
 }
 
-func (l *Layout) addUnread(u Unread) {
+func (l *Layout) addUnreadable(u Unreadable) {
 	if l.listUnread && len(l.Unread) < maxLayers {
 		l.Unread, l.names = append(l.Unread, u), append(l.names, u.Kind+" (not read)")
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	unusedMin  = 64 << 10 // shortest free range, in bytes, that is worth a hole
-	askedBytes = 16 << 30 // size of the range passed to one call of Free
+	unusedMin      = 64 << 10 // shortest free range, in bytes, that is worth a hole
+	freeQueryBytes = 16 << 30 // size of the range passed to one call of Free
 )
 
 // Unused returns up to fs.MaxRuns ranges of the volume that the file system lists as free and that can be zeroed without loss.
@@ -17,7 +17,7 @@ const (
 // If a check fails, there are no ranges and doubt gives the reason. The volume must not change during the call.
 // Errors come from reading the volume or from ctx.
 func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err error) {
-	if doubt, err = s.doubt(); doubt != "" || err != nil {
+	if doubt, err = s.whyUntrusted(); doubt != "" || err != nil {
 		return nil, doubt, err
 	}
 	free, err := s.listedFree(ctx)
@@ -27,7 +27,7 @@ func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err 
 	if sound, err := s.Audit(ctx, free); !sound || err != nil {
 		return nil, "it is damaged: its lists of what is in use do not agree with each other", err
 	}
-	if agree, err := s.filesAvoid(ctx, free); !agree || err != nil {
+	if agree, err := s.filesOutside(ctx, free); !agree || err != nil {
 		return nil, "it is damaged: its files do not agree with its list of free space", err
 	}
 	var out []target.Range
@@ -37,12 +37,12 @@ func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err 
 	return fs.Union(out), "", nil
 }
 
-// doubt explains why the file system must not be trimmed. It returns "" if nothing speaks against it.
-func (s Found) doubt() (string, error) {
+// whyUntrusted explains why the file system must not be trimmed. It returns "" if nothing speaks against it.
+func (s Found) whyUntrusted() (string, error) {
 	if s.beside { // A snapshot reads all unchanged blocks from its origin.
 		return "its volume group has logical volumes that are not linear, and one may be a snapshot of it", nil
 	}
-	for _, check := range []func() (string, error){s.contested, s.FreeMatters, s.misplaced} {
+	for _, check := range []func() (string, error){s.checkConflicts, s.FreeSpaceWarning, s.misplaced} {
 		if why, err := check(); why != "" || err != nil {
 			return why, err
 		}
@@ -57,11 +57,11 @@ func (s Found) doubt() (string, error) {
 // that was never used as entirely free, including its metadata.
 func (s Found) listedFree(ctx context.Context) (fs.Ranges, error) {
 	var free, structures []target.Range
-	for off := int64(0); off < s.Size() && len(free) < fs.MaxRuns; off += askedBytes {
+	for off := int64(0); off < s.Size() && len(free) < fs.MaxRuns; off += freeQueryBytes {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		n := min(askedBytes, s.Size()-off)
+		n := min(freeQueryBytes, s.Size()-off)
 		some, err := s.Free(fs.Ranges{{Off: off, Len: n}})
 		if err != nil {
 			return nil, err
@@ -72,7 +72,7 @@ func (s Found) listedFree(ctx context.Context) (fs.Ranges, error) {
 			}
 		}
 	}
-	err := s.FileSystem.Regions(fs.NewFuel(0), func(off, n int64, kind fs.Region) {
+	err := s.FileSystem.Regions(fs.NewReadBudget(0), func(off, n int64, kind fs.Region) {
 		if kind.IsMetadata() {
 			structures = append(structures, target.Range{Off: off, Len: n})
 		}
@@ -80,8 +80,8 @@ func (s Found) listedFree(ctx context.Context) (fs.Ranges, error) {
 	return fs.Union(free).Without(fs.Union(structures)), err
 }
 
-// filesAvoid reports whether there is a root directory, all inodes can be read completely, and none uses a byte of free.
-func (s Found) filesAvoid(ctx context.Context, free fs.Ranges) (bool, error) {
+// filesOutside reports whether there is a root directory, all inodes can be read completely, and none uses a byte of free.
+func (s Found) filesOutside(ctx context.Context, free fs.Ranges) (bool, error) {
 	avoid, rooted := true, false
 	err := s.Inodes(func(ino *fs.Inode) bool {
 		rooted = rooted || ino.Number == s.Root() && ino.Type == fs.Dir

@@ -112,7 +112,7 @@ func TestUnusedCanBeDestroyed(t *testing.T) {
 				t.Fatalf("%d bytes more are unused without a file of 8 MiB; doubt %q", freed, doubt)
 			}
 			var structures []target.Range
-			err := onlySystem(t, path).Regions(fs.NewFuel(1<<20), func(off, n int64, kind fs.Region) {
+			err := onlySystem(t, path).Regions(fs.NewReadBudget(1<<20), func(off, n int64, kind fs.Region) {
 				if kind.IsMetadata() {
 					structures = append(structures, unused.Within(off, n)...)
 				}

@@ -26,7 +26,7 @@ const maxFileBytes = 1 << 61
 // file collects the attributes of a file from its records.
 type file struct {
 	f       *FileSystem
-	fuel    *fs.Fuel
+	fuel    *fs.ReadBudget
 	ino     *fs.Inode
 	data    stream // the unnamed data stream
 	named   stream // the named data streams; used only for their locations

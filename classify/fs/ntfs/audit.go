@@ -20,7 +20,7 @@ func (f *FileSystem) Audit(ctx context.Context, free fs.Ranges) (bool, error) {
 	if err != nil || raw == nil {
 		return false, err
 	}
-	table := &file{f: f, fuel: fs.NewFuel(maxExtensions), ino: &fs.Inode{}}
+	table := &file{f: f, fuel: fs.NewReadBudget(maxExtensions), ino: &fs.Inode{}}
 	table.attributes(raw)
 	if err := table.extensions(recordMFT); err != nil {
 		return false, err

@@ -151,7 +151,7 @@ func (f *FileSystem) findMFT(lcn uint64) (bool, error) {
 	if err != nil || raw == nil {
 		return false, err
 	}
-	rec := &file{f: f, fuel: fs.NewFuel(maxExtensions), ino: &fs.Inode{}}
+	rec := &file{f: f, fuel: fs.NewReadBudget(maxExtensions), ino: &fs.Inode{}}
 	rec.attributes(raw)
 	if len(rec.data.runs) == 0 {
 		return false, nil

@@ -24,7 +24,7 @@ func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
 			inTable = append(inTable, target.Range{Off: run.File + r.Off - run.Off, Len: r.Len})
 		}
 	}
-	fuel := fs.NewFuel(2 * f.records)
+	fuel := fs.NewReadBudget(2 * f.records)
 	for _, numbers := range fs.Union(inTable).Units(0, f.record, f.records) {
 		for n := numbers.Off; n < numbers.End(); n++ {
 			ino, err := f.inode(uint64(n), fuel)
@@ -72,7 +72,7 @@ func (f *FileSystem) Parent(ino *fs.Inode) (uint64, error) {
 	if err != nil || raw == nil {
 		return 0, err
 	}
-	w := &file{f: f, ino: &fs.Inode{}, fuel: fs.NewFuel(2 * f.records)}
+	w := &file{f: f, ino: &fs.Inode{}, fuel: fs.NewReadBudget(2 * f.records)}
 	w.attributes(raw)
 	err = w.extensions(ino.Number)
 	return w.parent, err

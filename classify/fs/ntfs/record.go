@@ -17,7 +17,7 @@ const (
 
 // Inodes implements fs.FileSystem. Extension records are part of the file that they belong to.
 func (f *FileSystem) Inodes(visit func(*fs.Inode) bool) error {
-	fuel := fs.NewFuel(2 * f.records)
+	fuel := fs.NewReadBudget(2 * f.records)
 	for n := range f.records {
 		ino, err := f.inode(uint64(n), fuel)
 		if err != nil {
@@ -32,11 +32,11 @@ func (f *FileSystem) Inodes(visit func(*fs.Inode) bool) error {
 
 // Inode implements fs.FileSystem.
 func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
-	return f.inode(number, fs.NewFuel(2*f.records))
+	return f.inode(number, fs.NewReadBudget(2*f.records))
 }
 
 // inode returns the file with record number n, or nil if that is not a base record in use.
-func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
+func (f *FileSystem) inode(n uint64, fuel *fs.ReadBudget) (*fs.Inode, error) {
 	raw, err := f.readRecord(n)
 	if err != nil || raw == nil {
 		return nil, err

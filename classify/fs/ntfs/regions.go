@@ -3,7 +3,7 @@ package ntfs
 import "github.com/weirstor/weir/classify/fs"
 
 // Regions implements fs.FileSystem.
-func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) Regions(fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	add(0, f.total, fs.Data)
 	report := func(s stream, kind fs.Region) {
 		for _, r := range s.runs {
@@ -46,7 +46,7 @@ func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Regio
 }
 
 // directories reports directory indexes until the fuel runs out.
-func (f *FileSystem) directories(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) directories(fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	for n := int64(0); n < f.records && fuel.Use(1); n++ {
 		ino, err := f.inode(uint64(n), fuel)
 		if err != nil {

@@ -14,9 +14,9 @@ const (
 	shadowMagic  = "\x6b\x87\x08\x38\x76\xc1\x48\x4e\xb7\xae\x04\x04\x6e\x6c\xc7\x52"
 )
 
-// FreeMatters implements fs.Locator. Shadow copies matter because they read a deleted file from its old clusters, which
+// FreeSpaceWarning implements fs.Locator. Shadow copies matter because they read a deleted file from its old clusters, which
 // are listed as free, until those are overwritten.
-func (f *FileSystem) FreeMatters() (string, error) {
+func (f *FileSystem) FreeSpaceWarning() (string, error) {
 	for _, check := range []struct {
 		is  func() (bool, error)
 		why string

@@ -10,7 +10,7 @@ import (
 // Audit implements fs.Locator. Inodes trusts the inode B+trees and skips their damaged blocks, but xfs_repair can recover
 // the files that such damage hides.
 func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
-	fuel := fs.NewFuel(int64(f.blocks))
+	fuel := fs.NewReadBudget(int64(f.blocks))
 	for ag := range f.ags {
 		if sound, err := f.auditFree(ag, fuel); !sound || err != nil {
 			return false, err
@@ -23,7 +23,7 @@ func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
 }
 
 // auditFree checks the free space tree against agf_freeblks.
-func (f *FileSystem) auditFree(ag uint64, fuel *fs.Fuel) (bool, error) {
+func (f *FileSystem) auditFree(ag uint64, fuel *fs.ReadBudget) (bool, error) {
 	agf, err := f.header(ag, 1, "XAGF")
 	if err != nil || agf == nil {
 		return false, err
@@ -41,7 +41,7 @@ func (f *FileSystem) auditFree(ag uint64, fuel *fs.Fuel) (bool, error) {
 }
 
 // auditInodes checks the inode tree against agi_count, agi_freecount and the inode records.
-func (f *FileSystem) auditInodes(ctx context.Context, ag uint64, fuel *fs.Fuel) (bool, error) {
+func (f *FileSystem) auditInodes(ctx context.Context, ag uint64, fuel *fs.ReadBudget) (bool, error) {
 	agi, err := f.header(ag, 2, "XAGI")
 	if err != nil || agi == nil {
 		return false, err

@@ -10,7 +10,7 @@ import (
 type bmap struct {
 	f    *FileSystem
 	ino  *fs.Inode
-	fuel *fs.Fuel
+	fuel *fs.ReadBudget
 }
 
 // records adds n extent records to the inode's runs. It skips unwritten extents, which read as zeroes.

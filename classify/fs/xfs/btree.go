@@ -12,7 +12,7 @@ type tree struct {
 	ag    uint64
 	magic [2]string // version 5, version 4
 	key   int       // key size in an inner block, in bytes
-	fuel  *fs.Fuel
+	fuel  *fs.ReadBudget
 
 	block func(target.Range)                  // if not nil, called for each block of the tree
 	leaf  func(b []byte, n int) (bool, error) // if not nil, called with each leaf's records; false ends the walk

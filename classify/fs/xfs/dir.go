@@ -17,7 +17,7 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 		return nil
 	}
 	if dir.Inline != nil {
-		f.short(dir.Inline, visit)
+		f.readShortDir(dir.Inline, visit)
 		return nil
 	}
 	block, left, next := make([]byte, f.dirBlock), int64(maxDirBytes), int64(0)
@@ -94,8 +94,8 @@ func (f *FileSystem) entries(b []byte, visit func(name []byte, child uint64) boo
 	return true
 }
 
-// short visits the entries of a short-form directory, which is stored in its inode (struct xfs_dir2_sf_hdr).
-func (f *FileSystem) short(b []byte, visit func(name []byte, child uint64) bool) {
+// readShortDir visits the entries of a short-form directory, which is stored in its inode (struct xfs_dir2_sf_hdr).
+func (f *FileSystem) readShortDir(b []byte, visit func(name []byte, child uint64) bool) {
 	if len(b) < 6 {
 		return
 	}

@@ -146,11 +146,11 @@ func (f *FileSystem) parse(sb []byte) bool {
 		return false
 	}
 	f.dirBlock = f.block << sb[192]
-	return f.sound()
+	return f.checkGeometry()
 }
 
-// sound checks the geometry against the size of the device, which bounds every later loop and allocation.
-func (f *FileSystem) sound() bool {
+// checkGeometry checks the geometry against the size of the device, which bounds every later loop and allocation.
+func (f *FileSystem) checkGeometry() bool {
 	switch {
 	case f.block < 512 || f.block > 64<<10 || bits.OnesCount64(uint64(f.block)) != 1:
 		return false

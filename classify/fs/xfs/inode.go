@@ -27,7 +27,7 @@ const (
 
 // Inodes implements fs.FileSystem.
 func (f *FileSystem) Inodes(visit func(*fs.Inode) bool) error {
-	return f.inodes(fs.NewFuel(int64(f.blocks)), visit)
+	return f.inodes(fs.NewReadBudget(int64(f.blocks)), visit)
 }
 
 // Inode implements fs.FileSystem. An XFS inode number encodes the inode's location.
@@ -44,14 +44,14 @@ func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 	if f.v5 && be64(raw, 152) != number {
 		return nil, nil // no inode chunk was ever allocated there
 	}
-	return f.parseInode(number, raw, record, fs.NewFuel(int64(f.blocks)))
+	return f.parseInode(number, raw, record, fs.NewReadBudget(int64(f.blocks)))
 }
 
-func (f *FileSystem) inodes(fuel *fs.Fuel, visit func(*fs.Inode) bool) error {
+func (f *FileSystem) inodes(fuel *fs.ReadBudget, visit func(*fs.Inode) bool) error {
 	return f.visitChunks(fuel, func(c chunk) (bool, error) { return f.visitChunk(c, fuel, visit) })
 }
 
-func (f *FileSystem) visitChunks(fuel *fs.Fuel, visit func(chunk) (bool, error)) error {
+func (f *FileSystem) visitChunks(fuel *fs.ReadBudget, visit func(chunk) (bool, error)) error {
 	for ag := range f.ags {
 		more, err := f.visitAG(ag, fuel, visit)
 		if !more || err != nil {
@@ -70,7 +70,7 @@ type chunk struct {
 }
 
 // visitAG calls visit for each chunk of an allocation group.
-func (f *FileSystem) visitAG(ag uint64, fuel *fs.Fuel, visit func(chunk) (bool, error)) (bool, error) {
+func (f *FileSystem) visitAG(ag uint64, fuel *fs.ReadBudget, visit func(chunk) (bool, error)) (bool, error) {
 	agi, err := f.header(ag, 2, "XAGI")
 	if err != nil || agi == nil {
 		return true, err
@@ -125,7 +125,7 @@ func (f *FileSystem) records(c chunk) fs.Ranges {
 }
 
 // visitChunk reads the inodes of a chunk that are in use.
-func (f *FileSystem) visitChunk(c chunk, fuel *fs.Fuel, visit func(*fs.Inode) bool) (bool, error) {
+func (f *FileSystem) visitChunk(c chunk, fuel *fs.ReadBudget, visit func(*fs.Inode) bool) (bool, error) {
 	if !fuel.Use(1 + chunkInodes*f.inodeSize/f.block) {
 		return false, nil
 	}
@@ -157,7 +157,7 @@ func (f *FileSystem) inUse(raw []byte) bool {
 }
 
 // parseInode returns nil if raw is not an inode in use.
-func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.Fuel) (*fs.Inode, error) {
+func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.ReadBudget) (*fs.Inode, error) {
 	if !f.inUse(raw) {
 		return nil, nil
 	}
@@ -198,7 +198,7 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 }
 
 // attributeFork fills ino.Extra from the attribute fork, which is mapped in the same way as the data fork.
-func (f *FileSystem) attributeFork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.Fuel) error {
+func (f *FileSystem) attributeFork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.ReadBudget) error {
 	mapped := fs.Inode{Type: fs.File}
 	err := f.fork(&mapped, format, fork, extents, fuel)
 	ino.Extra, ino.ExtraPartial = append(mapped.Nodes, fs.Places(mapped.Runs)...), mapped.Partial
@@ -206,7 +206,7 @@ func (f *FileSystem) attributeFork(ino *fs.Inode, format byte, fork []byte, exte
 }
 
 // fork fills the inode's inline content or block map from a fork.
-func (f *FileSystem) fork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.Fuel) error {
+func (f *FileSystem) fork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.ReadBudget) error {
 	switch format {
 	case formatLocal:
 		ino.Inline = append([]byte(nil), fork[:min(int64(len(fork)), ino.Size)]...)

@@ -18,8 +18,8 @@ func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 		return nil
 	}
 	var chunks []chunk
-	fuel := fs.NewFuel(int64(f.blocks))
-	_, err := f.visitAG(ag, fs.NewFuel(nearChunks), func(c chunk) (bool, error) {
+	fuel := fs.NewReadBudget(int64(f.blocks))
+	_, err := f.visitAG(ag, fs.NewReadBudget(nearChunks), func(c chunk) (bool, error) {
 		chunks = append(chunks, c)
 		return true, nil
 	})
@@ -55,7 +55,7 @@ func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 // Tables implements fs.Locator, for up to 64 million inodes.
 func (f *FileSystem) Tables() (fs.Ranges, error) {
 	var out []target.Range
-	err := f.visitChunks(fs.NewFuel(int64(f.blocks)), func(c chunk) (bool, error) {
+	err := f.visitChunks(fs.NewReadBudget(int64(f.blocks)), func(c chunk) (bool, error) {
 		out = append(out, f.records(c)...)
 		return len(out) < fs.MaxRuns, nil
 	})
@@ -64,7 +64,7 @@ func (f *FileSystem) Tables() (fs.Ranges, error) {
 
 // InodesAt implements fs.Locator.
 func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
-	fuel := fs.NewFuel(int64(f.blocks))
+	fuel := fs.NewReadBudget(int64(f.blocks))
 	return f.visitChunks(fuel, func(c chunk) (bool, error) {
 		var asked uint64
 		for _, r := range in.Units(f.record(chunk{ag: c.ag, first: c.first}, 0).Off, f.inodeSize, chunkInodes) {
@@ -84,7 +84,7 @@ func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
 // Free implements fs.Locator, from the tree of free space by block number.
 func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 	var out []target.Range
-	fuel, size := fs.NewFuel(int64(f.blocks)), int64(f.agBlocks)*f.block
+	fuel, size := fs.NewReadBudget(int64(f.blocks)), int64(f.agBlocks)*f.block
 	for ag := range f.ags {
 		if len(in.Within(int64(ag)*size, size)) == 0 {
 			continue
@@ -108,8 +108,8 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 	return fs.Union(out), nil
 }
 
-// FreeMatters implements fs.Locator: the log must end with the record that an unmount writes.
-func (f *FileSystem) FreeMatters() (string, error) {
+// FreeSpaceWarning implements fs.Locator: the log must end with the record that an unmount writes.
+func (f *FileSystem) FreeSpaceWarning() (string, error) {
 	span := f.fsSpan(f.logStart, f.logBlocks)
 	if f.logStart == 0 || span.Len == 0 {
 		return "its log is on another device", nil

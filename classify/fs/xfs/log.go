@@ -21,11 +21,11 @@ const (
 	linuxLittle  = 1   // written by a little-endian machine
 	recordMax    = 256<<10 + 32*logSector
 
-	lastTries     = 64        // number of headers before the head to try when looking for a complete record
-	maxLogBytes   = 2 << 30   // XFS_MAX_LOG_BYTES
-	replayedBytes = 96 << 20  // replay stops when the overlay and the uncommitted items exceed this size
-	laidBytes     = 256 << 20 // the overlay may grow to this size so that a transaction is applied completely
-	readBytes     = 32 << 30  // limit on the bytes read to apply items; a tiny item can require a 64 KiB read
+	lastTries       = 64        // number of headers before the head to try when looking for a complete record
+	maxLogBytes     = 2 << 30   // XFS_MAX_LOG_BYTES
+	replayedBytes   = 96 << 20  // replay stops when the overlay and the uncommitted items exceed this size
+	overlayBytesMax = 256 << 20 // the overlay may grow to this size so that a transaction is applied completely
+	readBytes       = 32 << 30  // limit on the bytes read to apply items; a tiny item can require a 64 KiB read
 )
 
 // Replayed returns a View of the file system as a mount would see it, with the log's committed transactions overlaid in
@@ -52,13 +52,13 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 		return f.r, fs.Replay{}, err
 	}
 	if len(p.over.sectors) == 0 {
-		return f.r, fs.Replay{Cut: p.whyCut()}, nil
+		return f.r, fs.Replay{Cut: p.truncationReason()}, nil
 	}
 	var over []target.Range
 	for sector := range p.over.sectors {
 		over = append(over, target.Range{Off: sector * logSector, Len: logSector})
 	}
-	return p.over, fs.Replay{Blocks: len(over), Over: fs.Union(over), Cut: p.whyCut()}, nil
+	return p.over, fs.Replay{Blocks: len(over), Over: fs.Union(over), Cut: p.truncationReason()}, nil
 }
 
 // logRing reads the log. Sectors are counted from its beginning.
@@ -202,7 +202,7 @@ func (l *logRing) record(at int64) (*record, error) {
 	if err := l.read(b, at); err != nil {
 		return nil, err
 	}
-	if !l.sound(b[:headers*logSector], b[headers*logSector:][:payload]) {
+	if !l.verifyChecksum(b[:headers*logSector], b[headers*logSector:][:payload]) {
 		return nil, nil
 	}
 	r.payload = b[headers*logSector:][:payload]
@@ -210,9 +210,9 @@ func (l *logRing) record(at int64) (*record, error) {
 	return r, nil
 }
 
-// sound verifies a record's checksum: the CRC-32C of the headers, with the checksum field zeroed, and of the payload as
+// verifyChecksum verifies a record's checksum: the CRC-32C of the headers, with the checksum field zeroed, and of the payload as
 // stored on disk. Version 4 may omit the checksum, and mkfs omits it for the unmount record.
-func (l *logRing) sound(headers, payload []byte) bool {
+func (l *logRing) verifyChecksum(headers, payload []byte) bool {
 	want := le32(headers, 32)
 	if want == 0 && (!l.f.v5 || (&record{ops: be32(headers, 40), payload: payload}).unmount()) {
 		return true

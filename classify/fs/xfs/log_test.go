@@ -252,7 +252,7 @@ func TestReplayIsBounded(t *testing.T) {
 		t.Fatalf("no file system: %v", err)
 	}
 	_, told, err := f.Replayed()
-	if err != nil || int64(told.Blocks)*logSector > laidBytes || told.Cut == "" {
+	if err != nil || int64(told.Blocks)*logSector > overlayBytesMax || told.Cut == "" {
 		t.Errorf("%d MiB lie over the file system, cut short %q, %v", told.Blocks*logSector>>20, told.Cut, err)
 	}
 }

@@ -74,7 +74,7 @@ func (p *replay) patchInode(raw []byte, regions [][]byte, fields uint32, lsn uin
 		unlinked = [4]byte(raw[nextUnlinked:])
 	}
 	copy(raw, core[:n])
-	turnCore(raw, v3)
+	swapCore(raw, v3)
 	copy(raw[nextUnlinked:], unlinked[:])
 	if v3 {
 		binary.BigEndian.PutUint64(raw[inodeLSN:], lsn)
@@ -126,8 +126,8 @@ func (p *replay) patchRoot(fork, root []byte) bool {
 	return true
 }
 
-// turnCore converts an inode core from little-endian to the big-endian disk format.
-func turnCore(b []byte, v3 bool) {
+// swapCore converts an inode core from little-endian to the big-endian disk format.
+func swapCore(b []byte, v3 bool) {
 	times, bigTime := []int{32, 40, 48}, false
 	for _, f := range coreNumbers {
 		reverse(b[f.at:][:f.n])

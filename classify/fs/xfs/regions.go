@@ -6,7 +6,7 @@ import (
 )
 
 // Regions implements fs.FileSystem.
-func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) Regions(fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	add(0, f.Size(), fs.Data)
 	if log := f.fsSpan(f.logStart, f.logBlocks); f.logStart != 0 && log.Len > 0 {
 		add(log.Off, log.Len, fs.Journal)
@@ -20,7 +20,7 @@ func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Regio
 }
 
 // agRegions reports the headers and trees of an allocation group, and its inodes.
-func (f *FileSystem) agRegions(ag uint64, fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) agRegions(ag uint64, fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	at := int64(ag*f.agBlocks) * f.block
 	add(at, f.sector, fs.Superblock)
 	add(at+f.sector, 3*f.sector, fs.GroupDesc)
@@ -43,7 +43,7 @@ func (f *FileSystem) agRegions(ag uint64, fuel *fs.Fuel, add func(off, n int64, 
 var freeByBlock = agTree{16, 28, [2]string{"AB3B", "ABTB"}, 8, true}
 
 // freeTrees reports the trees whose roots the AGF names.
-func (f *FileSystem) freeTrees(ag uint64, fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) freeTrees(ag uint64, fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	agf, err := f.header(ag, 1, "XAGF")
 	if err != nil || agf == nil {
 		return err
@@ -58,7 +58,7 @@ func (f *FileSystem) freeTrees(ag uint64, fuel *fs.Fuel, add func(off, n int64, 
 }
 
 // inodeTrees reports the trees whose roots the AGI names.
-func (f *FileSystem) inodeTrees(ag uint64, fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) inodeTrees(ag uint64, fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	agi, err := f.header(ag, 2, "XAGI")
 	if err != nil || agi == nil {
 		return err
@@ -78,7 +78,7 @@ type agTree struct {
 	there        bool
 }
 
-func (f *FileSystem) reportTrees(ag uint64, header []byte, trees []agTree, fuel *fs.Fuel, kind fs.Region, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) reportTrees(ag uint64, header []byte, trees []agTree, fuel *fs.ReadBudget, kind fs.Region, add func(off, n int64, kind fs.Region)) error {
 	for _, at := range trees {
 		if !at.there {
 			continue
@@ -92,7 +92,7 @@ func (f *FileSystem) reportTrees(ag uint64, header []byte, trees []agTree, fuel 
 }
 
 // directories reports directory blocks and extent tree blocks until the fuel runs out.
-func (f *FileSystem) directories(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
+func (f *FileSystem) directories(fuel *fs.ReadBudget, add func(off, n int64, kind fs.Region)) error {
 	return f.inodes(fuel, func(ino *fs.Inode) bool {
 		for _, n := range ino.Nodes {
 			add(n.Off, n.Len, fs.ExtentTree)

@@ -24,7 +24,7 @@ func newReplay(f *FileSystem) *replay {
 	return &replay{f: f, over: newOverlay(f.r), open: map[uint32]*transaction{}, left: readBytes}
 }
 
-func (p *replay) whyCut() string {
+func (p *replay) truncationReason() string {
 	if !p.cut {
 		return ""
 	}
@@ -101,8 +101,8 @@ func order(i *item) int {
 	return 1
 }
 
-// takes returns upper bounds, in bytes, on the overlay memory and the disk reads needed to replay an item.
-func (p *replay) takes(i *item) (memory, read int64) {
+// cost returns upper bounds, in bytes, on the overlay memory and the disk reads needed to replay an item.
+func (p *replay) cost(i *item) (memory, read int64) {
 	h, n := i.regions[0], int64(0)
 	switch kind := i.kind(); {
 	case kind == itemBuffer && len(h) >= bufferMap && order(i) == 0:
@@ -124,9 +124,9 @@ func (p *replay) takes(i *item) (memory, read int64) {
 
 // commit replays a whole transaction. If that would exceed a limit, it applies nothing and ends the replay.
 func (p *replay) commit(t *transaction) (bool, error) {
-	room := laidBytes - p.over.bytes()
+	room := overlayBytesMax - p.over.bytes()
 	for i := range t.items {
-		memory, read := p.takes(&t.items[i])
+		memory, read := p.cost(&t.items[i])
 		if room, p.left = room-memory, p.left-read; room < 0 || p.left < 0 {
 			p.cut = true
 			return false, nil

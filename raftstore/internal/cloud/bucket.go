@@ -124,17 +124,19 @@ func (p *Bucket) Probe(ctx context.Context) error {
 // Cached implements replica.Bucket.
 func (p *Bucket) Cached(id pack.ID, off, n uint32) []byte { return p.remote.Cached(id, off, n) }
 
-// Keep implements replica.Bucket.
-func (p *Bucket) Keep(id pack.ID, off uint32, content []byte) { p.remote.Keep(id, off, content) }
-
-// Past implements replica.Bucket.
-func (p *Bucket) Past(ctx context.Context, name string) ([]byte, error) {
-	return p.remote.Past(ctx, name)
+// SetCached implements replica.Bucket.
+func (p *Bucket) SetCached(id pack.ID, off uint32, content []byte) {
+	p.remote.SetCached(id, off, content)
 }
 
-// Pasts implements replica.Bucket.
-func (p *Bucket) Pasts(ctx context.Context, prefix string) ([]string, error) {
-	return p.remote.Pasts(ctx, prefix)
+// Manifest implements replica.Bucket.
+func (p *Bucket) Manifest(ctx context.Context, name string) ([]byte, error) {
+	return p.remote.Manifest(ctx, name)
+}
+
+// Manifests implements replica.Bucket.
+func (p *Bucket) Manifests(ctx context.Context, prefix string) ([]string, error) {
+	return p.remote.Manifests(ctx, prefix)
 }
 
 var _ replica.Bucket = (*Bucket)(nil)
@@ -212,7 +214,7 @@ const (
 )
 
 // errNoIdentity means that the cluster's leader has not used this bucket.
-var errNoIdentity = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrAway)
+var errNoIdentity = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrUnavailable)
 
 // assignIdentity gives the bucket an identity if the State has none yet. Only the leader does this, so a node that is
 // configured with a different bucket finds no identity there. Registering the first object records the identity in the
@@ -328,12 +330,12 @@ func (p *Bucket) PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh b
 	return err
 }
 
-// About implements replica.Bucket. It returns a snapshot of the group's part of the State.
-func (p *Bucket) About(g ident.GroupID) ([]byte, error) {
+// GroupMetadata implements replica.Bucket. It returns a snapshot of the group's part of the State.
+func (p *Bucket) GroupMetadata(g ident.GroupID) ([]byte, error) {
 	if !p.raft.Running() {
 		return nil, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
 	}
-	s, err := consensus.Try(p.raft, func(s *meta.State) (*meta.State, error) { return s.Only(g) })
+	s, err := consensus.Try(p.raft, func(s *meta.State) (*meta.State, error) { return s.ExtractGroup(g) })
 	if err != nil {
 		return nil, err
 	}
@@ -342,27 +344,27 @@ func (p *Bucket) About(g ident.GroupID) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// PutPast implements replica.Bucket.
-func (p *Bucket) PutPast(ctx context.Context, name string, content []byte) error {
+// PutManifest implements replica.Bucket.
+func (p *Bucket) PutManifest(ctx context.Context, name string, content []byte) error {
 	if _, err := p.refreshIdentity(ctx); err != nil {
 		return err
 	}
 	if err := p.fault(fault.BeforeManifestUpload); err != nil {
 		return err
 	}
-	err := p.remote.PutPast(ctx, name, content)
+	err := p.remote.PutManifest(ctx, name, content)
 	if err == nil {
 		err = p.fault(fault.AfterManifestUpload)
 	}
 	return err
 }
 
-// DeletePast implements replica.Bucket.
-func (p *Bucket) DeletePast(ctx context.Context, name string) error {
+// DeleteManifest implements replica.Bucket.
+func (p *Bucket) DeleteManifest(ctx context.Context, name string) error {
 	if _, err := p.refreshIdentity(ctx); err != nil {
 		return err
 	}
-	return p.remote.DeletePast(ctx, name)
+	return p.remote.DeleteManifest(ctx, name)
 }
 
 // Add implements replica.Bucket.
@@ -418,7 +420,7 @@ func (p *Bucket) Rank(g ident.GroupID) int {
 func Advice(err error) string {
 	const meanwhile = "; it is tried again by itself, and content waits on the nodes"
 	switch {
-	case bucket.ClockRefused(err):
+	case bucket.IsClockSkew(err):
 		return "set the clock of the node, or that of the S3 server (chrony, systemd-timesyncd)" + meanwhile
 	case errors.Is(err, ErrOtherBucket), errors.Is(err, bucket.ErrNoBucket):
 		return "correct s3.url, or bring the bucket back; only if it is lost for good, make an empty one, stop all nodes, and run on one of them: " +

@@ -96,7 +96,7 @@ func (k *Collector) unanimous(s *meta.State, pick func(members.ObjectReport) []u
 	any, by := k.reports.ReportedObjects(pick)
 	var out []meta.Object
 	for _, no := range any {
-		o, ok := s.Objects.Numbered(no)
+		o, ok := s.Objects.ByNumber(no)
 		if !ok || !fits(o) || s.Deleted(o.Group) { // see purgeGroups
 			continue
 		}
@@ -124,7 +124,7 @@ func (k *Collector) MarkObjects() []meta.Command {
 		}
 		needed, _ := k.reports.ReportedObjects(func(r members.ObjectReport) []uint32 { return r.Needed })
 		for _, no := range needed {
-			if o, ok := s.Objects.Numbered(no); ok && o.Condemned && !s.Deleted(o.Group) {
+			if o, ok := s.Objects.ByNumber(no); ok && o.Condemned && !s.Deleted(o.Group) {
 				spare.Numbers = append(spare.Numbers, no)
 			}
 		}
@@ -223,8 +223,8 @@ func (k *Collector) deleteOrphans(ctx context.Context) error {
 		return err
 	}
 	ban := &meta.BanObjects{}
-	err := k.bucket.remote.List(ctx, func(f bucket.Found) error {
-		if f.Age < k.bucket.config.OrphanAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Knows(f.ID) }) {
+	err := k.bucket.remote.List(ctx, func(f bucket.ListedObject) error {
+		if f.Age < k.bucket.config.OrphanAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Has(f.ID) }) {
 			return nil
 		}
 		if ban.IDs = append(ban.IDs, f.ID); len(ban.IDs) == objectsPerRound {

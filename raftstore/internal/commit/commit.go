@@ -64,7 +64,7 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 			return nil, err
 		}
 		spent.Add(s.raftWait(time.Since(began)))
-		rpc.SetSpent(ctx, spent)
+		rpc.SetServerTiming(ctx, spent)
 		s.packs.ForgetAcks(c.Packs)
 	}
 	if err := s.fault(fault.Committed); err != nil {
@@ -95,17 +95,17 @@ func (s *SessionService) findCommitted(term uint64, c *chain.Commit, missing err
 }
 
 // raftWait attributes the duration of a Raft proposal to the quorum or, in a cluster of one node, to the disk.
-func (s *SessionService) raftWait(took time.Duration) rpc.Spent {
+func (s *SessionService) raftWait(took time.Duration) rpc.ServerTiming {
 	alone := false
 	s.raft.Read(func(st *meta.State) { alone = len(st.Members.All()) == 1 })
 	if alone {
-		return rpc.Spent{Disk: took}
+		return rpc.ServerTiming{Disk: took}
 	}
-	return rpc.Spent{Quorum: took}
+	return rpc.ServerTiming{Quorum: took}
 }
 
 // putInline replicates the packs that came with the commit, and returns the time spent.
-func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chain.Commit, r *rpc.CommitRequest) (rpc.Spent, error) {
+func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chain.Commit, r *rpc.CommitRequest) (rpc.ServerTiming, error) {
 	named := make(map[pack.ID]bool, len(c.Packs))
 	for _, ref := range c.Packs {
 		named[ref.ID] = true
@@ -113,11 +113,11 @@ func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 	ids := make([]pack.ID, len(r.GetPacks()))
 	for i, b := range r.GetPacks() {
 		if ids[i] = pack.Sum(b); !named[ids[i]] {
-			return rpc.Spent{}, fmt.Errorf("%w: pack %s came with a commit that does not name it", rpc.ErrBadRequest, ids[i])
+			return rpc.ServerTiming{}, fmt.Errorf("%w: pack %s came with a commit that does not name it", rpc.ErrBadRequest, ids[i])
 		}
 	}
 	type put struct {
-		spent rpc.Spent
+		spent rpc.ServerTiming
 		err   error
 	}
 	puts := make(chan put, len(ids))
@@ -129,7 +129,7 @@ func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 		}()
 	}
 	var err error
-	var longest rpc.Spent // the transfers run concurrently
+	var longest rpc.ServerTiming // the transfers run concurrently
 	for range ids {
 		one := <-puts
 		err = errors.Join(err, one.err)

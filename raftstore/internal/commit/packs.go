@@ -101,7 +101,7 @@ func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 		if err != nil {
 			return nil, err
 		}
-		rpc.SetSpent(ctx, rpc.Spent{Disk: time.Since(began)})
+		rpc.SetServerTiming(ctx, rpc.ServerTiming{Disk: time.Since(began)})
 		return &rpc.PutPackReply{Nodes: []string{s.raft.Name()}},
 			grpc.SetTrailer(ctx, metadata.Pairs(freedKey, strconv.FormatUint(freed, 10)))
 	}
@@ -120,7 +120,7 @@ func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 	if err != nil {
 		return nil, err
 	}
-	rpc.SetSpent(ctx, spent)
+	rpc.SetServerTiming(ctx, spent)
 	reply := &rpc.PutPackReply{}
 	for _, a := range acks {
 		i := slices.IndexFunc(p, func(at meta.Node) bool { return at.ID == a.Node })
@@ -137,7 +137,7 @@ type sendResult struct {
 
 // replicate sends a pack to a group's replicas. When a quorum has it on stable storage, it returns their acknowledgements
 // and the time spent. Transfers to the other replicas that have already started continue.
-func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.PutPackRequest) (ackList, rpc.Spent, error) {
+func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.PutPackRequest) (ackList, rpc.ServerTiming, error) {
 	began := time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -167,22 +167,22 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 				errs = append(errs, fmt.Errorf("%s: %w", o.ack.Node, o.err))
 			}
 		case <-ctx.Done():
-			return nil, rpc.Spent{}, ctx.Err()
+			return nil, rpc.ServerTiming{}, ctx.Err()
 		}
-		if p.Enough(have) {
+		if p.IsQuorum(have) {
 			return acks, splitWait(time.Since(began), last), nil
 		}
-		if !p.Enough(^failed) {
+		if !p.IsQuorum(^failed) {
 			break
 		}
 	}
-	return nil, rpc.Spent{}, quorumError(errs)
+	return nil, rpc.ServerTiming{}, quorumError(errs)
 }
 
 // splitWait divides the time of a transfer between the disk of the slowest replica in the quorum and the network.
-func splitWait(took, disk time.Duration) rpc.Spent {
+func splitWait(took, disk time.Duration) rpc.ServerTiming {
 	disk = min(disk, took)
-	return rpc.Spent{Disk: disk, Quorum: took - disk}
+	return rpc.ServerTiming{Disk: disk, Quorum: took - disk}
 }
 
 // quorumError explains why no quorum was reached. A full replica, an exceeded quota, a stale term and a corrupt pack must
@@ -224,7 +224,7 @@ func (s *PackService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequ
 	if v := trailer.Get(freedKey); len(v) == 1 {
 		freed, err = strconv.ParseUint(v[0], 10, 64)
 	}
-	return freed, rpc.SpentOf(trailer).Disk, err
+	return freed, rpc.ServerTimingOf(trailer).Disk, err
 }
 
 // FetchPack implements rpc.BulkServer. It returns a wire pack that is stored on this node.

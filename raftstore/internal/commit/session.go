@@ -194,7 +194,7 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	if err := cmp.Or(gate.Recheck(ctx), err); err != nil {
 		return nil, err
 	}
-	if served && port.Caller(ctx).Role != rights.Gateway && !s.reports.Contact(ctx, g.GatewayName).Gone() {
+	if served && port.Caller(ctx).Role != rights.Gateway && !s.reports.Contact(ctx, g.GatewayName).IsDown() {
 		return nil, fmt.Errorf("%w: group %s has volumes, and its gateway may be running; delete it there, or stop the gateway first",
 			rpc.ErrInUse, rights.Title(g))
 	}

@@ -33,7 +33,7 @@ func ToPoint(m *rpc.Point) (ident.Point, error) {
 
 // FromVolumes encodes volumes, except for those that are still being moved into the group.
 func FromVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
-	return slices.DeleteFunc(FromAllVolumes(volumes), func(v *rpc.VolumeState) bool { return ident.Arriving(v.GetName()) })
+	return slices.DeleteFunc(FromAllVolumes(volumes), func(v *rpc.VolumeState) bool { return ident.IsIncoming(v.GetName()) })
 }
 
 // FromAllVolumes encodes volumes, including those that are still being moved into the group.

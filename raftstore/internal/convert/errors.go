@@ -13,8 +13,8 @@ import (
 
 // Translate wraps err in the rpc error that represents its kind on the wire, unless err already matches it.
 func Translate(err error) error {
-	if errors.Is(err, storepack.ErrUnreachable) && !errors.Is(err, packs.ErrFull) && !errors.Is(err, rpc.ErrBucketAway) {
-		err = fmt.Errorf("%w: %w", rpc.ErrBucketAway, err)
+	if errors.Is(err, storepack.ErrUnreachable) && !errors.Is(err, packs.ErrFull) && !errors.Is(err, rpc.ErrBucketUnavailable) {
+		err = fmt.Errorf("%w: %w", rpc.ErrBucketUnavailable, err)
 	}
 	var medium *target.MediumError // stored data is damaged, even if the cause is an invalid pack
 	if errors.As(err, &medium) && !errors.Is(err, rpc.ErrDamaged) {

@@ -62,7 +62,7 @@ func New(ctx context.Context, raft *consensus.Server, m *members.Parts, clones C
 type recheckKey struct{}
 
 func (g *Gate) handle(ctx context.Context, method string, req any, handle grpc.UnaryHandler) (any, error) {
-	m, c := rights.Of(method), rights.Call{Caller: port.Caller(ctx).Key.Bearer, Request: req}
+	m, c := rights.Of(method), rights.Call{Caller: port.Caller(ctx).Key.Subject, Request: req}
 	if err := g.allow(ctx, method, &c); err != nil {
 		if errors.Is(err, rpc.ErrDenied) || errors.Is(err, rpc.ErrOwned) {
 			g.audit.Refused(g.change(ctx, method, c), err)
@@ -70,11 +70,11 @@ func (g *Gate) handle(ctx context.Context, method string, req any, handle grpc.U
 		return nil, err
 	}
 	reply, err := g.audited(context.WithValue(ctx, recheckKey{}, func() error { return g.decide(m, c) }), method, m.AuditOf(req), c, handle)
-	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Bearer {
+	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Subject {
 		return nil, &rpc.NotLeader{} // this node was revoked and forwarded the call; the caller must ask a member
 	}
 	if err == nil && c.Caller.Role == rights.Gateway {
-		g.raft.Read(func(s *meta.State) { rights.Narrow(s, c.Caller, reply) })
+		g.raft.Read(func(s *meta.State) { rights.FilterReply(s, c.Caller, reply) })
 	}
 	return reply, err
 }
@@ -123,13 +123,13 @@ func (g *Gate) decide(m rights.Method, c rights.Call) error {
 }
 
 // awaitGone returns nil if the owner has stopped or is unreachable, and taken if it is running. It waits up to
-// contact.SilentAfter, so that a restore started right after an outage succeeds on the first attempt.
+// contact.UnreachableAfter, so that a restore started right after an outage succeeds on the first attempt.
 func (g *Gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 	for asked := time.Now(); ; {
 		switch c := g.reports.Contact(ctx, taken.Owner); {
-		case c.Gone():
+		case c.IsDown():
 			return nil
-		case c.State == contact.Heard && time.Since(asked)-c.Age > ownerAliveAfter:
+		case c.State == contact.Online && time.Since(asked)-c.Age > ownerAliveAfter:
 			return taken
 		case c.State == contact.Unknown && g.levels.RequireLevel(ctx, members.LevelLocks) != nil:
 			return nil // members of earlier versions do not report contacts, and give the group to any gateway
@@ -192,7 +192,7 @@ func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 		defer done()
 	}
 	reply, err = g.handle(ctx, info.FullMethod, req, handle)
-	rpc.TellBook(ctx, g.raft.Addresses)
+	rpc.SendAddressBook(ctx, g.raft.Addresses)
 	if err != nil {
 		return nil, g.statusOf(err)
 	}

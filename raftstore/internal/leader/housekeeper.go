@@ -125,7 +125,7 @@ func (h *Housekeeper) moves() []meta.Command {
 
 func (h *Housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string) *meta.Assign {
 	if p := s.SurplusRemoval(g.ID); p != nil {
-		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Assigned || h.reports.Stranded(s, g, p.After) > 0 {
+		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Assigned || h.reports.CountUnavailable(s, g, p.After) > 0 {
 			return nil
 		}
 		return p

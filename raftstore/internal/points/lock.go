@@ -157,7 +157,7 @@ func roundUp(n uint64) uint64 {
 // samples returns the newest point that can be read, and one that is about a day older, or the oldest one.
 func (l lockSizer) samples(s *meta.State) (newest, earlier meta.Entry) {
 	before := func(number uint64) (found meta.Entry) {
-		s.PointsOf(l.g.ID).Back(number, func(e meta.Entry) bool { found = e; return false })
+		s.PointsOf(l.g.ID).Descend(number, func(e meta.Entry) bool { found = e; return false })
 		return found
 	}
 	if newest = before(l.s.reports.QuorumVerified(l.g.ID, l.g.Replicas, members.NodeIDs(s)) + 1); newest.Number == 0 {

@@ -113,7 +113,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 	}
 	first := len(p.reply.Points)
 	var failed error
-	st.PointsOf(id).Back(p.request.GetBefore(), func(e meta.Entry) bool {
+	st.PointsOf(id).Descend(p.request.GetBefore(), func(e meta.Entry) bool {
 		if p.limit > 0 && len(p.reply.Points)-first == p.limit {
 			p.reply.More = true
 			return false

@@ -26,8 +26,8 @@ type manifests struct {
 	bucket     *bucket.Bucket
 	ring       *keys.Ring
 	log        *slog.Logger
-	states     []*meta.State // one for each group, written by meta.State.Only
-	index      []index.Past
+	states     []*meta.State // one for each group, written by meta.State.ExtractGroup
+	index      []index.Manifest
 	readers    []*past.Reader
 	unreadable []error // one for each group without a complete manifest
 }
@@ -74,7 +74,7 @@ func importKeys(ctx context.Context, b *bucket.Bucket, ring *keys.Ring) error {
 // add opens the manifest of a group. A group without a complete manifest does not prevent the recovery of the others.
 func (p *manifests) add(ctx context.Context, g ident.GroupID) error {
 	r, err := past.Open(ctx, p.bucket, g, p.ring)
-	told := errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, keys.ErrKey) || errors.Is(err, keys.ErrVersion)
+	told := errors.Is(err, bucket.ErrUnavailable) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, keys.ErrKey) || errors.Is(err, keys.ErrVersion)
 	if errors.Is(err, past.ErrNone) && !told && ctx.Err() == nil {
 		p.unreadable = append(p.unreadable, err)
 		return nil
@@ -88,7 +88,7 @@ func (p *manifests) add(ctx context.Context, g ident.GroupID) error {
 		return fmt.Errorf("group %s: %w", g, err)
 	}
 	p.states = append(p.states, s)
-	p.index = append(p.index, index.Past{Group: g, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
+	p.index = append(p.index, index.Manifest{Group: g, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
 		return p.catalogues(ctx, s.Objects.Of(g), f)
 	}})
 	return nil

@@ -40,7 +40,7 @@ type DiskService struct {
 	copies Copies
 	log    *slog.Logger
 
-	editions watch.Editions[*rpc.DiskStatus]
+	editions watch.Versions[*rpc.DiskStatus]
 }
 
 // New returns a new DiskService.
@@ -114,15 +114,15 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 		}
 	}
 	if r.GetWatch() {
-		s.keepChanged(port.Caller(ctx).Key.Bearer, r.GetSince(), reply)
+		s.keepChanged(port.Caller(ctx).Key.Subject, r.GetSince(), reply)
 	}
 	return reply, nil
 }
 
 // keepChanged removes the disks from a reply that have not changed since the caller's last edition.
-func (s *DiskService) keepChanged(who meta.Bearer, since uint64, r *rpc.DisksReply) {
+func (s *DiskService) keepChanged(who meta.Subject, since uint64, r *rpc.DisksReply) {
 	if who.Role == rights.Gateway { // an edition holds only what its caller may see
-		s.raft.Read(func(st *meta.State) { rights.Narrow(st, who, r) })
+		s.raft.Read(func(st *meta.State) { rights.FilterReply(st, who, r) })
 	}
 	r.Disks, r.Edition, r.Changes = s.editions.Next(who, since, r.Disks, func(d *rpc.DiskStatus) ([]byte, proto.Message) {
 		return d.GetDisk().GetId(), d

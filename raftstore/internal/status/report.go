@@ -37,14 +37,14 @@ type ReporterOptions struct {
 type Reporter struct {
 	raft     *consensus.Server
 	store    *store.Store
-	contacts *contact.Book
+	contacts *contact.Tracker
 	log      *slog.Logger
 	orphans  *orphanTracker
 	opt      ReporterOptions
 }
 
 // NewReporter returns a Reporter. st must be open before the first report.
-func NewReporter(raft *consensus.Server, st *store.Store, contacts *contact.Book, opt ReporterOptions, log *slog.Logger) *Reporter {
+func NewReporter(raft *consensus.Server, st *store.Store, contacts *contact.Tracker, opt ReporterOptions, log *slog.Logger) *Reporter {
 	return &Reporter{raft: raft, contacts: contacts, opt: opt, log: log, store: st, orphans: newOrphanTracker()}
 }
 
@@ -60,14 +60,14 @@ func (rp *Reporter) Local() *peer.ReportReply {
 	}
 	rp.reportObjects(r)
 	rp.reportFaults(r)
-	r.Calls, r.ListenedMs = members.FromCalls(rp.contacts.Calls()), proto.Int64(rp.contacts.Listened().Milliseconds())
+	r.Calls, r.ListenedMs = members.FromCalls(rp.contacts.Calls()), proto.Int64(rp.contacts.ListeningTime().Milliseconds())
 	pins := make(map[ident.GroupID][]uint64)
 	for _, d := range rp.store.Copies.Disks() {
 		if d.Number > 0 {
 			pins[d.Spec.Group] = append(pins[d.Spec.Group], d.Number)
 		}
 	}
-	for _, g := range rp.store.Followed() {
+	for _, g := range rp.store.LocalGroups() {
 		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g)}
 		addLack(m, rp.store.Copies.MissingPoints(g))
 		r.Groups = append(r.Groups, m)
@@ -111,7 +111,7 @@ func (rp *Reporter) reportObjects(r *peer.ReportReply) {
 		return
 	}
 	follows := map[ident.GroupID]bool{}
-	for _, g := range rp.store.Followed() {
+	for _, g := range rp.store.LocalGroups() {
 		follows[g] = true
 	}
 	u, err := rp.store.Copies.ObjectUse(func(g ident.GroupID) bool { return follows[g] }, members.ObjectsPerReport)

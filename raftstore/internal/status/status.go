@@ -35,13 +35,13 @@ type Service struct {
 	raft     *consensus.Server
 	reports  *members.Reports
 	copies   Copies
-	contacts *contact.Book
+	contacts *contact.Tracker
 
-	editions watch.Editions[describedGroup]
+	editions watch.Versions[describedGroup]
 }
 
 // New returns a new Service.
-func New(raft *consensus.Server, reports *members.Reports, copies Copies, contacts *contact.Book) *Service {
+func New(raft *consensus.Server, reports *members.Reports, copies Copies, contacts *contact.Tracker) *Service {
 	return &Service{raft: raft, reports: reports, copies: copies, contacts: contacts}
 }
 
@@ -51,7 +51,7 @@ func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.Status
 		return nil, fmt.Errorf("%w: a report on %d groups, at most %d", rpc.ErrBadRequest, n, rpc.MaxGatewayGroups)
 	}
 	recordGatewayCall(s.contacts, port.Caller(ctx), r)
-	st, err := s.Describe(ctx, port.Caller(ctx).Key.Bearer, r)
+	st, err := s.Describe(ctx, port.Caller(ctx).Key.Subject, r)
 	if s.raft.Discovery.Removed() {
 		return nil, s.raft.NotLeader() // a removed node would describe an outdated cluster without a majority
 	}
@@ -60,7 +60,7 @@ func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.Status
 
 // Describe describes the cluster as this node knows it, as far as who may see it. It asks the other nodes for their reports.
 // A node that does not answer within two seconds counts as unreachable.
-func (s *Service) Describe(ctx context.Context, who meta.Bearer, q *rpc.StatusRequest) (*rpc.StatusReply, error) {
+func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusRequest) (*rpc.StatusReply, error) {
 	cluster := s.raft.Cluster()
 	index, err := s.raft.Applied()
 	if err != nil {
@@ -100,7 +100,7 @@ type describedGroup struct {
 	head   meta.Entry // zero: there is none, or the caller may not see its volumes
 }
 
-// content returns the key and the content for watch.Editions. The head in the status stands for the volumes. The key changes
+// content returns the key and the content for watch.Versions. The head in the status stands for the volumes. The key changes
 // when the volumes become visible, so that the group is sent again.
 func (g describedGroup) content() (key []byte, m proto.Message) {
 	return strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status
@@ -110,8 +110,8 @@ func (g describedGroup) content() (key []byte, m proto.Message) {
 const recentContact = 1500 * time.Millisecond
 
 // groups describes the groups that q asks for.
-func (s *Service) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.ReportReply) (out []describedGroup) {
-	stored, listened := members.MostStored(reports), members.Listened(reports)
+func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer.ReportReply) (out []describedGroup) {
+	stored, listened := members.MostStored(reports), members.ListeningTime(reports)
 	contacts := make(map[string]contact.Contact)
 	s.raft.Read(func(st *meta.State) {
 		groups := st.Groups()
@@ -126,7 +126,7 @@ func (s *Service) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.
 			heard, known := contacts[g.GatewayName]
 			if !known {
 				heard = s.contacts.Of(g.GatewayName, listened)
-				if who == (meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}) || q.GetWatch() && heard.Age < recentContact {
+				if who == (meta.Subject{Role: rights.Gateway, Name: g.GatewayName}) || q.GetWatch() && heard.Age < recentContact {
 					heard.Age = 0 // otherwise the milliseconds would mark every group as changed
 				}
 				contacts[g.GatewayName] = heard
@@ -168,16 +168,16 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 		cutOver = s.HasNoWriter(g.ID) && !g.Gateway.IsZero()
 	}
 	switch {
-	case cutOver || chain.MayBeNobody(g.Gateway) && g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):
+	case cutOver || chain.MayBeSyntheticOwner(g.Gateway) && g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):
 		m.State = string(contact.Moved)
-	case s.Roster().Banned(meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}):
+	case s.Roster().Banned(meta.Subject{Role: rights.Gateway, Name: g.GatewayName}):
 		m.State = string(contact.Revoked)
 	}
 	return m
 }
 
 // recordGatewayCall records a status call if the caller is a gateway.
-func recordGatewayCall(book *contact.Book, who port.Identity, r *rpc.StatusRequest) {
+func recordGatewayCall(book *contact.Tracker, who port.Identity, r *rpc.StatusRequest) {
 	switch {
 	case who.Role != rights.Gateway:
 	case r.GetGateway() == nil:

@@ -55,7 +55,7 @@ func (s *Store) CheckBacklog() error {
 // as backlog. Otherwise they are waiting for their commit: the packs of merged epochs can exceed LocalMax, and cannot be
 // released before it.
 func (s *Store) ingestBlocked() bool {
-	return slices.ContainsFunc(s.Followed(), func(g ident.GroupID) bool { return errors.Is(s.Copies.Err(g), storepack.ErrUnreachable) })
+	return slices.ContainsFunc(s.LocalGroups(), func(g ident.GroupID) bool { return errors.Is(s.Copies.Err(g), storepack.ErrUnreachable) })
 }
 
 // BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is configured.

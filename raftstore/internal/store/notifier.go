@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// ApplyNotifier passes the commands that Raft has applied to this node's copies. Agreed and Restored collect changes while
+// ApplyNotifier passes the commands that Raft has applied to this node's copies. Committed and Restored collect changes while
 // the State is locked, and the function that Take returns delivers them afterwards.
 //
 // A restarted or lagging node replays the Raft log. Until it has caught up, the copies only learn about the objects in the
@@ -57,8 +57,8 @@ func NewApplyNotifier(node string, r *PackDeleter, c Copies, log *slog.Logger) *
 	}
 }
 
-// Agreed implements consensus.Observer.
-func (l *ApplyNotifier) Agreed(s *meta.State, index uint64, r meta.Result) {
+// Committed implements consensus.Observer.
+func (l *ApplyNotifier) Committed(s *meta.State, index uint64, r meta.Result) {
 	l.state = s
 	if r.Commit != nil && l.following[r.Commit.Group] && !l.verifiedBeforeStart(r.Point.Point) {
 		l.entries = append(l.entries, replica.Entry{Number: r.Point.Number, Commit: r.Commit})
@@ -235,7 +235,7 @@ func (w *objectUpdate) agreed(s *meta.State, r meta.Result) {
 		w.changed = append(w.changed, bucketObject(r.Object))
 	}
 	for _, no := range r.Marked {
-		if o, ok := s.Objects.Numbered(no); ok {
+		if o, ok := s.Objects.ByNumber(no); ok {
 			w.changed = append(w.changed, bucketObject(o))
 		} else {
 			w.gone = append(w.gone, no|storepack.Shared)

@@ -43,7 +43,7 @@ func fromPeers[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, a
 }
 
 // AskReplicas calls ask on the other replicas of a point's group until one succeeds. why is the reason that this node cannot
-// answer. The error also matches replica.ErrNowhere if every replica answered that it lacks the point.
+// answer. The error also matches replica.ErrNoReplica if every replica answered that it lacks the point.
 func AskReplicas[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, why error,
 	ask func(context.Context, rpc.ProviderClient) (Rep, error),
 ) (Rep, error) {
@@ -66,7 +66,7 @@ func AskReplicas[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point,
 		why, nowhere = errors.Join(why, fmt.Errorf("%s: %w", node.Name, err)), nowhere && errors.Is(err, rpc.ErrNotIngested)
 	}
 	if nowhere && errors.Is(why, replica.ErrNotIngested) {
-		why = errors.Join(why, replica.ErrNowhere)
+		why = errors.Join(why, replica.ErrNoReplica)
 	}
 	return none, why
 }

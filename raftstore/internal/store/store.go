@@ -22,7 +22,7 @@ type Options struct {
 	MemoryBytes  int64
 	Encryption   Encryption
 	DiskPlace    func(path string) error
-	DiskPlaces   disk.Places
+	DiskPlaces   disk.Allowlist
 	Logger       *slog.Logger
 }
 
@@ -72,8 +72,8 @@ func (s *Store) Verified(group ident.GroupID) uint64 {
 	return consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
 }
 
-// Followed lists the groups of which this node keeps a copy.
-func (s *Store) Followed() []ident.GroupID {
+// LocalGroups lists the groups of which this node keeps a copy.
+func (s *Store) LocalGroups() []ident.GroupID {
 	return consensus.View(s.raft, func(st *meta.State) []ident.GroupID { return st.FollowedBy(s.raft.Name()) })
 }
 

@@ -10,10 +10,10 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// Editions remembers the version of a list that each watching caller last received. rpc.StatusWatch is the client side. The
+// Versions remembers the version of a list that each watching caller last received. rpc.StatusWatch is the client side. The
 // zero value is ready and safe for concurrent use.
-type Editions[T any] struct {
-	last sync.Map // edition by meta.Bearer
+type Versions[T any] struct {
+	last sync.Map // edition by meta.Subject
 }
 
 type edition struct {
@@ -23,7 +23,7 @@ type edition struct {
 
 // Next records items as the caller's next edition. If since is the caller's last edition and the keys are the same, send has
 // only the changed items and changes is true. Otherwise send has all items. of returns an item's key and content.
-func (e *Editions[T]) Next(who meta.Bearer, since uint64, items []T, of func(T) (key []byte, m proto.Message)) (send []T, number uint64, changes bool) {
+func (e *Versions[T]) Next(who meta.Subject, since uint64, items []T, of func(T) (key []byte, m proto.Message)) (send []T, number uint64, changes bool) {
 	was, _ := e.last.Load(who)
 	last, _ := was.(edition)
 	now := edition{rand.Uint64() | 1, make(map[string]uint64, len(items))} // random, so that no other node or process accepts it

@@ -27,7 +27,7 @@ type slowRemote struct {
 var errFetch = errors.New("injected")
 
 func (r *slowRemote) Cached(uint32, uint32, uint32) []byte { return nil }
-func (r *slowRemote) Keep(uint32, uint32, []byte)          {}
+func (r *slowRemote) SetCached(uint32, uint32, []byte)     {}
 func (r *slowRemote) Fetch(_ uint32, off, n uint32) ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

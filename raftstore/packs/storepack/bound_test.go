@@ -47,7 +47,7 @@ func TestEncryptedObject(t *testing.T) {
 	defer s.Close()
 	clear, _, plain := object(t)
 	for i, f := range got.Frames {
-		frame, err := s.ReadAnew(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len})
+		frame, err := s.ReadUncached(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len})
 		if err != nil || !reflect.DeepEqual(frame.Head, f.Head) {
 			t.Fatalf("frame at %d: %v", f.At, err)
 		}
@@ -61,7 +61,7 @@ func TestEncryptedObject(t *testing.T) {
 				t.Fatalf("frame at %d is in the object in the clear", f.At)
 			}
 		}
-		if _, err := s.ReadAnew(Ref{Pack: 2 | Shared, At: f.At, Len: f.Len}); !errors.Is(err, ErrDamaged) || !errors.Is(err, keys.ErrDamaged) {
+		if _, err := s.ReadUncached(Ref{Pack: 2 | Shared, At: f.At, Len: f.Len}); !errors.Is(err, ErrDamaged) || !errors.Is(err, keys.ErrDamaged) {
 			t.Errorf("a frame of another object: %v", err)
 		}
 	}
@@ -69,7 +69,7 @@ func TestEncryptedObject(t *testing.T) {
 	f := got.Frames[1]
 	for i := f.At; i < f.At+f.Len; i += 97 {
 		content[i] ^= 0x10
-		if _, err := s.ReadAnew(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len}); !errors.Is(err, ErrDamaged) {
+		if _, err := s.ReadUncached(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len}); !errors.Is(err, ErrDamaged) {
 			t.Errorf("byte %d flipped: %v", i, err)
 		}
 		content[i] ^= 0x10
@@ -87,16 +87,16 @@ func swapped(t *testing.T, s *Store, remote *memoryRemote, content, other []byte
 		moved := bytes.Clone(content)
 		copy(moved[f.At:], content[g.At:g.At+g.Len])
 		remote.content = moved
-		if _, err := s.ReadAnew(Ref{Pack: 1 | Shared, At: f.At, Len: g.Len}); !errors.Is(err, ErrDamaged) || !errors.Is(err, keys.ErrDamaged) {
+		if _, err := s.ReadUncached(Ref{Pack: 1 | Shared, At: f.At, Len: g.Len}); !errors.Is(err, ErrDamaged) || !errors.Is(err, keys.ErrDamaged) {
 			t.Errorf("the frame at %d read at %d: %v", g.At, f.At, err)
 		}
 	}
 	remote.content = other
-	if _, err := s.ReadAnew(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len}); !errors.Is(err, ErrDamaged) {
+	if _, err := s.ReadUncached(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len}); !errors.Is(err, ErrDamaged) {
 		t.Errorf("the frame at %d of another object: %v", f.At, err)
 	}
 	remote.content = content
-	if _, err := s.ReadAnew(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len}); err != nil {
+	if _, err := s.ReadUncached(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len}); err != nil {
 		t.Error(err)
 	}
 }

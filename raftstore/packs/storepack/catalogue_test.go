@@ -68,7 +68,7 @@ func (m *memoryRemote) Nonce(no uint32) (Nonce, error) { return m.nonces[no], ni
 func (m *memoryRemote) Open(encrypted, with []byte) ([]byte, error) {
 	return m.ring.Open(encrypted, with)
 }
-func (m *memoryRemote) Keep(_ uint32, off uint32, b []byte) {
+func (m *memoryRemote) SetCached(_ uint32, off uint32, b []byte) {
 	if m.cache[off] = b; b == nil {
 		delete(m.cache, off)
 	}
@@ -109,7 +109,7 @@ func TestObject(t *testing.T) {
 	}
 	for i := f.At; i < f.At+f.Len; i++ {
 		content[i] ^= 0x10
-		if _, err := s.ReadAnew(ref); !errors.Is(err, ErrDamaged) {
+		if _, err := s.ReadUncached(ref); !errors.Is(err, ErrDamaged) {
 			t.Errorf("byte %d flipped: %v", i, err)
 		}
 		content[i] ^= 0x10

@@ -31,7 +31,7 @@ func (s *Store) read(ref Ref) (*Frame, error) {
 	if IsShared(ref.Pack) {
 		return s.readShared(ref, false)
 	}
-	return s.ReadAnew(ref)
+	return s.ReadUncached(ref)
 }
 
 // ReadRaw returns the type and payload of the frame at ref, after verifying its checksum and decrypting it if

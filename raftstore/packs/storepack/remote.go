@@ -14,8 +14,8 @@ type Remote interface {
 	// Fetch reads n bytes at off from the bucket. It fails with ErrNotFound if the object is missing, ErrDamaged if it
 	// is too short, or ErrUnreachable.
 	Fetch(no uint32, off, n uint32) ([]byte, error)
-	// Keep adds a verified range to the cache. If content is nil, it evicts the range at off.
-	Keep(no uint32, off uint32, content []byte)
+	// SetCached adds a verified range to the cache. If content is nil, it evicts the range at off.
+	SetCached(no uint32, off uint32, content []byte)
 	// End returns the offset at which an object's frames end, or 0 if that is unknown.
 	End(no uint32) uint32
 	// Nonce returns the nonce to which the object's encrypted frames are bound. The errors are those of Fetch.
@@ -39,7 +39,7 @@ func (s *Store) readShared(ref Ref, anew bool) (*Frame, error) {
 			if err == nil || !errors.Is(err, ErrDamaged) {
 				return f, err
 			}
-			remote.Keep(ref.Pack, ref.At, nil)
+			remote.SetCached(ref.Pack, ref.At, nil)
 		}
 		if b := s.ahead.get(ref); b != nil {
 			if f, err := decodeShared(b, ref, remote, nonce); err == nil || !errors.Is(err, ErrDamaged) {
@@ -54,7 +54,7 @@ func (s *Store) readShared(ref Ref, anew bool) (*Frame, error) {
 	}
 	f, err := decodeShared(b, ref, remote, nonce)
 	if err == nil && !anew {
-		remote.Keep(ref.Pack, ref.At, b)
+		remote.SetCached(ref.Pack, ref.At, b)
 	}
 	return f, err
 }
@@ -81,9 +81,9 @@ func decodeShared(b []byte, ref Ref, o Opener, nonce func() (Nonce, error)) (*Fr
 	return f, nil
 }
 
-// ReadAnew reads the frame at ref from the disk or the bucket, bypassing the store's caches. The errors are those of
+// ReadUncached reads the frame at ref from the disk or the bucket, bypassing the store's caches. The errors are those of
 // Read.
-func (s *Store) ReadAnew(ref Ref) (*Frame, error) {
+func (s *Store) ReadUncached(ref Ref) (*Frame, error) {
 	if IsShared(ref.Pack) {
 		return s.readShared(ref, true)
 	}

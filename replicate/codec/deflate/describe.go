@@ -15,11 +15,11 @@ const (
 // likelyLevels lists all compression levels, most common first.
 var likelyLevels = [...]int{6, 9, 1, 5, 4, 3, 2, 7, 8}
 
-// Describe returns the recipe with which Make turns the content of r's slice into want. want must be the bytes fed since
+// Describe returns the recipe with which Rebuild turns the content of r's slice into want. want must be the bytes fed since
 // the last Cut, without the Pending ones. Describe verifies the recipe by running it, and returns nil if it finds no
 // short recipe. It tries the compression level guess first, unless that is 0, and returns the level to guess for the next
 // slice.
-func (m *Maker) Describe(r *Reader, want []byte, guess int) (recipe []byte, level int) {
+func (m *Rebuilder) Describe(r *Reader, want []byte, guess int) (recipe []byte, level int) {
 	parts := r.parts
 	if r.inBlock {
 		parts = append(parts[:len(parts):len(parts)], r.open)
@@ -35,7 +35,7 @@ func (m *Maker) Describe(r *Reader, want []byte, guess int) (recipe []byte, leve
 		recipe = binary.AppendUvarint(recipe, uint64(n))
 	}
 	recipe = m.appendParts(append(recipe, misses...), parts, r.syms)
-	if got, err := m.Make(recipe, r.content, len(want)); err != nil || !bytes.Equal(got, want) {
+	if got, err := m.Rebuild(recipe, r.content, len(want)); err != nil || !bytes.Equal(got, want) {
 		return nil, guess
 	}
 	return recipe, level
@@ -43,7 +43,7 @@ func (m *Maker) Describe(r *Reader, want []byte, guess int) (recipe []byte, leve
 
 // bestLevel returns the compression level that best predicts the symbols, and the corrections for its mispredictions. The
 // level is 0 if none is good enough.
-func (m *Maker) bestLevel(r *Reader, parts []part, guess int) (misses []byte, level int) {
+func (m *Rebuilder) bestLevel(r *Reader, parts []part, guess int) (misses []byte, level int) {
 	furthest, tried := -1, 0
 	for i, l := range append([]int{guess}, likelyLevels[:]...) {
 		if l == 0 || i > 0 && l == guess {
@@ -71,7 +71,7 @@ func (m *Maker) bestLevel(r *Reader, parts []part, guess int) (misses []byte, le
 
 // misses encodes a correction for each symbol that the given level mispredicts, and counts the correct predictions. It
 // gives up, with all set to false, if more than one symbol in oneIn is mispredicted.
-func (m *Maker) misses(r *Reader, parts []part, level, oneIn int) (list []byte, right int, all bool) {
+func (m *Rebuilder) misses(r *Reader, parts []part, level, oneIn int) (list []byte, right int, all bool) {
 	p := &m.predictor
 	p.start(r.content, r.history, level)
 	syms, run, wrong := r.syms, 0, 0
@@ -110,7 +110,7 @@ func (m *Maker) misses(r *Reader, parts []part, level, oneIn int) (list []byte, 
 }
 
 // appendParts appends the block boundaries, and the block headers that cannot be derived from the symbols.
-func (m *Maker) appendParts(recipe []byte, parts []part, syms []symbol) []byte {
+func (m *Rebuilder) appendParts(recipe []byte, parts []part, syms []symbol) []byte {
 	for i, p := range parts {
 		if p.blockType() == typeDynamic && p.form&(formNoHead|formNoEnd) == 0 && p.syms <= maxDerived {
 			m.blocks.start(m.blocks.out[:0])

@@ -8,7 +8,7 @@
 // differ.
 //
 // A Compressor handles whole streams. The other types handle slices. A slice is any part of a stream, including streams
-// from gzip and zip, which find the same matches as zlib but end their blocks elsewhere. A Reader parses a slice. A Maker
+// from gzip and zip, which find the same matches as zlib but end their blocks elsewhere. A Reader parses a slice. A Rebuilder
 // computes a recipe for it, and rebuilds the slice from the recipe and the uncompressed content. The recipe holds
 // everything that cannot be derived from the content: block boundaries, the headers of partial blocks, and mispredicted
 // symbols.

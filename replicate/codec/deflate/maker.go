@@ -15,9 +15,9 @@ const (
 
 var errRecipe = errors.New("the recipe is cut off, or has a number out of range")
 
-// Maker rebuilds slices of deflate streams from their content and a recipe, and computes such recipes. It is not safe for
+// Rebuilder rebuilds slices of deflate streams from their content and a recipe, and computes such recipes. It is not safe for
 // concurrent use.
-type Maker struct {
+type Rebuilder struct {
 	predictor predictor
 	blocks    *blocks
 	parts     fields
@@ -25,8 +25,8 @@ type Maker struct {
 	run       int // predicted symbols before the next correction in missed; negative: none is left
 }
 
-// NewMaker returns a Maker.
-func NewMaker() *Maker { return &Maker{blocks: newBlocks()} }
+// NewRebuilder returns a Rebuilder.
+func NewRebuilder() *Rebuilder { return &Rebuilder{blocks: newBlocks()} }
 
 // fields parses one section of a recipe. After an error it is empty and returns zeroes.
 type fields struct {
@@ -53,9 +53,9 @@ func (f *fields) bytes(n int) (b []byte) {
 	return b
 }
 
-// Make rebuilds n compressed bytes from a recipe and the uncompressed content. The result is valid until the Maker is
+// Rebuild rebuilds n compressed bytes from a recipe and the uncompressed content. The result is valid until the Rebuilder is
 // used again. For any input, time and memory are bounded by n and the lengths of recipe and content.
-func (m *Maker) Make(recipe, content []byte, n int) ([]byte, error) {
+func (m *Rebuilder) Rebuild(recipe, content []byte, n int) ([]byte, error) {
 	defer func() { m.predictor.content, m.parts, m.missed = nil, fields{}, fields{} }()
 	m.parts = fields{b: recipe}
 	f, b := &m.parts, m.blocks
@@ -84,7 +84,7 @@ func (m *Maker) Make(recipe, content []byte, n int) ([]byte, error) {
 }
 
 // part writes the slice's part of the next block.
-func (m *Maker) part(first bool) error {
+func (m *Rebuilder) part(first bool) error {
 	f, b := &m.parts, m.blocks
 	left := m.predictor.content[m.predictor.at:]
 	p := part{form: byte(f.number(math.MaxInt8)), bytes: len(left)}
@@ -113,7 +113,7 @@ func (m *Maker) part(first bool) error {
 }
 
 // coded implements part for a block with Huffman codes.
-func (m *Maker) coded(p *part, head bool) error {
+func (m *Rebuilder) coded(p *part, head bool) error {
 	if err := m.parse(p.bytes); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (m *Maker) coded(p *part, head bool) error {
 }
 
 // parse starts a block and fills it with the symbols for the next n bytes of content.
-func (m *Maker) parse(n int) error {
+func (m *Rebuilder) parse(n int) error {
 	p := &m.predictor
 	m.blocks.startBlock()
 	for end := p.at + n; p.at < end; {
@@ -171,13 +171,13 @@ func (m *Maker) parse(n int) error {
 	return nil
 }
 
-func (m *Maker) nextRun() {
+func (m *Rebuilder) nextRun() {
 	if m.run = -1; len(m.missed.b) > 0 {
 		m.run = m.missed.number(math.MaxInt32)
 	}
 }
 
-func (m *Maker) add(s symbol) {
+func (m *Rebuilder) add(s symbol) {
 	if s.dist == 0 {
 		m.blocks.literal(s.lit)
 	} else {
@@ -186,7 +186,7 @@ func (m *Maker) add(s symbol) {
 }
 
 // derive writes the header that zlib would generate for the block's symbols.
-func (m *Maker) derive() {
+func (m *Rebuilder) derive() {
 	var s sizes
 	b := m.blocks
 	b.lit.build(&s)

@@ -25,12 +25,12 @@ func gzipped(t *testing.T, b []byte, level int) []byte {
 	return out[10 : len(out)-8]
 }
 
-// eachSlice cuts the stream z after as many bytes as next says, and has another Maker make each slice. It returns the recipes.
+// eachSlice cuts the stream z after as many bytes as next says, and has another Rebuilder make each slice. It returns the recipes.
 func eachSlice(t *testing.T, z, content []byte, next func() int) (recipes [][]byte) {
 	t.Helper()
 	var r Reader
 	var all []byte
-	ours, theirs, level := NewMaker(), NewMaker(), 0
+	ours, theirs, level := NewRebuilder(), NewRebuilder(), 0
 	for len(z) > 0 {
 		in := z[:min(len(z), next())]
 		z = z[len(in):]
@@ -45,7 +45,7 @@ func eachSlice(t *testing.T, z, content []byte, next func() int) (recipes [][]by
 		var recipe []byte
 		want := in[:len(in)-r.Pending()]
 		recipe, level = ours.Describe(&r, want, level)
-		if got, err := theirs.Make(recipe, b, len(want)); err != nil || !bytes.Equal(got, want) {
+		if got, err := theirs.Rebuild(recipe, b, len(want)); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("%d bytes before the end: a recipe of %d bytes does not make the %d: %v", len(z), len(recipe), len(want), err)
 		}
 		recipes = append(recipes, recipe)
@@ -84,11 +84,11 @@ func TestEveryCut(t *testing.T) {
 
 // TestRecipesStay pins what recipes mean, with history, a stored block and a correction: stored packs depend on it.
 func TestRecipesStay(t *testing.T) {
-	content, m, h := inputs()["prose 65800"], NewMaker(), sha256.New()
+	content, m, h := inputs()["prose 65800"], NewRebuilder(), sha256.New()
 	for level := byte(1); level <= 9; level++ {
 		recipe := append(binary.AppendUvarint([]byte{level | 3<<4, 1}, windowSize), 2, 9, 0, typeStored<<1, 100, 100, typeDynamic<<1|formDerived|formRest)
-		_, _ = m.Make(recipe, content, len(content)) // to learn the length
-		out, err := m.Make(recipe, content, len(m.blocks.out)-1)
+		_, _ = m.Rebuild(recipe, content, len(content)) // to learn the length
+		out, err := m.Rebuild(recipe, content, len(m.blocks.out)-1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,14 +107,14 @@ func TestNoRecipe(t *testing.T) {
 	if _, s := r.Feed(z); s != Ended {
 		t.Fatalf("status %d", s)
 	}
-	if recipe, _ := NewMaker().Describe(&r, z, 0); recipe != nil {
+	if recipe, _ := NewRebuilder().Describe(&r, z, 0); recipe != nil {
 		t.Errorf("recipe %x", recipe)
 	}
 }
 
 func TestStepsAreBounded(t *testing.T) {
 	content := inputs()["bits 66000"]
-	_, err := NewMaker().Make([]byte{9, 0, 0, 0, typeFixed<<1 | formRest}, content, 4000)
+	_, err := NewRebuilder().Rebuild([]byte{9, 0, 0, 0, typeFixed<<1 | formRest}, content, 4000)
 	if err == nil || !strings.Contains(err.Error(), "steps") {
 		t.Errorf("error is %v", err)
 	}
@@ -123,7 +123,7 @@ func TestStepsAreBounded(t *testing.T) {
 // FuzzMake follows any recipe: no panic, and what was made before changes nothing.
 func FuzzMake(f *testing.F) {
 	content := inputs()["digits 300"]
-	z, m := NewCompressor().Append(nil, content, 1), NewMaker()
+	z, m := NewCompressor().Append(nil, content, 1), NewRebuilder()
 	for _, n := range []int{80, len(z)} {
 		var r Reader
 		r.Feed(z[:n])
@@ -131,11 +131,11 @@ func FuzzMake(f *testing.F) {
 		f.Add(recipe, r.content, uint16(n-r.Pending()))
 	}
 	f.Fuzz(func(t *testing.T, recipe, content []byte, n uint16) {
-		got, err := m.Make(recipe, content, int(n))
+		got, err := m.Rebuild(recipe, content, int(n))
 		if err != nil {
 			return
 		}
-		if want, err := NewMaker().Make(recipe, content, int(n)); err != nil || len(got) != int(n) || !bytes.Equal(got, want) {
+		if want, err := NewRebuilder().Rebuild(recipe, content, int(n)); err != nil || len(got) != int(n) || !bytes.Equal(got, want) {
 			t.Fatalf("%d bytes of %d, and others from a new Maker: %v", len(got), n, err)
 		}
 	})
@@ -148,7 +148,7 @@ func FuzzReader(f *testing.F) {
 			f.Add(NewCompressor().Append(nil, b, 6), uint16(30))
 		}
 	}
-	m := NewMaker()
+	m := NewRebuilder()
 	f.Fuzz(func(t *testing.T, z []byte, cut uint16) {
 		var r Reader
 		var got []byte

@@ -8,12 +8,12 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// attentions is the maximum number of unit attentions that ready tolerates.
-const attentions = 16
+// attentionsMax is the maximum number of unit attentions that ready tolerates.
+const attentionsMax = 16
 
 // ready sends TEST UNIT READY until the unit has reported all unit attentions of the new nexus.
 func (s *Session) ready() error {
-	for range attentions {
+	for range attentionsMax {
 		r, err := s.Command(make([]byte, 6), nil, nil) // TEST UNIT READY
 		if err != nil {
 			return err
@@ -26,7 +26,7 @@ func (s *Session) ready() error {
 			return e
 		}
 	}
-	return fmt.Errorf("%w: more than %d unit attentions", ErrProtocol, attentions)
+	return fmt.Errorf("%w: more than %d unit attentions", ErrProtocol, attentionsMax)
 }
 
 // readCapacity caches the size and block size that ReadAt, WriteAt and Size use.

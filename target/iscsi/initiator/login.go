@@ -64,10 +64,10 @@ func (l *loginState) security() error {
 		pairs = append(pairs, wire.Pair{Key: "SessionType", Value: "Normal"}, wire.Pair{Key: "TargetName", Value: l.s.iqn})
 	}
 	if o.User == "" {
-		_, err := l.ask(append(pairs, wire.Pair{Key: "AuthMethod", Value: "None"}), stageOperational)
+		_, err := l.exchange(append(pairs, wire.Pair{Key: "AuthMethod", Value: "None"}), stageOperational)
 		return err
 	}
-	answer, err := l.ask(append(pairs, wire.Pair{Key: "AuthMethod", Value: "CHAP"}), stageSecurity)
+	answer, err := l.exchange(append(pairs, wire.Pair{Key: "AuthMethod", Value: "CHAP"}), stageSecurity)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (l *loginState) security() error {
 // chap performs CHAP authentication (RFC 7143, section 12.1.3).
 func (l *loginState) chap() error {
 	o := l.s.opt
-	answer, err := l.ask([]wire.Pair{{Key: "CHAP_A", Value: "7,5"}}, stageSecurity)
+	answer, err := l.exchange([]wire.Pair{{Key: "CHAP_A", Value: "7,5"}}, stageSecurity)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (l *loginState) chap() error {
 		pairs = append(pairs, wire.Pair{Key: "CHAP_I", Value: strconv.Itoa(int(ourID))},
 			wire.Pair{Key: "CHAP_C", Value: wire.FormatBinary(ours)})
 	}
-	if answer, err = l.ask(pairs, stageOperational); err != nil || o.MutualUser == "" {
+	if answer, err = l.exchange(pairs, stageOperational); err != nil || o.MutualUser == "" {
 		return err
 	}
 	name, _ := wire.Lookup(answer, "CHAP_N")
@@ -127,7 +127,7 @@ func (l *loginState) operational() error {
 		}
 		return "None"
 	}
-	answer, err := l.ask([]wire.Pair{
+	answer, err := l.exchange([]wire.Pair{
 		{Key: "HeaderDigest", Value: digests(o.HeaderDigest)},
 		{Key: "DataDigest", Value: digests(o.DataDigest)},
 		{Key: "InitialR2T", Value: wire.FormatBool(o.InitialR2T)},
@@ -179,9 +179,9 @@ func (l *loginState) note(p wire.Pair) error {
 	return err
 }
 
-// ask sends pairs and requests a transition to stage next, unless that is the current stage. It repeats the request
+// exchange sends pairs and requests a transition to stage next, unless that is the current stage. It repeats the request
 // until the target agrees, and returns all keys that the target has sent.
-func (l *loginState) ask(pairs []wire.Pair, next byte) ([]wire.Pair, error) {
+func (l *loginState) exchange(pairs []wire.Pair, next byte) ([]wire.Pair, error) {
 	var answers []wire.Pair
 	text := wire.AppendText(nil, pairs...)
 	for range loginRounds {

@@ -37,8 +37,8 @@ type Session struct {
 	expStatSN uint32
 	err       error // why the session ended
 
-	wg     sync.WaitGroup // the reader and the goroutines started by aside
-	asides chan struct{}  // semaphore that limits the goroutines started by aside
+	wg     sync.WaitGroup // the reader and the goroutines started by writeAsync
+	asides chan struct{}  // semaphore that limits the goroutines started by writeAsync
 }
 
 // Dial connects to addr (host:port), logs in to the target and reads its capacity.
@@ -67,7 +67,7 @@ func connect(ctx context.Context, addr, iqn string, opt Options) (*Session, erro
 		return nil, fmt.Errorf("connecting to %s: %w", addr, err)
 	}
 	s := &Session{opt: opt, iqn: iqn, nc: nc, rd: wire.NewReader(nc, 128<<10), calls: make(map[uint32]*call),
-		neg: defaultNegotiated(), asides: make(chan struct{}, asideMax)}
+		neg: defaultNegotiated(), asides: make(chan struct{}, asyncWritesMax)}
 	s.room = sync.NewCond(&s.mu)
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	err = s.login()
@@ -210,15 +210,15 @@ func (s *Session) onNopIn(h *wire.Header) error {
 	r.SetLUN(h.LUN())
 	r.SetITT(wire.NoTag)
 	r.SetWord(wire.OffTTT, h.Word(wire.OffTTT))
-	s.aside(func() error { return s.send(&r, nil) })
+	s.writeAsync(func() error { return s.send(&r, nil) })
 	return nil
 }
 
-// asideMax is the maximum number of replies to the target that may be waiting to be written.
-const asideMax = 16
+// asyncWritesMax is the maximum number of replies to the target that may be waiting to be written.
+const asyncWritesMax = 16
 
-// aside runs write in a new goroutine, because the reader must not write.
-func (s *Session) aside(write func() error) {
+// writeAsync runs write in a new goroutine, because the reader must not write.
+func (s *Session) writeAsync(write func() error) {
 	s.asides <- struct{}{}
 	s.wg.Go(func() {
 		if err := write(); err != nil {
@@ -232,7 +232,7 @@ func (s *Session) aside(write func() error) {
 // closes the connection. Other events change nothing here.
 func (s *Session) onAsync(h *wire.Header) {
 	if h[36] == 1 {
-		s.aside(func() error { return s.requestLogout(s.newCall()) })
+		s.writeAsync(func() error { return s.requestLogout(s.newCall()) })
 	}
 }
 

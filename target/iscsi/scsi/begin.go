@@ -22,9 +22,9 @@ func (n *Nexus) Begin(op *Op, lun uint64, cdb []byte) bool {
 	op.reset(n, cdb)
 	op.cmd = lookup(n.unit, cdb)
 	if lun != 0 && lun != flatZero {
-		return op.beginElsewhere()
+		return op.beginUnknownLUN()
 	}
-	if !n.attended(op) {
+	if !n.reportAttention(op) {
 		return false
 	}
 	if op.cmd == nil {
@@ -39,9 +39,9 @@ func (n *Nexus) Begin(op *Op, lun uint64, cdb []byte) bool {
 	return op.parse()
 }
 
-// attended fails op with the oldest pending unit attention, unless the command is exempt (SPC-4, section 5.14). It
+// reportAttention fails op with the oldest pending unit attention, unless the command is exempt (SPC-4, section 5.14). It
 // returns true if the command may proceed.
-func (n *Nexus) attended(op *Op) bool {
+func (n *Nexus) reportAttention(op *Op) bool {
 	if n.size.Load() != n.unit.dev.Size() {
 		n.noticeSize()
 	}
@@ -111,8 +111,8 @@ func (op *Op) unknown() bool {
 	return op.fail(InvalidOpcode)
 }
 
-// beginElsewhere handles a command for a LUN that does not exist (SPC-4, sections 6.6.1 and 6.33).
-func (op *Op) beginElsewhere() bool {
+// beginUnknownLUN handles a command for a LUN that does not exist (SPC-4, sections 6.6.1 and 6.33).
+func (op *Op) beginUnknownLUN() bool {
 	if op.cmd == nil {
 		return op.fail(LUNotSupported)
 	}

@@ -61,7 +61,7 @@ func runExtendedCopy(op *Op, out []byte) {
 	}
 	status.failed = op.Status != Good
 	if out[1]>>3&3 < 2 { // LIST ID USAGE: the identifier is held
-		op.nexus.remember(status)
+		op.nexus.saveCopyStatus(status)
 	}
 }
 
@@ -220,8 +220,8 @@ func (op *Op) copyStep(s segment, at int64, buf []byte) bool {
 	return true
 }
 
-// remember stores the status of a finished copy. Beyond copyStatusKept entries it evicts the oldest.
-func (n *Nexus) remember(s copyStatus) {
+// saveCopyStatus stores the status of a finished copy. Beyond copyStatusKept entries it evicts the oldest.
+func (n *Nexus) saveCopyStatus(s copyStatus) {
 	n.unit.mu.Lock()
 	defer n.unit.mu.Unlock()
 	n.copies = slices.DeleteFunc(n.copies, func(o copyStatus) bool { return o.id == s.id })

@@ -166,7 +166,7 @@ func (t *transaction) run() bool {
 	case proutRelease:
 		return t.release()
 	case proutClear:
-		t.tellOthers(ReservationsPreempted)
+		t.notifyOthers(ReservationsPreempted)
 		t.pr.Regs = nil
 		t.pr.release()
 		t.pr.Generation++
@@ -183,8 +183,8 @@ func (t *transaction) conflict() bool {
 	return false
 }
 
-// tellOthers schedules the unit attention code for all registrants except the one that sent the command.
-func (t *transaction) tellOthers(code Code) {
+// notifyOthers schedules the unit attention code for all registrants except the one that sent the command.
+func (t *transaction) notifyOthers(code Code) {
 	for _, r := range t.pr.Regs {
 		if r.Port != t.op.nexus.port {
 			t.attentions = append(t.attentions, attention{r.Port, code})
@@ -216,7 +216,7 @@ func (t *transaction) unregister(port string) {
 	shared := t.pr.held() && t.pr.forRegs()
 	t.pr.drop(func(r registration) bool { return r.Port == port })
 	if shared && !t.pr.held() {
-		t.tellOthers(ReservationsReleased)
+		t.notifyOthers(ReservationsReleased)
 	}
 }
 
@@ -241,7 +241,7 @@ func (t *transaction) release() bool {
 		return t.op.fail(InvalidRelease)
 	}
 	if t.pr.forRegs() {
-		t.tellOthers(ReservationsReleased)
+		t.notifyOthers(ReservationsReleased)
 	}
 	t.pr.release()
 	return true
@@ -271,7 +271,7 @@ func (t *transaction) preempt() bool {
 	if takes {
 		t.pr.reserve(port, kind)
 		if before != kind {
-			t.tellOthers(ReservationsReleased)
+			t.notifyOthers(ReservationsReleased)
 		}
 	}
 	t.pr.Generation++

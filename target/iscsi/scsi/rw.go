@@ -115,14 +115,14 @@ func runWrite(op *Op, out []byte) {
 	u := op.nexus.unit
 	u.ranges.lock(&op.span, op.off, op.n, false)
 	defer u.ranges.unlock(&op.span)
-	if err := op.nexus.writeAt(u.dev, out, op.off, op.through()); err != nil {
+	if err := op.nexus.writeAt(u.dev, out, op.off, op.writeThrough()); err != nil {
 		op.fault(err, WriteError, op.off)
 	}
 }
 
-// through reports whether a write must be on stable storage before it is acknowledged, because FUA is set or the write
+// writeThrough reports whether a write must be on stable storage before it is acknowledged, because FUA is set or the write
 // cache is disabled.
-func (op *Op) through() bool { return op.fua || !op.nexus.unit.modes.cache.Load() }
+func (op *Op) writeThrough() bool { return op.fua || !op.nexus.unit.modes.cache.Load() }
 
 // flush makes all earlier writes stable.
 func (op *Op) flush() bool {
@@ -144,7 +144,7 @@ type Batch struct {
 // modified until Run has returned.
 func (b *Batch) Add(op *Op, out []byte) {
 	b.ops = append(b.ops, op)
-	b.reqs = append(b.reqs, target.WriteOp{Data: out, Off: op.off, FUA: op.through()})
+	b.reqs = append(b.reqs, target.WriteOp{Data: out, Off: op.off, FUA: op.writeThrough()})
 }
 
 // Len returns the number of commands that Run will execute.

@@ -51,12 +51,12 @@ func runWriteSame(op *Op, block []byte) {
 		op.repeat(block)
 		return
 	}
-	err := op.together(func(dev target.Device) error {
+	err := op.withSharedTurn(func(dev target.Device) error {
 		if op.cdb[1]&bitUnmap != 0 {
-			return dev.Trim(op.off, op.n, op.through())
+			return dev.Trim(op.off, op.n, op.writeThrough())
 		}
 		flags := target.ZeroNoHole
-		if op.through() {
+		if op.writeThrough() {
 			flags |= target.ZeroFUA
 		}
 		return dev.WriteZeroes(op.off, op.n, flags)
@@ -74,9 +74,9 @@ func (op *Op) repeat(block []byte) {
 	for at := copy(buf[:n], block); at < int(n); at *= 2 {
 		copy(buf[at:n], buf[:at])
 	}
-	err := op.together(func(dev target.Device) (err error) {
+	err := op.withSharedTurn(func(dev target.Device) (err error) {
 		op.eachStep(step, func(off, n int64) bool {
-			err = dev.WriteAt(buf[:n], off, op.through())
+			err = dev.WriteAt(buf[:n], off, op.writeThrough())
 			return err == nil
 		})
 		return err

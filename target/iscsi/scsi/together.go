@@ -2,11 +2,11 @@ package scsi
 
 import "github.com/weirstor/weir/target"
 
-// together runs write, which may make several device calls for one command. On a target.Queuer the calls share one
+// withSharedTurn runs write, which may make several device calls for one command. On a target.Queuer the calls share one
 // queue position, so that none of them is stored after a write that arrived later than the command. The caller must
 // acquire all locks that write needs beforehand, because other writers may be blocked while write runs.
-func (op *Op) together(write func(dev target.Device) error) error {
-	return op.nexus.inTurn(op.nexus.unit.dev, op.through(), write)
+func (op *Op) withSharedTurn(write func(dev target.Device) error) error {
+	return op.nexus.inTurn(op.nexus.unit.dev, op.writeThrough(), write)
 }
 
 func (n *Nexus) writeAt(dev target.Device, p []byte, off int64, fua bool) error {

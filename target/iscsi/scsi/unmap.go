@@ -54,13 +54,13 @@ func (op *Op) unmapAll(list []byte) {
 	u.ranges.lock(&op.span, from, to-from, false)
 	defer u.ranges.unlock(&op.span)
 	off := from
-	err := op.together(func(dev target.Device) error {
+	err := op.withSharedTurn(func(dev target.Device) error {
 		for ; len(list) > 0 && !op.aborted.Load(); list = list[16:] {
 			var n int64
 			if off, n = u.extent(list); n == 0 {
 				continue
 			}
-			if err := dev.Trim(off, n, op.through()); err != nil {
+			if err := dev.Trim(off, n, op.writeThrough()); err != nil {
 				return err
 			}
 		}

@@ -73,7 +73,7 @@ func (op *Op) load(p []byte, off int64) bool {
 
 // store writes to the device.
 func (op *Op) store(p []byte, off int64) bool {
-	if err := op.nexus.writeAt(op.nexus.unit.dev, p, off, op.through()); err != nil {
+	if err := op.nexus.writeAt(op.nexus.unit.dev, p, off, op.writeThrough()); err != nil {
 		op.fault(err, WriteError, off)
 		return false
 	}

@@ -64,8 +64,8 @@ type call struct {
 }
 
 const (
-	goodbye     = time.Second      // timeout for sending the disconnect request
-	greetingMax = 30 * time.Second // handshake timeout of Dial and List, which take no context
+	disconnectTimeout = time.Second      // timeout for sending the disconnect request
+	greetingMax       = 30 * time.Second // handshake timeout of Dial and List, which take no context
 
 	// rangeMax is the most bytes that one request discards or zeroes. It fits the 32-bit length field and is a multiple
 	// of every block size.
@@ -98,7 +98,7 @@ func Dial(addr, export string) (*Client, error) {
 // Close sends a disconnect request, closes the connection and waits for the receive goroutine. Unanswered requests fail
 // with ErrDisconnected. It is not an error if the connection has already ended.
 func (c *Client) Close() error {
-	_ = c.conn.SetWriteDeadline(time.Now().Add(goodbye)) // do not block on a server that has stopped reading
+	_ = c.conn.SetWriteDeadline(time.Now().Add(disconnectTimeout)) // do not block on a server that has stopped reading
 	_ = c.write(0, cmdDisconnect, 0, 0, 0, nil)
 	err := c.conn.Close()
 	<-c.joined

@@ -111,13 +111,13 @@ func (f *failover) allowed(context.Context) error {
 		return nil
 	}
 	switch contact.State(f.plan.Contact) {
-	case contact.Silent, contact.Stopped, contact.Revoked:
+	case contact.Unreachable, contact.Stopped, contact.Revoked:
 		return nil
 	case contact.Moved:
 		return api.Advise(fmt.Errorf("%w: %s was cut over: its servers have left gateway %s already", api.ErrConflict, f.plan.Name, f.plan.Gateway),
 			"if that cutover can not be finished: --force")
-	case contact.Heard:
-		return api.Advise(fmt.Errorf("%w: gateway %s was heard within the last %s, and a failover gives up what it has not sent", api.ErrConflict, f.plan.Gateway, contact.SilentAfter),
+	case contact.Online:
+		return api.Advise(fmt.Errorf("%w: gateway %s was heard within the last %s, and a failover gives up what it has not sent", api.ErrConflict, f.plan.Gateway, contact.UnreachableAfter),
 			"weir migrate at the gateway loses nothing; to fail over all the same: --force")
 	}
 	return api.Advise(fmt.Errorf("%w: whether gateway %s is gone is not known: nodes have just started, are away, or are of an older version", api.ErrConflict, f.plan.Gateway),
@@ -294,5 +294,5 @@ func (f *failover) forgetUndetached(context.Context) error {
 // save stores rec durably.
 func (f *failover) save(rec released) error {
 	path := f.site.releasedPath(f.group)
-	return errors.Join(durable.ReplaceJSON(path, rec), durable.SyncFolder(filepath.Dir(filepath.Dir(path))), durable.SyncFolder(f.site.data))
+	return errors.Join(durable.ReplaceJSON(path, rec), durable.SyncOSDir(filepath.Dir(filepath.Dir(path))), durable.SyncOSDir(f.site.data))
 }

@@ -145,7 +145,7 @@ func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failo
 		if out.State = api.FailoverFenced; rec.Done {
 			out.State = api.FailoverDone
 		}
-	case describe.Elsewhere(g) != nil:
+	case describe.DescribeRelocation(g) != nil:
 		out.State = api.FailoverMoved
 	}
 	// At the end of a move, two groups have the volume but only one has its disks.

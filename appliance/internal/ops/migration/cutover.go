@@ -59,7 +59,7 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, drainMax, errDrained)
 	defer cancel()
-	c.g.Path.Hurry(c.g.Path.Pending().Epochs > 1) // one epoch is always in flight
+	c.g.Path.SetHardThrottle(c.g.Path.Pending().Epochs > 1) // one epoch is always in flight
 	for last := time.Duration(math.MaxInt64); ; {
 		began := time.Now()
 		if err := c.drainRound(ctx, disks); err != nil {
@@ -71,7 +71,7 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 			return c.covers(disks) // before the applications are stopped
 		}
 		last = took
-		c.g.Path.Hurry(true)
+		c.g.Path.SetHardThrottle(true)
 	}
 }
 
@@ -130,7 +130,7 @@ func (c *cutover) awaitIngest(ctx context.Context, point ident.Point) error {
 
 func (c *cutover) Quiesce(ctx context.Context) error {
 	if there, err := daemon.Exists(c.g.Hooks.Path(group.HookQuiesce)); err != nil || there {
-		c.g.Path.Hurry(false) // the hook triggers the applications' last writes, which should not be throttled
+		c.g.Path.SetHardThrottle(false) // the hook triggers the applications' last writes, which should not be throttled
 	}
 	return c.g.Hooks.Quiesce(ctx)
 }

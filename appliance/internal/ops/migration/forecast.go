@@ -18,21 +18,21 @@ type forecast struct {
 	g *group.Group
 
 	mu      sync.Mutex
-	sending migrate.Pace // first syncs of all volumes together
-	epochs  migrate.Seen // duration and host bytes of recent epochs, excluding those with first-sync data
-	epoch   time.Time    // when the latest epoch ended
-	syncing bool         // a first sync was running at the latest sample
-	calls   migrate.Seen // response times of the cluster
+	sending migrate.RateMeter       // first syncs of all volumes together
+	epochs  migrate.RecentDurations // duration and host bytes of recent epochs, excluding those with first-sync data
+	epoch   time.Time               // when the latest epoch ended
+	syncing bool                    // a first sync was running at the latest sample
+	calls   migrate.RecentDurations // response times of the cluster
 	disks   map[string]*diskForecast
 }
 
 // diskForecast holds the samples of one disk.
 type diskForecast struct {
-	change migrate.Pace // pace of the running update
-	total  int64        // size of the running update in bytes; 0 if there is none or it is unknown
+	change migrate.RateMeter // pace of the running update
+	total  int64             // size of the running update in bytes; 0 if there is none or it is unknown
 	left   int64
-	took   migrate.Seen // durations of finished updates, except the first, which wrote the whole disk
-	point  string       // the disk's current point; empty if it has none
+	took   migrate.RecentDurations // durations of finished updates, except the first, which wrote the whole disk
+	point  string                  // the disk's current point; empty if it has none
 }
 
 func newForecast(g *group.Group) *forecast {
@@ -104,7 +104,7 @@ func (f *forecast) plans(m *migrate.Migration, disks []api.MigrationDisk) (sync,
 	now := time.Now()
 	if total > 0 {
 		f.sending.Note(now, left) // the first sync may have started since the latest sample
-		sync = planOf(api.MigrationPart{Part: "sending", Done: total - left, Total: total, Time: estimateOf(f.sending.Left(now))})
+		sync = planOf(api.MigrationPart{Part: "sending", Done: total - left, Total: total, Time: estimateOf(f.sending.Remaining(now))})
 		if len(m.Disks) > 0 {
 			add(sync, api.MigrationPart{Part: "disks"})
 		}
@@ -127,7 +127,7 @@ func (f *forecast) firstWrites(now time.Time, disks []api.MigrationDisk) (out ap
 		case have == nil || have.total == 0:
 			ok, left = true, migrate.Span{}
 		default:
-			ok, left = true, left.Beside(have.change.Left(now))
+			ok, left = true, left.Concurrent(have.change.Remaining(now))
 			out.Done, out.Total = out.Done+have.total-have.left, out.Total+have.total
 		}
 	}
@@ -152,7 +152,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 	disks, each := migrate.Span{Known: true}, len(m.Disks)
 	for _, d := range m.Disks {
 		if have := f.disks[d.ID]; have != nil {
-			disks = disks.Beside(f.follow(now, have))
+			disks = disks.Concurrent(f.follow(now, have))
 		}
 	}
 	if m.Clone != nil {
@@ -178,7 +178,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 		step migrate.Step
 	}{{group.HookQuiesce, migrate.Quiesce}, {group.HookStart, migrate.Start}} {
 		if _, err := os.Stat(f.g.Hooks.Path(hook.name)); err == nil {
-			out.Parts = append(out.Parts, api.MigrationPart{Part: hook.name, Time: estimateOf(m.Took(hook.step))})
+			out.Parts = append(out.Parts, api.MigrationPart{Part: hook.name, Time: estimateOf(m.StepDuration(hook.step))})
 		}
 	}
 	return out
@@ -192,7 +192,7 @@ func (f *forecast) follow(now time.Time, d *diskForecast) migrate.Span {
 	}
 	switch {
 	case d.left > changeBytes:
-		return out.Add(d.change.Left(now))
+		return out.Add(d.change.Remaining(now))
 	case d.left > 0: // a small update ends before its rate is known
 		return out.Times(2)
 	}

@@ -346,7 +346,7 @@ func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Pr
 	x.g.Event("warning", "migration.cutover", "cutover of group "+x.g.Name+" has begun")
 	err = func() error {
 		defer end()
-		defer x.g.Path.Hurry(false)
+		defer x.g.Path.SetHardThrottle(false)
 		return migrate.Cutover(run, NewCutover(x.g, m, report), x.store, m, func(step migrate.Step) {
 			report(api.Progress{What: string(step)})
 		})
@@ -404,7 +404,7 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 		}
 		out.Disks = append(out.Disks, disk)
 	}
-	if e := x.g.Elsewhere(); e != nil && e.Holder == "" && x.g.Moved() && !m.Handover {
+	if e := x.g.DescribeRelocation(); e != nil && e.Holder == "" && x.g.Moved() && !m.Handover {
 		out.Protect = api.ProtectCommand(e.From, out)
 	}
 	if m.State == migrate.Following && !running && x.g.Shipper != nil {

@@ -69,7 +69,7 @@ func (m *volumeMove) begin(ctx context.Context, op gate.Op) (_ context.Context, 
 // move performs all steps of a move.
 func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bool, out *api.VolumeMoved) error {
 	err := m.check(ctx, v, copyImage)
-	var moved intercept.Moved
+	var moved intercept.MoveStats
 	if err == nil {
 		moved, err = m.copy(ctx, v)
 	}
@@ -120,11 +120,11 @@ func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage b
 }
 
 // copy has the write path copy the volume and switch it to the new group.
-func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.Moved, error) {
-	for _, h := range m.to.Path.Hidden() {
+func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.MoveStats, error) {
+	for _, h := range m.to.Path.HiddenVolumes() {
 		if h.ID == m.id && !h.Left { // left by an attempt that had no space to delete it
 			if err := h.Drop(); err != nil {
-				return intercept.Moved{}, err
+				return intercept.MoveStats{}, err
 			}
 		}
 	}

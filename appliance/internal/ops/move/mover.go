@@ -88,7 +88,7 @@ func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err e
 			return nil, fmt.Errorf("group %s may have volume %s: %w", entry.Name, c.Name, err)
 		}
 	}
-	if err := c.Show(); err != nil {
+	if err := c.Unhide(); err != nil {
 		return nil, apierr.FromVolume(err)
 	}
 	to.RecordVolumes()

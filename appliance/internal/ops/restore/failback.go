@@ -62,9 +62,9 @@ type failback struct {
 	joined chan struct{}
 	wake   chan struct{} // requests an immediate poll
 
-	standby *replicate.Filling // used only by the goroutine, like the next two fields
-	release func()             // unpins the point that the directory holds; nil if there is none
-	began   time.Time          // start of the latest round
+	standby *replicate.IncrementalRestore // used only by the goroutine, like the next two fields
+	release func()                        // unpins the point that the directory holds; nil if there is none
+	began   time.Time                     // start of the latest round
 
 	mu     sync.Mutex
 	holder ident.UUID // the gateway that held the group at the latest poll
@@ -293,7 +293,7 @@ func (f *failback) run(ctx context.Context) {
 	g := f.g
 	old := intercept.OpenOldContent(vfs.OS{}, g.Home.Dir())
 	defer old.Close()
-	f.standby = replicate.NewFilling(f.options(old))
+	f.standby = replicate.NewIncrementalRestore(f.options(old))
 	defer func() {
 		f.standby.Close()
 		if f.release != nil {

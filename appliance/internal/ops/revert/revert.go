@@ -173,7 +173,7 @@ func (x revertRun) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, e
 }
 
 // pin pins a point until release is called, and waits until the provider can read it.
-func (x revertRun) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Kept, release func(), err error) {
+func (x revertRun) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.RetainedPoint, release func(), err error) {
 	if release, err = x.g.Shared.Pins.Pin(ctx, "a revert", p.GetPoint()); err != nil {
 		return kept, nil, err
 	}
@@ -184,8 +184,8 @@ func (x revertRun) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Ke
 }
 
 // readable waits until a replica has ingested a point, which happens some time after the commit.
-func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Kept, error) {
-	kept, err := replicate.KeptOf(p)
+func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.RetainedPoint, error) {
+	kept, err := replicate.RetainedPointOf(p)
 	if err != nil || len(kept.Volumes) == 0 {
 		return kept, err
 	}
@@ -201,7 +201,7 @@ func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Ke
 }
 
 // snapshotPresent implements revert.Request.KeepPresent.
-func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept replicate.Kept, err error) {
+func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept replicate.RetainedPoint, err error) {
 
 	for at := x.g.Proc.Clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
 		name = at.Format("before-revert-20060102-150405")

@@ -38,7 +38,7 @@ func certIssue() *cobra.Command {
 			if err := m.issue(a, out, certs.Role(role), name); err != nil {
 				return err
 			}
-			if err := certs.NoteIssued(ca, out); err != nil {
+			if err := certs.RecordIssued(ca, out); err != nil {
 				c.PrintErrf("warning: no copy was kept with the authority, so a cluster node there does not vouch for the certificate: %v\n", err)
 			}
 			return output.Print(c, asJSON, m, func(p *output.Printer) { showIssued(p, m) })

@@ -111,7 +111,7 @@ func issueAll(c *cobra.Command, a *certs.Authority, out string, nodes, gateways 
 func initFirstNode(c *cobra.Command, data, name string, asJSON bool) error {
 	dir := filepath.Join(data, "certs")
 	defer cli.ActAsOwner(dir)()
-	id, err := appliance.Found(dir, name)
+	id, err := appliance.InitCluster(dir, name)
 	if err != nil {
 		return err
 	}

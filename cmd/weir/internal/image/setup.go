@@ -104,7 +104,7 @@ func rollBack(ctx context.Context, c *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	to, err := b.Back(ctx)
+	to, err := b.Rollback(ctx)
 	if err == nil {
 		logger(c)("version %s runs after the next start", to)
 	}

@@ -43,7 +43,7 @@ func updateFile(m *firstboot.Machine) (*os.File, error) {
 }
 
 func updateCommand() *cobra.Command {
-	var agreed slots.Agreed
+	var agreed slots.Overrides
 	c := &cobra.Command{Use: "update [FILE]", Short: "Install the version of an update file", Args: cobra.MaximumNArgs(1),
 		Long: "Puts the version beside the one that runs; it starts on trial at the next start. Without FILE, the file is looked for on\n" +
 			"the attached disks. It has to be signed with a key that the image or the settings name, and to be no older than the newest\n" +
@@ -54,7 +54,7 @@ func updateCommand() *cobra.Command {
 	return c
 }
 
-func installUpdate(c *cobra.Command, args []string, agreed slots.Agreed) error {
+func installUpdate(c *cobra.Command, args []string, agreed slots.Overrides) error {
 	b, err := bootPartition()
 	if err != nil {
 		return err

@@ -75,7 +75,7 @@ func (f *attachFlags) run(c *cobra.Command, r *cli.Remote, volume string) error 
 		return err
 	}
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
-	return w.Keep(c.Context(), d, f.Options, log)
+	return w.Run(c.Context(), d, f.Options, log)
 }
 
 // locate finds the NBD server.

@@ -18,7 +18,7 @@ import (
 type Locator struct {
 	objects *Objects
 	group   ident.GroupID
-	book    *index.Book
+	book    *index.CatalogueIndex
 	pinned  map[uint32]bool // whether Pin succeeded, by object; each object is tried once for each point
 }
 
@@ -28,7 +28,7 @@ func (h *Objects) OpenLocator(ctx context.Context, id ident.GroupID) (*Locator, 
 	if len(objects) == 0 {
 		return nil, nil
 	}
-	book, err := index.OpenBook(h.s.Opt.FS, h.s.Path(store.LocatorPrefix+id.String()), h.s.Opt.ReserveBytes, h.s.Opt.Logger)
+	book, err := index.OpenCatalogueIndex(h.s.Opt.FS, h.s.Path(store.LocatorPrefix+id.String()), h.s.Opt.ReserveBytes, h.s.Opt.Logger)
 	if err != nil {
 		return nil, err
 	}

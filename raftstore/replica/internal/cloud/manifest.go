@@ -127,7 +127,7 @@ func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 
 // mayBeOurs reports whether any of the group's manifests in the bucket may be this node's. A manifest from an older release does
 // not name its writer, and counts as this node's until it disappears.
-func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []past.Made) bool {
+func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []past.Ref) bool {
 	nameless := false
 	for _, p := range all {
 		if p.By == t.objects.bucket.Self() {
@@ -173,7 +173,7 @@ func (t *ManifestWriter) pick(g *group.Group, k *manifestState, now time.Time) b
 }
 
 func (t *ManifestWriter) sameAbout(id ident.GroupID, k *manifestState) bool {
-	about, err := t.objects.bucket.About(id)
+	about, err := t.objects.bucket.GroupMetadata(id)
 	return err == nil && sha256.Sum256(about) == k.about
 }
 
@@ -215,12 +215,12 @@ func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64)
 	if err != nil {
 		return nil, err
 	}
-	objects, err := h.s.Index.WritePast(w, g.ID(), upTo)
+	objects, err := h.s.Index.WriteManifest(w, g.ID(), upTo)
 	if err == nil {
 		err = h.addManifestObjects(g.ID(), objects)
 	}
 	if err == nil {
-		about, err = h.bucket.About(g.ID()) // called last, so that the description includes the objects
+		about, err = h.bucket.GroupMetadata(g.ID()) // called last, so that the description includes the objects
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.Abandon())
@@ -250,12 +250,12 @@ func (h *Objects) addManifestObjects(id ident.GroupID, objects *roaring64.Bitmap
 	if gone {
 		return errors.New("an object that the past needs is being deleted; it is told anew")
 	}
-	return h.s.Index.Objects.PutPast(id, both)
+	return h.s.Index.Objects.PutManifest(id, both)
 }
 
 // setManifestObjects protects exactly the given objects for the group's manifest.
 func (h *Objects) setManifestObjects(id ident.GroupID, objects *roaring64.Bitmap) error {
-	if err := h.s.Index.Objects.PutPast(id, objects); err != nil {
+	if err := h.s.Index.Objects.PutManifest(id, objects); err != nil {
 		return err
 	}
 	h.mu.Lock()
@@ -281,7 +281,7 @@ func (h *Objects) dropManifestObjects(id ident.GroupID) error {
 	if !had {
 		return nil
 	}
-	return h.s.Index.Objects.ForgetPast(id)
+	return h.s.Index.Objects.ForgetManifest(id)
 }
 
 func (h *Objects) setManifestPoint(id ident.GroupID, number uint64) {

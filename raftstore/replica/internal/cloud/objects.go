@@ -27,9 +27,9 @@ type Bucket interface {
 	Put(ctx context.Context, content []byte) (pack.ID, error)
 	// Fetch reads n bytes of an object at off.
 	Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error)
-	// Cached and Keep read and fill the cache of object ranges on this node's disk.
+	// Cached and SetCached read and fill the cache of object ranges on this node's disk.
 	Cached(id pack.ID, off, n uint32) []byte
-	Keep(id pack.ID, off uint32, content []byte)
+	SetCached(id pack.ID, off uint32, content []byte)
 	// Check downloads an object and compares its hash with its name.
 	Check(ctx context.Context, id pack.ID, size uint32) error
 	// Keys, Key and PutKey list, read and write the wrapped data keys that encrypt the objects. With fresh, PutKey does not
@@ -40,8 +40,8 @@ type Bucket interface {
 	// Add makes the cluster agree on an uploaded object, whose o.Pack is not set yet. It returns the object's number with
 	// storepack.Shared set. All nodes learn the number through replica.Set.ChangeObjects.
 	Add(ctx context.Context, g ident.GroupID, o storepack.Object) (no uint32, err error)
-	// About returns a description from which the group can be recreated with the points in its manifest.
-	About(g ident.GroupID) ([]byte, error)
+	// GroupMetadata returns a description from which the group can be recreated with the points in its manifest.
+	GroupMetadata(g ident.GroupID) ([]byte, error)
 	past.Bucket
 	// Self returns the identity of this node's data directory.
 	Self() ident.UUID
@@ -129,10 +129,10 @@ func (h *Objects) Cached(no uint32, off, n uint32) []byte {
 	return h.bucket.Cached(o.ID, off, n)
 }
 
-// Keep implements storepack.Remote.
-func (h *Objects) Keep(no uint32, off uint32, content []byte) {
+// SetCached implements storepack.Remote.
+func (h *Objects) SetCached(no uint32, off uint32, content []byte) {
 	if o, err := h.Find(no); err == nil {
-		h.bucket.Keep(o.ID, off, content)
+		h.bucket.SetCached(o.ID, off, content)
 	}
 }
 
@@ -396,7 +396,7 @@ func (h *Objects) waitIndexed(ctx context.Context, no uint32) error {
 // Load reads the indexed objects and the manifests' objects from the index. It must be called before the table is used.
 func (h *Objects) Load() (err error) {
 	if h.atOpen, err = h.s.Index.Objects.Indexed(); err == nil {
-		h.manifests, err = h.s.Index.Objects.Pasts()
+		h.manifests, err = h.s.Index.Objects.Manifests()
 	}
 	return err
 }

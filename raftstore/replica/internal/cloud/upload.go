@@ -91,7 +91,7 @@ func (u *Uploader) Round(ctx context.Context, now time.Time) error {
 	for id, frames := range groups {
 		if err := u.uploadFrames(ctx, id, frames); err != nil {
 			errs = append(errs, fmt.Errorf("group %s: %w", id, err))
-			if errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, bucket.ErrAway) || ctx.Err() != nil {
+			if errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, bucket.ErrUnavailable) || ctx.Err() != nil {
 				break // the other groups would only run into the same timeout
 			}
 		}
@@ -364,7 +364,7 @@ func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (
 	h.cacheCatalogue(o.ID, o.catalogue)
 	for i := range o.catalogue.Frames {
 		f := &o.catalogue.Frames[i]
-		h.bucket.Keep(o.ID, f.At, o.content[f.At:f.At+f.Len])
+		h.bucket.SetCached(o.ID, f.At, o.content[f.At:f.At+f.Len])
 	}
 	no, err := h.bucket.Add(ctx, id, o.Object)
 	if err != nil {

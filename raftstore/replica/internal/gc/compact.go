@@ -298,7 +298,7 @@ func (e *rewriter) flush() error {
 	if err := e.m.Commit(); err != nil {
 		return err
 	}
-	e.s.Index.Sizes.Shrunk(e.group, max(0, e.oldBytes))
+	e.s.Index.Sizes.RecordShrink(e.group, max(0, e.oldBytes))
 	e.oldBytes = 0
 	return nil
 }

@@ -108,7 +108,7 @@ func (d *Deleter) Run() {
 // compaction.
 func (d *Deleter) DeleteNotes() error {
 	for no, bytes := range d.s.PackStore.Packs() {
-		if !d.s.Index.Packs.OnlyNotes(no) || !d.s.PackStore.Closed(no) {
+		if !d.s.Index.Packs.NeverReferenced(no) || !d.s.PackStore.Closed(no) {
 			continue
 		}
 		d.s.Index.Packs.PutDead(no)

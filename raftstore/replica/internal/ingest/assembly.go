@@ -34,7 +34,7 @@ type assembly struct {
 	e      group.Entry
 	point  ident.Point
 	base   *store.Point // nil if the point builds on an empty group
-	intake *index.Intake
+	intake *index.PointWriter
 	reader *index.Reader
 
 	volumes map[ident.VolumeID]*newVolume

@@ -104,7 +104,7 @@ func (w *baseView) Leaves(first uint64, out []leaf.Leaf) error {
 }
 
 func (w *baseView) Prefetch(off, n int64) {
-	if n > vfs.PrefetchMost {
+	if n > vfs.PrefetchMax {
 		return
 	}
 	_ = w.view.Slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // the read that follows reports any error

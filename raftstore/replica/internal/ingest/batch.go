@@ -75,7 +75,7 @@ func (p *batch) store(to *storepack.Store, number uint64) {
 }
 
 // putEntries writes the index entries of a stored batch, and returns the size of its frames.
-func (p *batch) putEntries(intake *index.Intake) (bytes int64, err error) {
+func (p *batch) putEntries(intake *index.PointWriter) (bytes int64, err error) {
 	for i := range p.slots {
 		w := &p.slots[i]
 		next := w.position.First
@@ -90,7 +90,7 @@ func (p *batch) putEntries(intake *index.Intake) (bytes int64, err error) {
 	for _, r := range p.refs {
 		bytes += int64(r.Len)
 	}
-	intake.Wrote(int64(p.fresh), bytes)
+	intake.RecordWritten(int64(p.fresh), bytes)
 	return bytes, nil
 }
 

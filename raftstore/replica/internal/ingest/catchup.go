@@ -46,7 +46,7 @@ func (in *ingester) firstStored(ctx context.Context, entries []group.Entry) (int
 			v := &e.Commit.Volumes[0]
 			_, err = in.opt.Peer.Extents(ctx, e.Commit.Point(), v.Volume, 0, min(v.Size, 1))
 		}
-		if !errors.Is(err, store.ErrNowhere) {
+		if !errors.Is(err, store.ErrNoReplica) {
 			return i, err
 		}
 		if oldest == nil {

@@ -42,7 +42,7 @@ type DecodeFunc func(ctx context.Context, read func(i int) ([]byte, error), to c
 // FetchFunc fetches a wire pack of the group from another node. It returns packs.ErrNotFound if no node has the pack any more.
 type FetchFunc func(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error)
 
-// Peer reads points from the other replicas of the point's group. Its methods return store.ErrNowhere if all replicas have
+// Peer reads points from the other replicas of the point's group. Its methods return store.ErrNoReplica if all replicas have
 // answered that they do not store the point. It must be safe for concurrent use.
 type Peer interface {
 	// ReadPoint returns n bytes of the volume at off; the caller owns them.

@@ -232,7 +232,7 @@ func (a *assembly) commit(t *turn) (*store.Point, error) {
 	}
 	a.policy.End(a.segment)
 	if err = a.intake.Commit(p); err == nil {
-		err = a.s.Index.Packs.Know(batch.Pack())
+		err = a.s.Index.Packs.Register(batch.Pack())
 	}
 	a.end()
 	if err = errors.Join(err, a.reader.Close()); err != nil {

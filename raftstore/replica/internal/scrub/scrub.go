@@ -210,7 +210,7 @@ func (k *pass) block(b *index.Block) error {
 
 // read reads a block, bypassing the cache.
 func (k *pass) read(b *index.Block) ([]byte, error) {
-	f, err := k.s.PackStore.ReadAnew(b.Loc.Ref)
+	f, err := k.s.PackStore.ReadUncached(b.Loc.Ref)
 	if err != nil {
 		return nil, err
 	}

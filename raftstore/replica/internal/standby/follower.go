@@ -51,7 +51,7 @@ func (f *follower) run(ctx context.Context) {
 		case <-again:
 		}
 		err := f.d.Follow(ctx, &volume{f: f})
-		f.g.Pin(f.d.Spec().ID, f.d.Needs())
+		f.g.Pin(f.d.Spec().ID, f.d.NeededPoints())
 		f.g.Notify()
 		f.g.Schedule() // the points that were unpinned can be forgotten now
 		select {
@@ -84,7 +84,7 @@ func (f *follower) begin(ctx context.Context) bool {
 		}
 	}
 	f.after = nil
-	f.g.Pin(f.d.Spec().ID, f.d.Remember())
+	f.g.Pin(f.d.Spec().ID, f.d.LoadNeededPoints())
 	f.pinned.Store(true)
 	f.g.Schedule()
 	return true
@@ -133,7 +133,7 @@ func (f *follower) detach(final bool) {
 	<-f.done
 	end := f.d.Close
 	if final {
-		end = f.d.LetGo
+		end = f.d.Detach
 	}
 	err := end()
 	if err != nil {
@@ -146,7 +146,7 @@ func (f *follower) detach(final bool) {
 
 // stayAtPoint waits for the update in progress, and prevents further updates.
 func (f *follower) stayAtPoint() {
-	f.d.Leave()
+	f.d.StopFollowing()
 	close(f.leaving)
 	f.finish()
 }

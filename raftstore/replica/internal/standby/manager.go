@@ -21,7 +21,7 @@ type Manager struct {
 	s            *store.Store
 	groups       *group.Table
 	openBacking  disk.OpenBackingFunc
-	precedence   disk.Precedence
+	precedence   disk.Scheduler
 	specsChanged chan struct{} // has a buffer of one
 
 	mu        sync.Mutex
@@ -236,7 +236,7 @@ func (m *Manager) probe(all []*follower) {
 	var wg sync.WaitGroup
 	for _, f := range all {
 		wg.Go(func() {
-			if f.d.Look() {
+			if f.d.CheckFile() {
 				f.signal()
 			}
 		})
@@ -259,7 +259,7 @@ func (m *Manager) Prioritize(ctx context.Context, disks []ident.UUID, changed <-
 	m.mu.Lock()
 	for _, id := range disks {
 		if f := m.byID[id]; f != nil {
-			defer f.d.Hurry()()
+			defer f.d.Prioritize()()
 		}
 	}
 	m.mu.Unlock()

@@ -32,7 +32,7 @@ func (v *volume) content(h *store.Point) *content {
 func (v *volume) At(p ident.Point) (disk.Content, error) {
 	rec, err := v.f.s.Index.Points.Lookup(p)
 	if store.IsNoPoint(err) {
-		return nil, fmt.Errorf("%w: %w", disk.ErrGone, err)
+		return nil, fmt.Errorf("%w: %w", disk.ErrPointDeleted, err)
 	}
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (v *volume) At(p ident.Point) (disk.Content, error) {
 		return nil, err
 	}
 	if rec.Find(v.f.d.Spec().Volume) == nil {
-		return nil, fmt.Errorf("%w: point %v does not have the volume", disk.ErrGone, p)
+		return nil, fmt.Errorf("%w: point %v does not have the volume", disk.ErrPointDeleted, p)
 	}
 	return v.content(h), nil
 }

@@ -99,7 +99,7 @@ func (s *Store) MarkIndexUsed() {
 
 // CheckIndex returns an error if the index was lost. A node that continued with an empty index would delete its store packs.
 func (s *Store) CheckIndex() error {
-	if !s.Index.Volumes.Fresh() {
+	if !s.Index.Volumes.IsUnused() {
 		s.MarkIndexUsed()
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 // Errors that callers may need to distinguish. Package replica exports them under the same names.
 var (
 	ErrNotIngested = errkind.NotHere.Errorf("point is not stored by this node")
-	ErrNowhere     = errkind.NotHere.Errorf("no other replica stores the point")
+	ErrNoReplica   = errkind.NotHere.Errorf("no other replica stores the point")
 	ErrNoVolume    = errkind.NotFound.Errorf("volume is not part of the point")
 	ErrNoDisk      = errkind.NotFound.Errorf("no such disk on this node")
 	ErrMismatch    = errkind.Damaged.Errorf("content does not have the state hash of its commit")

@@ -22,7 +22,7 @@ func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
 		}
 		return false, err
 	}
-	if s.Index.Packs.OnlyNotes(no) && int64(n.b.Len())*CompactDivisor > s.PackStore.Size(no) {
+	if s.Index.Packs.NeverReferenced(no) && int64(n.b.Len())*CompactDivisor > s.PackStore.Size(no) {
 		return true, nil
 	}
 	_, batch, err := s.PackStore.Append(&n.b)
@@ -30,7 +30,7 @@ func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
 		return false, err
 	}
 	defer batch.Release()
-	return false, errors.Join(batch.Sync(), s.Index.Packs.Know(batch.Pack()))
+	return false, errors.Join(batch.Sync(), s.Index.Packs.Register(batch.Pack()))
 }
 
 // notes collects the notes of a pack that are still needed.

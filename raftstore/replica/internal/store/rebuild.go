@@ -16,29 +16,29 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// IndexBefore names the directory to which RebuildIndex moves the index that it replaces.
-const IndexBefore = "index.before"
+// OldIndexDir names the directory to which RebuildIndex moves the index that it replaces.
+const OldIndexDir = "index.before"
 
-// StoreBefore names the directory in which RebuildIndex keeps all store packs if it had to leave points out. Otherwise the node
+// OldStoreDir names the directory in which RebuildIndex keeps all store packs if it had to leave points out. Otherwise the node
 // would delete the packs that the new index does not refer to. The files are hard links, and take no space while the originals
 // exist.
-const StoreBefore = "store.before"
+const OldStoreDir = "store.before"
 
-// IndexMade names a rebuilt index that is durable and is about to replace the current one.
-const IndexMade = "index.made"
+// RebuiltIndexDir names a rebuilt index that is durable and is about to replace the current one.
+const RebuiltIndexDir = "index.made"
 
 // RebuildIndex implements replica.RebuildIndex, which documents the contract.
-func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bool, report func(done, of int64)) (index.Rebuilt, error) {
+func RebuildIndex(ctx context.Context, opt Options, pasts []index.Manifest, again bool, report func(done, of int64)) (index.Rebuilt, error) {
 	fs := opt.FS
 	path := func(name string) string { return fs.PathJoin(opt.Dir, name) }
 	if _, err := fs.Stat(path("store")); err != nil && len(pasts) == 0 {
 		return index.Rebuilt{}, fmt.Errorf("rebuild the snapshot index: no store packs: %w", err)
 	}
-	_, err := fs.Stat(path(StoreBefore))
+	_, err := fs.Stat(path(OldStoreDir))
 	kept := err == nil
 	if kept && !again {
 		return index.Rebuilt{}, fmt.Errorf("rebuild the snapshot index: %s contains store packs that an earlier rebuild has kept: "+
-			"move it elsewhere, or remove it if nothing in it is missed", path(StoreBefore))
+			"move it elsewhere, or remove it if nothing in it is missed", path(OldStoreDir))
 	}
 	store, err := storepack.Open(path("store"), storepack.Options{FS: fs, Keys: opt.Keys, Logger: opt.Logger})
 	if err != nil {
@@ -62,7 +62,7 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bo
 		kept = true
 	}
 	out.Kept = kept
-	err = fs.Rename(path("index.new"), path(IndexMade))
+	err = fs.Rename(path("index.new"), path(RebuiltIndexDir))
 	if err == nil {
 		err = durable.SyncDir(fs, opt.Dir)
 	}
@@ -78,15 +78,15 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bo
 // replaceIndex moves a rebuilt index into place, if there is one. After a crash at any step, the next call completes the move.
 func replaceIndex(fs vfs.FS, dir string) error {
 	path := func(name string) string { return fs.PathJoin(dir, name) }
-	if _, err := fs.Stat(path(IndexMade)); err != nil {
+	if _, err := fs.Stat(path(RebuiltIndexDir)); err != nil {
 		return ignoreAbsent(err)
 	}
 	if _, err := fs.Stat(path("index")); err == nil {
-		if err := errors.Join(fs.RemoveAll(path(IndexBefore)), fs.Rename(path("index"), path(IndexBefore)), durable.SyncDir(fs, dir)); err != nil {
+		if err := errors.Join(fs.RemoveAll(path(OldIndexDir)), fs.Rename(path("index"), path(OldIndexDir)), durable.SyncDir(fs, dir)); err != nil {
 			return fmt.Errorf("put the old index aside: %w", err)
 		}
 	}
-	if err := errors.Join(ignoreAbsent(fs.Remove(path(indexUsed))), fs.Rename(path(IndexMade), path("index"))); err != nil {
+	if err := errors.Join(ignoreAbsent(fs.Remove(path(indexUsed))), fs.Rename(path(RebuiltIndexDir), path("index"))); err != nil {
 		return err
 	}
 	return durable.SyncDir(fs, dir)
@@ -99,9 +99,9 @@ func ignoreAbsent(err error) error {
 	return err
 }
 
-// keepStore links all store packs below dir into StoreBefore. The links are durable on return.
+// keepStore links all store packs below dir into OldStoreDir. The links are durable on return.
 func keepStore(fs vfs.FS, dir string) error {
-	from, made, to := fs.PathJoin(dir, "store"), fs.PathJoin(dir, "store.new"), fs.PathJoin(dir, StoreBefore)
+	from, made, to := fs.PathJoin(dir, "store"), fs.PathJoin(dir, "store.new"), fs.PathJoin(dir, OldStoreDir)
 	names, err := fs.List(from)
 	if err == nil {
 		err = fs.RemoveAll(made) // left by an interrupted call

@@ -115,7 +115,7 @@ func (s *Store) CheckAgainstPacks(groups int) error {
 		return err
 	}
 	for no := range s.PackStore.Packs() {
-		if usage[no].Live == 0 && !s.Index.Packs.OnlyNotes(no) { // there can be a pack of notes for each point; gc.Deleter.Run handles them
+		if usage[no].Live == 0 && !s.Index.Packs.NeverReferenced(no) { // there can be a pack of notes for each point; gc.Deleter.Run handles them
 			s.Index.Packs.PutDead(no)
 		}
 	}
