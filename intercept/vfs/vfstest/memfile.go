@@ -152,8 +152,10 @@ func (f *memFile) Datasync() error {
 	return err
 }
 
-// writeback can fail and lose data like a sync, but makes nothing durable.
-func (f *memFile) writeback() error {
+var _ vfs.Writebacker = (*memFile)(nil)
+
+// Writeback can fail and lose data like a sync, but makes nothing durable.
+func (f *memFile) Writeback() error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	return f.beginWriting("writeback")
