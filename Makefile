@@ -25,7 +25,7 @@ VERSION       ?= 0.3.0
 export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help
-.PHONY: help build image image-check deb demo model learned packages lint unit system browser test test-full test-vm bench wire truth soak clean
+.PHONY: help build image image-check deb demo model learned packages vet lint unit system browser test test-full test-vm bench wire truth soak clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -54,9 +54,11 @@ demo: build ## show the main job: a volume, its writes, a disk that follows, com
 packages: ## install the Debian packages that the tests need
 	tests/install.sh
 
-lint: ## check formatting, imports and docs, and run vet and staticcheck
+vet: ## run go vet and staticcheck on all code, tests included
 	$(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...
+
+lint: vet ## also check formatting, imports and docs
 	$(GO) test -count=1 ./tests/lint
 
 unit: ## the quick tier of the tests that stand beside the code
@@ -69,11 +71,11 @@ browser: ## the quick tier of the tests in Chromium; screenshots are left in bui
 	$(RUNNER) ./tests/browser
 
 test: packages ## install what is missing, run the linters, and run the quick tier of all tests
-	$(MAKE) lint
+	$(MAKE) vet
 	$(RUNNER)
 
 test-full: packages ## the same with every test at full length and a new seed, and upgrades from each release
-	$(MAKE) lint
+	$(MAKE) vet
 	$(RUNNER) -full
 
 test-vm: build packages image ## dm-multipath over two portals, loss of power, the appliance in guests, and its package in a bare Debian

@@ -15,6 +15,8 @@ import (
 )
 
 // What a running cutover serves is not withdrawn by a decision that is then refused.
+//
+//weir:race
 func TestWithdrawnWhileRunning(t *testing.T) {
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)

@@ -50,6 +50,8 @@ func writeBeside(t *testing.T, place string) {
 
 // TestDiskInDoubtIsNotDetached: only by force. A file that is gone stays in doubt; one that was written to is in conflict soon after,
 // and may be detached then.
+//
+//weir:race
 func TestDiskInDoubtIsNotDetached(t *testing.T) {
 	s, id, place := withStandbyDisk(t)
 	if err := os.Remove(place); err != nil {
@@ -65,6 +67,8 @@ func TestDiskInDoubtIsNotDetached(t *testing.T) {
 
 // TestChangedDiskIsNotHandedOver: somebody has written to a standby disk where the source does not write. A cutover does not
 // give it away as the volume's content; repaired, it goes.
+//
+//weir:race
 func TestChangedDiskIsNotHandedOver(t *testing.T) {
 	s, id, place := withStandbyDisk(t)
 	writeBeside(t, place)
@@ -105,6 +109,8 @@ func TestPlaceThatCanNotBeUsed(t *testing.T) {
 }
 
 // TestDiskWhileNothingIsCommitted: a disk can be added while nothing new reaches the provider, as on a line that is busy for days.
+//
+//weir:race
 func TestDiskWhileNothingIsCommitted(t *testing.T) {
 	s, _, _ := withStandbyDisk(t)
 	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {

@@ -68,6 +68,8 @@ func (s *System) main() *group.Group { return s.groups.Named(api.DefaultGroup).C
 func quiet(api.Progress) {}
 
 // TestWhole writes through one frontend, reads through the other, follows with a disk, keeps a point, and starts again.
+//
+//weir:race
 func TestWhole(t *testing.T) {
 	c := testConfig(t)
 	disk := filepath.Join(t.TempDir(), "v.img")
@@ -253,6 +255,8 @@ func TestRolesApart(t *testing.T) {
 }
 
 // TestFrontendsOpenWithoutProvider: a provider that can not be reached keeps no frontend shut (G10).
+//
+//weir:race
 func TestFrontendsOpenWithoutProvider(t *testing.T) {
 	pki := t.TempDir()
 	a, err := certs.NewAuthority(filepath.Join(pki, "ca"), time.Now())

@@ -88,6 +88,8 @@ func mark(kinds []Region, first, last string, kind Region) {
 }
 
 // TestExt4Regions compares the map of real file systems with what dumpe2fs and debugfs say of each block.
+//
+//weir:race-full-only
 func TestExt4Regions(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -140,6 +142,8 @@ func checkKinds(t *testing.T, m *Map, off, block int64, kinds []Region) {
 }
 
 // TestFragmentedJournal moves parts of the journal away, so that its extents are many.
+//
+//weir:race-full-only
 func TestFragmentedJournal(t *testing.T) {
 	path, _ := image(t, 100<<20, "-O", "^has_journal", "-b", "1024")
 	var fill strings.Builder

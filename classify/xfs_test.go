@@ -15,6 +15,8 @@ var xfsKinds = map[string]Region{
 }
 
 // TestXFSRegions compares the map of file systems that were worked with to what xfs_db says of each block.
+//
+//weir:race-full-only
 func TestXFSRegions(t *testing.T) {
 	for _, c := range []struct {
 		name string

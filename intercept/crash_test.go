@@ -482,6 +482,8 @@ func strideOf(n int) int {
 func firstOf(n int) int { return 1 + rand.IntN(strideOf(n)) }
 
 // Power is lost at the k-th operation, for every k: what was flushed is there, and the rest is a prefix (G1, G2).
+//
+//weir:race-full-only
 func TestPowerLossAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

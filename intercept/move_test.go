@@ -203,6 +203,8 @@ func TestMoveUnderWrites(t *testing.T) {
 }
 
 // After a loss of power, or an error and a kill, at the k-th operation of two moves, one group has the volume, with all that was answered (G21).
+//
+//weir:race-full-only
 func TestMoveCutOffAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -231,6 +231,8 @@ func TestFlushFindsLittle(t *testing.T) {
 }
 
 // Three groups share a budget that is too small, rest all the time, and lose the power or the process at the k-th operation of any.
+//
+//weir:race-full-only
 func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

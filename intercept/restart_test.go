@@ -16,6 +16,8 @@ import (
 
 // The third way in which a run ends that has met an error: the process ends, the next one opens the group and works, and then
 // the power goes. What the error left in the page cache and not on the disk must not have been built on (G1, G2).
+//
+//weir:race-full-only
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -31,6 +33,8 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 }
 
 // The same for each sync of the files of one kind, of which a run of all operations meets few.
+//
+//weir:race-full-only
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	for _, prefix := range []string{"checkpoint", "log-", "shadow-", "base-", "redo-"} {
 		for _, local := range []bool{false, true} {

@@ -56,6 +56,8 @@ func TestUncommitted(t *testing.T) {
 }
 
 // A commit while somebody asks takes nothing from the answer: either the new point is told, or all that is not in the old one.
+//
+//weir:race-full-only
 func TestUncommittedWhileCommitting(t *testing.T) {
 	g, _ := create(t, testOptions())
 	defer closeGroup(t, g)

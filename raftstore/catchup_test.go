@@ -145,6 +145,8 @@ func shortfalls(t *testing.T, cl *rpc.Client) (out []string) {
 }
 
 // TestGapsAreToldAndGuarded has nodes that have gone past points: the status says so, and the only one that has a point is not removed.
+//
+//weir:race
 func TestGapsAreToldAndGuarded(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)

@@ -16,6 +16,8 @@ import (
 )
 
 // While a term waits for room, Raft answers no call. The node ends all the same, refuses those calls, and has done nothing in that term.
+//
+//weir:race
 func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 	for _, role := range []string{"leader", "candidate"} {
 		t.Run(role, func(t *testing.T) {

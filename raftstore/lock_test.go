@@ -15,6 +15,8 @@ import (
 )
 
 // TestLockHoldsAgainstTheGateway makes each call by which a gateway could lose a point, with a leader that did not set the lock.
+//
+//weir:race
 func TestLockHoldsAgainstTheGateway(t *testing.T) {
 	c := startRealCluster(t, 3)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))

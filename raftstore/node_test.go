@@ -62,6 +62,8 @@ func TestThreeNodes(t *testing.T) {
 }
 
 // The store is closed after Raft, and may propose until then: it is refused, and does not keep the node from ending.
+//
+//weir:race
 func TestProposalsWhileClosing(t *testing.T) {
 	c := newTestCluster(t)
 	c.startNodes(1)
@@ -101,6 +103,8 @@ func TestProposalsWhileClosing(t *testing.T) {
 }
 
 // A leader whose follower answers but stores nothing can not commit, and keeps its lease. It ends all the same.
+//
+//weir:race
 func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
 	c := startCluster(t, 2)
 	leader := c.nodes[c.leader()]

@@ -30,6 +30,8 @@ import (
 )
 
 // TestStaleGatewayIsFenced is G5: after a takeover the earlier gateway changes nothing any more.
+//
+//weir:race
 func TestStaleGatewayIsFenced(t *testing.T) {
 	c := startCluster(t, 3)
 	old := c.gateway()
@@ -151,6 +153,8 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 }
 
 // TestCommitOnceAcrossLeaders repeats each commit while leaders come and go: each becomes one point.
+//
+//weir:race
 func TestCommitOnceAcrossLeaders(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
@@ -247,6 +251,8 @@ func TestNodeOnlyCalls(t *testing.T) {
 }
 
 // TestBadInput sends what no client of ours would; each is refused by name and the node goes on.
+//
+//weir:race
 func TestBadInput(t *testing.T) {
 	c := startCluster(t, 1)
 	g := c.gateway()

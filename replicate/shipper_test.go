@@ -336,6 +336,7 @@ func scribble(t *testing.T, rnd *rand.Rand, v target.Device, writes int) {
 	}
 }
 
+//weir:race-full-only
 func TestShipperFollows(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -357,6 +358,8 @@ func TestShipperFollows(t *testing.T) {
 
 // TestExactlyOnce lets every call fail before or after its effect in turn, with a restart of the gateway now and then:
 // every point is committed once, in order, and the content is right.
+//
+//weir:race-full-only
 func TestExactlyOnce(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -578,6 +581,8 @@ func TestRefusedMakesRoom(t *testing.T) {
 }
 
 // A long epoch over a link that breaks again and again gets to its end: a session sends what those before it did not.
+//
+//weir:race-full-only
 func TestBrokenEpochGoesOn(t *testing.T) {
 	const packs = 6 // of the longest kind; each session brings one over
 	r := newRig(t)

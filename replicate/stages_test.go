@@ -39,6 +39,8 @@ func (s *slowStore) Commit(ctx context.Context, term uint64, c *chain.Commit, in
 }
 
 // TestStages slows one stage of the real path down at a time, and sees the time there.
+//
+//weir:race-full-only
 func TestStages(t *testing.T) {
 	const (
 		late   = time.Second // of each call

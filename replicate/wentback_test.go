@@ -25,6 +25,8 @@ func (s *store) state() (putBack func()) {
 
 // TestProviderGoesBack puts the provider back to an earlier state again and again, and to before its first point, while the gateway runs and while it does not:
 // hosts go on writing, and the provider has their content again.
+//
+//weir:race-full-only
 func TestProviderGoesBack(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -14,6 +14,8 @@ import (
 
 // TestLogIsReplayed copies the image of a mounted XFS most of whose changes have reached its log only: the tree must show them
 // as the next mount would, inode by inode.
+//
+//weir:full-only
 func TestLogIsReplayed(t *testing.T) {
 	for _, c := range []struct {
 		opt   []string

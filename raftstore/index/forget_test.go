@@ -87,6 +87,8 @@ func fullMemtable(tb testing.TB, db *DB) {
 
 // TestForgetLooksAtAsManyKeys counts the keys that are compared for an epoch: as many after thousands of forgotten points as in the
 // beginning, also when an old point stays.
+//
+//weir:race-full-only
 func TestForgetLooksAtAsManyKeys(t *testing.T) {
 	t.Run("all go", func(t *testing.T) { countKeys(t, 0) })
 	t.Run("one stays", func(t *testing.T) { countKeys(t, 3) })

@@ -85,6 +85,8 @@ func (nothing) Restore(r io.ReadCloser) error { return r.Close() }
 
 // TestRefusalsDoNotStopReplication has a follower refuse entries again and again while more are under way: it is sent
 // others afterwards, and the leader can be shut down.
+//
+//weir:race-full-only
 func TestRefusalsDoNotStopReplication(t *testing.T) {
 	ca := porttest.NewCA(t)
 	log := hclog.NewNullLogger()

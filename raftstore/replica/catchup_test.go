@@ -228,6 +228,8 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 }
 
 // TestCopyOfAnyHistory copies some points of random histories, from peers that list few changes at a time, or have lost what the node has.
+//
+//weir:race-full-only
 func TestCopyOfAnyHistory(t *testing.T) {
 	for seed := range uint64(24) {
 		src := newSource(t, 100+seed)
@@ -261,6 +263,8 @@ func TestCopyOfAnyHistory(t *testing.T) {
 }
 
 // TestCopyCostsWhatChanged: of a later point only what has changed is compared.
+//
+//weir:race-full-only
 func TestCopyCostsWhatChanged(t *testing.T) {
 	src := newSource(t, 7)
 	v := src.addVolume(32 << 20)

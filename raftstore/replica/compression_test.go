@@ -29,6 +29,8 @@ func (r roomy) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 // TestBare stores a large point bare where there is room for that. It reads the same before and after it is compressed, which an index that
 // was made anew does not forget. What does not compress is not written again.
+//
+//weir:race-full-only
 func TestBare(t *testing.T) {
 	const size = 5 << 20
 	for _, c := range []struct {

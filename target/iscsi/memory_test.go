@@ -47,6 +47,8 @@ func (m *meter) count(p []byte, _ int64) error {
 }
 
 // All sessions together keep to what there is for all, without an error: each waits for its own commands only.
+//
+//weir:race-full-only
 func TestMemoryOfAllSessions(t *testing.T) {
 	const sessions = 4
 	dev := newHooked(64 * mib)

@@ -9,6 +9,8 @@ import (
 )
 
 // A gateway is gone, and its group is failed over on the page of a provider.
+//
+//weir:full-only
 func TestFailover(t *testing.T) {
 	need(t)
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)

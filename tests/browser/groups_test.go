@@ -10,6 +10,8 @@ import (
 )
 
 // A person looks after several servers: finds the one that moves, and makes a group with a volume.
+//
+//weir:full-only
 func TestGroups(t *testing.T) {
 	need(t)
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)

@@ -29,6 +29,8 @@ func TestVolume(t *testing.T) {
 }
 
 // Points are made of what a host has written, compared down to files, looked into, cloned and deleted; then the server moves.
+//
+//weir:full-only
 func TestPoints(t *testing.T) {
 	need(t, "nbdcopy", "nbdinfo", "mkfs.ext4", "debugfs")
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
@@ -50,6 +52,8 @@ func TestPoints(t *testing.T) {
 }
 
 // Who may do what; everything by keyboard; every page looked at by axe.
+//
+//weir:full-only
 func TestPeople(t *testing.T) {
 	need(t)
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
@@ -59,6 +63,8 @@ func TestPeople(t *testing.T) {
 }
 
 // Programs come in with tokens, hosts by the rules of a volume; both are made and taken away in the pages.
+//
+//weir:full-only
 func TestAccess(t *testing.T) {
 	need(t, "nbdinfo", "iscsi-inq")
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
@@ -68,6 +74,8 @@ func TestAccess(t *testing.T) {
 }
 
 // Three providers and a gateway lose a follower, and the page of the gateway says so.
+//
+//weir:full-only
 func TestCluster(t *testing.T) {
 	need(t)
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)

@@ -9,4 +9,8 @@
 //	//weir:full-only       The test runs only in the full tier.
 //	//weir:race-full-only  The quick tier runs the test without the race detector.
 //	//weir:no-race         Neither tier runs the test with the race detector.
+//	//weir:race            Both tiers run the test with the race detector.
+//
+// Above the package clause of a test file, //weir:race-full-only applies to the whole package. Packages whose tests start
+// whole clusters use it, and mark the tests that exercise concurrency with //weir:race.
 package suite

@@ -16,10 +16,11 @@ import (
 
 // Package is a package that has tests.
 type Package struct {
-	Path        string // relative to the module's root, such as "raftstore/meta"
-	Tests       []Test
-	TestImports []string // import paths
-	Concurrent  bool     // the package or its tests start goroutines
+	Path         string // relative to the module's root, such as "raftstore/meta"
+	Tests        []Test
+	TestImports  []string // import paths
+	Concurrent   bool     // the package or its tests start goroutines
+	RaceFullOnly bool     // the directive RaceFullOnly applies to all tests that have no other
 }
 
 // External reports whether the package's tests only drive other processes or read the source, so that the race
@@ -33,7 +34,7 @@ func (p *Package) Race(t Test, tier Tier) bool {
 	if p.External() || t.Directive == NoRace {
 		return false
 	}
-	return tier == Full || p.Concurrent && t.Directive != RaceFullOnly
+	return tier == Full || t.Directive == Race || p.Concurrent && !p.RaceFullOnly && t.Directive != RaceFullOnly
 }
 
 // listed is the part of the output of `go list` that Load reads.
@@ -85,6 +86,7 @@ func (l listed) parse() (*Package, error) {
 		if !strings.HasSuffix(name, "_test.go") {
 			continue
 		}
+		p.RaceFullOnly = p.RaceFullOnly || raceFullOnly(file)
 		tests, err := Tests(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s: %w", path, name, err)

@@ -25,6 +25,7 @@ const (
 	FullOnly     Directive = "//weir:full-only"
 	RaceFullOnly Directive = "//weir:race-full-only"
 	NoRace       Directive = "//weir:no-race"
+	Race         Directive = "//weir:race"
 )
 
 // Test is a top-level test, a fuzz test with its seed corpus, or an example with expected output.
@@ -58,6 +59,11 @@ func Tests(file *ast.File) ([]Test, error) {
 	return tests, nil
 }
 
+// raceFullOnly reports whether a test file applies RaceFullOnly to its whole package.
+func raceFullOnly(file *ast.File) bool {
+	return file.Doc != nil && slices.ContainsFunc(file.Doc.List, func(c *ast.Comment) bool { return Directive(c.Text) == RaceFullOnly })
+}
+
 func isTest(fn *ast.FuncDecl) bool {
 	name := fn.Name.Name
 	return fn.Recv == nil && name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz"))
@@ -71,7 +77,7 @@ func directiveOf(fn *ast.FuncDecl) (Directive, error) {
 	for _, comment := range fn.Doc.List {
 		switch d := Directive(comment.Text); {
 		case !strings.HasPrefix(comment.Text, "//weir:"):
-		case !slices.Contains([]Directive{FullOnly, RaceFullOnly, NoRace}, d):
+		case !slices.Contains([]Directive{FullOnly, RaceFullOnly, NoRace, Race}, d):
 			return "", fmt.Errorf("%s has the unknown directive %s", fn.Name.Name, d)
 		case found != "":
 			return "", fmt.Errorf("%s has more than one directive", fn.Name.Name)

@@ -53,6 +53,8 @@ func TestRace(t *testing.T) {
 		{concurrent, "", true, true},
 		{concurrent, RaceFullOnly, false, true},
 		{concurrent, NoRace, false, false},
+		{&Package{Concurrent: true, RaceFullOnly: true}, "", false, true},
+		{&Package{Concurrent: true, RaceFullOnly: true}, Race, true, true},
 		{sequential, "", false, true},
 		{&Package{Path: "tests/system", Concurrent: true}, "", false, false},
 	} {

@@ -36,6 +36,8 @@ func sample(t *testing.T, d *harness.Daemon, name, settings string, hooks ...str
 // TestConsistentPoint lets the samples of hooks bring a file system, and PostgreSQL under load on it, to rest for a point: the point
 // is a clean file system, whose database has what was committed before, and the source goes on. A hook that fails makes no
 // point, and leaves nothing frozen.
+//
+//weir:full-only
 func TestConsistentPoint(t *testing.T) {
 	testenv.Need(t, "nbdfuse", "mkfs.ext4", "e2fsck", "pgbench", "losetup", "fsfreeze", "setpriv")
 	testenv.NeedRoot(t, "mount file systems")

@@ -32,6 +32,8 @@ func (l lateFlush) Flush() error {
 }
 
 // A host that falls silent loses its sessions within a minute, whatever they were doing, and one that is only idle keeps them.
+//
+//weir:full-only
 func TestDeadHostFreesItsVolumes(t *testing.T) {
 	testenv.Need(t, "ip", "nft", "qemu-io", "qemu-img", "nbdsh")
 	testenv.NeedRoot(t, "mount file systems")

@@ -17,6 +17,8 @@ var debScript string
 
 // TestDebianPackage installs the package, upgrades it, goes back, removes, installs and purges it, in a copy of this machine:
 // settings and data stay as long as they should, and each version goes on with the data of the one before.
+//
+//weir:full-only
 func TestDebianPackage(t *testing.T) {
 	testenv.Need(t, "dpkg-deb", "unshare", "setpriv", "qemu-io")
 	testenv.NeedRoot(t, "mount file systems")

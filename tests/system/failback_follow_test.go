@@ -20,6 +20,8 @@ import (
 // TestFailbackFollows brings a volume back with one command while the gateway that holds it is written to without a stop:
 // the old content is used where its hash is right, parts of it that were changed behind our back are found and fetched,
 // little else travels, a kill -9 on the way changes nothing, and every write that was acknowledged over there is here.
+//
+//weir:full-only
 func TestFailbackFollows(t *testing.T) {
 	ctx := testContext(t, 6*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:320M", "--volume", "w:16M")

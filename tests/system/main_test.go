@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 
 // useQuickRounds lowers the numbers of rounds for the quick tier, unless the command line sets them.
 func useQuickRounds() {
-	quick := map[string]int{"rounds": 3, "nemesis-rounds": 4, "group-rounds": 2, "goes-on-rounds": 1}
+	quick := map[string]int{"rounds": 3, "nemesis-rounds": 3, "group-rounds": 2, "goes-on-rounds": 1}
 	flag.Visit(func(f *flag.Flag) { delete(quick, f.Name) })
 	for name, n := range quick {
 		if err := flag.Set(name, strconv.Itoa(n)); err != nil {

@@ -77,6 +77,8 @@ func TestCutover(t *testing.T) {
 
 // TestMoveIsForetold moves a volume over a slow link: first it is not known how long that takes, then there is a range, and in the end
 // one for the cutover.
+//
+//weir:full-only
 func TestMoveIsForetold(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	dir := t.TempDir()

@@ -15,6 +15,8 @@ import (
 
 // TestAllNodesMoveAtOnce stops all nodes and brings them back elsewhere, each told of one other at most: they find one another.
 // The gateway can not know, and says what to do; told of one it finds all, also when it starts with the old addresses later.
+//
+//weir:full-only
 func TestAllNodesMoveAtOnce(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
 	c := startCluster(t, ctx)

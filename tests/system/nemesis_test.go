@@ -84,9 +84,13 @@ func TestNemesis(t *testing.T) {
 	if *nemesisOnly != "" {
 		kinds = slices.DeleteFunc(kinds, func(f fault) bool { return !strings.Contains(f.name, *nemesisOnly) })
 	}
+	fiveNodes := net != nil && !testing.Short()
+	if !fiveNodes {
+		kinds = slices.DeleteFunc(kinds, func(f fault) bool { return f.name == leaderAndFollower })
+	}
 	dealt := deal(rng, kinds, *nemesisRounds)
 	few, many := dealt, []fault(nil) // what is done to three nodes, and to five
-	if net != nil {
+	if fiveNodes {
 		few, many = parted(dealt)
 	}
 	done := map[string]int{}

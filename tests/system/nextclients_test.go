@@ -32,6 +32,8 @@ func nextClient(t *testing.T, program string) string {
 
 // Clients of the next release, which agree on more of the protocol, do over NBD what those of this one do, and go on when the
 // gateway starts again under load.
+//
+//weir:full-only
 func TestNextClientsOverNBD(t *testing.T) {
 	qemu, qemuIO, info, copier := nextClient(t, "qemu-img"), nextClient(t, "qemu-io"), nextClient(t, "nbdinfo"), nextClient(t, "nbdcopy")
 	ctx := testContext(t, 5*time.Minute)
@@ -90,6 +92,8 @@ func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu str
 var eachTest = flag.Bool("each-scsi-test", false, "TestNextSuiteOverISCSI runs each test of libiscsi by itself, of this Debian release too")
 
 // The suite of libiscsi 1.20 against a gateway, family by family. docs/iscsi.md says why some are left out.
+//
+//weir:full-only
 func TestNextSuiteOverISCSI(t *testing.T) {
 	if !*eachTest {
 		suiteOverISCSI(t, nextClient(t, "iscsi-test-cu"), `ALL\.\w+`, "ALL.iSCSISendTargets")

@@ -21,6 +21,8 @@ import (
 
 // TestRollingRestart restarts each of three nodes in turn, as for an update, under a stamped load: no host sees an error, what
 // the gateway has not sent yet comes down to nothing, and both sides are equal.
+//
+//weir:full-only
 func TestRollingRestart(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
 	c := startCluster(t, ctx)
@@ -84,6 +86,8 @@ func rollingUpgrade(t *testing.T, old, gateway string) {
 
 // TestAllAddressesChange brings each of three nodes back at another address, one after the other, under a stamped load, so that in
 // the end none is where the gateway was told: it has learnt where they are.
+//
+//weir:full-only
 func TestAllAddressesChange(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
 	c := startCluster(t, ctx)

@@ -14,6 +14,8 @@ const stallTime = 30 * time.Second
 
 // TestStalledFollower lets a follower stand still for 30 s under a stamped load: its connections stay open and answer nothing.
 // Hosts see no error, points are committed all the while, and the follower catches up.
+//
+//weir:full-only
 func TestStalledFollower(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 6*time.Minute)
