@@ -124,11 +124,11 @@ func TestLostPointsAreAGap(t *testing.T) {
 	b.awaitIdle()
 	b.check(all[2])
 	b.check(all[4])
-	hasGaps("taken in", Gap{1, 2}, Gap{4, 4}, Gap{6, 6})
+	hasGaps("taken in", Gap{First: 1, Last: 2}, Gap{First: 4, Last: 4}, Gap{First: 6, Last: 6})
 	b.close()
 	b.open()
 	b.keep(src, all[1], all[2], all[3], all[5], all[6])
-	hasGaps("started again", Gap{2, 2}, Gap{4, 4}, Gap{6, 6})
+	hasGaps("started again", Gap{First: 2, Last: 2}, Gap{First: 4, Last: 4}, Gap{First: 6, Last: 6})
 	b.keep(src, all[2], all[6])
 	hasGaps("deleted")
 }

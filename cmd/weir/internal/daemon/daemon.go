@@ -169,7 +169,7 @@ func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready
 	a := r.Addresses
 	a.NBD = prefixed("nbd://", a.NBD)
 	fmt.Fprintf(out, "weir (%s) is ready, data in %s\n", role.Words(), cfg.Data)
-	for _, l := range append(render.Addresses(a), render.Address{"sha256", r.Fingerprint}, render.Address{"set up", r.Setup}) {
+	for _, l := range append(render.Addresses(a), render.Address{Label: "sha256", Value: r.Fingerprint}, render.Address{Label: "set up", Value: r.Setup}) {
 		if l.Value != "" {
 			fmt.Fprintf(out, "  %-9s %s\n", l.Label, l.Value)
 		}

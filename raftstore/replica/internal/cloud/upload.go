@@ -420,7 +420,7 @@ func (u *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame,
 		}
 		head := f.Head
 		head.Volume = same[0]
-		out = append(out, store.Frame{storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}, head})
+		out = append(out, store.Frame{Ref: storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}, Head: head})
 	}
 	return out, nil
 }
