@@ -19,9 +19,6 @@ import (
 // dir is the group's folder in the file system in memory.
 const dir = "/group"
 
-// commitTimeout is how long Commit waits for a commit.
-const commitTimeout = 2 * time.Minute
-
 // Gateway is one gateway. Its methods are called by one goroutine; Die by any.
 type Gateway struct {
 	t        testing.TB
