@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/weirstor/weir/intercept/extent"
@@ -126,13 +127,13 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 // destageUntil has g destage up to end, cuts the power at operation k of that, and closes g; false when it was through before.
 func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 	start, fired := m.Ops(), make(chan struct{})
+	// Background work can pass operation start+k before the hook is set, so the first failure counts, whatever its number.
+	fire := sync.OnceFunc(func() { close(fired) })
 	m.SetHook(func(op vfstest.Op) error {
 		if op.Number < start+k {
 			return nil
 		}
-		if op.Number == start+k {
-			close(fired)
-		}
+		fire()
 		return vfstest.ErrPowerLost
 	})
 	g.SetReplication(false)
