@@ -1,6 +1,6 @@
-// Package system holds the tests of the whole: the real binary, driven by clients, kernels and file systems that others
-// wrote, killed at random moments, fed with bad input and damaged files. Its only code is tests; `make system` runs it.
+// Package system tests the whole product. It drives the real binary with independent clients, kernels and file systems,
+// kills it at random moments, and gives it bad input and damaged files. `make system` runs the quick tier.
 //
-// Flags: -rounds, -cluster-rounds and -nemesis-rounds say how often the crash, cluster and nemesis tests do harm, -seed
-// repeats a run. With WEIR_REQUIRE_TOOLS=1 in the environment a missing program or missing root rights fail a test instead of skipping it.
+// The flags -rounds, -cluster-rounds and -nemesis-rounds set how many faults the crash, cluster and nemesis tests
+// inject. docs/testing.md explains seeds and prerequisites.
 package system
