@@ -30,11 +30,13 @@ dd if=/dev/urandom of=/tmp/random bs=1M count=24 2>/dev/null
 for n in 1 2 3; do
 	cp /tmp/random /mnt/v/random$n
 	sync
+	echo "wrote copy $n"
 done
 echo 3 >/proc/sys/vm/drop_caches
 want=$(sha256sum </tmp/random)
 for n in 1 2 3; do
 	[ "$(sha256sum </mnt/v/random$n)" = "$want" ]
+	echo "read copy $n"
 done
 echo same sum
 umount /mnt/v
