@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/replicate/gatewaytest"
-	"github.com/weirstor/weir/replicate/lend"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/pack/packtest"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -198,7 +198,7 @@ func TestBorrowIsRefused(t *testing.T) {
 	for name, change := range map[string]func(l *replicate.DedupChallenge, p *pack.Pack){
 		"other content": func(_ *replicate.DedupChallenge, p *pack.Pack) { p.Lent[0].From.Block++ },
 		"gone":          func(_ *replicate.DedupChallenge, p *pack.Pack) { p.Lent[0].From.Volume += 7 },
-		"another run":   func(l *replicate.DedupChallenge, _ *pack.Pack) { l.Challenge = make([]byte, lend.ChallengeBytes) },
+		"another run":   func(l *replicate.DedupChallenge, _ *pack.Pack) { l.Challenge = make([]byte, blockref.ChallengeBytes) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := startRealCluster(t, 1)

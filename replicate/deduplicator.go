@@ -7,7 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate/lend"
+	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -16,7 +16,7 @@ import (
 // need not be sent. It is safe for concurrent use.
 type Deduplicator interface {
 	// Find sets locations[i] to the location of a stored 4 KiB block whose hash is leaves[i], or to the zero Location. It
-	// accepts at most lend.LeavesMax leaves. Pass loan to PutBorrowed. A loan without a challenge means that
+	// accepts at most blockref.LeavesMax leaves. Pass loan to PutBorrowed. A loan without a challenge means that
 	// deduplication is off for the group.
 	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (loan DedupChallenge, err error)
 
@@ -28,7 +28,7 @@ type Deduplicator interface {
 // DedupChallenge holds the values that a session needs to prove that it has the content of the blocks it references.
 type DedupChallenge struct {
 	Cluster   ident.ClusterID
-	Challenge []byte // lend.ChallengeBytes
+	Challenge []byte // blockref.ChallengeBytes
 }
 
 var _ Deduplicator = (*Remote)(nil)
@@ -46,16 +46,16 @@ func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, lea
 	if !reply.GetLends() {
 		return DedupChallenge{}, nil
 	}
-	if n := len(reply.GetChallenge()); n != lend.ChallengeBytes {
-		return DedupChallenge{}, fmt.Errorf("%w: challenge of %d bytes", lend.ErrBad, n)
+	if n := len(reply.GetChallenge()); n != blockref.ChallengeBytes {
+		return DedupChallenge{}, fmt.Errorf("%w: challenge of %d bytes", blockref.ErrBad, n)
 	}
-	return DedupChallenge{Challenge: reply.GetChallenge()}, lend.Found(reply.GetRuns(), locations)
+	return DedupChallenge{Challenge: reply.GetChallenge()}, blockref.Found(reply.GetRuns(), locations)
 }
 
 // PutBorrowed implements Deduplicator.
 func (r *Remote) PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan DedupChallenge, p pack.Pack) error {
-	proof := lend.Proof(loan.Cluster, group, loan.Challenge)
-	literals, parts := lend.Split(p, proof)
+	proof := blockref.Proof(loan.Cluster, group, loan.Challenge)
+	literals, parts := blockref.Split(p, proof)
 	_, err := rpc.NewLendingClient(r.client).PutBorrowed(ctx, &rpc.PutBorrowedRequest{
 		Group: group.UUID[:], Term: term, Id: p.ID[:], Size: p.Size, Challenge: loan.Challenge, Proof: proof.Sum(nil),
 		Literals: literals, Parts: parts,

@@ -5,7 +5,7 @@
 //	CLUSTER/bucket            16 bytes: the identity of this bucket, assigned by the cluster's leader
 //	CLUSTER/packs/ab/01abcd…  a store pack: the directory is the first byte of its digest, the name is its pack ID
 //	CLUSTER/keys/0123…        a wrapped data key that encrypts objects, named by its key ID
-//	CLUSTER/past/GROUP/…      the history of a group's recovery points; see package past
+//	CLUSTER/past/GROUP/…      the history of a group's recovery points; see package manifest
 //	CLUSTER/probe/NODE        written, read and deleted to test the bucket
 //	CLUSTER/clock/NODE        written and deleted to read the server's clock
 //

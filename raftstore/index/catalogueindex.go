@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/diskspace"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/room"
 )
 
 // CatalogueIndex is a temporary index of the catalogues of objects, sorted by slot. A node that is copying a group uses it to
@@ -22,7 +22,7 @@ import (
 // Close. It is not safe for concurrent use.
 type CatalogueIndex struct {
 	fs      vfs.FS
-	room    *room.FS // wraps fs for the database; stops all writes once the disk is full
+	room    *diskspace.FS // wraps fs for the database; stops all writes once the disk is full
 	dir     string
 	reserve int64
 	db      *pebble.DB
@@ -43,11 +43,11 @@ func OpenCatalogueIndex(fs vfs.FS, dir string, reserve int64, log *slog.Logger) 
 	if err := fs.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("book of objects: %w", err)
 	}
-	spare, err := room.NewSpare(fs, "", 0)
+	spare, err := diskspace.NewSpare(fs, "", 0)
 	if err != nil {
 		return nil, fmt.Errorf("book of objects: %w", err)
 	}
-	b := &CatalogueIndex{fs: fs, room: room.NewFS(fs, spare, nil), dir: dir, reserve: reserve, volumes: map[ident.VolumeID]uint32{}}
+	b := &CatalogueIndex{fs: fs, room: diskspace.NewFS(fs, spare, nil), dir: dir, reserve: reserve, volumes: map[ident.VolumeID]uint32{}}
 	damaged := func(i pebble.DataCorruptionInfo) {
 		log.Debug("book of objects: damage", "file", i.Path, "err", i.Details)
 	}

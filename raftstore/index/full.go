@@ -3,8 +3,8 @@ package index
 import (
 	"fmt"
 
+	"github.com/weirstor/weir/raftstore/diskspace"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/room"
 )
 
 // openBytes is the free space that opening the index may need.
@@ -14,11 +14,11 @@ const openBytes = 4 << 20
 func (d *DB) openFS(dir string, opt Options) error {
 	fs := opt.FS
 	parent := fs.PathDir(dir)
-	spare, err := room.NewSpare(fs, fs.PathJoin(parent, fs.PathBase(dir)+".spare"), opt.SpareBytes)
+	spare, err := diskspace.NewSpare(fs, fs.PathJoin(parent, fs.PathBase(dir)+".spare"), opt.SpareBytes)
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
-	d.fs = room.NewFS(fs, spare, d.logFull)
+	d.fs = diskspace.NewFS(fs, spare, d.logFull)
 	if opt.SpareBytes >= openBytes && spare.Held() {
 		return nil
 	}

@@ -6,15 +6,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/weirstor/weir/raftstore/diskspace"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/room"
 )
 
 // kv is the Pebble database that all components of the index share, on a file system whose writes wait for free space.
 // It knows nothing about the key layout.
 type kv struct {
 	db *pebble.DB
-	fs *room.FS
+	fs *diskspace.FS
 }
 
 func (d *kv) get(key []byte) ([]byte, error) {

@@ -1,8 +1,8 @@
 // Package raftdisk stores Raft's log and votes, using raft-wal, on a disk that may fill up.
 //
 // If raft-wal cannot create its next segment, it is unusable until a restart, and Raft exits the process if it cannot
-// persist a term. This package therefore reserves a segment's worth of space (see package room), and rejects entries
-// with room.ErrFull while the next segment could not be created. A leader then steps down, and a follower reports that
+// persist a term. This package therefore reserves a segment's worth of space (see package diskspace), and rejects entries
+// with diskspace.ErrFull while the next segment could not be created. A leader then steps down, and a follower reports that
 // it has not stored the entries. Entries that fit into the current, preallocated segment are still accepted. A write of
 // the term waits for free space.
 //

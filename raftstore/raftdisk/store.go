@@ -21,7 +21,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/weirstor/weir/intercept/durable"
 	disk "github.com/weirstor/weir/intercept/vfs"
-	"github.com/weirstor/weir/raftstore/room"
+	"github.com/weirstor/weir/raftstore/diskspace"
 )
 
 // Options configure a Store. Dir is required.
@@ -43,7 +43,7 @@ type Options struct {
 type Store struct {
 	*wal.WAL
 	opt   Options
-	spare *room.Spare
+	spare *diskspace.Spare
 	mark  *mark
 
 	committed commitIndex
@@ -106,7 +106,7 @@ func Open(opt Options) (*Store, error) {
 		bytes = int64(opt.SegmentBytes) + int64(opt.SegmentBytes)/8 // the table of segments grows too
 	}
 	var err error
-	if s.spare, err = room.NewSpare(opt.fs, opt.Dir+".spare", bytes); err != nil {
+	if s.spare, err = diskspace.NewSpare(opt.fs, opt.Dir+".spare", bytes); err != nil {
 		return nil, fmt.Errorf("raft log: %w", err)
 	}
 	s.WAL, err = wal.Open(opt.Dir, wal.WithSegmentSize(opt.SegmentBytes), wal.WithLogger(opt.Logger),
@@ -140,13 +140,13 @@ func (s *Store) AbortWaits() { s.leave.Do(func() { close(s.left) }) }
 // never be answered.
 func (s *Store) WaitAborted() <-chan struct{} { return s.ended }
 
-// Full returns room.ErrFull while there is not enough space for the log's next segment.
+// Full returns diskspace.ErrFull while there is not enough space for the log's next segment.
 func (s *Store) Full() error { return s.spare.Hold() }
 
 // StoreLog implements raft.LogStore.
 func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore. If it returns room.ErrFull, nothing was written.
+// StoreLogs implements raft.LogStore. If it returns diskspace.ErrFull, nothing was written.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	n, stored := int64(0), make([]*raft.Log, len(logs))
 	for i, l := range logs {
@@ -176,7 +176,7 @@ func (s *Store) admit(n int64) error {
 	beyond := end + indexBytes - size // bytes beyond the segment's preallocated space
 	u, err := s.opt.fs.GetDiskUsage(filepath.Dir(s.opt.Dir))
 	if n > size/2 && err == nil && u.TotalBytes > 0 && int64(min(u.AvailBytes, 1<<62)) < beyond {
-		return fmt.Errorf("%w: %d bytes are free, %d are needed", room.ErrFull, u.AvailBytes, beyond)
+		return fmt.Errorf("%w: %d bytes are free, %d are needed", diskspace.ErrFull, u.AvailBytes, beyond)
 	}
 	return nil
 }
@@ -205,7 +205,7 @@ func (s *Store) SetUint64(key []byte, v uint64) error {
 	defer tick.Stop()
 	for told := false; ; {
 		err := s.WAL.SetUint64(key, v)
-		if !room.IsFull(err) || string(key) != currentTerm || !s.begun.Load() {
+		if !diskspace.IsFull(err) || string(key) != currentTerm || !s.begun.Load() {
 			return err
 		}
 		if !told {
@@ -224,7 +224,7 @@ func (s *Store) SetUint64(key []byte, v uint64) error {
 // retryWithSpare runs op. If the disk is full, it releases the spare and runs op again.
 func (s *Store) retryWithSpare(op func() error) error {
 	err := op()
-	if room.IsFull(err) && s.spare.Release() {
+	if diskspace.IsFull(err) && s.spare.Release() {
 		s.opt.Logger.Error("the disk is full; Raft's log goes on with what was kept back", "err", err)
 		err = op()
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
-	"github.com/weirstor/weir/raftstore/room"
+	"github.com/weirstor/weir/raftstore/diskspace"
 	"go.uber.org/goleak"
 )
 
@@ -121,7 +121,7 @@ func TestFullDisk(t *testing.T) {
 			err = s.StoreLog(entry(i))
 		}
 		accepted := i - 2
-		if !errors.Is(err, room.ErrFull) {
+		if !errors.Is(err, diskspace.ErrFull) {
 			t.Fatalf("%d segments: after %d entries: %v", k, accepted, err)
 		}
 		t.Logf("space for %d segments beside the first: %d entries accepted", k, accepted)
@@ -129,7 +129,7 @@ func TestFullDisk(t *testing.T) {
 		if err := s.SetUint64([]byte("CurrentTerm"), 7); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.DeleteRange(accepted, accepted); !errors.Is(err, room.ErrFull) {
+		if err := s.DeleteRange(accepted, accepted); !errors.Is(err, diskspace.ErrFull) {
 			t.Fatalf("an entry taken off the end on a full disk: %v", err)
 		}
 		if k%2 == 1 {
@@ -179,11 +179,11 @@ func TestTermWaits(t *testing.T) {
 		}
 		return nil
 	}
-	if err := s.SetUint64([]byte("CurrentTerm"), 1); !room.IsFull(err) {
+	if err := s.SetUint64([]byte("CurrentTerm"), 1); !diskspace.IsFull(err) {
 		t.Fatalf("before Raft runs: %v", err)
 	}
 	s.EnableWaits()
-	if err := s.SetUint64([]byte("LastVoteTerm"), 1); !room.IsFull(err) {
+	if err := s.SetUint64([]byte("LastVoteTerm"), 1); !diskspace.IsFull(err) {
 		t.Fatalf("a vote: %v", err)
 	}
 	set := func(v uint64) (returned chan error) {

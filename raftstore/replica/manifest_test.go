@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
+	"github.com/weirstor/weir/raftstore/manifest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/past"
 	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/tests/testenv"
@@ -30,7 +30,7 @@ func (n *node) tell(t *cloud.ManifestWriter) {
 func (p *pool) pasts(n *node, src *source) []index.Manifest {
 	p.tb.Helper()
 	m := n.opt.Bucket.(*member)
-	r, err := past.Open(context.Background(), m, src.group, n.opt.Keys)
+	r, err := manifest.Open(context.Background(), m, src.group, n.opt.Keys)
 	if err != nil {
 		p.tb.Fatal(err)
 	}

@@ -19,9 +19,9 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/manifest"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/past"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/replica"
@@ -254,7 +254,7 @@ func (p *Bucket) awaitIdentity(ctx context.Context) (ident.UUID, error) {
 
 // checkGroupsKnown returns errUnknownGroups if the bucket has a manifest of a group that this cluster does not know.
 func (p *Bucket) checkGroupsKnown(ctx context.Context) error {
-	groups, err := past.Groups(ctx, p.remote)
+	groups, err := manifest.Groups(ctx, p.remote)
 	for _, g := range groups {
 		if consensus.View(p.raft, func(s *meta.State) bool { _, err := s.Group(g); return err != nil && !s.Deleted(g) }) {
 			return errUnknownGroups

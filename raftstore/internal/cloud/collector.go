@@ -13,9 +13,9 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/manifest"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/raftstore/past"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -258,13 +258,13 @@ func (k *Collector) deleteBanned(ctx context.Context, ids []pack.ID) error {
 // purgeGroups removes deleted groups from the bucket. The manifest goes first, so that a recovery never finds a point
 // without its content. No confirmation is needed, because no node reads a deleted group.
 func (k *Collector) purgeGroups(ctx context.Context, deleted []ident.GroupID) error {
-	told, err := past.Groups(ctx, k.bucket)
+	told, err := manifest.Groups(ctx, k.bucket)
 	if err != nil {
 		return err
 	}
 	for _, g := range deleted {
 		if slices.Contains(told, g) {
-			if err := past.Delete(ctx, k.bucket, g); err != nil {
+			if err := manifest.Delete(ctx, k.bucket, g); err != nil {
 				return err
 			}
 		}

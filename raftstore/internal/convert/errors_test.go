@@ -10,12 +10,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/diskspace"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica"
-	"github.com/weirstor/weir/raftstore/room"
-	"github.com/weirstor/weir/replicate/lend"
+	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -31,12 +31,12 @@ func TestErrorsOnTheWire(t *testing.T) {
 		errs           []error
 	}{
 		{codes.ResourceExhausted, "FULL", "no space left on the provider: ",
-			[]error{packs.ErrFull, storepack.ErrFull, room.ErrFull, target.ErrNoSpace, both(packs.ErrFull, storepack.ErrUnreachable)}},
+			[]error{packs.ErrFull, storepack.ErrFull, diskspace.ErrFull, target.ErrNoSpace, both(packs.ErrFull, storepack.ErrUnreachable)}},
 		{codes.NotFound, "UNKNOWN", "no such object: ", []error{packs.ErrNotFound, replica.ErrNoVolume, replica.ErrNoDisk}},
 		{codes.DataLoss, "DAMAGED", "stored data is damaged: ",
 			[]error{packs.ErrDamaged, replica.ErrMismatch, both(packs.ErrDamaged, pack.ErrCorrupt), &target.MediumError{Err: packs.ErrNotFound}}},
 		{codes.InvalidArgument, "BAD_REQUEST", "bad request: ",
-			[]error{lend.ErrBad, pack.ErrCorrupt, pack.ErrTruncated, pack.ErrVersion, disk.ErrNoPoint, target.ErrOutOfRange}},
+			[]error{blockref.ErrBad, pack.ErrCorrupt, pack.ErrTruncated, pack.ErrVersion, disk.ErrNoPoint, target.ErrOutOfRange}},
 		{codes.Unavailable, "NOT_INGESTED", "this node does not hold the point yet: ", []error{replica.ErrNotIngested, replica.ErrClosed}},
 		{codes.Unavailable, "NO_QUORUM", "this node does not hold the point yet: ", []error{both(rpc.ErrNoQuorum, replica.ErrNotIngested)}},
 		{codes.Aborted, "BUCKET_AWAY", "the content is in the bucket, which can not be used now: ", []error{storepack.ErrUnreachable}},

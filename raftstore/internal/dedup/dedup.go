@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/replica"
-	"github.com/weirstor/weir/replicate/lend"
+	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -86,7 +86,7 @@ func (l *lenders) challenge(group ident.GroupID, term uint64) []byte {
 	h := hmac.New(sha256.New, l.secret[:])
 	h.Write(group.UUID[:])
 	h.Write(binary.LittleEndian.AppendUint64(nil, term))
-	return h.Sum(nil)[:lend.ChallengeBytes]
+	return h.Sum(nil)[:blockref.ChallengeBytes]
 }
 
 // of returns the index of a domain, or nil if the copies offer no content for deduplication.
@@ -140,8 +140,8 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 		return nil, err
 	}
 	b := r.GetLeaves()
-	if len(b)%8 != 0 || len(b)/8 > lend.LeavesMax {
-		return nil, fmt.Errorf("%w: %d bytes of leaves, at most %d", rpc.ErrBadRequest, len(b), 8*lend.LeavesMax)
+	if len(b)%8 != 0 || len(b)/8 > blockref.LeavesMax {
+		return nil, fmt.Errorf("%w: %d bytes of leaves, at most %d", rpc.ErrBadRequest, len(b), 8*blockref.LeavesMax)
 	}
 	if _, err := s.packs.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
 		return nil, err
@@ -162,7 +162,7 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 	if err != nil {
 		return nil, err
 	}
-	return &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm()), Runs: lend.AppendFound(nil, places)}, nil
+	return &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm()), Runs: blockref.AppendFound(nil, places)}, nil
 }
 
 // PutBorrowed implements rpc.LendingServer. When the pack is acknowledged, it is complete, verified and on a quorum of
@@ -201,8 +201,8 @@ func (s *Service) assemble(ctx context.Context, group ident.GroupID, r *rpc.PutB
 	if name == "" || lender == nil || !hmac.Equal(r.GetChallenge(), s.lenders.challenge(group, r.GetTerm())) {
 		return nil, fmt.Errorf("%w: node %s lends nothing that was found by another run or node", rpc.ErrMissing, s.raft.Name())
 	}
-	proof := lend.Proof(s.raft.Cluster(), group, r.GetChallenge())
-	b, err := lend.Join(int(r.GetSize()), r.GetLiterals(), r.GetParts(), proof, func(from pack.Location, b []byte) error {
+	proof := blockref.Proof(s.raft.Cluster(), group, r.GetChallenge())
+	b, err := blockref.Join(int(r.GetSize()), r.GetLiterals(), r.GetParts(), proof, func(from pack.Location, b []byte) error {
 		if err := lender.Read(groups, from, b); err != nil {
 			return fmt.Errorf("%w: %w", rpc.ErrMissing, err)
 		}

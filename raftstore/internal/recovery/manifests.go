@@ -12,15 +12,15 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/manifest"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/past"
 )
 
 // catalogueReaders is the number of catalogues that are read from the bucket concurrently.
 const catalogueReaders = 16
 
-// manifests are the groups' lists of recovery points in the bucket (package past). They replace metadata that the nodes have
+// manifests are the groups' lists of recovery points in the bucket (package manifest). They replace metadata that the nodes have
 // lost.
 type manifests struct {
 	bucket     *bucket.Bucket
@@ -28,7 +28,7 @@ type manifests struct {
 	log        *slog.Logger
 	states     []*meta.State // one for each group, written by meta.State.ExtractGroup
 	index      []index.Manifest
-	readers    []*past.Reader
+	readers    []*manifest.Reader
 	unreadable []error // one for each group without a complete manifest
 }
 
@@ -40,7 +40,7 @@ func openManifests(ctx context.Context, b *bucket.Bucket, ring *keys.Ring, log *
 			return nil, err
 		}
 	}
-	groups, err := past.Groups(ctx, b)
+	groups, err := manifest.Groups(ctx, b)
 	for _, g := range groups {
 		if err != nil {
 			break
@@ -73,9 +73,9 @@ func importKeys(ctx context.Context, b *bucket.Bucket, ring *keys.Ring) error {
 
 // add opens the manifest of a group. A group without a complete manifest does not prevent the recovery of the others.
 func (p *manifests) add(ctx context.Context, g ident.GroupID) error {
-	r, err := past.Open(ctx, p.bucket, g, p.ring)
+	r, err := manifest.Open(ctx, p.bucket, g, p.ring)
 	told := errors.Is(err, bucket.ErrUnavailable) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, keys.ErrKey) || errors.Is(err, keys.ErrVersion)
-	if errors.Is(err, past.ErrNone) && !told && ctx.Err() == nil {
+	if errors.Is(err, manifest.ErrNone) && !told && ctx.Err() == nil {
 		p.unreadable = append(p.unreadable, err)
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/past"
+	"github.com/weirstor/weir/raftstore/manifest"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 )
 
@@ -38,7 +38,7 @@ func (t *ManifestWriter) pauseAfter(took time.Duration, failed bool) time.Durati
 var manifestPin = ident.UUID{'p', 'a', 's', 't'}
 
 // ManifestWriter uploads each group's list of recovery points to the bucket, so that a lost cluster can be rebuilt from it.
-// Package past defines the format. The writer pins the group's newest point until all its blocks are in the bucket, and then
+// Package manifest defines the format. The writer pins the group's newest point until all its blocks are in the bucket, and then
 // lists that point and the retained points before it. The objects that a manifest refers to are kept until the next manifest is
 // stored. It is not safe for concurrent use.
 type ManifestWriter struct {
@@ -117,7 +117,7 @@ func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 	if !t.objects.HasManifest(g.ID()) {
 		return nil
 	}
-	all, err := past.All(ctx, t.objects.bucket, g.ID())
+	all, err := manifest.All(ctx, t.objects.bucket, g.ID())
 	if err != nil || t.mayBeOurs(g.ID(), all) {
 		return err
 	}
@@ -127,7 +127,7 @@ func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 
 // mayBeOurs reports whether any of the group's manifests in the bucket may be this node's. A manifest from an older release does
 // not name its writer, and counts as this node's until it disappears.
-func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []past.Ref) bool {
+func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []manifest.Ref) bool {
 	nameless := false
 	for _, p := range all {
 		if p.By == t.objects.bucket.Self() {
@@ -211,7 +211,7 @@ func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64)
 			return nil, err
 		}
 	}
-	w, err := past.NewWriter(ctx, h.bucket, g.ID(), h.bucket.Self(), encrypter)
+	w, err := manifest.NewWriter(ctx, h.bucket, g.ID(), h.bucket.Self(), encrypter)
 	if err != nil {
 		return nil, err
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/manifest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/past"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/pack"
 )
@@ -42,7 +42,7 @@ type Bucket interface {
 	Add(ctx context.Context, g ident.GroupID, o storepack.Object) (no uint32, err error)
 	// GroupMetadata returns a description from which the group can be recreated with the points in its manifest.
 	GroupMetadata(g ident.GroupID) ([]byte, error)
-	past.Bucket
+	manifest.Bucket
 	// Self returns the identity of this node's data directory.
 	Self() ident.UUID
 	// Rank returns how many other replicas come before this node for uploading the group's blocks. It is negative if this node

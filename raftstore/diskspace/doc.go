@@ -1,4 +1,4 @@
-// Package room keeps a node running when its disk fills up. On ENOSPC, the libraries behind the snapshot index and the
+// Package diskspace keeps a node running when its disk fills up. On ENOSPC, the libraries behind the snapshot index and the
 // Raft log exit the process or become unusable until a restart. This package hides ENOSPC from them: a Spare reserves
 // disk space and releases it when the disk is full, and FS makes an operation that still finds no space wait until
 // there is some.
@@ -12,4 +12,4 @@
 //
 // A failed sync is not retried, because earlier writes may have been lost (docs/format-store.md, section 5). Its error
 // is returned to the caller.
-package room
+package diskspace

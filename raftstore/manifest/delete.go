@@ -1,4 +1,4 @@
-package past
+package manifest
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Delete removes all pasts of a group from the bucket.
+// Delete removes all manifests of a group from the bucket.
 func Delete(ctx context.Context, b Bucket, g ident.GroupID) error {
 	names, err := b.Manifests(ctx, g.String()+"/")
 	for _, name := range names {

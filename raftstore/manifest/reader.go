@@ -1,4 +1,4 @@
-package past
+package manifest
 
 import (
 	"bufio"
@@ -16,10 +16,10 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 )
 
-// ErrNone means that the bucket has no complete past of a group.
-var ErrNone = errors.New("the bucket tells no past of the group")
+// ErrNone means that the bucket has no complete manifest of a group.
+var ErrNone = errors.New("the bucket has no list of recovery points for the group")
 
-// Groups returns the groups that have a past in the bucket, complete or not.
+// Groups returns the groups that have a manifest in the bucket, complete or not.
 func Groups(ctx context.Context, b Bucket) ([]ident.GroupID, error) {
 	all, err := versions(ctx, b, "")
 	var out []ident.GroupID
@@ -30,11 +30,11 @@ func Groups(ctx context.Context, b Bucket) ([]ident.GroupID, error) {
 	return slices.Compact(out), err
 }
 
-// versions lists the pasts whose names begin with prefix, the newest first.
+// versions lists the manifests whose names begin with prefix, the newest first.
 func versions(ctx context.Context, b Bucket, prefix string) ([]version, error) {
 	names, err := b.Manifests(ctx, prefix)
 	if err != nil {
-		return nil, fmt.Errorf("list the pasts of groups: %w", err)
+		return nil, fmt.Errorf("list the manifests of groups: %w", err)
 	}
 	var all []version
 	for _, name := range names {
@@ -46,13 +46,13 @@ func versions(ctx context.Context, b Bucket, prefix string) ([]version, error) {
 	return slices.Compact(all), nil
 }
 
-// Ref identifies a past in the bucket, which may be incomplete.
+// Ref identifies a manifest in the bucket, which may be incomplete.
 type Ref struct {
 	Name string
 	By   ident.UUID // ID of the data directory of the node that wrote it; zero if unknown
 }
 
-// All returns the pasts of a group, newest first. Older ones are removed when a newer one is complete.
+// All returns the manifests of a group, newest first. Older ones are removed when a newer one is complete.
 func All(ctx context.Context, b Bucket, g ident.GroupID) ([]Ref, error) {
 	all, err := versions(ctx, b, g.String()+"/")
 	out := make([]Ref, len(all))
@@ -62,15 +62,15 @@ func All(ctx context.Context, b Bucket, g ident.GroupID) ([]Ref, error) {
 	return out, err
 }
 
-// Reader reads a past that a Writer wrote. It is not safe for concurrent use.
+// Reader reads a manifest that a Writer wrote. It is not safe for concurrent use.
 type Reader struct {
 	About []byte
 	*bufio.Reader
 	z *zstd.Decoder
 }
 
-// Open opens the newest complete past of a group, after reading and verifying all of it. ring decrypts encrypted parts
-// and may be nil. If no past is usable, Open returns ErrNone joined with the error of each past, which may come from
+// Open opens the newest complete manifest of a group, after reading and verifying all of it. ring decrypts encrypted parts
+// and may be nil. If no manifest is usable, Open returns ErrNone joined with the error of each manifest, which may come from
 // package keys or from the bucket.
 func Open(ctx context.Context, b Bucket, g ident.GroupID, ring *keys.Ring) (*Reader, error) {
 	all, err := versions(ctx, b, g.String()+"/")

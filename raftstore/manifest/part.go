@@ -1,4 +1,4 @@
-package past
+package manifest
 
 import (
 	"encoding/binary"
@@ -10,7 +10,7 @@ import (
 )
 
 // ErrDamaged means that a part is corrupt.
-var ErrDamaged = errors.New("the past that the bucket tells is damaged")
+var ErrDamaged = errors.New("the list of recovery points in the bucket is damaged")
 
 // A part consists of a header and a piece of a stream.
 const (

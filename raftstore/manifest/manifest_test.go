@@ -1,4 +1,4 @@
-package past_test
+package manifest_test
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
-	"github.com/weirstor/weir/raftstore/past"
+	"github.com/weirstor/weir/raftstore/manifest"
 )
 
 func newBucket(t *testing.T, mem *buckettest.Memory) *bucket.Bucket {
@@ -27,13 +27,13 @@ func newBucket(t *testing.T, mem *buckettest.Memory) *bucket.Bucket {
 	return b
 }
 
-func tell(t *testing.T, b past.Bucket, g ident.GroupID, ring *keys.Ring, about string, points []byte) error {
+func tell(t *testing.T, b manifest.Bucket, g ident.GroupID, ring *keys.Ring, about string, points []byte) error {
 	t.Helper()
 	s, err := ring.Encrypter(t.Context(), g)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := past.NewWriter(t.Context(), b, g, ident.UUID{7}, s)
+	w, err := manifest.NewWriter(t.Context(), b, g, ident.UUID{7}, s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,9 +43,9 @@ func tell(t *testing.T, b past.Bucket, g ident.GroupID, ring *keys.Ring, about s
 	return w.Finish([]byte(about))
 }
 
-func told(t *testing.T, b past.Bucket, g ident.GroupID, ring *keys.Ring) (string, []byte, error) {
+func told(t *testing.T, b manifest.Bucket, g ident.GroupID, ring *keys.Ring) (string, []byte, error) {
 	t.Helper()
-	r, err := past.Open(t.Context(), b, g, ring)
+	r, err := manifest.Open(t.Context(), b, g, ring)
 	if err != nil {
 		return "", nil, err
 	}
@@ -54,7 +54,7 @@ func told(t *testing.T, b past.Bucket, g ident.GroupID, ring *keys.Ring) (string
 	return string(r.About), points, err
 }
 
-// TestPast tells the past of a group again and again while calls to the bucket fail one after the other: what is read is always the
+// TestPast tells the manifest of a group again and again while calls to the bucket fail one after the other: what is read is always the
 // last that was told whole, or the one whose end failed.
 func TestPast(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
@@ -64,7 +64,7 @@ func TestPast(t *testing.T) {
 		if encrypted {
 			ring = keystest.Ring(t, vfs.NewMem(), "keys")
 		}
-		if _, _, err := told(t, b, g, ring); !errors.Is(err, past.ErrNone) {
+		if _, _, err := told(t, b, g, ring); !errors.Is(err, manifest.ErrNone) {
 			t.Fatalf("of nothing: %v", err)
 		}
 		points := make([]byte, 9<<20) // three parts
@@ -95,7 +95,7 @@ func TestPast(t *testing.T) {
 				break
 			}
 		}
-		if groups, err := past.Groups(t.Context(), b); err != nil || len(groups) != 1 || groups[0] != g {
+		if groups, err := manifest.Groups(t.Context(), b); err != nil || len(groups) != 1 || groups[0] != g {
 			t.Errorf("groups: %v, %v", groups, err)
 		}
 		if encrypted {
@@ -106,7 +106,7 @@ func TestPast(t *testing.T) {
 	}
 }
 
-// TestDamagedPast flips a bit in each part: it is noticed, and an older past is read where there is one.
+// TestDamagedPast flips a bit in each part: it is noticed, and an older manifest is read where there is one.
 func TestDamagedPast(t *testing.T) {
 	mem := buckettest.New()
 	b, g := newBucket(t, mem), ident.GroupID{UUID: ident.NewUUID()}
@@ -142,7 +142,7 @@ func TestDamagedPast(t *testing.T) {
 	}
 	mem.Flip(all[0], 20)
 	mem.Flip(all[len(all)-1], 20)
-	if _, _, err := told(t, b, g, nil); !errors.Is(err, past.ErrDamaged) || !errors.Is(err, past.ErrNone) {
+	if _, _, err := told(t, b, g, nil); !errors.Is(err, manifest.ErrDamaged) || !errors.Is(err, manifest.ErrNone) {
 		t.Errorf("both are damaged: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package past
+package manifest
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 )
 
-// Bucket stores the parts of pasts as named objects. The errors are those of package bucket.
+// Bucket stores the parts of manifests as named objects. The errors are those of package bucket.
 type Bucket interface {
 	PutManifest(ctx context.Context, name string, content []byte) error
 	Manifest(ctx context.Context, name string) ([]byte, error)
@@ -22,13 +22,13 @@ type Bucket interface {
 	Manifests(ctx context.Context, prefix string) ([]string, error)
 }
 
-// The name prefixes of the parts of a past's two streams.
+// The name prefixes of the parts of a manifest's two streams.
 const (
 	pointsStream = "points-"
 	aboutStream  = "about-" // stored last
 )
 
-// Writer writes a new past of a group. The previous past remains until Finish. A Writer is not safe for concurrent use.
+// Writer writes a new manifest of a group. The previous manifest remains until Finish. A Writer is not safe for concurrent use.
 type Writer struct {
 	ctx       context.Context
 	bucket    Bucket
@@ -39,10 +39,10 @@ type Writer struct {
 
 	prefix string   // prefix of the parts' names; "" until the first part is stored
 	parts  []string // parts whose upload has started
-	older  []string // parts of earlier pasts
+	older  []string // parts of earlier manifests
 }
 
-// NewWriter starts a past of the group. by is the ID of the writing node's data directory. encrypter may be nil.
+// NewWriter starts a manifest of the group. by is the ID of the writing node's data directory. encrypter may be nil.
 // Nothing is uploaded until a part is full or Finish is called.
 func NewWriter(ctx context.Context, b Bucket, g ident.GroupID, by ident.UUID, encrypter *keys.Encrypter) (*Writer, error) {
 	w := &Writer{ctx: ctx, bucket: b, group: g, by: by, encrypter: encrypter}
@@ -54,15 +54,15 @@ func NewWriter(ctx context.Context, b Bucket, g ident.GroupID, by ident.UUID, en
 // Write appends to the stream of data about the points.
 func (w *Writer) Write(p []byte) (int, error) { return w.points.z.Write(p) }
 
-// Finish stores the remaining data and about, the description of the group. On success the new past is durable. Finish
-// then removes earlier pasts, and leaves any part that it cannot remove to the next Finish.
+// Finish stores the remaining data and about, the description of the group. On success the new manifest is durable. Finish
+// then removes earlier manifests, and leaves any part that it cannot remove to the next Finish.
 func (w *Writer) Finish(about []byte) error {
 	err := w.points.finish()
 	if err == nil {
 		err = w.describe(about)
 	}
 	if err != nil {
-		return fmt.Errorf("past of group %s: %w", w.group, errors.Join(err, w.Abandon()))
+		return fmt.Errorf("manifest of group %s: %w", w.group, errors.Join(err, w.Abandon()))
 	}
 	_ = w.remove(w.older) // the next Writer lists them again
 	return nil
@@ -90,7 +90,7 @@ func (w *Writer) remove(names []string) error {
 	return errors.Join(errs...)
 }
 
-// begin chooses a name that is newer than those of all existing pasts of the group. The name is unique, because two
+// begin chooses a name that is newer than those of all existing manifests of the group. The name is unique, because two
 // nodes may be writing at the same time.
 func (w *Writer) begin() (err error) {
 	if w.older, err = w.bucket.Manifests(w.ctx, w.group.String()+"/"); err != nil {
@@ -159,10 +159,10 @@ func (s *stream) finish() error {
 	return s.put(s.piece, true)
 }
 
-// version is one past of a group.
+// version is one manifest of a group.
 type version struct {
 	group ident.GroupID
-	age   uint64     // increases with each past that is written
+	age   uint64     // increases with each manifest that is written
 	name  string     // prefix of the parts' names
 	by    ident.UUID // ID of the writing node's data directory; zero if an older build wrote it
 }

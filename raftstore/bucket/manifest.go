@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// PutManifest durably stores one part of a group's history. See package past.
+// PutManifest durably stores one part of a group's history. See package manifest.
 func (b *Bucket) PutManifest(ctx context.Context, name string, content []byte) error {
 	return b.overwrite(ctx, b.name("past", name), content)
 }
