@@ -211,6 +211,8 @@ func testAdopt(t *testing.T, seed uint64, crash string) {
 
 // Power is lost at each operation of the making of a volume from an image, and of its first epochs: the volume is there
 // with the image's content, or it is not there; what was committed is what the follower has.
+//
+//weir:race-full-only
 func TestAdoptPowerLoss(t *testing.T) {
 	for name, create := range map[string]func(*Group, []byte) error{"adopted": adoptImage, "imported": importContent} {
 		t.Run(name, func(t *testing.T) { testAdoptPowerLoss(t, create) })

@@ -534,6 +534,8 @@ func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 }
 
 // The process dies at the k-th operation: everything that was acknowledged is there (G1).
+//
+//weir:race-full-only
 func TestKillAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -551,6 +553,8 @@ func TestKillAtEveryOperation(t *testing.T) {
 }
 
 // One operation fails: nothing that was promised is lost, whether the process or the power goes afterwards.
+//
+//weir:race-full-only
 func TestErrorAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -50,6 +50,8 @@ func (o *outage) ship() {
 }
 
 // What did not exist at the last commit, a volume or the end of one, is in no shadow of that commit. It is sent all the same.
+//
+//weir:race-full-only
 func TestOverflowOfWhatIsNew(t *testing.T) {
 	const size = 8<<10 + 512 // with a short last block
 	for name, story := range map[string]func(*outage){

@@ -163,6 +163,8 @@ func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 
 // The last block of a volume may be short. A write of all that it has keeps nothing of it: a crash while that is destaged leaves
 // no damage, also if the volume has grown since, and damage that was there is gone.
+//
+//weir:race-full-only
 func TestShortLastBlock(t *testing.T) {
 	for _, c := range []struct{ spoiled, grown bool }{{}, {spoiled: true}, {grown: true}} {
 		for k, cut := 1, true; cut; k++ {

@@ -55,6 +55,8 @@ func cacheUseGroup(t *testing.T) (*Group, *Volume, *cacheUse) {
 
 // A burst that fills a volume with incompressible content leaves the page cache. One that overwrites or compresses stays, and so do a few large
 // writes.
+//
+//weir:race-full-only
 func TestFillPassesThroughTheCache(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
@@ -99,6 +101,8 @@ func TestOverflowedFillReadsNoOldContent(t *testing.T) {
 }
 
 // A fill that overflows the log stays cached: it is still to be packaged, from the base.
+//
+//weir:race-full-only
 func TestOverflowedFillStaysCached(t *testing.T) {
 	use := new(cacheUse)
 	g, _ := create(t, Options{FS: use, LogBudget: 4 * evictLayerBytesMin, EpochBytes: 128 * mib, foreground: true})

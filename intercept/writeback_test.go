@@ -37,6 +37,8 @@ func scatteredGroup(t *testing.T, m *vfstest.Mem, budget int64) (*Group, *Volume
 func kindOf(op vfstest.Op) string { return filepath.Ext(strings.TrimSuffix(op.Path, newSuffix)) }
 
 // How many writes to a base, and to its leaf table, the disk is given at once.
+//
+//weir:race-full-only
 func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 	const stride = 128 // the shortest, in such writes
 	for _, c := range []struct {
@@ -86,6 +88,8 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 }
 
 // A write-back that fails may have lost content, of which the next sync says nothing. So the group stops, and the log keeps the layer.
+//
+//weir:race-full-only
 func TestFailedWritebackLosesNothing(t *testing.T) {
 	for _, kind := range []string{rawSuffix, leafSuffix} {
 		t.Run(kind, func(t *testing.T) {

@@ -71,6 +71,8 @@ func (f coldPack) Prefetch(_, _ int64) error {
 }
 
 // A node that has waited for one block of which a point changes a few bytes tells the kernel of the others.
+//
+//weir:race-full-only
 func TestNodeAnnouncesWhatItPatches(t *testing.T) {
 	const blocks, apart = 100, 16 * leaf.BlockSize
 	disk, src := coldPacks{vfs.NewMem(), new(atomic.Int64)}, newSource(t, 93)

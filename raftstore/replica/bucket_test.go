@@ -149,6 +149,8 @@ func (n *node) local() (blocks int64) {
 
 // TestLift has one of two nodes put what both have taken in into the bucket: both read it from there, and their own
 // packs are gone.
+//
+//weir:race-full-only
 func TestLift(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 51)
@@ -203,6 +205,8 @@ func TestLift(t *testing.T) {
 
 // TestLiftCrash fails each call to the bucket in turn, its answer lost or not, and the agreement, and opens the node again
 // after each: nothing is lost, and in the end everything is in the bucket.
+//
+//weir:race-full-only
 func TestLiftCrash(t *testing.T) {
 	t.Run("in the clear", func(t *testing.T) { liftCrash(t, func(*Options) {}) })
 	t.Run("sealed", func(t *testing.T) { liftCrash(t, func(o *Options) { o.Keys = keystest.Ring(t, o.FS, "node/keys") }) })

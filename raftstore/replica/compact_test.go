@@ -85,6 +85,8 @@ func (n *node) countsDiffer(volumes uint32) string {
 
 // TestCompactRandom empties packs between random epochs, with branches and volumes that reappear: every kept point reads
 // as before, counts agree with entries, and no pack that was mostly dead is left.
+//
+//weir:race-full-only
 func TestCompactRandom(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run("", func(t *testing.T) {
@@ -129,6 +131,8 @@ func TestCompactRandom(t *testing.T) {
 
 // TestCompactFreesSpace overwrites all but a sixteenth of a volume again and again: without compaction, each old pack
 // would stay for what it has of that.
+//
+//weir:race-full-only
 func TestCompactFreesSpace(t *testing.T) {
 	src := newSource(t, 21)
 	v := src.addVolume(1 << 20)

@@ -86,6 +86,8 @@ func TestBare(t *testing.T) {
 }
 
 // TestCompressingPaysTheDebt has bare content count until it is compressed, and no longer.
+//
+//weir:race-full-only
 func TestCompressingPaysTheDebt(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(5<<20).write(0, src.words(5<<20))
@@ -105,6 +107,8 @@ func TestCompressingPaysTheDebt(t *testing.T) {
 
 // TestFullDiskIsNoHurry has a large point find no room, try after try. That does not keep what was stored in a hurry from being compressed,
 // which is what makes room.
+//
+//weir:race-full-only
 func TestFullDiskIsNoHurry(t *testing.T) {
 	src := newSource(t, 1)
 	v := src.addVolume(5 << 20)

@@ -19,6 +19,8 @@ type failedSync struct {
 
 // TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, assembly log and descriptions, and ends the process. The next
 // one takes further points in, and then the power goes: every point that either had taken in is there, whole.
+//
+//weir:race-full-only
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

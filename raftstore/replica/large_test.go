@@ -52,6 +52,8 @@ func (n *node) framesOfType(want uint8) (count int) {
 
 // TestHurry stores a large point in a hurry. It reads the same before and after it is compressed again, which a restart and an index
 // that was made anew do not forget, and takes less then, also by the count of its group.
+//
+//weir:race-full-only
 func TestHurry(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(6<<20+512).write(700, src.words(5<<20))
@@ -169,6 +171,8 @@ func TestVolumeComesBack(t *testing.T) {
 }
 
 // TestHurryCrash loses power while a large point is stored, side by side and partly bare, and while it is compressed again.
+//
+//weir:race-full-only
 func TestHurryCrash(t *testing.T) {
 	src := newSource(t, 2)
 	var content []byte

@@ -82,6 +82,8 @@ func (n *node) offer(src *source) {
 
 // TestJoinFromBucket has an empty node take a group in: of what is in the bucket it reads catalogues alone, of what is not content from
 // a peer. It then ingests, uploads and scrubs like the others, and its locator is removed.
+//
+//weir:race-full-only
 func TestJoinFromBucket(t *testing.T) {
 	for _, assembly := range []int64{0, 100 << 10} {
 		p := newPool(t)
@@ -161,6 +163,8 @@ func TestJoinBesideCondemned(t *testing.T) {
 }
 
 // TestJoinCrash ends the process and the machine while a node joins: opened again, it ends with all points.
+//
+//weir:race-full-only
 func TestJoinCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

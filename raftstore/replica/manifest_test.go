@@ -84,6 +84,8 @@ func (p *pool) remake(n *node, src *source, packsToo bool) index.Rebuilt {
 // TestPastOfNode has a node with a bucket lose its index, or all that it has, between random epochs, with branches, volumes that
 // reappear, points that are forgotten and objects that are emptied and deleted. What the bucket was told of reads as before, the point
 // that was told last in any case; with the packs of the node nothing is missing. Then the node goes on.
+//
+//weir:race-full-only
 func TestPastOfNode(t *testing.T) {
 	for seed := range uint64(*rebuildSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -192,6 +192,8 @@ func TestDeletedBeforeTakenIn(t *testing.T) {
 }
 
 // TestSpaceComesBack keeps only the newest of many points that overwrite the same blocks.
+//
+//weir:race-full-only
 func TestSpaceComesBack(t *testing.T) {
 	src := newSource(t, 9)
 	v := src.addVolume(1 << 20)

@@ -38,6 +38,8 @@ func (n *node) rebuild(lose func(dir string)) index.Rebuilt {
 
 // TestRebuildIndex loses the index between random epochs, with branches, volumes that reappear, points that are forgotten and
 // packs that are emptied: every kept point reads as before, counts agree with entries, and the node goes on.
+//
+//weir:race-full-only
 func TestRebuildIndex(t *testing.T) {
 	for seed := range uint64(*rebuildSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
