@@ -11,9 +11,9 @@
 //
 //	target      -
 //	classify    target
-//	intercept   target, classify
+//	intercept   target, classify, admin/shell
 //	replicate   target, classify, intercept
-//	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/vfs, replicate
+//	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/vfs, replicate, admin/shell
 //	admin       target/backoff, target/crc32c, intercept/durable
 //	appliance   target, classify, intercept, replicate, raftstore, admin
 //	cmd         appliance, admin
@@ -32,6 +32,7 @@
 //	target/backoff       delays between retries
 //	target/crc32c        checksums
 //	target/errkind       the kinds of errors
+//	admin/shell          quoting values in printed commands
 //	intercept/ident      identifiers of groups, volumes and recovery points
 //	intercept/leaf       block hashes, state hashes and runs of blocks
 //	intercept/vfs        the file system interface

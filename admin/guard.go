@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/login"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // csrfHeader carries the CSRF token of changing requests that a browser makes in its session.
@@ -125,11 +126,11 @@ func forbidden(c auth.Caller, need auth.Role) error {
 	err := fmt.Errorf("%w: %s is %s, and this is for the role %s", api.ErrForbidden, c.Name, c.Role, need)
 	switch {
 	case c.Via == auth.ViaToken:
-		return api.Advise(err, "an admin can make a token with it: weir token create NAME --role %s", need)
+		return api.Advise(err, "an admin can make a token with it: weir token create NAME --role %s", shell.Word(string(need)))
 	case c.External:
 		return api.Advise(err, "an admin can give the role to one of your groups: setting oidc.roles")
 	}
-	return api.Advise(err, "an admin can change the role: weir user role %s %s", c.Name, need)
+	return api.Advise(err, "an admin can change the role: weir user role %s %s", shell.Word(c.Name), shell.Word(string(need)))
 }
 
 // denyOrRedirect redirects a browser to the login page, and sends other clients an error.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
@@ -31,7 +32,7 @@ func warnAboutSettings(s *daemon.Process) {
 func explainStart(cfg config.Config, err error) error {
 	var file *fs.PathError
 	if errors.Is(err, fs.ErrPermission) && errors.As(err, &file) && strings.HasPrefix(file.Path, filepath.Clean(cfg.Data)+"/") {
-		return api.Advise(err, "give the data folder to the user that runs Weir: chown -R %d:%d %s", os.Geteuid(), os.Getegid(), cfg.Data)
+		return api.Advise(err, "give the data folder to the user that runs Weir: chown -R %d:%d %s", os.Geteuid(), os.Getegid(), shell.Word(cfg.Data))
 	}
 	return cfg.LocateError(err)
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // Exposure returns a warning and advice if other machines can attach a volume without authentication. Otherwise both are empty.
@@ -17,7 +19,7 @@ func Exposure(volume string, a Access, at Addresses) (text, action string) {
 		may = "read"
 	}
 	return fmt.Sprintf("everybody who reaches %s may %s volume %s", strings.Join(open, " or "), may, volume),
-		fmt.Sprintf("weir volume access set %s --host ADDRESS", volume)
+		fmt.Sprintf("weir volume access set %s --host ADDRESS", shell.Word(volume))
 }
 
 // OpenToOthers lists the NBD and iSCSI addresses that accept remote clients without a certificate.

@@ -1,2 +1,3 @@
-// Package shell writes names and paths into commands that people copy, so that a POSIX shell reads each as one word.
+// Package shell quotes names and paths for the commands that Weir prints, so that a shell reads each as one word. Every value in
+// such a command goes through it, and a test in tests/lint checks that. It imports nothing of this module.
 package shell

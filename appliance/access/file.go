@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -106,7 +107,7 @@ func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
 
 // label returns the associated data that binds an encrypted secret to its volume, direction and user.
 func label(id ident.UUID, direction, user string) string {
-	return "weir access 1\x00" + id.String() + "\x00" + direction + "\x00" + user
+	return "weir access 1\x00" + shell.Word(id.String()) + "\x00" + shell.Word(direction) + "\x00" + shell.Word(user)
 }
 
 func (v volumeJSON) rules(key cipher.AEAD) (Rules, error) {

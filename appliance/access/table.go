@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/errkind"
 )
@@ -167,7 +168,7 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 // inUse returns the Refusal for a second writer.
 func inUse(p, other *Session) error {
 	return &Refusal{Busy: true, Text: fmt.Sprintf("volume %s is in use for writing by %s (session %d): detach it there, or end it with: weir session drop %d, "+
-		"or let several clients write with: weir volume access set %s --sharing on", p.Name, other.Client, other.ID, other.ID, base(p.Name))}
+		"or let several clients write with: weir volume access set %s --sharing on", p.Name, other.Client, other.ID, other.ID, shell.Word(base(p.Name)))}
 }
 
 // otherWriterLocked returns a writable session of another client on the same volume or clone as p, or nil.

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // Thresholds that distinguish a sudden rise in scrambled data from a volume's normal behavior.
@@ -52,7 +54,7 @@ func (r Rise) text(volume string) string {
 
 func (r Rise) action(volume string) string {
 	return fmt.Sprintf("look at what writes to it; weir snapshot diff %s@%d %s names the files; weir snapshot serve %s@%d pins the point and shows it",
-		volume, r.Before.Point, volume, volume, r.Before.Point)
+		shell.Word(volume), r.Before.Point, shell.Word(volume), shell.Word(volume), r.Before.Point)
 }
 
 // History keeps the samples of one volume. It is not safe for concurrent use.

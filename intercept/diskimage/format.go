@@ -3,9 +3,10 @@ package diskimage
 import (
 	"bytes"
 	"encoding/binary"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // Sector is the number of bytes that Of needs from the start and from the end of a file.
@@ -130,17 +131,7 @@ func Of(head, tail []byte) *Format {
 // Command returns the shell command that converts the file at path to a raw disk.
 func (f *Format) Command(path string) string {
 	out := strings.TrimSuffix(path, ".img") + ".raw"
-	return strings.NewReplacer("PATH", quoted(path), "OUT", quoted(out)).Replace(f.Plain)
-}
-
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@%+=-]+$`)
-
-// quoted quotes s as a single shell word.
-func quoted(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	return strings.NewReplacer("PATH", shell.Word(path), "OUT", shell.Word(out)).Replace(f.Plain)
 }
 
 // Names returns QEMU's names for the formats that qemu-nbd can read, including "raw".

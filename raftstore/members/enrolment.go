@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/enroll"
@@ -124,7 +125,7 @@ func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Tok
 	}
 	if token.Name == "" {
 		return fmt.Errorf("%w: node %s is a member of the cluster that does not answer now; a machine that takes its place needs a token "+
-			"for that name (weir cluster token --name %s)", rpc.ErrExists, name, name)
+			"for that name (weir cluster token --name %s)", rpc.ErrExists, name, shell.Word(name))
 	}
 	return nil
 }
@@ -135,7 +136,7 @@ func (e *Enrolment) freeForGateway(ctx context.Context, name string) error {
 	for _, g := range consensus.View(e.raft, func(s *meta.State) []meta.Group { return s.OwnedBy(name) }) {
 		if e.reports.Contact(ctx, g.GatewayName).State == contact.Online {
 			return fmt.Errorf("%w: the name %s opens group %s, whose gateway runs; take another name, or a token for that one "+
-				"(weir cluster token --role gateway --name %s)", rpc.ErrExists, name, rights.Title(g), name)
+				"(weir cluster token --role gateway --name %s)", rpc.ErrExists, name, rights.Title(g), shell.Word(name))
 		}
 	}
 	return nil

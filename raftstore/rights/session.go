@@ -3,6 +3,7 @@ package rights
 import (
 	"fmt"
 
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/chain"
@@ -78,7 +79,7 @@ func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 		kind = rpc.ErrDenied
 	}
 	return fmt.Errorf("%w: %s can not take group %s: %s; or allow it at a provider: weir group grant %s --to %s",
-		kind, r.GetGatewayName(), Title(g), why, Title(g), r.GetGatewayName())
+		kind, r.GetGatewayName(), Title(g), why, shell.Word(Title(g)), shell.Word(r.GetGatewayName()))
 }
 
 // partial reports whether the owner has the only complete copy of a volume. Other gateways cannot check that

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -296,7 +297,7 @@ func (s *CloneManager) DeleteClone(_ context.Context, name string, force bool) e
 		}
 		if place := d.Spec().Place; place != "" && d.OwnBytes() > 0 && !d.Filled() && !force {
 			return api.Advise(fmt.Errorf("%w: %s holds what was written to %s, but not all of its content", api.ErrConflict, place, d.Name()),
-				"complete it first: weir clone fill %s; or force it: what was written is lost", name)
+				"complete it first: weir clone fill %s; or force it: what was written is lost", shell.Word(name))
 		}
 	}
 	if err := set.Delete(name); err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/migrate"
@@ -66,7 +67,7 @@ func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, 
 	first := r.GetDifferences()[0]
 	return api.Advise(fmt.Errorf("%w: disk %s of volume %s does not hold its point in %d ranges, the first of %d bytes at %d: somebody else has written to it",
 		api.ErrDiffers, d.Place, d.Volume, len(r.GetDifferences()), first.GetLength(), first.GetOffset()),
-		"weir disk repair %s writes the point there again, and saves what the disk holds", d.ID)
+		"weir disk repair %s writes the point there again, and saves what the disk holds", shell.Word(d.ID))
 }
 
 // PromoteDisk detaches a disk so that a server can use it. If an earlier attempt has already detached the disk, it checks again that
@@ -154,7 +155,7 @@ func StalledDisk(disks []api.Disk, failing *time.Time, now time.Time) error {
 	case now.Sub(*failing) > diskGrace:
 		d := disks[failed]
 		return api.Advise(fmt.Errorf("%w: the write is committed, but disk %s at node %s does not follow: %s", api.ErrUnavailable, d.Place, d.Node, d.Error),
-			"bring the node or the disk back, or weir disk detach %s", d.ID)
+			"bring the node or the disk back, or weir disk detach %s", shell.Word(d.ID))
 	}
 	return nil
 }

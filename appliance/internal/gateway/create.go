@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -74,7 +75,7 @@ func (gw *Gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group
 		return api.Group{}, err
 	}
 	if err := gw.open(gw.life, entry); err != nil {
-		return api.Group{}, api.Advise(err, "remove the cause; then weir group delete %s, and create it again", in.Name)
+		return api.Group{}, api.Advise(err, "remove the cause; then weir group delete %s, and create it again", shell.Word(in.Name))
 	}
 	out, _ := entry.Describe()
 	return out, nil
@@ -174,7 +175,7 @@ func (gw *Gateway) checkConfiguredDisks() error {
 			names = append(names, v.Name())
 		}
 		return api.Advise(fmt.Errorf("%w: disk %s is to follow volume %q, which does not exist; there is: %s", api.ErrInvalid, d.Place, d.Volume,
-			cmp.Or(strings.Join(names, ", "), "none")), "correct --disk, or make the volume with --volume %s:SIZE", d.Volume)
+			cmp.Or(strings.Join(names, ", "), "none")), "correct --disk, or make the volume with --volume %s:SIZE", shell.Word(d.Volume))
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -154,7 +155,7 @@ func (r *accessSender) Prepare(ctx context.Context, node string) error {
 	case len(shut) > 0:
 		return api.Advise(fmt.Errorf("%w: by its access rules no host could attach volume %s at node %s", api.ErrConflict, strings.Join(shut, ", "), node),
 			"start the node with --serve-iscsi for rules of initiators and users, with --serve-nbd, --nbd-tls and --nbd-tls-clients for those "+
-				"of certificates; or change them: weir volume access set %s", shut[0])
+				"of certificates; or change them: weir volume access set %s", shell.Word(shut[0]))
 	}
 	return apierr.FromCluster(err)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -227,7 +228,7 @@ func (g *Group) CheckFirstSync(volumes ...*intercept.Volume) error {
 	for _, v := range volumes {
 		if f, going := v.FirstSync(); going {
 			return api.Advise(fmt.Errorf("%w: the first sync of volume %s is at %d %%: the provider does not have all of it", api.ErrConflict, v.Name(),
-				100*(f.Total-f.Left)/max(f.Total, 1)), "weir wait %s returns when it does", v.Name())
+				100*(f.Total-f.Left)/max(f.Total, 1)), "weir wait %s returns when it does", shell.Word(v.Name()))
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -65,7 +66,7 @@ func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Log
 	} else if errors.Is(err, raftstore.ErrOwnKeyRevoked) {
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err),
 			"make a new one by weir cert issue --ca DIR --out NEW --role node --name %s, where DIR has ca.key; copy its files into %s, and recover again",
-			opt.Name, daemon.CertsDir(cfg))
+			shell.Word(opt.Name), daemon.CertsDir(cfg))
 	}
 	if err != nil {
 		return Recovered{}, err

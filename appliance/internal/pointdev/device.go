@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
@@ -162,7 +163,7 @@ func At(calls rpc.ProviderClient, info *rpc.PointInfo, volume, point string) (*D
 		}
 		if v.GetPartial() {
 			return nil, api.Advise(fmt.Errorf("%w: the first sync of volume %q was not complete at point %q", api.ErrConflict, volume, point),
-				"take a later point; weir volume show %s says how far it is", volume)
+				"take a later point; weir volume show %s says how far it is", shell.Word(volume))
 		}
 		id, err := rpc.ToUUID(v.GetVolume())
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -87,7 +88,7 @@ func lockError(err error, group string, days uint32) error {
 	case status.Code(err) == codes.Unimplemented:
 		return apierr.FromCluster(fmt.Errorf("%w: the leader knows no locks", rpc.ErrTooOld))
 	case errors.Is(err, rpc.ErrInUse):
-		return api.Advise(apierr.FromCluster(err), "root on a provider node can shorten it: weir group lock %s %d --shorten", group, days)
+		return api.Advise(apierr.FromCluster(err), "root on a provider node can shorten it: weir group lock %s %d --shorten", shell.Word(group), days)
 	case errors.Is(err, rpc.ErrBadRequest):
 		return api.Advise(apierr.FromCluster(err), "--dry-run tells the room that a lock needs, --quota sets the quota with it")
 	}

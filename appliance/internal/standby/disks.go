@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -136,7 +137,7 @@ func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) err
 	name := diskName(c, id)
 	r, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: force})
 	if errors.Is(err, rpc.ErrInUse) {
-		return api.Advise(apierr.FromCluster(err), "see weir disk list; weir disk detach %s --force leaves it with what it holds", id)
+		return api.Advise(apierr.FromCluster(err), "see weir disk list; weir disk detach %s --force leaves it with what it holds", shell.Word(id))
 	}
 	return s.cluster.DetachResult(name, r, err)
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/disk"
@@ -160,7 +161,7 @@ type nodeDisks struct {
 // is failed.
 func (n nodeDisks) status(d meta.Disk) *rpc.DiskStatus {
 	if errors.Is(n.err, errNoMember) {
-		n.err = fmt.Errorf("its node %s was removed; weir disk detach %s, then add a disk at another node", d.Node, d.ID)
+		n.err = fmt.Errorf("its node %s was removed; weir disk detach %s, then add a disk at another node", d.Node, shell.Word(d.ID))
 	}
 	if n.err != nil {
 		return &rpc.DiskStatus{Disk: fromDisk(d), State: string(disk.Failed), Error: n.err.Error()}

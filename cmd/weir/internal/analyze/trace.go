@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/lab"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
@@ -189,6 +190,6 @@ func printWritten(c *cobra.Command, path string) error {
 	if path == "" {
 		return nil
 	}
-	_, err := fmt.Fprintf(c.OutOrStdout(), "\nwritten to %s; a gateway takes it with --model %s\n", path, path)
+	_, err := fmt.Fprintf(c.OutOrStdout(), "\nwritten to %s; a gateway takes it with --model %s\n", path, shell.Word(path))
 	return err
 }

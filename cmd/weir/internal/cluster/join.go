@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
@@ -124,9 +125,9 @@ func clusterJoin() *cobra.Command {
 // startCommandFor returns the arguments of weir that start a daemon of the given role.
 func startCommandFor(role, data string) string {
 	if role == "node" {
-		return fmt.Sprintf("provider --data %s --listen HOST:PORT", data)
+		return fmt.Sprintf("provider --data %s --listen HOST:PORT", shell.Word(data))
 	}
-	return fmt.Sprintf("%s --data %s", role, data)
+	return shell.Join(role, "--data", data)
 }
 
 // tokenBytesMax limits how much is read from standard input.
