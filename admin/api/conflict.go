@@ -2,7 +2,8 @@ package api
 
 import (
 	"fmt"
-	"strings"
+
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // DiskConflict is the State of a standby disk that another writer has changed.
@@ -15,17 +16,17 @@ func (d Disk) WayOut() string {
 		return ""
 	case d.Point == Point{}:
 		return fmt.Sprintf("it had something before anything was written to it: leave it with weir disk detach %s; "+
-			"or write over it, saving what it has, with that and %s", d.ID, d.AddAgain())
+			"or write over it, saving what it has, with that and %s", shell.Word(d.ID), d.AddAgain())
 	}
 	return fmt.Sprintf("weir disk conflict resolve %s --keep ours writes its point there again and saves what it replaces; "+
-		"--keep theirs leaves the disk as it is, and it follows no more", d.ID)
+		"--keep theirs leaves the disk as it is, and it follows no more", shell.Word(d.ID))
 }
 
 // AddAgain returns the command that adds a detached disk again and saves the content that it overwrites.
 func (d Disk) AddAgain() string {
-	args := []string{"weir disk add", d.Volume, d.Kind, d.Place}
+	args := []string{"weir", "disk", "add", d.Volume, d.Kind, d.Place}
 	if d.Node != "" {
 		args = append(args, "--node", d.Node)
 	}
-	return strings.Join(append(args, "--policy overwrite"), " ")
+	return shell.Join(append(args, "--policy", "overwrite")...)
 }

@@ -3,6 +3,8 @@ package api
 import (
 	"fmt"
 	"time"
+
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // GatewayContact is what the provider cluster knows about the gateway of a group.
@@ -98,8 +100,8 @@ func (g Group) ContactText() string {
 
 // FailoverAction returns the advice for a missing gateway.
 func (g Group) FailoverAction() string {
-	return "look at the gateway and at the link; if its site is lost: weir failover " + g.FullName() +
-		"; if it is retired: weir cluster revoke " + g.Gateway.Name
+	return "look at the gateway and at the link; if its site is lost: weir failover " + shell.Word(g.FullName()) +
+		"; if it is retired: weir cluster revoke " + shell.Word(g.Gateway.Name)
 }
 
 // ageText formats an age, rounded to seconds.

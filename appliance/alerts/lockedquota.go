@@ -6,6 +6,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // observeLock observes the quota usage of a locked group. Its rule fires earlier than RuleQuota, because a locked group
@@ -20,5 +21,5 @@ func observeLock(g api.Group) []Observation {
 		text += fmt.Sprintf("; at %s a day it is full in %.1f days", humanize.IBytes(uint64(growth)), float64(q.Bytes-q.Held)/float64(growth))
 	}
 	return []Observation{{RuleLockedQuota, g.ID, float64(q.Held) / float64(q.Bytes), text,
-		fmt.Sprintf("at a provider node: weir group quota %s BYTES; at the quota replication waits, and no locked point is given up", g.ID)}}
+		fmt.Sprintf("at a provider node: weir group quota %s BYTES; at the quota replication waits, and no locked point is given up", shell.Word(g.ID))}}
 }

@@ -213,9 +213,9 @@ func (a *attachment) esxi(iqn string, u *url.URL) Recipe {
 	}
 	r := Recipe{On: "ESXi over iSCSI (from its documentation, not tried); ADAPTER is what the second line lists" + a.secretsNote(), Lines: []string{
 		"esxcli iscsi software set --enabled=true", "esxcli iscsi adapter list",
-		"esxcli iscsi adapter discovery sendtarget add --adapter=ADAPTER --address=" + u.Host, "esxcli iscsi adapter discovery rediscover --adapter=ADAPTER"}}
+		"esxcli iscsi adapter discovery sendtarget add --adapter=ADAPTER --address=" + shell.Word(u.Host), "esxcli iscsi adapter discovery rediscover --adapter=ADAPTER"}}
 	chap := func(direction, user string) {
-		r.Lines = append(r.Lines, "esxcli iscsi adapter target portal auth chap set --adapter=ADAPTER --address="+u.Host+" --name="+shell.Word(iqn)+
+		r.Lines = append(r.Lines, "esxcli iscsi adapter target portal auth chap set --adapter=ADAPTER --address="+shell.Word(u.Host)+" --name="+shell.Word(iqn)+
 			" --direction="+direction+" --level=required --authname="+shell.Word(user)+" --secret="+secretFromFile(user))
 	}
 	if a.user != "" {

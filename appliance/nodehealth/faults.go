@@ -8,6 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -35,7 +36,7 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 		}
 		if !n.GetReachable() && !lost {
 			down = append(down, api.ClusterFault{Kind: api.FaultNodeDown, Node: name, Reason: "provider node " + name + " does not answer",
-				Action: "start it again; if its machine is lost, at a provider node: weir cluster replace " + name})
+				Action: "start it again; if its machine is lost, at a provider node: weir cluster replace " + shell.Word(name)})
 		}
 	}
 	if lost {

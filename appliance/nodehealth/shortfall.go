@@ -6,6 +6,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -27,7 +28,7 @@ func shortfall(node string, s *rpc.Shortfall) api.ClusterFault {
 		f.Action = "such a point can not be read: delete it with weir snapshot delete, or leave it to retention if it has no name"
 	default:
 		f.Reason = fmt.Sprintf("provider node %s lacks %s, so there is a copy less", node, of(s.GetPassed()))
-		f.Action = "let a new node join, which copies all points; then: weir cluster remove " + node
+		f.Action = "let a new node join, which copies all points; then: weir cluster remove " + shell.Word(node)
 	}
 	return f
 }

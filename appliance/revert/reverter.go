@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -169,7 +170,7 @@ func (r *Reverter) stop(rec record, err error) error {
 		return fmt.Errorf("%w: weir is stopping, and finishes the revert at its next start", api.ErrUnavailable)
 	}
 	err = api.Advise(fmt.Errorf("a revert has stopped half way, so its volumes are closed and the group makes no points: %w", err),
-		"remove the cause, then: weir volume revert VOLUME@%d; or back to before it: weir volume revert VOLUME@%s", rec.To, rec.Before)
+		"remove the cause, then: weir volume revert VOLUME@%d; or back to before it: weir volume revert VOLUME@%s", rec.To, shell.Word(rec.Before))
 	r.opt.Event("error", "revert.stopped", err.Error())
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/raftstore/enroll"
@@ -114,7 +115,7 @@ func (r *Renewer) Health(c *Client) api.Health {
 	if errors.Is(refused, rpc.ErrRevoked) && r.proc.Role == api.RoleGateway {
 		return api.Health{State: api.HealthDegraded, Reason: "replication is off: " + refused.Error(),
 			Action: fmt.Sprintf("to let it in again: at a provider, weir cluster token --role gateway --name %s; here, move %s away and start with --name %[1]s --token TOKEN",
-				r.proc.CertName, daemon.CertsDir(r.proc.Config))}
+				shell.Word(r.proc.CertName), daemon.CertsDir(r.proc.Config))}
 	}
 	return api.Health{State: api.HealthOK}
 }

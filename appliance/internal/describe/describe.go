@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/nodehealth"
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
@@ -149,7 +150,7 @@ func Kept(g *rpc.GroupStatus) *api.Kept {
 	if len(g.GetVolumes()) == 0 {
 		return out
 	}
-	command := "weir snapshot retention " + g.GetVolumes()[0].GetName()
+	command := "weir snapshot retention " + shell.Word(g.GetVolumes()[0].GetName())
 	switch {
 	case k.GetOldDefault():
 		out.Note = fmt.Sprintf("only the newest %d points are kept; a week of them may take %s more: %s --default",

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -144,7 +145,7 @@ func (s *Catalog) checkNotInMoment(ctx context.Context, group string, p *rpc.Poi
 		group += "," + o.group
 	}
 	return api.Advise(fmt.Errorf("%w: point %s is one moment of the groups %s, whose points are kept together", api.ErrConflict, p.GetName(), group),
-		"to delete them all: weir snapshot delete --group %s %s", group, p.GetName())
+		"to delete them all: weir snapshot delete --group %s %s", shell.Word(group), shell.Word(p.GetName()))
 }
 
 // momentOf returns all points of a moment, with the requested point last.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -191,7 +192,7 @@ func (s standbySite) missingDiskError(v *rpc.VolumeState) error {
 	name := v.GetName()
 	if v.GetPartial() {
 		return api.Advise(fmt.Errorf("%w: the first sync of volume %s was not complete: only its gateway has all of it", api.ErrConflict, name),
-			"go on without it: --without %s", name)
+			"go on without it: --without %s", shell.Word(name))
 	}
 	why := ""
 	for _, d := range s.disks {
@@ -200,5 +201,5 @@ func (s standbySite) missingDiskError(v *rpc.VolumeState) error {
 		}
 	}
 	return api.Advise(fmt.Errorf("%w: volume %s has no standby disk that can be used%s", api.ErrConflict, name, strings.TrimSuffix(why, ": ")),
-		"have one written at this node: --disk %s=/path/to/new.img; or go on without it: --without %s", name, name)
+		"have one written at this node: --disk %s=/path/to/new.img; or go on without it: --without %[1]s", shell.Word(name))
 }

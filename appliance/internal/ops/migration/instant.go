@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/migrate"
@@ -30,7 +31,7 @@ func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*m
 	for _, v := range volumes {
 		if in.Places[v.Name()] == "" {
 			return nil, api.Advise(fmt.Errorf("%w: volume %s has no place to move to", api.ErrInvalid, v.Name()),
-				"say where its disk shall be: --place %s=/path/to/disk.img", v.Name())
+				"say where its disk shall be: --place %s=/path/to/disk.img", shell.Word(v.Name()))
 		}
 		delete(left, v.Name())
 	}
@@ -103,10 +104,10 @@ func (x *migration) WithdrawClone(ctx context.Context) error {
 	case errors.Is(err, rpc.ErrUnknown):
 	case errors.Is(err, rpc.ErrInUse):
 		return api.Advise(fmt.Errorf("%w: the destination of the cutover is in use: %w", api.ErrConflict, err),
-			"end the server there; then, if what it wrote is to be given up, at node %s: weir clone delete %s --force", m.Clone.Node, m.Clone.Name)
+			"end the server there; then, if what it wrote is to be given up, at node %s: weir clone delete %s --force", m.Clone.Node, shell.Word(m.Clone.Name))
 	default:
 		x.g.Event("error", "migration.withdrawn", fmt.Sprintf("node %s may still serve %s for writing: it did not answer when group %s was taken back: %v; "+
-			"delete it there: weir clone delete %s", m.Clone.Node, m.Clone.Name, x.g.Name, apierr.FromCluster(err), m.Clone.Name))
+			"delete it there: weir clone delete %s", m.Clone.Node, m.Clone.Name, x.g.Name, apierr.FromCluster(err), shell.Word(m.Clone.Name)))
 	}
 	return nil
 }

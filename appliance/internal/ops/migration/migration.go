@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
@@ -270,7 +271,7 @@ func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
 		}
 		if len(out) == n {
 			return nil, api.Advise(fmt.Errorf("%w: volume %s has no disk to move to", api.ErrConflict, v.Name()),
-				"give it one: weir disk add %s raw /path/to/disk.img", v.Name())
+				"give it one: weir disk add %s raw /path/to/disk.img", shell.Word(v.Name()))
 		}
 	}
 	if len(out) == 0 {

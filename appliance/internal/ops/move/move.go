@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -99,7 +100,7 @@ func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage b
 			api.ErrConflict, v.Image()), "accept that with --copy-image")
 	}
 	if m.from.ConfiguredDisks.Pending(m.name) {
-		return api.Advise(fmt.Errorf("%w: a configured standby disk is not added yet", api.ErrConflict), "weir wait %s says why", m.name)
+		return api.Advise(fmt.Errorf("%w: a configured standby disk is not added yet", api.ErrConflict), "weir wait %s says why", shell.Word(m.name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
@@ -110,7 +111,7 @@ func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage b
 	for _, d := range disks {
 		if d.State == api.DiskConflict || d.State == "failed" || d.Point.Timeline != m.from.Path.Timeline().String() {
 			return api.Advise(fmt.Errorf("%w: standby disk %s does not follow group %s at present", api.ErrConflict, d.Place, m.from.Name),
-				"weir wait %s waits for it, or says why", m.name)
+				"weir wait %s waits for it, or says why", shell.Word(m.name))
 		}
 	}
 	if err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
@@ -30,7 +31,7 @@ func groupLock(r *cli.Remote) *cobra.Command {
 			"--dry-run tells how large. Only root on a provider node shortens a lock or takes it away, with --shorten.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (l api.Lock, err error) {
 			if len(args) == 1 && (quota != "" || in != api.LockSet{}) {
-				return l, fmt.Errorf("%w: say for how many days, such as: weir group lock %s 30", exit.ErrUsage, args[0])
+				return l, fmt.Errorf("%w: say for how many days, such as: weir group lock %s 30", exit.ErrUsage, shell.Word(args[0]))
 			}
 			if len(args) == 1 {
 				return d.Lock(c.Context(), args[0])

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -133,8 +134,8 @@ func showMigration(p *output.Printer, m api.Migration) {
 func showTrial(p *output.Printer, m api.Migration) {
 	if volume, node := m.Trial(); volume != "" {
 		p.Line("  try the servers on a clone first, which node %s serves:", node)
-		p.Line("    weir snapshot create %s@trial", volume)
-		p.Line("    at the node: weir snapshot serve %s@trial --all-volumes --writable --name trial-run", volume)
+		p.Line("    weir snapshot create %s@trial", shell.Word(volume))
+		p.Line("    at the node: weir snapshot serve %s@trial --all-volumes --writable --name trial-run", shell.Word(volume))
 		p.Line("    at the node: weir migrate domain --clone trial-run")
 	}
 }
@@ -170,6 +171,6 @@ func showMigrationClone(p *output.Printer, c *api.MigrationClone) {
 		p.Line("  access rules apply at %s too: they have to let in the host that takes over (weir volume access show VOLUME)", c.Node)
 	}
 	if c.Filled {
-		p.Line("  when the server runs on the disks themselves, at %s: weir clone delete %s", c.Node, c.Name)
+		p.Line("  when the server runs on the disks themselves, at %s: weir clone delete %s", c.Node, shell.Word(c.Name))
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -128,9 +129,9 @@ func nextStep(s api.Status) string {
 	case s.Outage != nil:
 		return ""
 	case len(s.Disks) == 0:
-		return fmt.Sprintf("weir disk add %s raw /path/to/disk.img", s.Volumes[0].Name)
+		return fmt.Sprintf("weir disk add %s raw /path/to/disk.img", shell.Word(s.Volumes[0].Name))
 	case !slices.ContainsFunc(s.Volumes, func(v api.Volume) bool { return v.Host != (api.HostCounters{}) }):
-		return fmt.Sprintf("no host has used a volume since the start; weir volume attach %s says how", s.Volumes[0].Name)
+		return fmt.Sprintf("no host has used a volume since the start; weir volume attach %s says how", shell.Word(s.Volumes[0].Name))
 	}
 	return ""
 }

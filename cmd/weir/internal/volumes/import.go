@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -124,7 +125,7 @@ func (i *importFlags) wait(c *cobra.Command, r *cli.Remote, d *client.Client, j 
 		}
 	})
 	if errors.Is(c.Context().Err(), context.Canceled) {
-		return api.Advise(fmt.Errorf("interrupted: %w", err), "the import goes on: weir job wait %s, or weir job cancel %s", id, id)
+		return api.Advise(fmt.Errorf("interrupted: %w", err), "the import goes on: weir job wait %s, or weir job cancel %s", shell.Word(id), shell.Word(id))
 	}
 	return err
 }

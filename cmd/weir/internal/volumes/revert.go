@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
@@ -93,9 +94,9 @@ func showRevert(p *output.Printer, v api.Revert, now time.Time) {
 			continue
 		}
 		if len(v.Volumes) > 1 && len(v.Others) == 0 {
-			p.Line("to undo it: weir volume revert %s@%s --all-volumes", x.Name, v.Before)
+			p.Line("to undo it: weir volume revert %s@%s --all-volumes", shell.Word(x.Name), shell.Word(v.Before))
 			return
 		}
-		p.Line("to undo it: weir volume revert %s@%s", x.Name, v.Before)
+		p.Line("to undo it: weir volume revert %s@%s", shell.Word(x.Name), shell.Word(v.Before))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -116,7 +117,7 @@ func volumeCreate(args []string, image string, blockSize int) (api.VolumeCreate,
 	case len(args) == 2:
 		in.Size, err = cli.ParseSize(args[1])
 	case image == "" && strings.Contains(args[0], ":"): // NAME:SIZE is the syntax of weir up
-		err = fmt.Errorf("%w: name and size are two arguments here: weir volume create %s", exit.ErrUsage, strings.ReplaceAll(args[0], ":", " "))
+		err = fmt.Errorf("%w: name and size are two arguments here: weir volume create %s", exit.ErrUsage, shell.Join(strings.Split(args[0], ":")...))
 	case image == "":
 		err = fmt.Errorf("%w: the size is missing; usage: weir volume create NAME SIZE, or weir volume create NAME --adopt PATH", exit.ErrUsage)
 	}
