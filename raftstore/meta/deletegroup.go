@@ -58,7 +58,7 @@ func (m *DeleteGroup) Check(s *State) error {
 	}
 	for _, d := range s.Disks.All() {
 		if d.Group == g.id {
-			return fmt.Errorf("%w: disk %s at node %s follows group %s; first: weir disk detach %s", rpc.ErrInUse, d.Place, d.Node, g.name, shell.Word(d.ID))
+			return fmt.Errorf("%w: disk %s at node %s follows group %s; first: weir disk detach %s", rpc.ErrInUse, d.Place, d.Node, g.name, shell.Word(d.ID.String()))
 		}
 	}
 	for _, p := range s.Pins.All() {
