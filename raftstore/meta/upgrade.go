@@ -9,6 +9,9 @@ import (
 // deleted.
 const LevelDeltas = 6
 
+// LevelProtection is the feature level of the commands and snapshot records that release 0.3.0 adds.
+const LevelProtection = 7
+
 // Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
 // commands without asking the members, even while one is unreachable.
 type Upgrade struct {
