@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -135,10 +136,24 @@ func (j *job) command() (*exec.Cmd, error) {
 	cmd := exec.Command("nice", append(args, j.flags...)...)
 	cmd.Dir = j.pkg.Path
 	cmd.Env = append(cmd.Environ(), j.marker(), fmt.Sprintf("%s=%d", testenv.SeedVariable, j.seed), fmt.Sprintf("RAPID_SEED=%d", j.seed))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Unshareflags: mountNamespaceFlag()}
 	cmd.WaitDelay = time.Second // A process that outlives the test may hold its output open.
 	return cmd, nil
 }
+
+// mountNamespaceFlag returns CLONE_NEWNS if this process may create mount namespaces, and otherwise 0.
+//
+// A test that creates a namespace, for example with `ip netns exec`, gets a copy of every mount that it sees. The copy
+// keeps another test's file system mounted after that test has unmounted it. In a namespace of its own, a test sees no
+// mounts of other tests, and its mounts disappear when it is killed.
+var mountNamespaceFlag = sync.OnceValue(func() uintptr {
+	probe := exec.Command("true")
+	probe.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	if probe.Run() != nil {
+		return 0
+	}
+	return syscall.CLONE_NEWNS
+})
 
 // supervise returns when the test's process has exited. If the test hung, it also returns the stacks of its processes.
 func (j *job) supervise(ctx context.Context, pid int, progress <-chan struct{}, exited <-chan error) (stacks string, err error) {

@@ -39,6 +39,10 @@ func actInRole(t *testing.T) {
 		t.Log("an unrelated message")
 	case "exit":
 		syscall.Exit(0)
+	case "mount":
+		if err := errors.Join(syscall.Mount("weir-test", "mnt", "tmpfs", 0, ""), os.WriteFile("mnt/file", nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
 	case "hang":
 		startChildren(t)
 		blockInTest()
@@ -139,6 +143,20 @@ func TestTestThatDoesNotExistFails(t *testing.T) {
 	j.name = "TestMisspelled"
 	if r := j.run(t.Context()); r.err == nil {
 		t.Error("a job that ran no test passed")
+	}
+}
+
+func TestMountsOfATestArePrivate(t *testing.T) {
+	testenv.NeedRoot(t, "mount file systems")
+	j := subject(t, "mount")
+	if err := os.Mkdir("mnt", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if r := j.run(t.Context()); r.err != nil {
+		t.Fatal(r.err)
+	}
+	if _, err := os.Stat("mnt/file"); err == nil {
+		t.Errorf("the test's mount is visible outside it; unmounting: %v", syscall.Unmount("mnt", 0))
 	}
 }
 
