@@ -76,7 +76,7 @@ func (n *Node) open() error {
 	n.keepContacts()
 	n.remote = store.NewRemoteReplicas(n.raft, n.peers)
 	n.store = store.New(n.raft, n.folder, n.remote, store.Options{
-		PackBytesMax: o.PackBytesMax, ReserveBytes: o.ReserveBytes, MemoryBytes: o.MemoryBytes, Encryption: o.Encryption,
+		PackBytesMax: o.PackBytesMax, ReserveBytes: o.ReserveBytes, MemoryBytes: o.MemoryBytes, WithGateway: o.WithGateway, Encryption: o.Encryption,
 		DiskPlace: o.DiskPlace, DiskPlaces: o.DiskPlaces, Logger: o.Logger,
 	})
 	report := status.NewReporter(n.raft, n.store, n.contacts, status.ReporterOptions{

@@ -54,6 +54,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		opt.Join = []string{s.proc.Config.Join}
 	}
 	if s.proc.Role == api.RoleAll {
+		opt.WithGateway = true
 		if err := ownNodeOptions(&opt, s.proc.Config); err != nil {
 			return err
 		}

@@ -16,9 +16,13 @@ import (
 
 var _ packStore = (*packs.Store)(nil)
 
-// replicaNice is the niceness of the threads that ingest points. The frontends of a gateway in the same process have
-// priority.
-const replicaNice = 15
+// The niceness of the threads that ingest points. Next to a gateway, they leave the processors to the hosts' requests. On a
+// busy machine that gives them about 3 % of a normal thread's time, and everything that waits for a group's work lock waits
+// as long as they do. A dedicated node exists to ingest points, so it yields only a little, to Raft and to clones.
+const (
+	niceWithGateway = 15
+	niceDedicated   = 3
+)
 
 // lingerDivisor limits the packs that are kept only because their points are not in the bucket's manifest yet. They may take
 // Config.LocalMax divided by this number.
@@ -33,8 +37,11 @@ var _ Copies = localCopies{}
 func (s *Store) OpenCopies() (Copies, error) {
 	opt := replica.Options{
 		Dir: s.folder.Path("replica"), Packs: s.Packs, Keys: s.Keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.FetchPack, Peer: s.remote,
-		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: replicaNice, OpenBacking: s.openDisk,
+		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: niceDedicated, OpenBacking: s.openDisk,
 		HasQuota: s.hasQuota,
+	}
+	if s.opt.WithGateway {
+		opt.Nice = niceWithGateway
 	}
 	if s.bucket != nil {
 		opt.Bucket, opt.LiftAfter, opt.LingerBytes = s.bucket, s.bucket.Config().LiftAfter, s.bucket.Config().LocalMax/lingerDivisor

@@ -20,6 +20,7 @@ type Options struct {
 	PackBytesMax int64
 	ReserveBytes int64
 	MemoryBytes  int64
+	WithGateway  bool
 	Encryption   Encryption
 	DiskPlace    func(path string) error
 	DiskPlaces   disk.Allowlist
