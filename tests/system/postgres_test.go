@@ -41,6 +41,7 @@ func postgresImage(t *testing.T, ctx context.Context) string {
 		t.Fatal(err)
 	}
 	run(t, ctx, "bash", script, image, "384M", dir)
+	testenv.Progress(t, "the image with PostgreSQL exists")
 	return image
 }
 
@@ -142,7 +143,8 @@ func postgresUnderLoad(t *testing.T, ctx context.Context, image *guest.Image, d 
 	running, end := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() {
-		_, err := image.Run(running, guest.Config{Script: fmt.Sprintf("ISCSI=%s TELL=%s\n%s", iscsi, told.port, postgresSource)})
+		script := fmt.Sprintf("ISCSI=%s TELL=%s\n%s", iscsi, told.port, postgresSource)
+		_, err := image.Run(running, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: script})
 		ended <- err
 		close(ended)
 	}()
@@ -158,8 +160,13 @@ func postgresUnderLoad(t *testing.T, ctx context.Context, image *guest.Image, d 
 // awaitRows returns when so many transactions were told; a source that ends before is an error.
 func awaitRows(t *testing.T, ctx context.Context, told *rowsTold, ended <-chan error, n int64) {
 	t.Helper()
+	seen := told.rows.Load()
 	waits(t, ctx, "the transactions are committed", func() error {
-		if got := told.rows.Load(); got < n {
+		got := told.rows.Load()
+		if got/10 > seen/10 {
+			testenv.Progress(t, "%d transactions are committed", got)
+		}
+		if seen = got; got < n {
 			select {
 			case err := <-ended:
 				t.Fatalf("the source has ended: %v", err)
