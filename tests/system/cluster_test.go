@@ -205,7 +205,7 @@ func (c *cluster) lose(t *testing.T, ctx context.Context, name, point string) {
 	if err := c.nodes[name].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("killed %s, newest point %d", name, snapshot.Point.End)
+	testenv.Progress(t, "killed %s, newest point %d", name, snapshot.Point.End)
 	testenv.Eventually(t, "points committed without "+name, func() error {
 		if end := c.group(t, ctx).Committed.End; end < snapshot.Point.End+200 {
 			return fmt.Errorf("newest point %d", end)

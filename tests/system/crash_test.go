@@ -70,7 +70,7 @@ func TestCrash(t *testing.T) {
 			t.Fatalf("round %d: %v\n%s", round, err, d.LogTail())
 		}
 		submitted, answered := h.Ops()
-		t.Logf("round %d: %d writes submitted, %d acknowledged, %d blocks in use", round, submitted, answered, len(s))
+		testenv.Progress(t, "round %d: %d writes submitted, %d acknowledged, %d blocks in use", round, submitted, answered, len(s))
 		h.Continue(s)
 		if round%5 == 4 || round == *rounds-1 {
 			waitDisks(t, ctx, d, crashVolumes...)

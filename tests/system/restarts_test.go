@@ -72,7 +72,7 @@ func TestRestartsUnderLoad(t *testing.T) {
 		if d, err = d.Restart(ctx); err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("restart %d", n+1)
+		testenv.Progress(t, "restart %d", n+1)
 	}
 	worked(t, ctx, d)
 	stop()

@@ -155,7 +155,7 @@ func (f *fleet) play(victim string) {
 	}
 	f.must("the volumes", f.h.CheckVolumes(f.read("", written), stamp.ProcessDeath(), written...))
 	for _, a := range acts {
-		f.t.Logf("round %d, %s killed: %v succeeded: %v", f.round, victim, a.args, a.err == nil)
+		testenv.Progress(f.t, "round %d, %s killed: %v succeeded: %v", f.round, victim, a.args, a.err == nil)
 		if victim == "nobody" {
 			f.must("without a kill", a.err)
 		}
