@@ -219,8 +219,13 @@ func (s *scenario) writes(a, b *Volume) error {
 
 // commit takes the next epoch through to its commit and waits until it is in the base.
 func (s *scenario) commit() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.WaitLimit)
 	defer cancel()
+	defer func() {
+		if ctx.Err() != nil { // the caller would take the error for an effect of the injected fault
+			s.t.Errorf("the group neither made progress nor failed in step %q", s.step)
+		}
+	}()
 	if s.local {
 		if err := s.destaged(ctx, s.lastSeal()); err != nil || s.rng.IntN(2) == 0 {
 			return err
