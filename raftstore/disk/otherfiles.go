@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -18,6 +20,20 @@ const (
 
 // otherMagics are the magic numbers of programs, databases and archives.
 var otherMagics = []string{"\x7fELF", "SQLite format 3\x00", "PK\x03\x04", "%PDF-", "\x1f\x8b\x08", "\xfd7zXZ\x00", "\x28\xb5\x2f\xfd"}
+
+// stateFileName matches the files that a node keeps next to a raw disk: the sidecar, its temporary file, and saved blocks. It
+// ignores case and trailing dots and spaces, as some file systems do.
+var stateFileName = regexp.MustCompile(`(?i)\.weir(\.tmp|-saved-[0-9t.]+)?[. ]*$`)
+
+// refuseStateFile returns ErrPlace if path, or the file that it links to, has the name of another disk's state file. A file that
+// already holds a point under such a name is a disk, and stays usable.
+func refuseStateFile(path string) error {
+	target, _ := filepath.EvalSymlinks(path) // "" if there is no such file
+	if (stateFileName.MatchString(filepath.Clean(path)) || stateFileName.MatchString(target)) && !wasWritten(path) {
+		return fmt.Errorf("%w: the name %s is reserved for the state file of a standby disk; choose a name that does not end in .weir", ErrPlace, path)
+	}
+	return nil
+}
 
 // refuseNonImage returns ErrPlace if the disk's policy would overwrite a file that is not a disk image.
 func refuseNonImage(s Spec) error {
@@ -37,7 +53,7 @@ func refuseNonImage(s Spec) error {
 		return fmt.Errorf("read disk: %w", err)
 	}
 	if !mayBeImage(head, info.Size()) {
-		return fmt.Errorf("%w: %s is no disk image, and is left as it is; remove it at the node, or list its folder in the node's setting disk_places",
+		return fmt.Errorf("%w: %s is no disk image, and is left as it is; remove it at the node, or list its directory in the node's setting disk_places",
 			ErrPlace, s.Place)
 	}
 	return nil

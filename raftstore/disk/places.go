@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,8 +29,12 @@ type Allowlist struct {
 	servers []client.Place // an empty Export allows all exports of the server
 }
 
-// ParseAllowlist reads a list of absolute paths and NBD URIs, or the one word "off".
+// ParseAllowlist reads a list of absolute paths and NBD URIs, or the one word "off". A nil list means that no list is configured.
+// An empty one allows nothing, like "off".
 func ParseAllowlist(list []string) (Allowlist, error) {
+	if list != nil && len(list) == 0 {
+		list = []string{noPlaces}
+	}
 	p := Allowlist{listed: slices.Clone(list)}
 	for _, entry := range list {
 		switch {
@@ -58,12 +63,14 @@ func CheckName(place string) error {
 	return nil
 }
 
-// Allow returns ErrPlace unless the node may currently open the disk. Without a list, it rejects only a file that would
-// be overwritten and is not a disk image.
+// Allow returns ErrPlace unless the node may currently open the disk. Without a list, it rejects only the state files of
+// disks, and a file that would be overwritten and is not a disk image.
 func (p Allowlist) Allow(s Spec) error {
 	switch {
+	case len(p.listed) == 0 && s.Kind == NBD:
+		return nil
 	case len(p.listed) == 0:
-		return refuseNonImage(s)
+		return cmp.Or(refuseStateFile(s.Place), refuseNonImage(s))
 	case s.Kind != NBD:
 		return p.AllowPath(s.Place)
 	}
@@ -82,10 +89,11 @@ func (p Allowlist) Allow(s Spec) error {
 	return p.refuse(s.Place)
 }
 
-// AllowPath returns ErrPlace if a list is configured and does not cover the file or device.
+// AllowPath returns ErrPlace if a list is configured and does not cover the file or device, or if the path names a
+// state file of a disk.
 func (p Allowlist) AllowPath(path string) error {
 	if len(p.listed) == 0 || filepath.IsAbs(path) && filepath.Clean(path) == path && p.contain(path) {
-		return nil
+		return refuseStateFile(path)
 	}
 	return p.refuse(path)
 }

@@ -35,6 +35,7 @@ func TestListedPlaces(t *testing.T) {
 		cases[in+"/dev"], cases[out+"/by-id"], cases[out+"/dev"], cases[in+"/by-id"] = true, true, false, false
 	}
 	none, _ := ParseAllowlist([]string{"off"})
+	empty, _ := ParseAllowlist([]string{})
 	for place, allowed := range cases {
 		s := Spec{Kind: Raw, Place: place, Policy: Overwrite}
 		if strings.HasPrefix(place, "nbd") {
@@ -43,13 +44,34 @@ func TestListedPlaces(t *testing.T) {
 		if err := p.Allow(s); allowed && err != nil || !allowed && !errors.Is(err, ErrPlace) {
 			t.Errorf("%s: %v, want allowed %v", place, err, allowed)
 		}
-		if none.Allow(s) == nil {
-			t.Errorf("off allows %s", place)
+		if none.Allow(s) == nil || empty.Allow(s) == nil {
+			t.Errorf("off or an empty list allows %s", place)
 		}
 	}
 	for _, list := range [][]string{{""}, {"srv"}, {"off", "/srv"}, {"http://a.example"}} {
 		if _, err := ParseAllowlist(list); err == nil {
 			t.Errorf("%q is taken", list)
+		}
+	}
+}
+
+func TestStateFilesAreNoPlaces(t *testing.T) {
+	dir := t.TempDir()
+	other := records{spec: Spec{Kind: Raw, Place: dir + "/a.img"}}
+	listed, err := ParseAllowlist([]string{dir})
+	if err = errors.Join(err, os.WriteFile(other.sidecarPath(), nil, 0o600), os.Symlink(other.sidecarPath(), dir+"/link")); err != nil {
+		t.Fatal(err)
+	}
+	for place, allowed := range map[string]bool{
+		other.sidecarPath(): false, other.sidecarPath() + ".tmp": false, other.savedPath(): false, dir + "/link": false,
+		dir + "/later.img.weir": false, dir + "/a.img.WEIR": false, dir + "/weir": true, dir + "/a.weir.img": true,
+	} {
+		for _, p := range []Allowlist{listed, {}} {
+			for _, err := range []error{p.Allow(Spec{Kind: Raw, Place: place, Policy: Resync}), p.AllowPath(place)} {
+				if allowed && err != nil || !allowed && !errors.Is(err, ErrPlace) {
+					t.Errorf("%s with the list %q: %v, want allowed %v", place, p.listed, err, allowed)
+				}
+			}
 		}
 	}
 }

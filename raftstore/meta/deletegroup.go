@@ -38,6 +38,9 @@ func (m *DeleteGroup) apply(s *State, _ uint64) Result {
 		r.Marked = append(r.Marked, o.Number)
 	}
 	s.deleted[g.id] = g.founder()
+	if s.Level() >= LevelProtection && g.founder() != "" && g.founder() != g.gatewayName && g.gatewayName != "" {
+		s.lastOwners[g.gatewayName] = true
+	}
 	delete(s.groups, g.id)
 	delete(s.rules, g.id)
 	delete(s.quotas, g.id)

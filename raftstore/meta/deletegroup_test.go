@@ -36,7 +36,7 @@ func TestDeleteGroup(t *testing.T) {
 	c.must(del)
 	c.refused(late, rpc.ErrDenied)
 	c.refused(&OpenSession{Group: g, Gateway: id(1)}, rpc.ErrDenied)
-	if c.s.GroupCount() != 0 || c.s.IsStandbyGateway("gw") {
+	if c.s.GroupCount() != 0 || c.s.MayReplace("gw", "other") {
 		t.Errorf("%d groups are left, or their gateway may take those of others now", c.s.GroupCount())
 	}
 }

@@ -43,6 +43,7 @@ const (
 	recordDeleted    = 105
 	recordRoster     = 112
 	recordOwners     = 113
+	recordLastOwner  = 114
 	maxTimelineList  = 1 << 20
 )
 
@@ -87,6 +88,9 @@ func (s *State) writeRecords(e *recordWriter) {
 	}
 	for _, id := range s.DeletedGroups() {
 		e.record(recordDeleted, (&deletedGroup{id, s.deleted[id]}).code)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.lastOwners)) {
+		e.record(recordLastOwner, func(c *coder) { c.text(&name, MaxTextBytes) })
 	}
 	for _, d := range s.Disks.All() {
 		e.record(recordDisk, d.code)
@@ -348,6 +352,10 @@ func (b *builder) take(typ byte, c *coder) error {
 		var d deletedGroup
 		d.code(c)
 		b.s.deleted[d.id] = d.founder
+	case recordLastOwner:
+		var name string
+		c.text(&name, MaxTextBytes)
+		b.s.lastOwners[name] = true
 	case recordDisk:
 		var d Disk
 		d.code(c)

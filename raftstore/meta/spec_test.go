@@ -32,7 +32,7 @@ func TestSpecification(t *testing.T) {
 		recordCluster: "cluster", recordNode: "node", recordGroup: "group", recordPoint: "point", recordDisk: "disk", recordEnd: "end",
 		recordPin: "pin", recordRule: "rule", recordToken: "token", recordAutopilot: "autopilot",
 		recordBucket: "bucket", recordObject: "object", recordQuota: "quota",
-		recordDelta: "delta", recordDeleted: "deleted group", recordRoster: "roster", recordOwners: "owners",
+		recordDelta: "delta", recordDeleted: "deleted group", recordRoster: "roster", recordOwners: "owners", recordLastOwner: "last owner",
 		recordUpgrade: "upgrade", recordOrigin: "origin", recordShift: "shift", recordLock: "lock", recordMinuteRule: "minute rule",
 	} {
 		has(fmt.Sprintf("| %d | %s |", typ, name))
@@ -47,7 +47,7 @@ func TestSpecification(t *testing.T) {
 	if snapshotMagic != "WEIRMETA\x01" {
 		t.Errorf("magic is %q, the specification says otherwise", snapshotMagic)
 	}
-	if rows := strings.Count(text, "\n| ") - strings.Count(text, "\n| kind") - strings.Count(text, "\n| type") - strings.Count(text, "\n| name"); rows != kinds+22+15 {
-		t.Errorf("%d rows in the tables, want %d", rows, kinds+22+15)
+	if rows := strings.Count(text, "\n| ") - strings.Count(text, "\n| kind") - strings.Count(text, "\n| type") - strings.Count(text, "\n| name"); rows != kinds+23+15 {
+		t.Errorf("%d rows in the tables, want %d", rows, kinds+23+15)
 	}
 }

@@ -32,6 +32,9 @@ type State struct {
 	quotas   map[ident.GroupID]uint64 // in bytes; no entry is 0
 	deleted  map[ident.GroupID]string // see deletedGroup
 
+	// lastOwners are the gateways that had taken over a group when it was deleted. It is empty below LevelProtection.
+	lastOwners map[string]bool
+
 	metadataVersion uint64 // see MetadataVersion; not part of a snapshot
 }
 
@@ -81,6 +84,7 @@ func (s *State) Clone() *State {
 	c.Disks.byID = cloneMap(s.Disks.byID)
 	c.Pins.byID = cloneMap(s.Pins.byID)
 	c.deleted = cloneMap(s.deleted)
+	c.lastOwners = cloneMap(s.lastOwners)
 	c.rules = cloneMap(s.rules)
 	c.quotas = cloneMap(s.quotas)
 	c.Tokens.byHash = cloneMap(s.Tokens.byHash)

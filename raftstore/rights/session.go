@@ -2,6 +2,7 @@ package rights
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
@@ -49,15 +50,18 @@ func mayOpen(s *meta.State, c Call) error {
 	if r.GetGatewayName() != name {
 		return fmt.Errorf("%w: gateway %s asks for a session as %.64q", rpc.ErrDenied, name, r.GetGatewayName())
 	}
+	if _, err := ident.ParseUUID(r.GetGroupName()); err == nil || strings.Contains(r.GetGroupName(), "/") {
+		return fmt.Errorf("%w: the group name %.64q could be mistaken for another group's UUID or full name", rpc.ErrDenied, r.GetGroupName())
+	}
 	g, err := findGroup(s, r.GetGroup())
 	switch {
 	case err != nil || s.HasOwned(g.ID, name):
 		return err
-	case g.Gateway.IsZero() && !r.GetReplace() && s.IsStandbyGateway(name):
+	case g.Gateway.IsZero() && !r.GetReplace() && s.MayReplace(name, g.GatewayName):
 		return nil // recovered without an owner: the gateway that continues its history gets it
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
 		return nil // the handler rejects it, and can tell a lost group from a takeover that the cluster forgot
-	case !s.IsStandbyGateway(name):
+	case !s.MayReplace(name, g.GatewayName):
 		return takeoverDenied(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
 	case restores(r) && partial(s, g):
 		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), chain.ErrPartial)
@@ -78,7 +82,7 @@ func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 	if restores(r) {
 		kind = rpc.ErrDenied
 	}
-	return fmt.Errorf("%w: %s can not take group %s: %s; or allow it at a provider: weir group grant %s --to %s",
+	return fmt.Errorf("%w: %s cannot take over group %s: %s; or allow it at a provider: weir group grant %s --to %s",
 		kind, r.GetGatewayName(), Title(g), why, shell.Word(Title(g)), shell.Word(r.GetGatewayName()))
 }
 

@@ -2,11 +2,15 @@ package clones
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"path/filepath"
 
 	"google.golang.org/grpc"
 
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -17,11 +21,12 @@ type Service struct {
 	raft   *consensus.Server
 	peers  *port.Peers
 	server Server
+	claims *store.Claims
 }
 
 // New returns a Service. server is nil if this node serves no clones.
-func New(raft *consensus.Server, peers *port.Peers, server Server) *Service {
-	return &Service{raft: raft, peers: peers, server: server}
+func New(raft *consensus.Server, peers *port.Peers, server Server, claims *store.Claims) *Service {
+	return &Service{raft: raft, peers: peers, server: server, claims: claims}
 }
 
 // Server serves writable clones of points at this node.
@@ -49,7 +54,32 @@ func (s *Service) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.
 
 // ServeClone implements rpc.ClonesServer.
 func (s *Service) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
-	return atNode(ctx, s, r, Server.ServeClone, rpc.ClonesClient.ServeClone)
+	return atNode(ctx, s, r, s.serveHere, rpc.ClonesClient.ServeClone)
+}
+
+// serveHere serves a clone unless one of its places belongs to another gateway, and claims the places.
+func (s *Service) serveHere(server Server, ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
+	if r.GetPoint() == nil { // a dry run, which names no group
+		return server.ServeClone(ctx, r)
+	}
+	group, err := rpc.ToGroup(r.GetPoint().GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	eachPlace := func(do func(disk.Spec) error) (err error) {
+		for _, place := range r.GetPlaces() {
+			err = errors.Join(err, do(disk.Spec{Group: group, Kind: disk.Raw, Place: filepath.Clean(place)}))
+		}
+		return err
+	}
+	if err := eachPlace(s.claims.Check); err != nil {
+		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	}
+	clone, err := server.ServeClone(ctx, r)
+	if err != nil || r.GetCheck() {
+		return clone, err
+	}
+	return clone, eachPlace(s.claims.Record)
 }
 
 // FindClone implements rpc.ClonesServer.

@@ -7,13 +7,15 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/meta"
 )
 
 // TestDiskPlaceIsTheMachinesToJudge: a file that the machine has another use for is not touched, whoever names it.
 func TestDiskPlaceIsTheMachinesToJudge(t *testing.T) {
 	own, free := filepath.Join(t.TempDir(), "own"), filepath.Join(t.TempDir(), "free")
 	errOwn := errors.New("it is in use")
-	n := &Store{opt: Options{DiskPlace: func(path string) error {
+	claims := &Claims{dir: t.TempDir(), read: func(look func(*meta.State)) { look(meta.New()) }}
+	n := &Store{Claims: claims, opt: Options{DiskPlace: func(path string) error {
 		if path == own {
 			return errOwn
 		}

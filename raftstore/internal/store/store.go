@@ -39,11 +39,12 @@ type Store struct {
 	Packs   *packs.Store
 	Deleter *PackDeleter
 	Copies  Copies
+	Claims  *Claims
 }
 
 // New returns a Store that is not open yet.
 func New(raft *consensus.Server, dir *consensus.DataDir, remote *RemoteReplicas, opt Options) *Store {
-	return &Store{raft: raft, folder: dir, remote: remote, opt: opt}
+	return &Store{raft: raft, folder: dir, remote: remote, opt: opt, Claims: &Claims{dir: dir.Path("claims"), read: raft.Read}}
 }
 
 // Usage describes the packs in a node's data directory.

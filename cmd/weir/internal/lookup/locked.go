@@ -1,0 +1,85 @@
+package lookup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
+)
+
+// A gateway chooses the names of its volumes and groups, and can give those of locked points to new content. At a node, a name
+// therefore also stands for the locked points that carry it. Only a group's UUID is beyond the gateway's reach.
+
+// GroupsToList returns the group of a volume and, at a node, the other groups whose locked points have a volume of that name.
+func GroupsToList(ctx context.Context, d *client.Client, volume, group string) ([]string, error) {
+	st, err := d.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	locked, err := lockedElsewhere(ctx, d, st, volume, VolumePoint{Group: group})
+	groups := []string{group}
+	for _, g := range locked {
+		groups = append(groups, g.ID)
+	}
+	return groups, err
+}
+
+// refuseIfLockedElsewhere returns api.ErrConflict if volume@at.Point also names a locked point in another group than at.Group.
+func refuseIfLockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volume string, at VolumePoint) error {
+	locked, err := lockedElsewhere(ctx, d, st, volume, at)
+	if err != nil || len(locked) == 0 {
+		return err
+	}
+	name := func(group string) string { return shell.Word(group + "/" + at.Volume + "@" + at.Point) }
+	var ways []string
+	for _, g := range locked {
+		ways = append(ways, fmt.Sprintf("%s for the locked point in group %s", name(g.ID), g.FullName()))
+	}
+	return api.Advise(fmt.Errorf("%w: %s@%s names points in %d groups", api.ErrConflict, volume, at.Point, len(locked)+1),
+		"say which: %s, or %s for the other", strings.Join(ways, ", "), name(at.Group))
+}
+
+// lockedElsewhere returns the groups other than at.Group in which a locked point has a volume of the given name. If at.Point is
+// not empty, only that point counts.
+func lockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volume string, at VolumePoint) (found []api.Group, err error) {
+	scope, name := SplitVolume(volume)
+	chosen := slices.IndexFunc(st.Groups, func(g api.Group) bool { return g.ID == at.Group })
+	if st.Role != api.RoleProvider || chosen < 0 || scope == at.Group {
+		return nil, nil
+	}
+	isLocked := func(s api.Snapshot) bool {
+		return !s.LockedUntil.IsZero() && slices.ContainsFunc(s.Volumes, func(v api.SnapshotVolume) bool { return v.Name == name })
+	}
+	for _, g := range st.Groups {
+		// A scope does not exclude the other groups of the same gateway, because a restore can rename a group.
+		if g.ID == at.Group || g.Kept != nil && g.Kept.LockDays == 0 || !inScope(g, scope) && gatewayOf(g) != gatewayOf(st.Groups[chosen]) {
+			continue
+		}
+		points := make([]api.Snapshot, 1)
+		if at.Point == "" {
+			points, _, err = PointQuery{Budget: DefaultBudget}.Fetch(ctx, d, g.ID)
+		} else {
+			points[0], err = d.Snapshot(ctx, g.ID, at.Point)
+		}
+		if err != nil && !errors.Is(err, api.ErrNotFound) {
+			return nil, api.Advise(fmt.Errorf("looking for volume %q in the locked points of group %s: %w", name, g.FullName(), err),
+				"name its group by the UUID: UUID/%s", name)
+		}
+		if slices.ContainsFunc(points, isLocked) {
+			found = append(found, g)
+		}
+	}
+	return found, nil
+}
+
+func gatewayOf(g api.Group) string {
+	if g.Gateway == nil {
+		return ""
+	}
+	return g.Gateway.Name
+}

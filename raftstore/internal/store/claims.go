@@ -1,0 +1,95 @@
+package store
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
+	intercept "github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/target/nbd/client"
+)
+
+// Claims records which gateway has used each file, device and NBD export for a standby disk or a clone, and keeps other gateways
+// out. A claim outlasts the disk, because after a cutover the place holds a machine's only copy. Claims is safe for concurrent use.
+type Claims struct {
+	dir  string
+	read func(func(*meta.State))
+}
+
+const claimBytesMax = 64 << 10
+
+// claim is the content of a claim file. See docs/format-store.md.
+type claim struct {
+	Place   string        `json:"place"`
+	Group   ident.GroupID `json:"group"`
+	Gateway string        `json:"gateway"`
+}
+
+// Check returns disk.ErrPlace if the place of s belongs to a gateway that has no connection with the group of s.
+func (c *Claims) Check(s disk.Spec) error {
+	place, empty := identify(s)
+	var old claim
+	err := durable.ReadJSON(c.path(place), claimBytesMax, &old)
+	if empty || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	release := "If its content is no longer needed, run on the node: " + shell.Join("rm", c.path(place))
+	if err != nil {
+		return fmt.Errorf("%w: the record of who uses %s is unreadable: %w. %s", disk.ErrPlace, s.Place, err, release)
+	}
+	related := old.Group == s.Group
+	c.read(func(st *meta.State) {
+		_, owner := st.Owner(s.Group)
+		related = related || owner != "" && (owner == old.Gateway || st.HasOwned(old.Group, owner))
+	})
+	if !related {
+		return fmt.Errorf("%w: %s holds data of another gateway, and was left unchanged. %s", disk.ErrPlace, s.Place, release)
+	}
+	return nil
+}
+
+// Record durably claims the place of s for its group. Call it after Check, once the place is open.
+func (c *Claims) Record(s disk.Spec) error {
+	old, next := claim{}, claim{Group: s.Group}
+	next.Place, _ = identify(s)
+	c.read(func(st *meta.State) { _, next.Gateway = st.Owner(s.Group) })
+	path := c.path(next.Place)
+	if durable.ReadJSON(path, claimBytesMax, &old) == nil && old == next {
+		return nil
+	}
+	if err := cmp.Or(durable.MkdirAll(vfs.Default, c.dir), durable.ReplaceJSON(path, next)); err != nil {
+		return fmt.Errorf("recording who uses %s: %w", s.Place, err)
+	}
+	return nil
+}
+
+func (c *Claims) path(place string) string {
+	sum := sha256.Sum256([]byte(place))
+	return filepath.Join(c.dir, fmt.Sprintf("%x.json", sum[:16]))
+}
+
+// identify returns a name for the place of s that is the same however the place is spelled. empty reports a missing file or one
+// of length zero, where a claim has nothing to protect.
+func identify(s disk.Spec) (place string, empty bool) {
+	if s.Kind == disk.NBD {
+		server, _ := client.ParseURI(s.Place) // opening the disk reports a bad URI
+		return fmt.Sprintf("nbd:%s:%s/%s", server.Network, server.Address, server.Export), false
+	}
+	if id, _, _ := (intercept.OS{}).Identity(s.Place); id != "" {
+		return "device:" + id, false
+	}
+	target, _ := filepath.EvalSymlinks(s.Place)
+	info, err := os.Stat(s.Place)
+	return "path:" + cmp.Or(target, filepath.Clean(s.Place)), errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0
+}

@@ -1,0 +1,47 @@
+package system
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// TestReusedNameDoesNotHideALockedPoint gives the names of a locked point to new content in another group.
+func TestReusedNameDoesNotHideALockedPoint(t *testing.T) {
+	s := startLockSite(t)
+	node, image := s.nodes["p1"], filepath.Join(t.TempDir(), "web.img")
+	s.write(1)
+	s.weir("snapshot", "create", "web@good")
+	locked := s.points()[0]
+	weir(t, s.ctx, node, "group", "lock", "main", "30", "--quota", "250M")
+
+	s.weir("volume", "delete", "web", "--yes")
+	s.weir("group", "create", "other")
+	s.weir("volume", "create", "web", "32M", "--group", "other")
+	s.write(2)
+	s.weir("snapshot", "create", "web@good")
+	testenv.Eventually(t, "the node lists the points of both groups", func() error {
+		out, err := harness.Run(s.ctx, weirBinary, "snapshot", "list", "web", "--admin", node.Addresses.Admin)
+		if err != nil || !strings.Contains(out, "lock, until") || !strings.Contains(out, "other") {
+			return fmt.Errorf("%v\n%s", err, out)
+		}
+		return nil
+	})
+
+	byUUID := locked.GroupID + "/web@good"
+	for _, args := range [][]string{
+		{"export", "web@good", image}, {"export", "gw/web@good", image}, {"export", "gw/other/web@good", image},
+		{"ls", "web@good", "/"}, {"serve", "web@good"},
+	} {
+		out, err := harness.Run(s.ctx, append([]string{weirBinary, "snapshot", "--admin", node.Addresses.Admin}, args...)...)
+		if err == nil || !strings.Contains(out+err.Error(), byUUID+" for the locked point") {
+			t.Errorf("snapshot %s: %v\n%s", args, err, out)
+		}
+	}
+	weir(t, s.ctx, node, "snapshot", "export", byUUID, image)
+	run(t, s.ctx, "qemu-io", "-f", "raw", "-c", "read -P 1 0 1M", image)
+}
