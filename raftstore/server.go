@@ -53,7 +53,7 @@ func (n *Node) newServices() (s services) {
 	s.locks = points.NewLockService(n.raft, m.Reports, m.Levels, s.reads, st.HasBucket())
 	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, n.log)
 	s.scrubs = scrub.New(n.ctx, n.raft, n.peers, st.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)
-	s.clones = clones.New(n.raft, n.peers, o.Clones)
+	s.clones = clones.New(n.raft, n.peers, o.Clones, st.Claims)
 	s.status = status.New(n.raft, m.Reports, st.Copies, n.contacts)
 	return s
 }

@@ -60,7 +60,16 @@ func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.
 	if err := s.opt.DiskPlaces.Allow(st); err != nil {
 		return nil, false, err
 	}
-	return disk.OpenBacking(ctx, st, isNew)
+	if err := s.Claims.Check(st); err != nil {
+		return nil, false, err
+	}
+	if b, created, err = disk.OpenBacking(ctx, st, isNew); err != nil {
+		return nil, false, err
+	}
+	if err := s.Claims.Record(st); err != nil {
+		return nil, false, errors.Join(err, b.Close())
+	}
+	return b, created, nil
 }
 
 func (c localCopies) Point(p ident.Point) (PointReader, error) {

@@ -52,17 +52,21 @@ func PointToRead(ctx context.Context, d *client.Client, s string) (VolumePoint, 
 	if err != nil || len(st.Groups) < 2 {
 		return at, err
 	}
-	if has, err := pointsContain(ctx, d, at.Group, at.Volume, at.Point); has || err != nil {
-		return at, err
-	}
 	volume, _, _ := strings.Cut(s, "@")
+	if has, err := pointsContain(ctx, d, at.Group, at.Volume, at.Point); err != nil {
+		return at, err
+	} else if has {
+		return at, refuseIfLockedElsewhere(ctx, d, st, volume, at)
+	}
 	scope, _ := SplitVolume(volume)
 	if g, err := st.Group(at.Group); err == nil && scope == "" && g.Gateway != nil {
 		scope = g.Gateway.Name
 	}
 	found, err := formerGroups(ctx, d, st, scope, at.Volume, at.Point)
 	if err == nil && len(found) > 0 {
-		at.Group, err = onlyGroup(st, found, at.Volume)
+		if at.Group, err = onlyGroup(st, found, at.Volume); err == nil {
+			err = refuseIfLockedElsewhere(ctx, d, st, volume, at)
+		}
 	}
 	return at, err
 }

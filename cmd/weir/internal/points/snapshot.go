@@ -136,7 +136,10 @@ func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string
 func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []string, err error) {
 	if len(args) == 1 {
 		group, err := lookup.GroupByVolume(c, d, args)
-		return []string{group}, err
+		if err != nil {
+			return nil, err
+		}
+		return lookup.GroupsToList(c.Context(), d, args[0], group)
 	}
 	st, err := d.Status(c.Context())
 	for _, g := range st.Groups {
