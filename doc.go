@@ -14,9 +14,9 @@
 //	intercept   target, classify, admin/shell
 //	replicate   target, classify, intercept
 //	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/vfs, replicate, admin/shell
-//	admin       target/backoff, target/crc32c, intercept/durable
+//	admin       target/backoff, target/crc32c, target/textfile, intercept/durable
 //	appliance   target, classify, intercept, replicate, raftstore, admin
-//	cmd         appliance, admin
+//	cmd         appliance, admin, target/textfile
 //	tests       everything
 //
 // Test code in any package may also import tests/testenv. Only test code may import a package whose name ends in
@@ -32,6 +32,8 @@
 //	target/backoff       delays between retries
 //	target/crc32c        checksums
 //	target/errkind       the kinds of errors
+//	target/textfile      reading passwords, tokens, credential files and PEM files
+//	admin/strict         reading YAML settings
 //	admin/shell          quoting values in printed commands
 //	intercept/ident      identifiers of groups, volumes and recovery points
 //	intercept/leaf       block hashes, state hashes and runs of blocks

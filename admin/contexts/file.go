@@ -1,7 +1,6 @@
 package contexts
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/admin/strict"
 	"github.com/weirstor/weir/intercept/durable"
 )
 
@@ -60,15 +60,14 @@ func Read(path string) (*Set, error) {
 // parse reads the content of a file.
 func parse(b []byte) (*Set, error) {
 	s := &Set{}
-	d := yaml.NewDecoder(bytes.NewReader(b))
-	d.KnownFields(true)
-	if err := d.Decode(s); err != nil && !errors.Is(err, io.EOF) {
+	root, err := strict.Parse(b)
+	if err == nil {
+		err = strict.DecodeNode(root, s)
+	}
+	if err != nil {
 		return nil, err
 	}
-	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return nil, errors.New("more than one document")
-	}
-	lines := linesOf(b)
+	lines := linesOf(root)
 	seen := make(map[string]bool)
 	for i, c := range s.Contexts {
 		err := c.Check()
@@ -101,12 +100,8 @@ func (l lines) context(i int) int {
 }
 
 // linesOf finds the line numbers in a file that has already been decoded successfully.
-func linesOf(b []byte) (out lines) {
-	var root yaml.Node
-	if yaml.Unmarshal(b, &root) != nil || len(root.Content) == 0 {
-		return out
-	}
-	top := root.Content[0].Content
+func linesOf(root *yaml.Node) (out lines) {
+	top := root.Content
 	for i := 0; i+1 < len(top); i += 2 {
 		switch key, value := top[i], top[i+1]; key.Value {
 		case "current":

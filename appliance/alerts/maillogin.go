@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/smtp"
-	"os"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // login authenticates to a mail server with a mechanism that the server offers (RFC 4954).
@@ -20,11 +20,14 @@ func login(ctx context.Context, c *smtp.Client, conf config.SMTP, host string) e
 	if conf.User == "" {
 		return nil
 	}
-	b, err := os.ReadFile(conf.PasswordFile)
+	read := textfile.ReadPassword
+	if conf.OAuth != (config.OAuth{}) {
+		read = textfile.ReadToken
+	}
+	secret, err := read(conf.PasswordFile)
 	if err != nil {
 		return fmt.Errorf("password: %w", err)
 	}
-	secret := strings.TrimRight(string(b), "\r\n")
 	_, list := c.Extension("AUTH")
 	offered := strings.Fields(strings.ToUpper(list))
 	switch {
@@ -40,6 +43,9 @@ func login(ctx context.Context, c *smtp.Client, conf config.SMTP, host string) e
 		err = c.Auth(&mechanism{name: "LOGIN", answers: []string{conf.User, secret}})
 	default:
 		err = c.Auth(smtp.PlainAuth("", conf.User, secret, host))
+	}
+	if caveat := textfile.Caveat(secret); permanent(err) && caveat != "" {
+		return fmt.Errorf("%w; in %s, %s", err, conf.PasswordFile, caveat)
 	}
 	if permanent(err) && slices.Contains(offered, "XOAUTH2") {
 		return fmt.Errorf("%w; where the service takes no passwords, set oauth", err)

@@ -11,10 +11,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
-	"strings"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // Receiver is a destination for messages. Send may be retried after an error, and returns when ctx ends.
@@ -55,11 +54,11 @@ func (w *webhook) Send(ctx context.Context, m Message) error {
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "weir")
 	if w.conf.TokenFile != "" {
-		token, err := os.ReadFile(w.conf.TokenFile)
+		token, err := textfile.ReadToken(w.conf.TokenFile)
 		if err != nil {
 			return fmt.Errorf("%s: token: %w", w.Name(), err)
 		}
-		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	conf, err := trust(w.conf.CAFile)
 	if err != nil {
@@ -108,7 +107,7 @@ func trust(file string) (*tls.Config, error) {
 	if file == "" {
 		return conf, nil
 	}
-	b, err := os.ReadFile(file)
+	b, err := textfile.Read(file)
 	if err != nil {
 		return nil, fmt.Errorf("authorities: %w", err)
 	}

@@ -3,6 +3,7 @@ package bandwidth
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,7 +11,7 @@ import (
 )
 
 // ErrSchedule means that a schedule or rate is invalid.
-var ErrSchedule = errors.New("no schedule of a bandwidth limit")
+var ErrSchedule = errors.New("invalid bandwidth limit")
 
 // Unlimited is the rate of a link without a limit.
 const Unlimited Rate = 0
@@ -68,6 +69,7 @@ type rule struct {
 	from, to int // minutes since midnight; if to is less than from, the range ends on the next day
 	days     [7]bool
 	rate     Rate
+	text     string
 }
 
 // Schedule gives the bandwidth limit for any time. The zero value is always unlimited.
@@ -108,9 +110,32 @@ func Parse(text, zone string) (*Schedule, error) {
 	return s, nil
 }
 
+// CheckReachable returns ErrSchedule if a rule can never apply, because earlier rules cover all its times. Parse accepts such a
+// schedule, so that a stored one does not stop a gateway from starting. A final "else" after rules that add up to the whole week
+// is harmless, and is accepted.
+func (s *Schedule) CheckReachable() error {
+	if s == nil {
+		return nil
+	}
+	applies, used := make([]bool, len(s.rules)), 0
+	for m := range 7 * 24 * 60 {
+		i := slices.IndexFunc(s.rules, func(r rule) bool { return r.fits(time.Weekday(m/(24*60)), m%(24*60)) })
+		if i >= 0 && !applies[i] {
+			applies[i], used = true, used+1
+		}
+	}
+	isElse := func(r rule) bool { return strings.HasPrefix(strings.ToLower(r.text), "else ") }
+	i := slices.Index(applies, false)
+	if i < 0 || i == len(s.rules)-1 && used > 1 && slices.IndexFunc(s.rules, isElse) == i {
+		return nil
+	}
+	return fmt.Errorf("%w: the rule %q never applies, because the first rule that matches counts; move it to the front, or remove it",
+		ErrSchedule, s.rules[i].text)
+}
+
 // parseRule reads the words of one rule: the last is its rate.
 func parseRule(words []string) (rule, error) {
-	r := rule{to: 24 * 60, days: [7]bool{true, true, true, true, true, true, true}}
+	r := rule{to: 24 * 60, days: [7]bool{true, true, true, true, true, true, true}, text: strings.Join(words, " ")}
 	last := len(words) - 1
 	var err error
 	if r.rate, err = ParseRate(words[last]); err != nil {

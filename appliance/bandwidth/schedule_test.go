@@ -2,6 +2,7 @@ package bandwidth
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 )
@@ -70,6 +71,27 @@ func TestScheduleIsRefused(t *testing.T) {
 	}
 	if _, err := Parse("20Mbit", "Mars/Olympus"); !errors.Is(err, ErrSchedule) {
 		t.Errorf("an unknown zone: %v", err)
+	}
+}
+
+func TestRulesThatNeverApply(t *testing.T) {
+	for text, dead := range map[string]string{
+		"else 100Mbit; 00:00-24:00 1Mbit":                         "00:00-24:00 1Mbit",
+		"20Mbit; else 100Mbit":                                    "else 100Mbit",
+		"mon-fri 20Mbit; 08:00-18:00 tue 5Mbit; else 1Gbit":       "08:00-18:00 tue 5Mbit",
+		"22:00-06:00 fri 20Mbit; 01:00-02:00 sat 5Mbit":           "01:00-02:00 sat 5Mbit",
+		"mon 1Mbit; else 2Mbit; else 3Mbit":                       "else 3Mbit",
+		"08:00-18:00 tue 5Mbit; mon-fri 20Mbit; else 1Gbit":       "",
+		"22:00-06:00 fri 20Mbit; 01:00-02:00 fri 5Mbit":           "",
+		"08:00-18:00 20Mbit; 18:00-08:00 100Mbit; else unlimited": "",
+	} {
+		s, err := Parse(text, "UTC")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.CheckReachable(); dead == "" && err != nil || dead != "" && (!errors.Is(err, ErrSchedule) || !strings.Contains(err.Error(), dead)) {
+			t.Errorf("%q: %v, want an error about %q", text, err, dead)
+		}
 	}
 }
 

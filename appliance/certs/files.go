@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 func writeIdentity(dir string, key *ecdsa.PrivateKey, cert, ca *x509.Certificate) error {
@@ -42,7 +43,7 @@ func writePEM(path, kind string, der []byte, mode os.FileMode) error {
 }
 
 func readPEM(path, kind string) ([]byte, error) {
-	b, err := os.ReadFile(path)
+	b, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}

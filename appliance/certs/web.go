@@ -16,6 +16,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/weirstor/weir/target/textfile"
 )
 
 const (
@@ -91,11 +93,11 @@ const webSubject = "Weir admin"
 func isGenerated(c *x509.Certificate) bool { return c.Subject.CommonName == webSubject }
 
 func readWeb(dir string) (*Web, error) {
-	chain, err := os.ReadFile(filepath.Join(dir, webCertFile))
+	chain, err := textfile.Read(filepath.Join(dir, webCertFile))
 	if err != nil {
 		return nil, err
 	}
-	key, err := os.ReadFile(filepath.Join(dir, webKeyFile))
+	key, err := textfile.Read(filepath.Join(dir, webKeyFile))
 	if err != nil {
 		return nil, err
 	}

@@ -71,7 +71,7 @@ type Config struct {
 	Lending    string     `yaml:"lending"`                      // scope of deduplication: cluster, gateway or off
 	S3         S3         `yaml:"s3" for:"provider up"`         // bucket for store packs
 
-	DiskPlaces []string `yaml:"disk_places" for:"provider up"` // directories, devices and NBD servers allowed for standby disks; empty: any
+	DiskPlaces []string `yaml:"disk_places,omitempty" for:"provider up"` // directories, devices and NBD servers allowed for standby disks; nil: any
 
 	ServeNBD   string `yaml:"serve_nbd" for:"provider"`   // HOST:PORT at which a provider serves its clones
 	ServeISCSI string `yaml:"serve_iscsi" for:"provider"` // the same over iSCSI

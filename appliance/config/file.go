@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/weirstor/weir/appliance/strict"
+	"github.com/weirstor/weir/admin/strict"
 )
 
 // fileBytesMax is the maximum size of a configuration file.

@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/weirstor/weir/appliance/strict"
+	"github.com/weirstor/weir/admin/strict"
 )
 
 var listIndex = regexp.MustCompile(`\.\d+`)
@@ -17,13 +17,17 @@ var listIndex = regexp.MustCompile(`\.\d+`)
 // normalize rewrites an unambiguous alternative spelling of a value into the form that its field parses. It leaves
 // other values for the decoder to reject.
 func normalize(path string, n *yaml.Node) {
+	key := strings.ReplaceAll(listIndex.ReplaceAllString(path, "[]"), "<<.", "")
+	if key == "disk_places" && n.Kind != yaml.MappingNode && len(n.Content) == 0 && (n.Value == "" || n.ShortTag() == "!!null") {
+		n.SetString(Off) // an empty list must not mean that no list is configured
+	}
 	if n.ShortTag() == "!!null" {
 		return
 	}
-	switch listIndex.ReplaceAllString(path, "[]") {
-	case "volumes", "providers", "hosts":
+	switch strings.TrimPrefix(key, "groups[].") { // a group's settings have the forms of the top level
+	case "volumes", "providers", "hosts", "groups", "proxies":
 		toList(n, strings.Split(n.Value, ","))
-	case "disks", "alerts.smtp[].to": // a path or a name may contain a comma
+	case "disks", "disk_places", "alerts.smtp[].to": // a path or a name may contain a comma
 		if !strings.Contains(n.Value, ",") {
 			toList(n, []string{n.Value})
 		}
@@ -34,7 +38,7 @@ func normalize(path string, n *yaml.Node) {
 	case "nbd", "iscsi", "iscsi_portals":
 		toCommas(n)
 		rewrite(n, offWord)
-	case "admin", "listen", "serve_nbd", "serve_iscsi":
+	case "admin", "listen", "serve_nbd", "serve_iscsi", "disk_places[]":
 		rewrite(n, offWord)
 	case "admin_tls", "nbd_tls", "lending", "writes", "sensitivity", "disks[].kind", "disks[].policy", "alerts.smtp[].tls":
 		rewrite(n, keyword)

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstor/weir/admin/strict"
 	"github.com/weirstor/weir/appliance/bandwidth"
-	"github.com/weirstor/weir/appliance/strict"
 )
 
 // Ineffective returns an error that lists, with line numbers, the settings that would not have their intended effect
@@ -59,7 +59,8 @@ func (c *Config) otherRoles(command string) error {
 			return
 		}
 		v := set.FieldByName(field.Name)
-		if v.String() == Off || v.Kind() == reflect.Slice && v.Len() == 0 || reflect.DeepEqual(v.Interface(), defaults.FieldByName(field.Name).Interface()) {
+		off := v.String() == Off || v.Kind() == reflect.Slice && (v.Len() == 0 || v.Index(0).String() == Off)
+		if off || reflect.DeepEqual(v.Interface(), defaults.FieldByName(field.Name).Interface()) {
 			return
 		}
 		errs = append(errs, in(fmt.Errorf("%s has no effect for weir %s: remove it, or move it to the file of weir %s", key, command, users[0]), key))
@@ -87,10 +88,18 @@ func (c *Config) checkLimit() error {
 	if _, err := time.LoadLocation(c.LimitZone); err != nil {
 		return in(fmt.Errorf("limit_zone: %q is no time zone such as Europe/Vienna or UTC", c.LimitZone), "limit_zone")
 	}
-	if _, err := bandwidth.Parse(cmp.Or(c.Limit, "unlimited"), c.LimitZone); err != nil {
-		return in(fmt.Errorf("limit: %w", err), "limit")
+	check := func(limit string) error {
+		s, err := bandwidth.Parse(cmp.Or(limit, "unlimited"), c.LimitZone)
+		if err = cmp.Or(err, s.CheckReachable()); err != nil {
+			return in(fmt.Errorf("limit: %w", err), "limit")
+		}
+		return nil
 	}
-	return nil
+	errs := []error{check(c.Limit)}
+	for i, g := range c.Groups {
+		errs = append(errs, in(check(g.Limit), item("groups", i)))
+	}
+	return all(errs...)
 }
 
 // checkAdvertised validates the address that a node advertises to others.

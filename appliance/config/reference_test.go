@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstor/weir/appliance/strict"
+	"github.com/weirstor/weir/admin/strict"
 )
 
 const referencePage = "../../docs/guide/configuration.md"

@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/weirstor/weir/appliance/strict"
+	"github.com/weirstor/weir/admin/strict"
 )
 
 // Duration is written as 250ms, 30s, 5 min, 1h30m, 7d or 2 weeks.

@@ -51,6 +51,17 @@ func TestFormsAreTakenAsMeant(t *testing.T) {
 		{"up", "alerts: {rules: {lag: {limit: 2m}, scrambled: {limit: 1K}}}", "alerts: {rules: {lag: {limit: 120}, scrambled: {limit: 1024}}}"},
 		{"provider", "log_budget: 4G\nvolumes:", ""},
 		{"up", "---", ""},
+		{"up", "groups:\n- name: g\n  volumes: a:1G, b:2G", "groups: [{name: g, volumes: [a:1G, b:2G]}]"},
+		{"up", "groups:\n- name: g\n  volumes:\n  - a: 1G\n  - {name: b, size: 1G, block_size: 4K}", "groups: [{name: g, volumes: [a:1G, b:1G:4096]}]"},
+		{"up", "groups: g, h", "groups: [g, h]"},
+		{"up", "keep_last: 0100\nreplicas: 01\ngroups: [{name: 007, weight: 010}, {name: h, <<: {weight: 09}}]",
+			"keep_last: 100\nreplicas: 1\ngroups: [{name: '007', weight: 10}, {name: h, weight: 9}]"},
+		{"up", "alerts: {rules: {lag: {limit: 060}}}", "alerts: {rules: {lag: {limit: 60}}}"},
+		{"provider", "disk_places: []", "disk_places: [off]"},
+		{"provider", "disk_places:\n# - /srv", "disk_places: [off]"},
+		{"provider", "disk_places: No", "disk_places: [off]"},
+		{"provider", "disk_places: /srv", "disk_places: [/srv]"},
+		{"gateway", "disk_places: []", "disk_places: off"},
 	} {
 		got, err := load(t, tc[0], tc[1])
 		want, wantErr := load(t, tc[0], tc[2])
@@ -64,6 +75,8 @@ func TestFormsAreTakenAsMeant(t *testing.T) {
 func TestRefusalsNameLineAndForm(t *testing.T) {
 	for _, tc := range [][3]string{
 		{"gateway", "encryption: {key_file: /k}", "line 2: encryption has no effect for weir gateway"},
+		{"up", "limit: else 100Mbit; 00:00-24:00 1Mbit", `line 2: limit: invalid bandwidth limit: the rule "00:00-24:00 1Mbit" never applies`},
+		{"up", "groups:\n- name: g\n  limit: 9Mbit; mon 1Mbit", `line 4: limit: invalid bandwidth limit: the rule "mon 1Mbit" never applies`},
 		{"provider", "limit: 20Mbit", "line 2: limit has no effect for weir provider"},
 		{"provider", "iscsi_portals: a.example:3260", "line 2: iscsi_portals has no effect"},
 		{"provider", "volumes: [a:1G]", "line 2: volumes, disks and providers"},
@@ -74,7 +87,7 @@ func TestRefusalsNameLineAndForm(t *testing.T) {
 		{"up", "s3: {region: x}", "line 2: s3 has no effect without url"},
 		{"up", "iscsi:", "line 2: iscsi has no value: write iscsi: off"},
 		{"up", "iscsi: a:99999", "line 2: iscsi:"},
-		{"up", "limit: 20mbps", `line 2: limit: no schedule of a bandwidth limit: "20mbps" is no rate such as 20Mbit`},
+		{"up", "limit: 20mbps", `line 2: limit: invalid bandwidth limit: "20mbps" is no rate such as 20Mbit`},
 		{"up", "limit_zone: Vienna", `line 2: limit_zone: "Vienna" is no time zone such as Europe/Vienna`},
 		{"gateway", "providers:\n  - a:1\n  - b", `line 4: providers: "b" is not HOST:PORT`},
 		{"up", "certs: “/etc/weir”", "line 2: certs: the quotes"},

@@ -1,14 +1,18 @@
 package bucket
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // ErrCredentials means that no usable credentials were found.
@@ -38,13 +42,14 @@ const (
 	envAccess  = "AWS_ACCESS_KEY_ID"
 	envSecret  = "AWS_SECRET_ACCESS_KEY"
 	envSession = "AWS_SESSION_TOKEN"
+	envProfile = "AWS_PROFILE"
 )
 
-// LoadCredentials reads credentials from file, or from the environment if file is "". The file consists of NAME=VALUE
-// lines with the names of the environment variables. The case of the names and spaces around = are ignored. Only the
-// file's owner may have access to it.
+// LoadCredentials reads credentials from file, or from the environment if file is "". The file sets the same variables,
+// in any form that textfile.Variables reads. Among several profiles, the one that AWS_PROFILE names counts, or else "default". Only
+// the file's owner may have access to it.
 func LoadCredentials(file string) (Credentials, error) {
-	get := os.Getenv
+	get := func(name string) string { return textfile.Unquote(os.Getenv(name)) }
 	where := "the environment"
 	if file != "" {
 		m, err := readKeys(file)
@@ -66,23 +71,24 @@ func readKeys(file string) (map[string]string, error) {
 		return nil, err
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return nil, fmt.Errorf("%s may be read by others (mode %04o): chmod 600 it", file, mode)
+		return nil, fmt.Errorf("%s may be read by others (mode %04o); run: chmod 600 %s", file, mode, shell.Word(file))
 	}
-	b, err := os.ReadFile(file)
+	b, err := textfile.Read(file)
 	if err != nil {
 		return nil, err
 	}
-	m := map[string]string{}
-	for s := bufio.NewScanner(bytes.NewReader(b)); s.Scan(); {
-		line := strings.TrimSpace(s.Text())
-		if line == "" || line[0] == '#' || line[0] == '[' {
-			continue
-		}
-		name, value, ok := strings.Cut(line, "=")
-		if !ok {
-			return nil, fmt.Errorf("%s: a line is not NAME=VALUE", file)
-		}
-		m[strings.ToUpper(strings.TrimSpace(name))] = strings.TrimSpace(value)
+	profiles, err := textfile.Variables(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	return m, nil
+	maps.DeleteFunc(profiles, func(_ string, keys map[string]string) bool { return keys[envAccess] == "" })
+	names, chosen := slices.Sorted(maps.Keys(profiles)), cmp.Or(os.Getenv(envProfile), textfile.DefaultProfile)
+	if len(names) == 1 {
+		chosen = names[0]
+	}
+	if len(names) > 1 && profiles[chosen] == nil {
+		return nil, fmt.Errorf("%s has the profiles %s, but not %s; set %s for the daemon, or keep only one profile in the file",
+			file, strings.Join(names, ", "), chosen, envProfile)
+	}
+	return profiles[chosen], nil
 }

@@ -13,7 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // Wrapper encrypts data keys, so that the ring can safely be stored next to the packs. It is safe for concurrent use.
@@ -47,11 +49,12 @@ func OpenFile(path string) (*File, error) {
 		return nil, fmt.Errorf("%w: wrapping key: %w", ErrKey, err)
 	}
 	if info.Mode().Perm()&0o007 != 0 {
-		return nil, fmt.Errorf("%w: wrapping key %s is open to every user (mode %04o): chmod 600 it", ErrKey, path, info.Mode().Perm())
+		return nil, fmt.Errorf("%w: wrapping key %s is open to every user (mode %04o); run: chmod 600 %s", ErrKey, path, info.Mode().Perm(), shell.Word(path))
 	}
 	key := b
 	if len(b) != KeyBytes {
-		if key, err = hex.DecodeString(string(bytes.TrimSpace(b))); err != nil || len(key) != KeyBytes {
+		digits, _ := textfile.Token(b) // "" is refused below
+		if key, err = hex.DecodeString(digits); err != nil || len(key) != KeyBytes {
 			return nil, fmt.Errorf("%w: %s holds no wrapping key: want 64 hexadecimal digits (openssl rand -hex 32) or 32 bytes",
 				ErrKey, path)
 		}

@@ -3,16 +3,16 @@ package adminport
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/auth/sso"
 	weblogin "github.com/weirstor/weir/admin/login"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // identitiesTimeout bounds one request to the identity provider.
@@ -26,15 +26,14 @@ func (s *Port) identities() (weblogin.SSO, error) {
 	}
 	secret := ""
 	if o.ClientSecretFile != "" {
-		b, err := os.ReadFile(o.ClientSecretFile)
-		if err != nil {
+		var err error
+		if secret, err = textfile.ReadToken(o.ClientSecretFile); err != nil && !errors.Is(err, textfile.ErrEmpty) { // a public client has none
 			return nil, fmt.Errorf("%w: secret for the provider of identities: %w", api.ErrInvalid, err)
 		}
-		secret = strings.TrimSpace(string(b))
 	}
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if o.CA != "" {
-		b, err := os.ReadFile(o.CA)
+		b, err := textfile.Read(o.CA)
 		if err != nil {
 			return nil, fmt.Errorf("%w: authority of the provider of identities: %w", api.ErrInvalid, err)
 		}

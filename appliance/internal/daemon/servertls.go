@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // ServerTLS holds the certificates of the NBD server or the admin port. Changed files are reloaded when the next client connects.
@@ -95,8 +96,8 @@ func (d *ServerTLS) stat() (out [3]fileStamp) {
 
 // load reads the files.
 func (d *ServerTLS) load() (*tls.Config, []byte, error) {
-	chain, err1 := os.ReadFile(d.Cert)
-	key, err2 := os.ReadFile(d.Key)
+	chain, err1 := textfile.Read(d.Cert)
+	key, err2 := textfile.Read(d.Key)
 	pair, err := tls.X509KeyPair(chain, key)
 	if err = errors.Join(err1, err2, err); err != nil {
 		return nil, nil, fmt.Errorf("%w: certificate of the %s: %w", api.ErrInvalid, d.Service, err)
@@ -105,7 +106,7 @@ func (d *ServerTLS) load() (*tls.Config, []byte, error) {
 	if d.Clients == "" {
 		return out, chain, nil
 	}
-	b, err := os.ReadFile(d.Clients)
+	b, err := textfile.Read(d.Clients)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: authorities of NBD clients: %w", api.ErrInvalid, err)
 	}

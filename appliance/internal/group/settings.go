@@ -115,8 +115,12 @@ func (g *Group) ChangeLimit(change *api.LimitChange) error {
 	} else if change.Schedule == "" {
 		return fmt.Errorf("%w: the schedule is empty; unlimited is one", api.ErrInvalid)
 	}
-	if _, err := effective.parse(); err != nil {
+	schedule, err := effective.parse()
+	if err != nil {
 		return err
+	}
+	if err := schedule.CheckReachable(); err != nil && k != nil {
+		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	if err := g.Record.Change(func(f *Record) { f.Limit = k }); err != nil {
 		return err

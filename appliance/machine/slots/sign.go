@@ -12,6 +12,7 @@ import (
 	"os"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 const pemType = "PRIVATE KEY"
@@ -41,7 +42,7 @@ func PublicOf(path string) (PublicKey, error) {
 }
 
 func privateKey(path string) (ed25519.PrivateKey, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}

@@ -9,9 +9,10 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // Constants from proto.md, sections "Option types" and "Option reply types".
@@ -151,7 +152,7 @@ func (p Place) tlsConfig() (*tls.Config, error) {
 	if p.Certs == "" {
 		return config, nil
 	}
-	switch ca, err := os.ReadFile(filepath.Join(p.Certs, "ca-cert.pem")); {
+	switch ca, err := textfile.Read(filepath.Join(p.Certs, "ca-cert.pem")); {
 	case err == nil:
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(ca) {
@@ -160,11 +161,15 @@ func (p Place) tlsConfig() (*tls.Config, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
-	cert := filepath.Join(p.Certs, "client-cert.pem")
-	if _, err := os.Stat(cert); errors.Is(err, fs.ErrNotExist) {
+	cert, certErr := textfile.Read(filepath.Join(p.Certs, "client-cert.pem"))
+	if errors.Is(certErr, fs.ErrNotExist) {
 		return config, nil
 	}
-	pair, err := tls.LoadX509KeyPair(cert, filepath.Join(p.Certs, "client-key.pem"))
+	key, err := textfile.Read(filepath.Join(p.Certs, "client-key.pem"))
+	if err = errors.Join(certErr, err); err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(cert, key)
 	config.Certificates = []tls.Certificate{pair}
 	return config, err
 }

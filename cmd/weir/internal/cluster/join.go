@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 func clusterToken() *cobra.Command {
@@ -135,8 +136,15 @@ const tokenBytesMax = 16 << 10
 
 func readToken(in io.Reader, arg string) (string, error) {
 	if arg != "-" {
-		return arg, nil
+		in = strings.NewReader(arg) // "$(cat FILE)" keeps a byte order mark
 	}
 	b, err := io.ReadAll(io.LimitReader(in, tokenBytesMax))
-	return strings.TrimSpace(string(b)), err
+	if err != nil {
+		return "", err
+	}
+	token, err := textfile.Token(b)
+	if err != nil {
+		return "", fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
+	}
+	return token, nil
 }

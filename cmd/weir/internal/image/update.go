@@ -10,13 +10,14 @@ import (
 
 	"github.com/weirstor/weir/appliance/machine/firstboot"
 	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // updateKeys are the public keys that updates may be signed with: those of the image and those of the settings.
 func updateKeys() ([]slots.PublicKey, error) {
 	var out []slots.PublicKey
 	for _, path := range []string{"/usr/lib/weir/update-keys", filepath.Join("/etc/weir", firstboot.UpdateKeysName)} {
-		b, err := os.ReadFile(path)
+		b, err := textfile.Read(path)
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}

@@ -1,12 +1,9 @@
 package operate
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/mattn/go-isatty"
@@ -19,6 +16,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // UserCommand returns weir user.
@@ -82,20 +80,20 @@ func userRole(r *cli.Remote) *cobra.Command {
 
 func showUser(p *output.Printer, u api.User) { p.Line("%s is %s", u.Name, u.Role) }
 
-const passwordBytesMax = 1 << 10
+const passwordBytesMax = 4 << 10
 
 // askPassword prompts twice on a terminal, without echo. Otherwise it reads one line from standard input.
 func askPassword(c *cobra.Command, what string) (string, error) {
 	in, ok := c.InOrStdin().(*os.File)
 	if !ok || !isatty.IsTerminal(in.Fd()) {
-		line, err := bufio.NewReader(io.LimitReader(c.InOrStdin(), passwordBytesMax)).ReadString('\n')
-		if err != nil && !errors.Is(err, io.EOF) {
-			return "", err
+		password, err := textfile.ScanPassword(io.LimitReader(c.InOrStdin(), passwordBytesMax))
+		if err != nil {
+			return "", fmt.Errorf("%w: %s on standard input: %w", exit.ErrUsage, what, err)
 		}
-		if line == "" {
-			return "", fmt.Errorf("%w: %s: nothing on standard input", exit.ErrUsage, what)
+		if caveat := textfile.Caveat(password); caveat != "" {
+			fmt.Fprintln(c.ErrOrStderr(), "note:", caveat)
 		}
-		return strings.TrimRight(line, "\r\n"), nil
+		return password, nil
 	}
 	ask := func(text string) (string, error) {
 		fmt.Fprintf(c.ErrOrStderr(), "%s: ", text)

@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // accessFlags holds the flags of weir volume access set.
@@ -26,6 +26,7 @@ type accessFlags struct {
 	mutual                        string
 	readOnly, sharing             config.Switch
 	stdin                         io.Reader
+	stderr                        io.Writer
 }
 
 func accessCommand(r *cli.Remote) *cobra.Command {
@@ -41,7 +42,7 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 			"  weir volume access set web --tls web.example.org --host 10.1.0.0/16\n" +
 			"  weir volume access set web --sharing on",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
-			f.stdin = c.InOrStdin()
+			f.stdin, f.stderr = c.InOrStdin(), c.ErrOrStderr()
 			a, err := d.Access(c.Context(), args[0])
 			if err != nil {
 				return a, err
@@ -114,6 +115,9 @@ func (f *accessFlags) user(s string) (api.AccessUser, error) {
 	if err != nil {
 		return u, fmt.Errorf("%w: secret of user %s: %w", exit.ErrUsage, u.Name, err)
 	}
+	if caveat := textfile.Caveat(secret); caveat != "" {
+		fmt.Fprintf(f.stderr, "secret of user %s: %s\n", u.Name, caveat)
+	}
 	u.Secret = secret
 	return u, nil
 }
@@ -141,14 +145,7 @@ func (f *accessFlags) secret(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	line, rest, _ := bytes.Cut(b, []byte("\n"))
-	if len(bytes.TrimSpace(rest)) > 0 {
-		return "", errors.New("more than one line")
-	}
-	if line = bytes.TrimSuffix(line, []byte("\r")); len(line) == 0 {
-		return "", errors.New("there is none in it")
-	}
-	return string(line), nil
+	return textfile.Password(b)
 }
 
 func accessEntries(list []string) []api.AccessEntry {

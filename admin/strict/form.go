@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,6 +82,8 @@ func (f *shapeChecker) fields(n *yaml.Node, t reflect.Type, name string) {
 			f.value(n.Content[i+1], t, key.Value)
 		} else if key.Value != "<<" { // "<<" is YAML's merge key
 			f.errs = append(f.errs, errorAt(key, "%q is not known here%s", key.Value, suggestion(key.Value, known)))
+		} else if merged := n.Content[i+1]; merged.Kind == yaml.MappingNode { // an alias is checked where it is defined
+			f.fields(merged, t, name)
 		}
 	}
 }
@@ -115,8 +118,12 @@ func (f *shapeChecker) scalar(n *yaml.Node, t reflect.Type, name string) {
 	}
 }
 
-// retype converts a string such as "50" or yes to a number or Boolean, if the field has that kind.
+// retype converts a string such as "50" or yes to a number or Boolean, if the field has that kind. It makes a number with leading
+// zeroes decimal, which YAML 1.1 would read as octal.
 func retype(n *yaml.Node, want reflect.Kind) {
+	if digits := Decimal(n.Value); digits != n.Value && want >= reflect.Int && want <= reflect.Float64 {
+		n.Tag, n.Style, n.Value = "!!int", 0, digits
+	}
 	if n.ShortTag() != "!!str" {
 		return
 	}
@@ -128,6 +135,11 @@ func retype(n *yaml.Node, want reflect.Kind) {
 		n.Tag, n.Value = "!!float", strconv.FormatFloat(x, 'e', -1, 64)
 	}
 }
+
+var leadingZeroes = regexp.MustCompile(`^([-+]?)0[0_]*([0-9][0-9_]*)$`)
+
+// Decimal removes the leading zeroes of a whole number, so that no parser takes it for octal. It returns other text unchanged.
+func Decimal(s string) string { return leadingZeroes.ReplaceAllString(s, "$1$2") }
 
 // Bool parses on, true, yes, off, false and no, ignoring case.
 func Bool(s string) (on, ok bool) {
