@@ -10,11 +10,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // S3Options say how to reach a bucket.
@@ -94,7 +95,7 @@ func transport(opt S3Options) (*http.Transport, error) {
 	if opt.CAFile == "" {
 		return t, nil
 	}
-	pem, err := os.ReadFile(opt.CAFile)
+	pem, err := textfile.Read(opt.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("certificates for the S3 server: %w", err)
 	}

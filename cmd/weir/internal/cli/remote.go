@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // Remote holds the flags that select a daemon and the output format.
@@ -58,7 +59,7 @@ func (r *Remote) Connect() (*client.Client, error) {
 		opt.Fingerprint = known.Fingerprint
 	}
 	if file := cmp.Or(r.ca, known.CAFile); file != "" && opt.Fingerprint == "" {
-		if opt.Certificate, err = os.ReadFile(file); err != nil {
+		if opt.Certificate, err = textfile.Read(file); err != nil {
 			return nil, fmt.Errorf("%w: certificate: %w", exit.ErrUsage, err)
 		}
 	}
@@ -73,13 +74,13 @@ func (r *Remote) Connect() (*client.Client, error) {
 func (r *Remote) readToken(ofContext string) (string, error) {
 	file := cmp.Or(r.token, ofContext)
 	if file == "" {
-		return os.Getenv("WEIR_TOKEN"), nil
+		return textfile.Unquote(os.Getenv("WEIR_TOKEN")), nil
 	}
-	b, err := os.ReadFile(file)
-	if err != nil {
+	token, err := textfile.ReadToken(file)
+	if err != nil && !errors.Is(err, textfile.ErrEmpty) {
 		return "", fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
 	}
-	return strings.TrimSpace(string(b)), nil
+	return token, nil
 }
 
 // Call returns a command body that connects, runs call and prints the result, as JSON or through show. If show is nil, it prints

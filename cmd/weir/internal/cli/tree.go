@@ -23,6 +23,10 @@ func FinishTree(root *cobra.Command) {
 		wrapArgErrors(c)
 	}
 	wrapDurationFlags(root)
+	for _, c := range allCommands(root) {
+		c.Flags().VisitAll(makeDecimal)
+		c.PersistentFlags().VisitAll(makeDecimal)
+	}
 }
 
 // allCommands returns c and all commands below it.
