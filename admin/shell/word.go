@@ -12,7 +12,7 @@ const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.
 // Word returns s as one word of a command, quoted only if necessary.
 func Word(s string) string {
 	if s == "" || s[0] == '=' || strings.Trim(s, plain) != "" { // zsh expands a leading equals sign
-		return Quote(s)
+		return escape(s)
 	}
 	return s
 }
@@ -26,9 +26,12 @@ func Join(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// Quote returns s in single quotes. Unprintable characters and bytes that are not UTF-8 would not survive a terminal, a mail or
+// Quote returns s in single quotes, which every POSIX shell reads exactly. It is for scripts that go to a shell directly.
+func Quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+
+// escape is like Quote. Unprintable characters and bytes that are not UTF-8 would not survive a terminal, a mail or
 // JSON, so they are written in the $'\ooo' notation of POSIX.1-2024. An older shell still reads the result as one word.
-func Quote(s string) string {
+func escape(s string) string {
 	var b strings.Builder
 	b.WriteByte('\'')
 	for s != "" {
