@@ -39,5 +39,6 @@
 //	intercept/leaf       block hashes, state hashes and runs of blocks
 //	intercept/vfs        the file system interface
 //	intercept/durable    replacing a file atomically and durably
+//	replicate/dial       connecting to a provider node, through a web proxy if one is set
 //	replicate/blockdiff  comparing the block hashes of two versions of a volume
 package weir

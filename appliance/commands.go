@@ -38,8 +38,9 @@ func PointInTarget(point string) string { return targetname.PointInTarget(point)
 func InitCluster(dir, name string) (certs.Identity, error) { return node.InitCluster(dir, name) }
 
 // Join exchanges a join token for a certificate, which it stores in dir. It also returns the addresses of the cluster's nodes.
-func Join(ctx context.Context, dir, token, name string) (certs.Identity, []string, error) {
-	return node.Join(ctx, dir, token, name)
+// It tries the addresses in via before those in the token.
+func Join(ctx context.Context, dir, token, name string, via []string) (certs.Identity, []string, error) {
+	return node.Join(ctx, dir, token, name, via)
 }
 
 // Keys lists the data keys of a stopped provider, after rotating or rewrapping them if that is requested.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -82,6 +83,9 @@ func (r *report) modules() {
 
 // ports reports which of the daemon's listen addresses another program is using.
 func (r *report) ports(c config.Config) {
+	if err := c.LoopbackNames(context.Background()); err != nil {
+		r.add("ports", Warning, "restart the node after the change", "%v", err)
+	}
 	running := make(map[string]bool)
 	if c.Data != "" {
 		if d, err := runfile.InDir(c.Data); err == nil {

@@ -10,9 +10,10 @@ import (
 	"crypto/x509/pkix"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"time"
+
+	"github.com/weirstor/weir/replicate/dial"
 )
 
 // attemptTimeout bounds the attempt at one address.
@@ -47,23 +48,19 @@ func Enroll(ctx context.Context, t Token, name string, key crypto.Signer) (*Repl
 func enrollAt(ctx context.Context, t Token, addr string, req Request) (*Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = raw.Close() }() // the reply has been read
-	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
-	conn := tls.Client(raw, &tls.Config{
+	conn, err := dial.TLS(ctx, addr, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{Protocol},
 		InsecureSkipVerify: true, // only the authority's fingerprint is known, and pinned checks that
 		VerifyConnection:   func(s tls.ConnectionState) error { return t.pinned(s.PeerCertificates, time.Now()) },
 	})
-	if err := conn.HandshakeContext(ctx); err != nil {
+	if err != nil {
 		if strings.Contains(err.Error(), "no application protocol") {
 			return nil, fmt.Errorf("it does not admit by token, or is of an older version: %w", err)
 		}
 		return nil, err
 	}
+	defer func() { _ = conn.Close() }() // the reply has been read
+	defer context.AfterFunc(ctx, func() { _ = conn.NetConn().Close() })()
 	if conn.ConnectionState().NegotiatedProtocol != Protocol {
 		return nil, fmt.Errorf("%w: it speaks %q", ErrMessage, conn.ConnectionState().NegotiatedProtocol)
 	}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/weirstor/weir/replicate/dial"
 )
 
 // RenewProtocol is the ALPN name of the protocol for renewing a certificate. The TLS handshake is the whole request:
@@ -35,7 +37,7 @@ func Renew(ctx context.Context, conf *tls.Config, addresses []string) ([]byte, e
 func renewAt(ctx context.Context, conf *tls.Config, addr string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
-	conn, err := (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", addr)
+	conn, err := dial.TLS(ctx, addr, conf)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/dial"
 )
 
 const (
@@ -117,10 +118,9 @@ func (s *RaftStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	conf := s.conf.Clone()
 	conf.NextProtos = append(targetProtocols(server), conf.NextProtos...)
 	conf.VerifyConnection = func(state tls.ConnectionState) error { return expect(state, name) }
-	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: timeout}, Config: conf}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	conn, err := d.DialContext(ctx, "tcp", hostPort)
+	conn, err := dial.TLS(ctx, hostPort, conf)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/weirstor/weir/replicate/dial"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -153,6 +155,7 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 		var nl *NotLeader
 		if errors.As(err, &nl) && nl.Address != "" {
 			c.AddFallback(nl.Address)
+			c.connectAhead(addr)
 			queue = slices.Insert(queue, 0, nl.Address)
 			continue
 		}
@@ -186,6 +189,19 @@ func (c *Client) AddFallback(addr string) {
 	}
 }
 
+// connectAhead starts to connect to all known addresses if the node that answered at addr has another address in the address book.
+// Behind forwarded ports, the book's addresses are unreachable, and their timeouts would otherwise add up.
+func (c *Client) connectAhead(addr string) {
+	if slices.Contains(c.AddressBook(), addr) {
+		return
+	}
+	for _, a := range c.Addresses() {
+		if cc, err := c.conn(a); err == nil {
+			cc.Connect()
+		}
+	}
+}
+
 func (c *Client) prefer(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -212,12 +228,12 @@ func (c *Client) conn(addr string) (*grpc.ClientConn, error) {
 // DialNode returns a connection to the single node at addr, with the codec, limits and keep-alive settings that all
 // connections between gateways and providers use. The connection is dropped if the peer is unresponsive for 20 s.
 func DialNode(addr string, conf *tls.Config, traffic *Traffic) (*grpc.ClientConn, error) {
-	creds := credentials.NewTLS(conf)
+	var creds credentials.TransportCredentials = explained{credentials.NewTLS(conf), addr}
 	if traffic != nil {
 		creds = counted{creds, traffic}
 	}
 	return grpc.NewClient("passthrough:///"+addr,
-		grpc.WithTransportCredentials(creds),
+		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(dial.TCP), grpc.WithNoProxy(),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(Codec()),
 			grpc.MaxCallRecvMsgSize(MaxMessageBytes),
@@ -230,4 +246,19 @@ func DialNode(addr string, conf *tls.Config, traffic *Traffic) (*grpc.ClientConn
 		grpc.WithInitialWindowSize(4<<20), grpc.WithInitialConnWindowSize(16<<20),
 		grpc.WithWriteBufferSize(256<<10), grpc.WithReadBufferSize(256<<10),
 	)
+}
+
+// explained wraps transport credentials so that a failed handshake names the web proxy that the connection went through.
+type explained struct {
+	credentials.TransportCredentials
+	addr string
+}
+
+func (e explained) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := e.TransportCredentials.ClientHandshake(ctx, host, raw)
+	return conn, info, dial.Explain(e.addr, err)
+}
+
+func (e explained) Clone() credentials.TransportCredentials {
+	return explained{e.TransportCredentials.Clone(), e.addr}
 }

@@ -43,11 +43,12 @@ const (
 )
 
 // OwnCertificates returns the certificates of role all. At the first start it creates an authority, a node certificate and a gateway
-// certificate.
+// certificate, with dates that stay valid if the clock is corrected later.
 func OwnCertificates(dir string, now time.Time) (node, gateway *certs.Loaded, err error) {
 	ca := filepath.Join(dir, "ca")
 	a, err := certs.OpenAuthority(ca)
-	if errors.Is(err, os.ErrNotExist) {
+	first := errors.Is(err, os.ErrNotExist)
+	if first {
 		a, err = newOwnAuthority(dir, ca, now, err)
 	}
 	if err != nil {
@@ -57,7 +58,18 @@ func OwnCertificates(dir string, now time.Time) (node, gateway *certs.Loaded, er
 		return nil, nil, err
 	}
 	gateway, err = ownCertificate(a, filepath.Join(dir, "gateway"), certs.Gateway, LocalGateway, now)
-	return node, gateway, err
+	if err != nil || !first {
+		return node, gateway, err
+	}
+	if err := OwnDirs(dir).Redate(now); err != nil {
+		return nil, nil, fmt.Errorf("own certificates: %w", err)
+	}
+	return OwnCertificates(dir, now)
+}
+
+// OwnDirs returns the directories below dir that OwnCertificates uses.
+func OwnDirs(dir string) certs.Own {
+	return certs.Own{Authority: filepath.Join(dir, "ca"), Identities: []string{filepath.Join(dir, "node"), filepath.Join(dir, "gateway")}}
 }
 
 // newOwnAuthority creates the authority in ca, where files are missing. If nothing has been issued yet, a first start was

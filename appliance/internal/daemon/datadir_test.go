@@ -36,3 +36,15 @@ func TestAuthorityInPart(t *testing.T) {
 		t.Errorf("the key was changed: %v", err)
 	}
 }
+
+// TestFirstStartUnderAWrongClock checks that the certificates need no restart when the clock is corrected. An expired certificate
+// is renewed while the daemon runs.
+func TestFirstStartUnderAWrongClock(t *testing.T) {
+	right := time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
+	for _, hours := range []time.Duration{2, 9600, -140000} {
+		dir := t.TempDir()
+		if _, _, err := OwnCertificates(dir, right.Add(hours*time.Hour)); err != nil || OwnDirs(dir).Misdated(right) {
+			t.Errorf("%d hours off: the certificates are misdated, %v", hours, err)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -27,8 +28,9 @@ func InitCluster(dir, name string) (certs.Identity, error) {
 }
 
 // Join creates a key in dir, presents the token to the cluster, and stores the certificate that it receives. An empty name defaults
-// to the host name. A retry after a failure reuses the same key.
-func Join(ctx context.Context, dir, token, name string) (certs.Identity, []string, error) {
+// to the host name. The addresses in via are tried before those in the token, which may be unreachable behind forwarded ports. A
+// retry after a failure reuses the same key.
+func Join(ctx context.Context, dir, token, name string, via []string) (certs.Identity, []string, error) {
 	t, err := enroll.Parse(token)
 	if err != nil {
 		return certs.Identity{}, nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
@@ -46,6 +48,7 @@ func Join(ctx context.Context, dir, token, name string) (certs.Identity, []strin
 	if err != nil {
 		return certs.Identity{}, nil, err
 	}
+	t.Addresses = slices.Concat(via, slices.DeleteFunc(t.Addresses, func(a string) bool { return slices.Contains(via, a) }))
 	reply, err := enroll.Enroll(ctx, t, name, key)
 	if err != nil {
 		return certs.Identity{}, nil, joinError(err)
@@ -64,7 +67,9 @@ func joinError(err error) error {
 	case errors.Is(err, enroll.ErrAuthority):
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnauthorized, err), "the address belongs to another cluster, or somebody stands in between")
 	}
-	return fmt.Errorf("%w: no member of the cluster could be asked: %w", api.ErrUnavailable, err)
+	return api.Advise(fmt.Errorf("%w: no node of the cluster is reachable: %w", api.ErrUnavailable, err),
+		"if the nodes have other addresses from here, as behind forwarded ports, give one: --via for weir cluster join, "+
+			"--providers for a gateway, or --join for a node")
 }
 
 // enrollment sets the options with which a provider node admits other machines, and the addresses at which it may join.

@@ -82,6 +82,7 @@ type joinResult struct {
 
 func clusterJoin() *cobra.Command {
 	var data, dir, name string
+	var via []string
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "join TOKEN --data DIR", ValidArgsFunction: cli.Complete(cli.FreeText), Short: "Enter a cluster with a token: get this machine's certificate", Args: cobra.ExactArgs(1),
@@ -102,7 +103,7 @@ func clusterJoin() *cobra.Command {
 				return err
 			}
 			defer cli.ActAsOwner(dir)()
-			id, members, err := appliance.Join(c.Context(), dir, token, name)
+			id, members, err := appliance.Join(c.Context(), dir, token, name, via)
 			if err != nil {
 				return err
 			}
@@ -110,7 +111,7 @@ func clusterJoin() *cobra.Command {
 			return output.Print(c, asJSON, j, func(p *output.Printer) {
 				p.Line("this machine is %s, certificate in %s", j.Identity, j.Folder)
 				if data != "" {
-					p.Line("start it: weir %s", startCommandFor(string(id.Role), data))
+					p.Line("start it: %s", startCommand(string(id.Role), data, via))
 				}
 			})
 		},
@@ -119,16 +120,24 @@ func clusterJoin() *cobra.Command {
 	p.StringVar(&data, "data", "", "`DIR` of the daemon's data (WEIR_DATA)")
 	p.StringVar(&dir, "certs", "", "`DIR` for the certificate (default DATA/certs)")
 	p.StringVar(&name, "name", "", "name of this machine (default: its host name)")
+	p.StringSliceVar(&via, "via", nil, "`HOST:PORT` at which this machine reaches a node, if the token's addresses are behind forwarded ports; may be repeated")
 	p.BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }
 
-// startCommandFor returns the arguments of weir that start a daemon of the given role.
-func startCommandFor(role, data string) string {
+// startCommand returns the command that starts a daemon of the given role, which reaches the cluster at the addresses in via.
+func startCommand(role, data string, via []string) string {
+	words := []string{"weir", role, "--data", data}
 	if role == "node" {
-		return fmt.Sprintf("provider --data %s --listen HOST:PORT", shell.Word(data))
+		words = []string{"weir", "provider", "--data", data, "--listen", "HOST:PORT"}
 	}
-	return shell.Join(role, "--data", data)
+	switch {
+	case len(via) > 0 && role == "node":
+		words = append(words, "--join", via[0])
+	case len(via) > 0:
+		words = append(words, "--providers", strings.Join(via, ","))
+	}
+	return shell.Join(words...)
 }
 
 // tokenBytesMax limits how much is read from standard input.

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // frontends adds the flags that say how clients reach volumes.
@@ -104,7 +105,15 @@ func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 	if _, err := os.Stat(filepath.Join(dir, "node.crt")); !errors.Is(err, os.ErrNotExist) {
 		return err // nil if it has already joined
 	}
-	id, _, err := appliance.Join(c.Context(), dir, token, cfg.Name)
+	token, err := textfile.Token([]byte(token))
+	if err != nil {
+		return fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
+	}
+	via := cfg.Providers
+	if cfg.Join != "" {
+		via = []string{cfg.Join}
+	}
+	id, _, err := appliance.Join(c.Context(), dir, token, cfg.Name, via)
 	if err == nil {
 		fmt.Fprintf(c.OutOrStdout(), "entered the cluster as %s\n", id)
 	}
