@@ -142,6 +142,9 @@ func (s *System) start(ctx context.Context) error {
 		}
 	}
 	node.DropUnusableListen(s.proc)
+	if err := node.RepairOwnCertificates(s.proc); err != nil {
+		return err
+	}
 	node, gateway, err := s.certificates()
 	if err != nil {
 		return err

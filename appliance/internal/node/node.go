@@ -38,9 +38,13 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 	if err != nil {
 		return err
 	}
+	address, err := s.address(ctx)
+	if err != nil {
+		return err
+	}
 	opt := raftstore.Options{
 		Name: l.Identity.Name, DataDir: filepath.Join(s.proc.Config.Data, "provider"),
-		Listen: s.proc.Config.Listen, Advertise: Advertised(s.proc.Config), TLS: l.TLS(),
+		Listen: s.proc.Config.Listen, Advertise: address, TLS: l.TLS(),
 		MemoryBytes: s.proc.Memory.Node, ReserveBytes: daemon.PackReserve, ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
 		DiskPlace:  func(path string) error { return s.proc.CheckOutsideData(config.Disk{Place: path}) },
 		DiskPlaces: places,
@@ -150,6 +154,22 @@ func DropUnusableListen(s *daemon.Process) {
 		s.Event("warning", "listen.failed", fmt.Sprintf("no other node can join: %v; correct or remove listen, and restart", err))
 		s.Config.Listen = privateListen
 	}
+}
+
+// RepairOwnCertificates makes the certificates of weir up valid if they were created under a wrong clock. It leaves them alone once
+// other nodes have joined, because all nodes must have the same CA certificate.
+func RepairOwnCertificates(s *daemon.Process) error {
+	members, err := certs.Members(s.Config.Data)
+	own, now := daemon.OwnDirs(daemon.CertsDir(s.Config)), s.Clock.Now()
+	if s.Role != api.RoleAll || err != nil || len(members) > 1 || !own.Misdated(now) {
+		return nil
+	}
+	if err := own.Redate(now); err != nil {
+		return fmt.Errorf("own certificates: %w", err)
+	}
+	s.Event("warning", "certificate.redated", "the certificates of this computer were not valid at the present time, and were signed again with the "+
+		"same keys; check the clock, and replace any unused join token")
+	return nil
 }
 
 func tryListen(cfg config.Config) error {
