@@ -78,8 +78,8 @@ func (f *shapeChecker) fields(n *yaml.Node, t reflect.Type, name string) {
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
-		if t, ok := known[key.Value]; ok {
-			f.value(n.Content[i+1], t, key.Value)
+		if field, ok := known[key.Value]; ok {
+			f.value(n.Content[i+1], field, key.Value)
 		} else if key.Value != "<<" { // "<<" is YAML's merge key
 			f.errs = append(f.errs, errorAt(key, "%q is not known here%s", key.Value, suggestion(key.Value, known)))
 		} else if merged := n.Content[i+1]; merged.Kind == yaml.MappingNode { // an alias is checked where it is defined

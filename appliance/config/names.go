@@ -25,12 +25,19 @@ func HasHostName(addr string) bool {
 func (c *Config) LoopbackNames(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
+	return c.loopbackNames(func(host string) []netip.Addr {
+		ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown name fails where it is used
+		return ips
+	})
+}
+
+func (c *Config) loopbackNames(resolve func(host string) []netip.Addr) error {
 	check := func(key, addr, effect string) error {
 		if !HasHostName(addr) {
 			return nil
 		}
 		host, _, _ := net.SplitHostPort(addr)
-		ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown name fails where it is used
+		ips := resolve(host)
 		i := slices.IndexFunc(ips, netip.Addr.IsLoopback)
 		if i < 0 {
 			return nil

@@ -15,10 +15,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// unreachableName returns an address at which nothing listens. Unlike "localhost", its name is not exempt from the web proxy.
+// unreachableName returns an address at which nothing listens. Its name needs no DNS, and in capitals it is not exempt from the proxy.
 func unreachableName(t *testing.T) string {
 	_, port, _ := net.SplitHostPort(testenv.Address(t))
-	return "localhost.:" + port
+	return "LOCALHOST:" + port
 }
 
 func joinToken(t *testing.T, node *harness.Daemon, role string) string {
