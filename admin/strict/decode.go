@@ -50,7 +50,7 @@ func Parse(b []byte) (*yaml.Node, error) {
 	return nil, fmt.Errorf("line %d: %w", before+1, err)
 }
 
-// checkPasteArtifacts detects leftovers of copying from a web page: Markdown fences and no-break spaces.
+// checkPasteArtifacts detects leftovers of copying from a web page: Markdown fences, no-break spaces and tabs.
 func checkPasteArtifacts(lines [][]byte) error {
 	for i, line := range lines {
 		if bytes.HasPrefix(line, []byte("```")) {
@@ -58,6 +58,9 @@ func checkPasteArtifacts(lines [][]byte) error {
 		}
 		if bytes.ContainsRune(line, '\u00a0') {
 			return fmt.Errorf("line %d: it has a no-break space; type its blanks again", i+1)
+		}
+		if bytes.HasPrefix(bytes.TrimLeft(line, " "), []byte("\t")) && len(bytes.TrimSpace(line)) > 0 {
+			return fmt.Errorf("line %d: it is indented with a tab; YAML allows only spaces", i+1)
 		}
 	}
 	return nil

@@ -92,6 +92,7 @@ func TestMisfits(t *testing.T) {
 func TestPasted(t *testing.T) {
 	for text, want := range map[string]string{
 		"```yaml\nshare: 1\n```\n":     "line 1: remove the lines with ```",
+		"share:\n\tverbose: true":      "line 2: it is indented with a tab",
 		"share:\u00a01\nverbose: true": "line 1: it has a no-break space",
 	} {
 		if err := Decode([]byte(text), &settings{}); err == nil || !strings.HasPrefix(err.Error(), want) {

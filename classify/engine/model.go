@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"sync"
+
+	"github.com/weirstor/weir/target/textfile"
 )
 
 // ModelVersion is the version of the model file. It changes whenever the features or answers change. Versions from
@@ -94,7 +96,7 @@ func Load(path string) (*Model, error) {
 	if f.Size() > maxModelBytes {
 		return nil, fmt.Errorf("model %s has %d bytes, at most %d are read", path, f.Size(), maxModelBytes)
 	}
-	b, err := os.ReadFile(path)
+	b, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}

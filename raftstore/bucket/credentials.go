@@ -81,7 +81,7 @@ func readKeys(file string) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	maps.DeleteFunc(profiles, func(_ string, keys map[string]string) bool { return keys[envAccess] == "" })
+	maps.DeleteFunc(profiles, func(_ string, keys map[string]string) bool { return keys[envAccess]+keys[envSecret] == "" })
 	names, chosen := slices.Sorted(maps.Keys(profiles)), cmp.Or(os.Getenv(envProfile), textfile.DefaultProfile)
 	if len(names) == 1 {
 		chosen = names[0]

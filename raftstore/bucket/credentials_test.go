@@ -20,6 +20,7 @@ func TestCredentialProfiles(t *testing.T) {
 		{"[default]\nregion = eu-west-1\n" + profile("weir"), "", "weir"},
 		{profile("weir"), "other", "weir"},
 		{profile("weir") + profile("admin"), "", ""},
+		{"[default]\naws_secret_access_key = hush\n" + profile("admin"), "", ""},
 		{profile("default") + profile("admin"), "other", ""},
 	} {
 		file := filepath.Join(t.TempDir(), "keys")

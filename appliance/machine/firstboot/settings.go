@@ -2,6 +2,7 @@ package firstboot
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -61,10 +62,10 @@ func ParseSeed(userData, metaData []byte) (Settings, error) {
 		return Settings{}, fmt.Errorf("%w: a file of the seed is larger than %d bytes", ErrSeed, seedBytesMax)
 	}
 	if err := yaml.Unmarshal(metaData, &meta); err != nil {
-		return Settings{}, fmt.Errorf("%w: meta-data: %w", ErrSeed, err)
+		return Settings{}, fmt.Errorf("%w: meta-data: %w", ErrSeed, explain(metaData, err))
 	}
 	if err := yaml.Unmarshal(userData, &user); err != nil {
-		return Settings{}, fmt.Errorf("%w: user-data: %w", ErrSeed, err)
+		return Settings{}, fmt.Errorf("%w: user-data: %w", ErrSeed, explain(userData, err))
 	}
 	if user.Weir.Kind != yaml.MappingNode {
 		return Settings{}, fmt.Errorf("%w: user-data has no key weir", ErrSeed)
@@ -84,6 +85,12 @@ func ParseSeed(userData, metaData []byte) (Settings, error) {
 		}
 	}
 	return s, s.check()
+}
+
+// explain returns the syntax error of b as package strict reports it, with its line and likely cause, or else err.
+func explain(b []byte, err error) error {
+	_, syntax := strict.Parse(b)
+	return cmp.Or(syntax, err)
 }
 
 // decode reads settings; a key that is not known is an error.
@@ -112,7 +119,7 @@ var hostname = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,62}[a-zA-Z0-9])?
 func (s *Settings) check() error {
 	switch {
 	case s.Hostname != "" && !hostname.MatchString(s.Hostname):
-		return fmt.Errorf("%w: hostname %q", ErrSeed, s.Hostname)
+		return fmt.Errorf("%w: hostname %q: want up to 64 of a-z, 0-9, dot and dash", ErrSeed, s.Hostname)
 	case len(s.Roles) == 0:
 		return fmt.Errorf("%w: no role is given, want one of %s", ErrSeed, strings.Join(Roles, ", "))
 	}
