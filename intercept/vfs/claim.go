@@ -26,9 +26,8 @@ func (OS) LinkedTo(name string) (string, error) {
 }
 
 // Claim opens a block device exclusively, as mounting it would (open(2), O_EXCL), or locks a regular file with
-// flock(2). To detect processes that have the file open without a lock, it requests a write lease, which the kernel
-// grants only if no one else has the file open (fcntl(2), F_SETLEASE). On file systems without leases such processes go
-// undetected.
+// flock(2). QEMU honors neither, so Claim also tests QEMU's locks. To detect other processes that have a file open, it
+// requests a write lease. They go undetected where no lease is available; see leaseRefused.
 func (OS) Claim(name string) (File, error) {
 	st, err := os.Stat(name)
 	if err != nil {
@@ -55,12 +54,26 @@ func claimFile(name string) (File, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
-	if _, err := unix.FcntlInt(uintptr(f.fd()), unix.F_SETLEASE, unix.F_WRLCK); errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY) {
-		f.Close()
-		return nil, fmt.Errorf("%s is open: %w%s", name, ErrLocked, DescribeHolder(name))
+	err = checkQEMULocks(f.File, qemuUsed, qemuDenied)
+	if err == nil && leaseRefused(f.File, unix.F_WRLCK) {
+		err = fmt.Errorf("%s is open: %w%s", name, ErrLocked, DescribeHolder(name))
 	}
-	_, _ = unix.FcntlInt(uintptr(f.fd()), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
 	return f, nil
+}
+
+// leaseRefused reports whether the kernel refuses a lease on f because the file is open elsewhere: in any way for F_WRLCK, or for
+// writing for F_RDLCK (fcntl(2), F_SETLEASE). It returns false if no lease is available. That is so for devices, on some file systems,
+// and for another user's file unless the process has CAP_LEASE.
+func leaseRefused(f *os.File, kind int) bool {
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, kind)
+	if err == nil {
+		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
+	}
+	return errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY)
 }
 
 func claimDevice(name string, st os.FileInfo) (File, error) {
@@ -72,6 +85,10 @@ func claimDevice(name string, st os.FileInfo) (File, error) {
 		return nil, fmt.Errorf("%s: %w (mounted, swap, or part of another device: lsblk shows which)", name, ErrLocked)
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := checkQEMULocks(f.File, qemuUsed, qemuDenied); err != nil {
+		f.Close()
 		return nil, err
 	}
 	return f, nil
@@ -97,18 +114,20 @@ func mountedAt(st os.FileInfo) string {
 	return ""
 }
 
-// CheckNoWriter returns ErrLocked if some process has the file open for writing. It probes with a read lease, which the
-// kernel refuses for such a file (fcntl(2), F_SETLEASE), so it detects nothing where leases are unavailable.
+// CheckNoWriter returns ErrLocked if some process has the file or device open for writing. Where no lease is available, it
+// detects only QEMU; see leaseRefused.
 func (OS) CheckNoWriter(name string) error {
 	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK); errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY) {
+	if err := checkQEMULocks(f, qemuUsed); err != nil {
+		return err
+	}
+	if leaseRefused(f, unix.F_RDLCK) {
 		return fmt.Errorf("%s is open for writing: %w%s", name, ErrLocked, DescribeHolder(name))
 	}
-	_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
 	return nil
 }
 
