@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -83,7 +84,15 @@ func (c *choice) err() error {
 // openArchive opens the disk in an archive, and verifies it against the checksums that the archive lists for it.
 func (o Options) openArchive(ctx context.Context, at section, found *diskimage.Format, member string) (Source, error) {
 	c := choice{archive: at.path, member: member, sums: &checksums{}}
-	open := func() (io.ReadCloser, error) { return unpack(ctx, at, found, c) }
+	var contentName string
+	open := func() (io.ReadCloser, error) {
+		s, err := unpack(ctx, at, found, c, cmp.Or(o.window, smallWindow))
+		if err != nil {
+			return nil, err
+		}
+		contentName = s.name
+		return s, nil
+	}
 	// A disk that is read in place, or that comes before its checksum, needs a pass of its own.
 	verify := func() error {
 		if !c.sums.pending() {
@@ -114,7 +123,11 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 	if err != nil {
 		return nil, err
 	}
-	if err := verify(); err != nil {
+	err = verify()
+	if _, raw := src.(*packedSource); err == nil && raw && o.Format == "" {
+		err = checkRawName(contentName)
+	}
+	if err != nil {
 		return nil, errors.Join(err, src.Close())
 	}
 	return src, nil
@@ -167,7 +180,7 @@ func inTar(at section, c choice) (disk section, plain bool, err error) {
 			continue
 		}
 		c.sums.use(h.Name)
-		disk, plain = section{path: at.path, len: h.Size}, h.Typeflag == tar.TypeReg
+		disk, plain = section{path: at.path, len: h.Size, member: memberName(h.Name)}, h.Typeflag == tar.TypeReg
 		if disk.off, err = f.Seek(0, io.SeekCurrent); err != nil {
 			return disk, false, err
 		}
@@ -216,12 +229,30 @@ func (d *tarDisk) Read(p []byte) (int, error) {
 // (APPNOTE.TXT, section 4.4.4). Three of the other flags indicate encryption.
 const zipFlagsKnown = 0x2 | 0x4 | 0x8 | 0x800
 
-// inZip returns the content of the disk in a zip archive.
-func inZip(f opened, c choice) (io.Reader, error) {
-	z, err := zip.NewReader(f, f.Size())
-	if err != nil {
-		return nil, err
+// zipDirectoryMax limits the bytes of a zip archive's list of files, which is kept in memory. It allows several thousand files.
+const zipDirectoryMax = 1 << 20
+
+// limitedReaderAt fails once more than left bytes have been requested.
+type limitedReaderAt struct {
+	io.ReaderAt
+	left int64
+}
+
+func (r *limitedReaderAt) ReadAt(p []byte, off int64) (int, error) {
+	if r.left -= int64(len(p)); r.left < 0 {
+		return 0, errors.New("the archive has too many files; unpack the disk first, with unzip")
 	}
+	return r.ReaderAt.ReadAt(p, off)
+}
+
+// inZip returns the content and the name of the disk in a zip archive.
+func inZip(f opened, c choice) (io.Reader, string, error) {
+	limited := &limitedReaderAt{f, zipDirectoryMax}
+	z, err := zip.NewReader(limited, f.Size())
+	if err != nil {
+		return nil, "", err
+	}
+	limited.left = math.MaxInt64
 	var disk *zip.File
 	for _, f := range z.File {
 		if c.accepts(f.Name, f.FileInfo()) {
@@ -229,16 +260,16 @@ func inZip(f opened, c choice) (io.Reader, error) {
 		}
 	}
 	if err := c.err(); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if disk.Flags&^zipFlagsKnown != 0 || disk.Method != zip.Store && disk.Method != zip.Deflate {
-		return nil, fmt.Errorf("%s is encrypted, or packed in a way that is not known; unpack the archive first, with unzip or 7z x", disk.Name)
+		return nil, "", fmt.Errorf("%s is encrypted, or packed in a way that is not known; unpack the archive first, with unzip or 7z x", disk.Name)
 	}
 	for _, f := range z.File {
 		if err := c.sums.collect(f.Name, f.FileInfo(), f.Open); err != nil {
-			return nil, err
+			return nil, "", err
 		}
 	}
 	r, err := disk.Open()
-	return c.sums.verifying(disk.Name, r), err
+	return c.sums.verifying(disk.Name, r), c.found[0], err
 }

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	checksumFileMax = 1 << 20  // bytes in a file that is read as a list of checksums
-	checksumsMax    = 32 << 20 // bytes of the checksums of one archive, which are kept in memory
+	checksumFileMax = 1 << 20 // bytes in a file that is read as a list of checksums
+	checksumsMax    = 2 << 20 // bytes of the checksums of one archive, which are kept in memory
 )
 
 var (

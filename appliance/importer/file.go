@@ -16,8 +16,8 @@ type fileSource struct {
 	size  int64
 }
 
-// openFile opens a raw image or a block device, and returns ErrBusy if it can tell that another program writes to it. It opens a block
-// device exclusively, as a mount does (open(2), O_EXCL).
+// openFile opens a raw image or a block device. It opens a block device exclusively, as a mount does (open(2), O_EXCL), and returns
+// ErrBusy if the device is in use.
 func openFile(at section) (Source, error) {
 	path := at.path
 	f, err := openRegular(path)
@@ -35,9 +35,6 @@ func openFile(at section) (Source, error) {
 			return nil, fmt.Errorf("%w: %w", ErrSource, err)
 		}
 	}
-	if err == nil {
-		err = checkNoWriter(f)
-	}
 	s := &fileSource{f: f, begin: at.off, size: at.len}
 	if err == nil && s.size == 0 {
 		err = fmt.Errorf("%w: %s is empty", ErrSource, path)
@@ -47,25 +44,6 @@ func openFile(at section) (Source, error) {
 		return nil, err
 	}
 	return s, nil
-}
-
-// qemuWriteLock is the byte that QEMU locks in a disk that it may write to (block/file-posix.c, RAW_LOCK_PERM_BASE plus the bit number of
-// BLK_PERM_WRITE).
-const qemuWriteLock = 101
-
-// checkNoWriter returns ErrBusy if another program has f open for writing. A read lease (fcntl(2), F_SETLEASE) detects any writer, but only
-// the owner of a regular file can ask for one. QEMU's lock is visible to every reader.
-func checkNoWriter(f *os.File) error {
-	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: qemuWriteLock, Len: 1}
-	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock); err == nil && lock.Type != unix.F_UNLCK {
-		return fmt.Errorf("%w: a virtual machine or another program has %s open for writing", ErrBusy, f.Name())
-	}
-	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
-	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY) {
-		return fmt.Errorf("%w: somebody has %s open for writing", ErrBusy, f.Name())
-	}
-	_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // The lease was only a test.
-	return nil
 }
 
 func (s *fileSource) Size() int64 { return s.size }

@@ -1,17 +1,10 @@
 package importer
 
 import (
-	"bufio"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"testing"
-
-	"golang.org/x/sys/unix"
-
-	"github.com/weirstor/weir/tests/testenv"
 )
 
 // inputCase is a shell script that makes the file "x" from disk.img. With an empty refusal, importing x must yield the disk.
@@ -106,32 +99,41 @@ func TestContainersAreNotRawDisks(t *testing.T) {
 	s.refused(t, "disk.img.gz", "named like an archive")
 }
 
-// TestImageInUseByQEMU asks as a user who does not own the image, and therefore cannot get a lease on it.
-func TestImageInUseByQEMU(t *testing.T) {
-	testenv.NeedRoot(t, "act as another user")
-	path := filepath.Join(newSample(t).dir, "disk.img")
-	for flag, want := range map[string]error{"--cache=writeback": ErrBusy, "--read-only": nil} {
-		qemu := exec.CommandContext(t.Context(), "qemu-io", "-f", "raw", flag, path)
-		in, inErr := qemu.StdinPipe()
-		out, outErr := qemu.StdoutPipe()
-		f, openErr := os.Open(path)
-		if err := errors.Join(inErr, outErr, openErr, qemu.Start()); err != nil {
+// TestNamesContradictContent covers files that have lost their signature, as when the start of a download is missing.
+func TestNamesContradictContent(t *testing.T) {
+	const prelude = `headless() { qemu-img convert -O $1 disk.img d.$1; dd if=/dev/zero of=d.$1 bs=64k count=1 conv=notrunc; }`
+	runInputCases(t, prelude, []inputCase{
+		{"VMDK in an OVA without a manifest", "headless vmdk; tar -cf x d.vmdk", "d.vmdk is named like a disk image"},
+		{"qcow2 in a compressed tar", "headless qcow2; tar -czf x d.qcow2", "d.qcow2 is named like a disk image"},
+		{"compressed qcow2 in a zip", "headless qcow2; gzip -1 d.qcow2; zip -0 x.zip d.qcow2.gz; mv x.zip x", "d.qcow2 is named like a disk image"},
+		{"Brotli in a tar", "cp disk.img d.br; tar -cf x d.br", "d.br is named like an archive"},
+		{"damaged gzip in a compressed tar", "cp disk.img d.gz; tar -czf x d.gz", "d.gz is named like an archive"},
+		{"flat extent", "cp disk.img d-flat.vmdk; tar -cf x d-flat.vmdk", ""},
+		{"fixed VHD in a compressed tar", "qemu-img convert -O vpc -o subformat=fixed,force_size disk.img d.vhd; tar -czf x d.vhd", ""},
+	})
+	s := newSample(t)
+	s.sh(t, "cp disk.img d.qcow2; gzip -1k d.qcow2; gzip -1k disk.img; cp disk.img.gz disk.tgz")
+	s.refused(t, "d.qcow2", "--format raw")
+	s.refused(t, "d.qcow2.gz", "d.qcow2 is named like a disk image")
+	s.whole(t, "disk.tgz")
+	src, err := Open(t.Context(), filepath.Join(s.dir, "d.qcow2"), "raw", false)
+	if err != nil || src.Size() != int64(len(s.disk)) || src.Close() != nil {
+		t.Errorf("with the format raw: %v", err)
+	}
+}
+
+// TestSourceThatIsBeingWritten covers every kind of local source, such as a download that has not finished.
+func TestSourceThatIsBeingWritten(t *testing.T) {
+	s := newSample(t)
+	s.sh(t, "qemu-img convert -O vdi disk.img d.vdi; gzip -1k disk.img")
+	for _, name := range []string{"disk.img", "d.vdi", "disk.img.gz"} {
+		f, err := os.OpenFile(filepath.Join(s.dir, name), os.O_WRONLY, 0)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := bufio.NewReader(out).ReadString('>'); err != nil { // The prompt appears once the image is open.
-			t.Fatal(err)
+		if _, err := brought(t, f.Name()); !errors.Is(err, ErrBusy) {
+			t.Errorf("%s: got %v, want %v", name, err, ErrBusy)
 		}
-		result := make(chan error)
-		go func() {
-			runtime.LockOSThread() // The thread ends with the goroutine, so nothing else runs with its changed user.
-			_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, 65534, 65534, 65534)
-			result <- checkNoWriter(f)
-		}()
-		if err := <-result; !errors.Is(err, want) {
-			t.Errorf("qemu-io %s: got %v, want %v", flag, err, want)
-		}
-		if err := errors.Join(in.Close(), qemu.Wait(), f.Close()); err != nil {
-			t.Error(err)
-		}
+		_ = f.Close()
 	}
 }

@@ -70,7 +70,7 @@ func (d *padded) Read(p []byte) (n int, err error) {
 	case errors.Is(err, errNoMoreBzip2), errors.Is(err, zstd.ErrMagicMismatch):
 		err = skipPadding(d.in)
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		err = fmt.Errorf("%w: it needs too much memory to unpack; unpack it first with zstd -d --long=31", err)
+		err = fmt.Errorf("%w; unpack it first with zstd -d --long=31", errWindow)
 	}
 	d.ended = err
 	return n, err

@@ -16,11 +16,12 @@ import (
 
 	"github.com/weirstor/weir/intercept/diskimage"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 var (
 	// ErrSource means that the source cannot be imported in its current form.
-	ErrSource = errors.New("source can not be imported")
+	ErrSource = errors.New("source cannot be imported")
 	// ErrBusy means that another program is using the source.
 	ErrBusy = errors.New("source is in use")
 	// ErrExternalFiles means that an image refers to other files, such as a backing file.
@@ -65,6 +66,8 @@ type Options struct {
 	Format  string // as for Open
 	Others  bool   // as for Open
 	Scratch string // directory for an unpacked image, on the new volume's file system; "": os.TempDir
+
+	window int64 // largest decompression window in bytes, which a Budget has reserved; 0: smallWindow
 }
 
 // Open is like the function Open, with options. A place of the form ARCHIVE/NAME selects one of several disks in an
@@ -91,6 +94,9 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := (vfs.OS{}).CheckNoWriter(place); errors.Is(err, vfs.ErrLocked) {
+		return nil, fmt.Errorf("%w: %w", ErrBusy, err)
+	}
 	found, err := at.format()
 	switch {
 	case err != nil:
@@ -98,7 +104,7 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	case found != nil && found.Kind == diskimage.Archive && (format != "raw" || member != ""):
 		return o.openArchive(ctx, at, found, member)
 	case member != "":
-		return nil, fmt.Errorf("%w: %s is neither a folder nor an archive", ErrSource, place)
+		return nil, fmt.Errorf("%w: %s is neither a directory nor an archive", ErrSource, place)
 	case format == "raw":
 		return openFile(at)
 	}
@@ -144,9 +150,6 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	return openImage(ctx, at, format, size)
 }
 
-// packedName matches the names of archives. Brotli has no signature, and a damaged download may have lost its own.
-var packedName = regexp.MustCompile(`(?i)\.(br|gz|tgz|xz|zst|bz2|lz4|lzma|zip|7z|tar|ova)$`)
-
 // openUnrecognized opens a file without a known signature as a raw disk, unless it is evidently something else.
 func openUnrecognized(at section) (Source, error) {
 	head, _, err := at.readEnds()
@@ -155,9 +158,9 @@ func openUnrecognized(at section) (Source, error) {
 		return nil, err
 	case diskimage.IsText(head, at.len):
 		return nil, textError(at.path)
-	case at.whole && packedName.MatchString(at.path):
-		return nil, fmt.Errorf("%w: %s is named like an archive, but is damaged or in a format that Weir does not read; "+
-			"unpack it first (Brotli: brotli -d), or give --format raw if it is a raw disk", ErrSource, at.path)
+	}
+	if err := checkRawName(cmp.Or(at.member, at.path)); err != nil {
+		return nil, err
 	}
 	return openFile(at)
 }
@@ -185,6 +188,7 @@ type section struct {
 	path     string
 	off, len int64
 	whole    bool
+	member   string // the name of the disk in the archive at path, if known
 
 	spool  *spool // if not nil, holds the unpacked content of the archive at path
 	socket string // at which the spool is served

@@ -22,10 +22,14 @@ type TrimResult struct {
 	Kind, Place string // "ext4", "partition 2"; "" is the whole disk
 	Bytes       int64  // discarded
 	Doubt       string // why nothing was discarded
+	Unread      bool   // it is not a file system that Trim can read
 }
 
-// Trim discards the free space of the file systems on c, as fstrim would, and reports why it leaves anything else unchanged. It works on
-// the copy because the source may be a stream, or may change between two reads.
+// trimmable lists the file systems that Trim can read, for messages.
+const trimmable = "only ext4, XFS and NTFS can be trimmed"
+
+// Trim discards the free space of the file systems on c, as fstrim would, and reports why it leaves anything else unchanged. The result
+// is never empty. Trim works on the copy because the source may be a stream, or may change between two reads.
 func Trim(ctx context.Context, c Copied) ([]TrimResult, error) {
 	found, err := layout.Survey(c, c.Size())
 	if err != nil {
@@ -50,7 +54,10 @@ func Trim(ctx context.Context, c Copied) ([]TrimResult, error) {
 		all = append(all, t)
 	}
 	for _, u := range found.Unread {
-		all = append(all, TrimResult{Kind: u.Kind, Place: u.Label, Doubt: cmp.Or(u.Why, "only ext4, XFS and NTFS can be trimmed")})
+		all = append(all, TrimResult{Kind: u.Kind, Place: u.Label, Doubt: cmp.Or(u.Why, trimmable), Unread: true})
+	}
+	if len(all) == 0 {
+		all = append(all, TrimResult{Kind: "unknown content", Doubt: trimmable, Unread: true})
 	}
 	return all, nil
 }

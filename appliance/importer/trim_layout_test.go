@@ -87,6 +87,7 @@ func TestOnlyConfirmedLayoutsAreUsed(t *testing.T) {
 func TestTrimExplainsWhatItSkips(t *testing.T) {
 	for script, why := range map[string]string{
 		"mkfs.ext4 -qF -O bigalloc disk 32M":                          "bigalloc",
+		"truncate -s 8M disk":                                         "only ext4, XFS and NTFS",
 		"truncate -s 8M fs; mkswap fs; part gpt S":                    "only ext4, XFS and NTFS",
 		`ext4; md '(9<<20)-65536' '\0'; poke '(9<<20)-65536+28' '\1'`: "signature of md",
 	} {

@@ -23,6 +23,9 @@ type Memory struct {
 	Total int64
 
 	Packaging, WritePath, NBD, ISCSI, Node int64
+
+	// Imports is taken from the last quarter, and only while imports run.
+	Imports int64
 }
 
 // divideMemory computes the budgets. The default total is a quarter of the machine's memory, because hosts read through the page
@@ -42,6 +45,7 @@ func divideMemory(role api.Role, cfg config.Config, machine int64) (Memory, erro
 		gateway, m.Node = m.Total/3*2, m.Total/4
 	}
 	m.Packaging, m.WritePath, m.NBD, m.ISCSI = gateway/2, gateway/8, gateway/16, gateway/32 // the iSCSI target may use twice its budget
+	m.Imports = gateway/8 + 16<<20                                                          // in the smallest gateway, enough for xz -9
 	return m, nil
 }
 

@@ -24,7 +24,8 @@ func TestMemoryIsDivided(t *testing.T) {
 		budgets := m.Packaging + m.WritePath + m.NBD + 2*m.ISCSI + m.Node
 		switch {
 		case c.want == 0 && errors.Is(err, api.ErrInvalid):
-		case err != nil || m.Total != c.want || budgets > m.Total/4*3 || m.Packaging < int64(c.cfg.IndexBytes) || (m.Node == 0) != (c.role == api.RoleGateway):
+		case err != nil || m.Total != c.want || budgets > m.Total/4*3 || budgets+m.Imports+programBytes > m.Total ||
+			(m.Imports >= 80<<20) == (c.role == api.RoleProvider) || m.Packaging < int64(c.cfg.IndexBytes) || (m.Node == 0) != (c.role == api.RoleGateway):
 			t.Errorf("%s with memory %v: %+v, %v; want %d in all", c.role, c.cfg.Memory, m, err, c.want)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
@@ -45,11 +44,10 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 	g.Event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
 	out := g.Describe(v)
 	for _, t := range trims {
-		// Released clients accept only these kinds in the list of trims.
-		if slices.Contains([]string{"ext4", "xfs", "ntfs"}, t.Kind) {
-			out.Trims = append(out.Trims, t)
-		} else {
+		if t.Unread {
 			out.Untrimmed = append(out.Untrimmed, api.Untrimmed{Kind: t.Kind, Place: t.Place, Reason: t.Doubt})
+		} else {
+			out.Trims = append(out.Trims, api.Trim{Kind: t.Kind, Place: t.Place, Bytes: t.Bytes, Doubt: t.Doubt})
 		}
 	}
 	return out, nil
@@ -65,12 +63,20 @@ func (s *Service) beginImport(ctx context.Context, g *group.Group, name string) 
 }
 
 // importVolume copies the source into a temporary file, and turns that into a volume once it is complete.
-func (s *Service) importVolume(ctx context.Context, g *group.Group, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, trims []api.Trim, err error) {
-	report(api.Progress{What: "looking at the source"})
-	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.Proc.Config.Data}.Open(ctx, in.Source)
+func (s *Service) importVolume(ctx context.Context, g *group.Group, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, trims []importer.TrimResult, err error) {
+	reportOpening := func(waiting bool) {
+		if waiting {
+			report(api.Progress{What: "waiting for other imports to free memory"})
+		} else {
+			report(api.Progress{What: "looking at the source"})
+		}
+	}
+	reportOpening(false)
+	src, release, err := s.imports.Open(ctx, importer.Options{Format: in.Format, Others: in.Others, Scratch: g.Proc.Config.Data}, in.Source, reportOpening)
 	if err != nil {
 		return nil, nil, err
 	}
+	defer release()
 	defer func() { err = errors.Join(err, src.Close()) }()
 	sectors, err := importer.SectorsOf(src)
 	if err != nil {
@@ -93,7 +99,7 @@ func (s *Service) importVolume(ctx context.Context, g *group.Group, name string,
 	})
 	if err == nil && in.Trim {
 		report(api.Progress{What: "trimming"})
-		trims, err = trimImport(ctx, to)
+		trims, err = importer.Trim(ctx, to)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -110,14 +116,6 @@ func (s *Service) importVolume(ctx context.Context, g *group.Group, name string,
 	return v, trims, err
 }
 
-func trimImport(ctx context.Context, i *intercept.Import) (trims []api.Trim, err error) {
-	all, err := importer.Trim(ctx, i)
-	for _, t := range all {
-		trims = append(trims, api.Trim(t))
-	}
-	return trims, err
-}
-
 // importError converts an importer error to an API error with advice.
 func importError(err error) error {
 	switch {
@@ -126,13 +124,13 @@ func importError(err error) error {
 	case errors.Is(err, importer.ErrBusy):
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "shut down what uses it, or import a snapshot of it")
 	case errors.Is(err, importer.ErrExternalFiles):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "if you trust who made it, have them read too: --with-backing; or make one image of it first: qemu-img convert")
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "if you trust the image, add --with-backing to read those files too; or merge them into one image first, with qemu-img convert")
 	case errors.Is(err, importer.ErrUnresponsive):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "bring the server of the source back, and give the command again")
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "restart the source's server, and run the command again")
 	case errors.Is(err, importer.ErrSource):
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	case errors.Is(err, target.ErrNoSpace):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "make room on the file system of the data folder, or adopt the image where it lies: weir volume create NAME --adopt PATH")
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "free space on the file system of the data directory, or adopt the image in place: weir volume create NAME --adopt PATH")
 	}
 	return apierr.FromVolume(err)
 }

@@ -32,7 +32,7 @@ func (i *importFlags) flags(c *cobra.Command) {
 	c.Flags().String("group", "", "`GROUP` of the volume, which can also be written GROUP/NAME (default: main)")
 	c.Flags().StringVar(&i.format, "format", "", "of the image, as QEMU calls it: qcow2, vmdk, vdi, vhdx, vpc and others; raw takes the file as it is (default: found out)")
 	c.Flags().BoolVar(&i.others, "with-backing", false, "read the files too that the image names, such as a backing file: only of images that you trust")
-	c.Flags().BoolVar(&i.trim, "trim", false, "make zeroes of the free space of ext4, XFS and NTFS in the copy, so that it is not replicated; deleted files can not be recovered from it")
+	c.Flags().BoolVar(&i.trim, "trim", false, "discard the free space of the file systems in the copy, so that it is not replicated; deleted files cannot be recovered from the copy")
 	c.Flags().BoolVar(&i.background, "background", false, "print the job instead of waiting for it")
 }
 
@@ -99,9 +99,6 @@ func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) 
 func showTrims(p *output.Printer, trims []api.Trim, untrimmed []api.Untrimmed) {
 	for _, u := range untrimmed {
 		p.Row("not trimmed", u.Kind+" on "+cmp.Or(u.Place, "the whole volume")+": "+u.Reason)
-	}
-	if len(trims)+len(untrimmed) == 0 {
-		p.Row("not trimmed", "no ext4, XFS or NTFS was found")
 	}
 	for _, t := range trims {
 		what := t.Kind + " on " + cmp.Or(t.Place, "the whole volume")
