@@ -41,7 +41,7 @@ func (s *Session) newCall() *call {
 	return c
 }
 
-// end completes the call with err. It is called once, by the goroutine that removed the call from the session's table.
+// end completes the call with err. The reader calls it once, after it has removed the call from the session's table.
 func (c *call) end(err error) {
 	c.outcome = err
 	c.done <- struct{}{}
@@ -115,7 +115,7 @@ func (s *Session) exchange(c *call, h *wire.Header, data []byte) error {
 			err := s.writeOut()
 			s.write.Unlock()
 			if err != nil {
-				s.fail(err) // ends c too
+				s.fail(err) // the reader then ends c
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func (s *Session) submit(c *call, h *wire.Header, data []byte) error {
 	err := s.writeOut()
 	s.write.Unlock()
 	if err != nil {
-		s.fail(err) // ends c too
+		s.fail(err) // the reader then ends c
 	}
 	return nil
 }

@@ -117,33 +117,39 @@ func (s *Session) requestLogout(c *call) error {
 	return s.submit(c, &h, nil)
 }
 
-// fail closes the connection and ends all pending calls with err. Only the first call has an effect.
+// fail records why the session ended, and closes the connection, which stops the reader. Only the first call has an effect.
 func (s *Session) fail(err error) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.err == nil {
 		s.err = err
 		_ = s.nc.Close()
-		for itt, c := range s.calls {
-			delete(s.calls, itt)
-			c.end(err)
-		}
 		s.room.Broadcast()
 	}
-	s.mu.Unlock()
 }
 
-// read processes PDUs until the connection ends. It never writes: a target stops reading when its responses are not
-// consumed, so a blocked write here would deadlock both sides.
+// read processes PDUs until the connection ends, and then ends all pending calls. Only the reader ends calls, because it
+// may be writing to a call's buffer at any time. It never writes to the connection: a target stops reading when its
+// responses are not consumed, so a blocked write here would deadlock both sides.
 func (s *Session) read() {
+	s.fail(s.handleAll())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for itt, c := range s.calls {
+		delete(s.calls, itt)
+		c.end(s.err)
+	}
+}
+
+// handleAll processes PDUs until one fails.
+func (s *Session) handleAll() error {
 	var h wire.Header
 	for {
 		if _, err := s.rd.Next(&h); err != nil {
-			s.fail(fmt.Errorf("reading: %w", err))
-			return
+			return fmt.Errorf("reading: %w", err)
 		}
 		if err := s.handle(&h); err != nil {
-			s.fail(err)
-			return
+			return err
 		}
 	}
 }
