@@ -124,8 +124,11 @@ func (u *Unit) lbaRuns(extents []target.Extent) []lbaRun {
 
 func parseReportLUNs(op *Op) bool {
 	op.alloc = int(op.u32(6))
-	if op.alloc < 16 || op.cdb[2] > 2 {
+	switch {
+	case op.cdb[2] > 2: // SELECT REPORT
 		return op.badField(2)
+	case op.alloc < 16:
+		return op.badField(6)
 	}
 	return true
 }

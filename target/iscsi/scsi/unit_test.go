@@ -254,6 +254,11 @@ func TestOtherLUNs(t *testing.T) {
 	if op := begin(1<<48, 0xa0, 0, 0, 0, 0, 0, 0, 0, 0, 255); op.Status != scsi.Good || len(op.In) != 16 || op.In[3] != 8 {
 		t.Errorf("report luns: %#x %x", op.Status, op.In)
 	}
+	for field, op := range map[uint16]*scsi.Op{2: begin(0, 0xa0, 0, 3, 0, 0, 0, 0, 0, 0, 16), 6: begin(0, 0xa0, 0, 0, 0, 0, 0, 0, 0, 0, 15)} {
+		if s := op.Sense; s.Code != scsi.InvalidFieldInCDB || s.Field != field {
+			t.Errorf("report luns: sense %+v, want an invalid field at byte %d", s, field)
+		}
+	}
 	want(t, "flat addressing", begin(0x4000<<48, 0x28, 0, 0, 0, 0, 0, 0, 0, 1), 0)
 }
 
