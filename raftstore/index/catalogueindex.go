@@ -51,7 +51,7 @@ func OpenCatalogueIndex(fs vfs.FS, dir string, reserve int64, log *slog.Logger) 
 	damaged := func(i pebble.DataCorruptionInfo) {
 		log.Debug("book of objects: damage", "file", i.Path, "err", i.Details)
 	}
-	b.db, err = pebble.Open(dir, &pebble.Options{FS: b.room, DisableWAL: true, MemTableSize: 8 << 20, FormatMajorVersion: pebble.FormatNewest,
+	b.db, err = pebble.Open(dir, &pebble.Options{FS: b.room, DisableWAL: true, MemTableSize: 8 << 20, FormatMajorVersion: pebbleFormat,
 		Logger: quietLogger{log}, EventListener: &pebble.EventListener{DataCorruption: damaged}})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("book of objects: %w", err), b.lost(), fs.RemoveAll(dir))

@@ -114,6 +114,10 @@ const logFlushBytes = 64 << 10
 // memTableBytes is the default size of a memtable.
 const memTableBytes = 16 << 20
 
+// pebbleFormat is the format in which every release stores its Pebble databases. Pebble upgrades a database to the format that it is
+// opened with, and older builds cannot open it then. With pebble.FormatNewest, updating the dependency would do that unnoticed.
+const pebbleFormat = pebble.FormatValueSeparation
+
 func (d *DB) options(opt Options) *pebble.Options {
 	o := &pebble.Options{
 		FS:                          d.fs,
@@ -122,7 +126,7 @@ func (d *DB) options(opt Options) *pebble.Options {
 		Merger:                      usageMerger,
 		MemTableSize:                uint64(cmp.Or(opt.MemTableBytes, memTableBytes)),
 		MemTableStopWritesThreshold: 4,
-		FormatMajorVersion:          pebble.FormatNewest,
+		FormatMajorVersion:          pebbleFormat,
 		Logger:                      quietLogger{opt.Logger},
 		EventListener:               &pebble.EventListener{DataCorruption: d.damaged},
 	}

@@ -22,6 +22,7 @@ func TestSpecification(t *testing.T) {
 	}
 	want := map[string]int64{
 		"FormatVersion":   FormatVersion,
+		"pebbleFormat":    int64(pebbleFormat),
 		"slotVersion":     slotVersion,
 		"pointVersion":    pointVersion,
 		"slotPrefixBytes": slotPrefixBytes,
