@@ -10,18 +10,20 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
 // S3Options say how to reach a bucket.
 type S3Options struct {
 	Address Address
 	Keys    Credentials
-	Region  string // if "", the region that the server reports
+	Region  string // if "", the region that an Amazon host name contains, or that the server reports
 	CAFile  string // PEM file of CAs for the server's certificate; "" uses the system's
 }
 
@@ -49,7 +51,8 @@ func NewS3(opt S3Options) (Client, error) {
 		return nil, err
 	}
 	s := &s3{opt: opt, bucket: opt.Address.Bucket, keys: &keyring{from: opt.Keys, keys: opt.Keys.value()}, transport: watchedTransport{t}}
-	if err := s.signFor(cmp.Or(opt.Region, "us-east-1")); err != nil {
+	// For Amazon's hosts, the client calls the host of the region that it signs for, whatever the address says.
+	if err := s.signFor(cmp.Or(opt.Region, s3utils.GetRegionFromURL(url.URL{Host: opt.Address.Host}), "us-east-1")); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -110,7 +113,7 @@ func transport(opt S3Options) (*http.Transport, error) {
 func (s *s3) Put(ctx context.Context, name string, b []byte, fresh bool) error {
 	opt := minio.PutObjectOptions{SendContentMd5: true, DisableMultipart: true, ContentType: "application/octet-stream"}
 	if fresh {
-		if _, err := s.Stat(ctx, name); err == nil { // some servers reject conditional writes, others ignore the condition
+		if _, err := s.head(ctx, name); err == nil { // some servers reject conditional writes, others ignore the condition
 			return fmt.Errorf("put %s: %w", name, ErrExists)
 		}
 		opt.SetMatchETagExcept("*")
@@ -156,8 +159,18 @@ func (s *s3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 	return b, nil
 }
 
-// Stat implements Client.
+// Stat implements Client. The reply to HEAD has no body that would show who sent a 404, so GET must confirm that the object is missing.
 func (s *s3) Stat(ctx context.Context, name string) (Info, error) {
+	info, err := s.head(ctx, name)
+	if errors.Is(err, errForeign404) {
+		if _, getErr := s.Get(ctx, name, 0, 1); errors.Is(getErr, ErrNotFound) || errors.Is(getErr, ErrRefused) {
+			err = getErr
+		}
+	}
+	return info, err
+}
+
+func (s *s3) head(ctx context.Context, name string) (Info, error) {
 	var i minio.ObjectInfo
 	err := s.inRegion(func(c *minio.Client) (err error) {
 		i, err = c.StatObject(ctx, s.bucket, name, minio.StatObjectOptions{})
@@ -196,6 +209,10 @@ func (s *s3) List(ctx context.Context, prefix string, f func(Info) error) error 
 	return cmp.Or(ended, s.named("list", prefix, err), ctx.Err())
 }
 
+// errForeign404 is a 404 that nothing identifies as the S3 server's. A reverse proxy sends one while it has no route to the server. It
+// says nothing about the object, and counts as temporary.
+var errForeign404 = errors.New("the reply is 404, but not from an S3 server; check the address, and any proxy in front of the server")
+
 // named translates an error from the server into this package's errors, and adds the operation and object name.
 func (s *s3) named(what, name string, err error) error {
 	if err == nil {
@@ -204,6 +221,8 @@ func (s *s3) named(what, name string, err error) error {
 	r := minio.ToErrorResponse(err)
 	kind := error(nil)
 	switch {
+	case r.StatusCode == http.StatusNotFound && r.XMLName.Local == "" && r.RequestID == "": // minio-go has made up r.Code
+		return fmt.Errorf("%s %s: %w", what, name, errForeign404)
 	case r.Code == "NoSuchBucket":
 		return fmt.Errorf("%s %s: %w %q", what, name, ErrNoBucket, s.bucket)
 	case r.StatusCode == http.StatusNotFound:
