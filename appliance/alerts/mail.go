@@ -3,11 +3,9 @@ package alerts
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"mime"
 	"net"
 	"net/mail"
 	"net/smtp"
@@ -181,34 +179,4 @@ func withAddress(mailbox string, command func(string) error) error {
 		return fmt.Errorf("%s: %w", mailbox, err)
 	}
 	return nil
-}
-
-// compose formats m as a mail (RFC 5322). Dot-stuffing is left to the SMTP client.
-func (s *mailer) compose(m Message) []byte {
-	var b strings.Builder
-	head := func(name, value string) { fmt.Fprintf(&b, "%s: %s\r\n", name, value) }
-	head("From", s.conf.From)
-	head("To", strings.Join(s.conf.To, ", "))
-	head("Subject", mime.QEncoding.Encode("utf-8", oneLine(m.subject())))
-	head("Date", m.At.Format(time.RFC1123Z))
-	// Mail services deduplicate by Message-ID, so the ID is the same for each retry and differs between the subjects of
-	// one rule.
-	head("Message-ID", fmt.Sprintf("<%d.%s.%.8x.weir@%s>", m.At.UnixNano(), m.Rule, sha256.Sum256([]byte(m.Subject)), oneLine(m.System)))
-	head("Auto-Submitted", "auto-generated")
-	head("MIME-Version", "1.0")
-	head("Content-Type", "text/plain; charset=utf-8")
-	head("Content-Transfer-Encoding", "8bit")
-	b.WriteString("\r\n")
-	b.WriteString(strings.ReplaceAll(strings.ReplaceAll(m.body(), "\r\n", "\n"), "\n", "\r\n"))
-	return []byte(b.String())
-}
-
-// oneLine replaces line breaks with spaces, so that a name cannot inject a header.
-func oneLine(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r == '\r' || r == '\n' {
-			return ' '
-		}
-		return r
-	}, s)
 }

@@ -14,7 +14,6 @@ import (
 
 	"encoding/base64"
 	"encoding/pem"
-	"io"
 
 	"github.com/weirstor/weir/appliance/config"
 )
@@ -162,7 +161,7 @@ func checkMail(t *testing.T, text string) {
 	if err != nil || !strings.Contains(subject, "firing: lag main") || m.Header.Get("Bcc") != "" {
 		t.Errorf("subject %q, headers %v, %v", subject, m.Header, err)
 	}
-	b, err := io.ReadAll(m.Body)
+	b, err := mailText(m)
 	if err != nil || !strings.Contains(string(b), "grüße\r\n.\r\nend\r\n") || !strings.Contains(string(b), "do: look") {
 		t.Errorf("body %q, %v", b, err)
 	}
