@@ -120,8 +120,8 @@ func (a *attachment) qemu(uri string, tls bool) Recipe {
 // libvirt returns the disk element for a libvirt domain.
 func (a *attachment) libvirt(uri string, tls bool) Recipe {
 	d := newDiskXML(uri, 1)
-	on := "libvirt, among the devices of a domain (virsh edit, or virsh attach-device with a file); where libvirt has no <reconnect> for NBD, as 9.0," +
-		" a restart of the gateway is an error of the disk"
+	on := "libvirt, among the devices of a domain (virsh edit, or virsh attach-device with a file); remove <reconnect> if libvirt rejects it," +
+		" as 9.0 does; a restart of the gateway then causes disk errors in the guest"
 	if tls {
 		on += "; the certificates are in /etc/pki/libvirt-nbd, or where nbd_tls_x509_cert_dir of qemu.conf says"
 	}
