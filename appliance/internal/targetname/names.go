@@ -97,10 +97,7 @@ func Matches(mark string, volume ident.UUID) bool { return mark == "" || mark ==
 // Attach returns the URIs at which a host reaches an export. id is the ID of the export's volume.
 func Attach(a api.Addresses, volume string, id ident.UUID) api.Attach {
 	var out api.Attach
-	scheme := "nbd"
-	if a.NBDTLS == "require" {
-		scheme = "nbds"
-	}
+	scheme := a.NBDScheme()
 	first, _, _ := strings.Cut(a.NBDListeners, ",")
 	socket, isUnix := strings.CutPrefix(first, "unix:")
 	switch {

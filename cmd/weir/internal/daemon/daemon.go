@@ -167,20 +167,15 @@ func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 // announce prints the data directory and the addresses of a daemon that is ready.
 func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready) {
 	a := r.Addresses
-	a.NBD = prefixed("nbd://", a.NBD)
+	if a.NBD != "" {
+		a.NBD = a.NBDScheme() + "://" + a.NBD + "/"
+	}
 	fmt.Fprintf(out, "weir (%s) is ready, data in %s\n", role.Words(), cfg.Data)
 	for _, l := range append(render.Addresses(a), render.Address{Label: "sha256", Value: r.Fingerprint}, render.Address{Label: "set up", Value: r.Setup}) {
 		if l.Value != "" {
 			fmt.Fprintf(out, "  %-9s %s\n", l.Label, l.Value)
 		}
 	}
-}
-
-func prefixed(prefix, s string) string {
-	if s == "" {
-		return ""
-	}
-	return prefix + s + "/"
 }
 
 // UpCommand returns weir up.
