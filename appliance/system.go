@@ -187,7 +187,12 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	dir := daemon.CertsDir(s.proc.Config)
 	if s.proc.Role == api.RoleAll {
 		s.proc.CertName = daemon.LocalGateway
-		return daemon.OwnCertificates(dir, s.proc.Clock.Now())
+		node, gateway, err = daemon.OwnCertificates(dir, s.proc.Clock.Now())
+		if err == nil && s.proc.Clock.Shifted() {
+			node.At(s.proc.Clock.Now)
+			gateway.At(s.proc.Clock.Now)
+		}
+		return node, gateway, err
 	}
 	l, err := certs.Open(dir)
 	if err != nil {
