@@ -19,8 +19,9 @@ import (
 // Service creates, imports, resizes and deletes volumes in any group, and stores their settings. It makes changes under
 // Set.BeginChange, so that names stay unique.
 type Service struct {
-	proc   *daemon.Process
-	groups Groups
+	proc    *daemon.Process
+	groups  Groups
+	imports *importer.Budget
 }
 
 // Groups is the part of group.Set that this package uses.
@@ -34,7 +35,7 @@ type Groups interface {
 
 // New returns the service for the volumes of all groups in a set.
 func New(p *daemon.Process, groups Groups) *Service {
-	return &Service{proc: p, groups: groups}
+	return &Service{proc: p, groups: groups, imports: importer.NewBudget(p.Memory.Imports)}
 }
 
 // CreateVolume implements admin.Volumes.
