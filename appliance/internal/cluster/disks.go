@@ -33,7 +33,7 @@ func (c *Client) AwaitDiskOpened(ctx context.Context, id string, group ident.Gro
 		case err != nil || i < 0:
 		case r.GetDisks()[i].GetState() == "failed" && !r.GetDisks()[i].GetOpened():
 			_, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: true})
-			return errors.Join(fmt.Errorf("%w: the disk was not added: %s", api.ErrUnavailable, r.GetDisks()[i].GetError()), apierr.FromCluster(err))
+			return errors.Join(openError(r.GetDisks()[i]), apierr.FromCluster(err))
 		case r.GetDisks()[i].GetOpened() || r.GetDisks()[i].GetState() != "new":
 			return nil
 		}
