@@ -213,7 +213,7 @@ func TestNotWhole(t *testing.T) {
 		"xz that is none": {file(t, "a", func(w io.Writer) error {
 			_, err := io.WriteString(w, "\xfd7zXZ\x00"+strings.Repeat("x", 600))
 			return err
-		}), "can not be unpacked"},
+		}), "cannot be unpacked"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := brought(t, c.at); !errors.Is(err, ErrSource) || !strings.Contains(err.Error(), c.says) {

@@ -54,7 +54,7 @@ func claimFile(name string) (File, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
-	err = checkQEMULocks(f.File, qemuUsed, qemuDenied)
+	err = checkQEMULocks(f.File, qemuAnyPurpose)
 	if err == nil && leaseRefused(f.File, unix.F_WRLCK) {
 		err = fmt.Errorf("%s is open: %w%s", name, ErrLocked, DescribeHolder(name))
 	}
@@ -87,7 +87,7 @@ func claimDevice(name string, st os.FileInfo) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkQEMULocks(f.File, qemuUsed, qemuDenied); err != nil {
+	if err := checkQEMULocks(f.File, qemuAnyPurpose); err != nil {
 		f.Close()
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (OS) CheckNoWriter(name string) error {
 		return err
 	}
 	defer f.Close()
-	if err := checkQEMULocks(f, qemuUsed); err != nil {
+	if err := checkQEMULocks(f, qemuWriter); err != nil {
 		return err
 	}
 	if leaseRefused(f, unix.F_RDLCK) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,19 +17,23 @@ const (
 	qemuUsed   = 100
 	qemuDenied = 200
 
-	qemuWrite  = 1 // permission to write
+	qemuRead   = 0 // permission to read consistent data
+	qemuWrite  = 1
 	qemuResize = 3
 )
 
-// checkQEMULocks returns ErrLocked if QEMU has locked the write or the resize permission of f in one of the given ways, which are
-// qemuUsed and qemuDenied. On file systems without locks it detects nothing.
-func checkQEMULocks(f *os.File, ways ...int64) error {
-	for _, way := range ways {
-		for _, at := range []int64{way + qemuWrite, way + qemuResize} {
-			l := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: at, Len: 1}
-			if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &l); err == nil && l.Type != unix.F_UNLCK {
-				return fmt.Errorf("a virtual machine or a QEMU tool has %s open: %w%s", f.Name(), ErrLocked, DescribeHolder(f.Name()))
-			}
+var (
+	qemuWriter     = []int64{qemuUsed + qemuWrite, qemuUsed + qemuResize}
+	qemuNoWriters  = []int64{qemuDenied + qemuWrite, qemuDenied + qemuResize}
+	qemuAnyPurpose = slices.Concat([]int64{qemuUsed + qemuRead}, qemuWriter, qemuNoWriters)
+)
+
+// checkQEMULocks returns ErrLocked if one of the given bytes of f is locked. On file systems without locks it detects nothing.
+func checkQEMULocks(f *os.File, bytes []int64) error {
+	for _, at := range bytes {
+		l := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: at, Len: 1}
+		if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &l); err == nil && l.Type != unix.F_UNLCK {
+			return fmt.Errorf("a virtual machine or a QEMU tool has %s open: %w%s", f.Name(), ErrLocked, DescribeHolder(f.Name()))
 		}
 	}
 	return nil
@@ -37,10 +42,10 @@ func checkQEMULocks(f *os.File, ways ...int64) error {
 // LockOutQEMU returns ErrLocked if QEMU writes to f or relies on its not changing. Otherwise it prevents QEMU from opening the file for
 // writing until f is closed. On file systems without locks it detects and prevents nothing.
 func LockOutQEMU(f *os.File) error {
-	if err := checkQEMULocks(f, qemuUsed, qemuDenied); err != nil {
+	if err := checkQEMULocks(f, slices.Concat(qemuWriter, qemuNoWriters)); err != nil {
 		return err
 	}
-	for _, at := range []int64{qemuDenied + qemuWrite, qemuDenied + qemuResize} {
+	for _, at := range qemuNoWriters {
 		l := unix.Flock_t{Type: unix.F_RDLCK, Whence: io.SeekStart, Start: at, Len: 1}
 		if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &l); errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
 			return fmt.Errorf("%s is locked: %w%s", f.Name(), ErrLocked, DescribeHolder(f.Name()))
