@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
 // ErrAddress means that the configured bucket address is invalid.
@@ -41,6 +43,9 @@ func ParseAddress(s string) (Address, error) {
 	}
 	return a, nil
 }
+
+// Region returns the region in an Amazon host name, such as s3.eu-central-1.amazonaws.com, or "" for any other host.
+func (a Address) Region() string { return s3utils.GetRegionFromURL(url.URL{Host: a.Host}) }
 
 // String formats the address as ParseAddress expects it.
 func (a Address) String() string {

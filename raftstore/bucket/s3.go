@@ -10,13 +10,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
 // S3Options say how to reach a bucket.
@@ -52,7 +50,7 @@ func NewS3(opt S3Options) (Client, error) {
 	}
 	s := &s3{opt: opt, bucket: opt.Address.Bucket, keys: &keyring{from: opt.Keys, keys: opt.Keys.value()}, transport: watchedTransport{t}}
 	// For Amazon's hosts, the client calls the host of the region that it signs for, whatever the address says.
-	if err := s.signFor(cmp.Or(opt.Region, s3utils.GetRegionFromURL(url.URL{Host: opt.Address.Host}), "us-east-1")); err != nil {
+	if err := s.signFor(cmp.Or(opt.Region, opt.Address.Region(), "us-east-1")); err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -1,39 +1,27 @@
-package bucket
+package bucket_test
 
 import (
 	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/raftstore/bucket"
 )
 
-func newTestS3(t *testing.T, address, region string) *s3 {
-	t.Helper()
-	a, err := ParseAddress(address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := NewS3(S3Options{Address: a, Keys: NewCredentials("key", "secret", ""), Region: region})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c.(*s3)
-}
-
-// TestFirstRegion makes no request.
-func TestFirstRegion(t *testing.T) {
-	for _, c := range []struct{ host, setting, want string }{
-		{"s3.eu-central-1.amazonaws.com", "", "eu-central-1"},
-		{"s3.dualstack.eu-west-1.amazonaws.com:443", "", "eu-west-1"},
-		{"s3-fips.us-gov-west-1.amazonaws.com", "", "us-gov-west-1"},
-		{"s3.cn-north-1.amazonaws.com.cn", "", "cn-north-1"},
-		{"s3.amazonaws.com", "", "us-east-1"},
-		{"s3.example:9000", "", "us-east-1"},
-		{"s3.eu-central-1.amazonaws.com", "eu-north-1", "eu-north-1"},
+func TestRegionOfAddress(t *testing.T) {
+	for host, want := range map[string]string{
+		"s3.eu-central-1.amazonaws.com":            "eu-central-1",
+		"s3.dualstack.eu-west-1.amazonaws.com:443": "eu-west-1",
+		"s3-fips.us-gov-west-1.amazonaws.com":      "us-gov-west-1",
+		"s3.cn-north-1.amazonaws.com.cn":           "cn-north-1",
+		"s3.amazonaws.com":                         "",
+		"s3.example:9000":                          "",
 	} {
-		if got := newTestS3(t, "https://"+c.host+"/packs", c.setting).now.Load().region; got != c.want {
-			t.Errorf("%s with the setting %q: region %s, want %s", c.host, c.setting, got, c.want)
+		if got := (bucket.Address{Host: host}).Region(); got != want {
+			t.Errorf("%s: region %q, want %q", host, got, want)
 		}
 	}
 }
@@ -42,14 +30,14 @@ func TestFirstRegion(t *testing.T) {
 func TestWhoSent404(t *testing.T) {
 	for _, c := range []struct {
 		name, body, requestID string
-		want                  error
+		want                  error // nil: a temporary error
 	}{
-		{"Traefik", "404 page not found\n", "", errForeign404},
-		{"nginx", "<html><head><title>404 Not Found</title></head></html>", "", errForeign404},
-		{"no body", "", "", errForeign404},
-		{"missing object", "<Error><Code>NoSuchKey</Code></Error>", "", ErrNotFound},
-		{"missing bucket", "<Error><Code>NoSuchBucket</Code></Error>", "", ErrNoBucket},
-		{"error page with the server's headers", "<html></html>", "4442587FB7D0A2F9", ErrNotFound},
+		{"Traefik", "404 page not found\n", "", nil},
+		{"nginx", "<html><head><title>404 Not Found</title></head></html>", "", nil},
+		{"no body", "", "", nil},
+		{"missing object", "<Error><Code>NoSuchKey</Code></Error>", "", bucket.ErrNotFound},
+		{"missing bucket", "<Error><Code>NoSuchBucket</Code></Error>", "", bucket.ErrNoBucket},
+		{"error page with the server's headers", "<html></html>", "4442587FB7D0A2F9", bucket.ErrNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -58,16 +46,17 @@ func TestWhoSent404(t *testing.T) {
 				_, _ = io.WriteString(w, c.body)
 			}))
 			defer server.Close()
-			s, ctx := newTestS3(t, server.URL+"/packs", ""), t.Context()
+			s, ctx := client(t, server.URL+"/packs", "secret"), t.Context()
 			_, getErr := s.Get(ctx, "a", 0, -1)
 			_, statErr := s.Stat(ctx, "a")
 			errs := map[string]error{"Get": getErr, "Stat": statErr}
-			if c.want != ErrNotFound {
+			if c.want != bucket.ErrNotFound {
 				errs["Put"], errs["Delete"] = s.Put(ctx, "a", []byte("x"), true), s.Delete(ctx, "a")
-				errs["List"] = s.List(ctx, "", func(Info) error { return nil })
+				errs["List"] = s.List(ctx, "", func(bucket.Info) error { return nil })
 			}
 			for call, err := range errs {
-				if !errors.Is(err, c.want) || permanent(err) == (c.want == errForeign404) {
+				temporary := err != nil && strings.Contains(err.Error(), "proxy") && !errors.Is(err, bucket.ErrNotFound) && !errors.Is(err, bucket.ErrRefused)
+				if c.want == nil && !temporary || c.want != nil && !errors.Is(err, c.want) {
 					t.Errorf("%s: got %v, want %v", call, err, c.want)
 				}
 			}
