@@ -2,8 +2,11 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -11,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
@@ -72,7 +76,10 @@ func TestExitCodesAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for code := exit.OK; code <= exit.Unhealthy; code++ {
+	for code := exit.OK; code <= exit.Interrupted; code++ {
+		if code > exit.Unhealthy && code < exit.Interrupted {
+			continue
+		}
 		if !bytes.Contains(b, fmt.Appendf(nil, "\n| %d | ", code)) {
 			t.Errorf("the guide does not say what exit code %d is", code)
 		}
@@ -97,6 +104,60 @@ func TestErrorsAsJSON(t *testing.T) {
 		}
 		if want.Detail != "" && (got.Detail != want.Detail || got.Action != want.Action) {
 			t.Errorf("weir %s: %+v, want %+v", command, got, want)
+		}
+	}
+}
+
+// streaming is a daemon that answers every long call with the result v.
+func streaming(t *testing.T, v any) string {
+	t.Helper()
+	b, err := json.Marshal(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, "event: result\ndata: %s\n\n", b) }))
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+// A node that could not be read is not damage.
+func TestExitCodeOfScrub(t *testing.T) {
+	unread, damaged := api.ScrubNode{Error: "unreachable"}, api.ScrubNode{Damages: []api.ScrubDamage{{}}}
+	for want, nodes := range map[int][]api.ScrubNode{exit.OK: {{}}, exit.Unavailable: {{}, unread}, exit.Differs: {unread, damaged}} {
+		var out bytes.Buffer
+		daemon := streaming(t, api.ScrubResult{Sound: want == exit.OK, Nodes: nodes})
+		if code := run([]string{"scrub", "--admin", daemon}, &out, &out); code != want {
+			t.Errorf("exit code %d, want %d: %s", code, want, &out)
+		}
+	}
+}
+
+// Ctrl-C is not a timeout, and the command says what becomes of its operation.
+func TestInterrupt(t *testing.T) {
+	for command, want := range map[string]string{
+		"volume list":                  "weir: interrupted\n",
+		"migrate cutover main":         "rolled back",
+		"volume move web --group shop": "undone",
+		"job wait 1 --json":            `"type":"urn:weir:problem:interrupted"`,
+	} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		done := make(chan struct{})
+		daemon := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			cancel(errors.New("interrupt signal received"))
+			<-done
+		}))
+		var out bytes.Buffer
+		code := execute(ctx, append(strings.Fields(command), "--admin", daemon.URL), &out, &out)
+		if code != exit.Interrupted || !strings.Contains(out.String(), want) || strings.Contains(out.String(), "timed out") {
+			t.Errorf("weir %s: exit code %d, output %q; want %d and %q", command, code, &out, exit.Interrupted, want)
+		}
+		close(done)
+		daemon.Close()
+	}
+	root := newRoot(io.Discard, io.Discard)
+	for path := range cli.AfterInterrupt {
+		if c, _, _ := root.Find(strings.Fields(path)[1:]); c.CommandPath() != path {
+			t.Errorf("there is advice for %s, which is not a command", path)
 		}
 	}
 }

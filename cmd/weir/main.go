@@ -45,10 +45,15 @@ func run(args []string, out, errOut io.Writer) int {
 		<-ctx.Done()
 		stop() // from here on a signal has its usual effect
 	}()
+	return execute(ctx, args, out, errOut)
+}
+
+// execute executes one command line and returns its exit code. Canceling ctx interrupts the command.
+func execute(ctx context.Context, args []string, out, errOut io.Writer) int {
 	root := newRoot(out, errOut)
 	root.SetArgs(args)
 	c, err := root.ExecuteContextC(ctx)
-	if asJSON := c.Flags().Lookup("json"); err != nil && asJSON != nil && asJSON.Value.String() == "true" {
+	if err = cli.Interrupted(ctx, c, err); err != nil && cli.WantsJSON(c) {
 		_ = json.NewEncoder(errOut).Encode(problemOf(err)) // there is nowhere left to report a write error
 	} else if err != nil {
 		fmt.Fprintln(errOut, "weir:", output.Escape(err.Error(), "\t\n"))
@@ -59,12 +64,18 @@ func run(args []string, out, errOut io.Writer) int {
 	return exit.Code(err)
 }
 
+// statusClientClosed is the status that proxies log for a request that its client has abandoned.
+const statusClientClosed = 499
+
 // problemOf converts err to the problem format of the API, for --json.
 func problemOf(err error) *api.Problem {
 	p := *api.ProblemOf(err)
-	if errors.Is(err, exit.ErrUsage) {
+	switch {
+	case errors.Is(err, exit.ErrUsage):
 		invalid := api.ProblemOf(api.ErrInvalid)
 		p.Type, p.Title, p.Status = invalid.Type, invalid.Title, invalid.Status
+	case errors.Is(err, exit.ErrInterrupted):
+		p.Type, p.Title, p.Status = "urn:weir:problem:interrupted", err.Error(), statusClientClosed
 	}
 	return &p
 }
@@ -85,9 +96,10 @@ func advice(err error) (string, bool) {
 func newRoot(out, errOut io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "weir",
-		Short: "Storage-appliance gateway: volumes over NBD and iSCSI, replicated to disks elsewhere",
-		Long: "Weir shows volumes to servers over NBD and iSCSI, classifies and logs every write, and replicates them\n" +
-			"to a provider cluster, where disks of destination VMs follow. Begin with: weir demo\n\n" + exit.Help,
+		Short: "Storage gateway that serves volumes over NBD and iSCSI and replicates them to another site",
+		Long: "Weir serves volumes to hosts over NBD and iSCSI, and replicates every write to a provider cluster. The cluster keeps\n" +
+			"recovery points, and standby disks from which machines can start at the other site.\n\n" + exit.Help,
+		Example:       "  weir demo\n  weir up --data /srv/weir --volume web:20G\n  weir status --data /srv/weir",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
@@ -96,22 +108,22 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return api.Advise(fmt.Errorf("%w: %w", exit.ErrUsage, err), "see: %s --help", c.CommandPath())
 	})
-	root.AddGroup(&cobra.Group{ID: "run", Title: "Run:"}, &cobra.Group{ID: "steer", Title: "Steer a running system:"},
-		&cobra.Group{ID: "files", Title: "Work on files:"})
-	add := func(group string, cmds ...*cobra.Command) {
+	add := func(task string, cmds ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: task, Title: task + ":"})
 		for _, c := range cmds {
-			c.GroupID = group
+			c.GroupID = task
 			root.AddCommand(c)
 		}
 	}
-	add("run", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
-	add("steer", status.Command(), volumes.Command(), volumes.SessionCommand(), points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), standby.DiskCommand(), groups.Command(), recovery.MigrateCommand(), recovery.FailoverCommand(),
-		cluster.Command(), operate.UserCommand(), operate.TokenCommand(), operate.JobCommand(), standby.WaitCommand(), standby.VerifyCommand(), standby.ScrubCommand(), analyze.ExplainCommand(), analyze.TraceCommand(), operate.EventsCommand())
-	add("steer", operate.AlertCommand(), operate.AuditCommand(), operate.ContextCommand())
-	add("files", image.Command(), operate.BackupCommand(), cluster.CertCommand(), analyze.DumpCommand(), analyze.TrainCommand(), analyze.BenchCommand(), operate.VersionCommand())
-	add("steer", operate.DoctorCommand(), operate.SupportCommand())
-	add("files", analyze.PlanCommand())
-	root.SetCompletionCommandGroupID("files")
+	add("Run Weir", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
+	add("Protect machines", volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand())
+	add("Recover and migrate", points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), recovery.FailoverCommand(), recovery.MigrateCommand())
+	add("Monitor and verify", status.Command(), operate.AlertCommand(), operate.EventsCommand(), operate.JobCommand(), operate.AuditCommand(),
+		standby.VerifyCommand(), standby.ScrubCommand())
+	add("Administer", cluster.Command(), cluster.CertCommand(), operate.UserCommand(), operate.TokenCommand(), operate.ContextCommand(),
+		operate.BackupCommand(), image.Command())
+	add("Troubleshoot", operate.DoctorCommand(), operate.SupportCommand(), analyze.DumpCommand(), operate.VersionCommand())
+	add("Plan and tune", analyze.PlanCommand(), analyze.ExplainCommand(), analyze.TraceCommand(), analyze.BenchCommand(), analyze.TrainCommand())
 	root.InitDefaultCompletionCmd()
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	cli.FinishTree(root)

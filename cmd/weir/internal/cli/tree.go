@@ -14,10 +14,11 @@ import (
 )
 
 // FinishTree gives every command at or below root the behaviour that its name, usage line and flags imply: --group, --watch,
-// shell completion, usage errors, and durations in days. Call it once, after all commands are added.
+// JSON without a result, shell completion, usage errors, and durations in days. Call it once, after all commands are added.
 func FinishTree(root *cobra.Command) {
 	for _, c := range allCommands(root) {
 		addGroupFlag(c)
+		addEmptyResult(c)
 		addDefaultWatch(c)
 		addCompletions(c)
 		wrapArgErrors(c)
@@ -38,7 +39,7 @@ func allCommands(c *cobra.Command) []*cobra.Command {
 func wrapArgErrors(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
-			if err := errors.Join(check(c, args), c.ValidateRequiredFlags()); err != nil {
+			if err := errors.Join(check(c, args), c.ValidateRequiredFlags(), c.ValidateFlagGroups()); err != nil {
 				return api.Advise(fmt.Errorf("%w: %w", exit.ErrUsage, err), "usage: %s", c.UseLine())
 			}
 			return nil

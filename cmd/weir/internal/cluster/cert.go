@@ -35,7 +35,10 @@ func certIssue() *cobra.Command {
 				return err
 			}
 			m := issued{Cluster: a.Cluster.String(), Authority: ca}
-			if err := m.issue(a, out, certs.Role(role), name); err != nil {
+			back := cli.ActAsOwner(out)
+			err = m.issue(a, out, certs.Role(role), name)
+			back()
+			if err != nil {
 				return err
 			}
 			if err := certs.RecordIssued(ca, out); err != nil {

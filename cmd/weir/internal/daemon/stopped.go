@@ -154,11 +154,12 @@ func indexRebuild() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if asked, err := rebuildRunning(c.Context(), cfg.Data); asked || err != nil {
-				if err == nil {
-					_, err = fmt.Fprintln(c.OutOrStdout(), "the daemon starts anew and makes the index anew first; weir events tells how it went")
-				}
+			if asked, err := rebuildRunning(c.Context(), cfg.Data); err != nil {
 				return err
+			} else if asked {
+				return output.Print(c, asJSON, map[string]bool{"restarting": true}, func(p *output.Printer) {
+					p.Line("the daemon restarts and rebuilds the index; to see the result, run: weir events")
+				})
 			}
 			defer cli.ActAsDaemonUser(cfg.Data)()
 			b := output.NewBar(c.ErrOrStderr(), asJSON)

@@ -19,11 +19,13 @@ const (
 	Timeout     = 7
 	Denied      = 8
 	Unhealthy   = 9
+	Interrupted = 130 // as shells report SIGINT
 )
 
 // Help lists the exit codes for weir --help.
-const Help = `Exit codes: 0 done, 1 failed, 2 wrong usage, 3 the daemon or the provider can not be reached,
-4 not found, 5 conflict with what exists, 6 content differs, 7 timed out, 8 not authorized, 9 not healthy (weir status --check).`
+const Help = `Exit codes: 0 done, 1 failed, 2 wrong usage, 3 the daemon or the provider is unreachable or not ready,
+4 not found, 5 conflict, 6 content differs or is damaged, 7 timed out, 8 not authorized,
+9 not healthy (weir status --check), 130 interrupted.`
 
 // ErrUsage marks an invalid command line.
 var ErrUsage = errors.New("wrong usage")
@@ -38,7 +40,7 @@ func Code(err error) int {
 		{api.ErrUnavailable, Unavailable}, {api.ErrNotFound, NotFound}, {api.ErrConflict, Conflict},
 		{api.ErrDiffers, Differs}, {api.ErrUnauthorized, Denied},
 		{api.ErrForbidden, Denied}, {api.ErrStale, Conflict}, {api.ErrKeyReused, Conflict},
-		{api.ErrTooLarge, Usage}, {api.ErrTooMany, Unavailable}, {ErrUnhealthy, Unhealthy},
+		{api.ErrTooLarge, Usage}, {api.ErrTooMany, Unavailable}, {ErrUnhealthy, Unhealthy}, {ErrInterrupted, Interrupted},
 	} {
 		if errors.Is(err, c.err) {
 			return c.code
@@ -49,6 +51,9 @@ func Code(err error) int {
 
 // ErrUnhealthy reports that the daemon answers but is not healthy.
 var ErrUnhealthy = errors.New("not healthy")
+
+// ErrInterrupted reports that SIGINT or SIGTERM ended a command before it had finished.
+var ErrInterrupted = errors.New("interrupted")
 
 // JobError returns the error of a finished job, or nil if it succeeded.
 func JobError(j api.Job) error {

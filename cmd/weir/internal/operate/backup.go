@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/backup"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
 // BackupCommand returns weir backup.
@@ -39,6 +40,7 @@ func BackupCommand() *cobra.Command {
 				return err
 			}
 			defer f.Close()
+			defer cli.ActAsOwner(data)()
 			names, err := backup.Load(f, data)
 			if errors.Is(err, backup.ErrInUse) {
 				err = fmt.Errorf("%w: %w", api.ErrConflict, err)
@@ -65,7 +67,10 @@ func fetchBackupCommand() *cobra.Command {
 				return err
 			}
 			defer d.Close()
-			return writeNewFile(args[0], func(w io.Writer) error { return d.Backup(c.Context(), w) })
+			if err := writeNewFile(args[0], func(w io.Writer) error { return d.Backup(c.Context(), w) }); err != nil {
+				return err
+			}
+			return r.Print(c, map[string]string{"path": args[0]}, func(*output.Printer) {})
 		}}
 	r.AddFlags(c)
 	return c

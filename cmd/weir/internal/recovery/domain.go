@@ -25,6 +25,13 @@ type domainOptions struct {
 	failover string // use the disks of this failed-over GATEWAY/GROUP instead of the migration's
 }
 
+// machineText is the result of weir migrate domain.
+type machineText struct {
+	XML             string   `json:"xml,omitempty"`
+	CommandLine     string   `json:"command_line,omitempty"`
+	OverlayCommands []string `json:"overlay_commands"`
+}
+
 func domainCommand(r *cli.Remote) *cobra.Command {
 	o := domainOptions{machine: hostconfig.Machine{Name: "weir", CPUs: 2}, memory: 2 << 30}
 	c := &cobra.Command{Use: "domain [GROUP]", Short: "Print the destination as libvirt domain XML, or as a command line of QEMU", Args: cobra.MaximumNArgs(1),
@@ -43,7 +50,14 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				for _, command := range o.machine.OverlayCommands(disks) {
+				overlays := o.machine.OverlayCommands(disks)
+				switch {
+				case r.JSON && o.qemu:
+					return r.Print(c, machineText{CommandLine: text, OverlayCommands: overlays}, nil)
+				case r.JSON:
+					return r.Print(c, machineText{XML: text, OverlayCommands: overlays}, nil)
+				}
+				for _, command := range overlays {
 					fmt.Fprintln(c.ErrOrStderr(), command)
 				}
 				_, err = fmt.Fprintln(c.OutOrStdout(), text)

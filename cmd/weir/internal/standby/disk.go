@@ -42,12 +42,31 @@ func DiskCommand() *cobra.Command {
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Disk, error) {
 				return d.Disks(c.Context())
 			}, render.Disks)},
-		&cobra.Command{Use: "verify DISK", Short: "Read a whole disk and compare it with the point that it shows", Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) }},
-		cli.FromCall(r, calls.RepairDisk, nil, func(p *output.Printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Write what differs from the point that a disk shows; what it had there is saved"}),
-		detachDiskCommand(r),
+		acceptDiskPath(r, &cobra.Command{Use: "verify DISK", Short: "Read a whole disk and compare it with the point that it shows", Args: cobra.ExactArgs(1),
+			RunE: func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) }}),
+		acceptDiskPath(r, cli.FromCall(r, calls.RepairDisk, nil, func(p *output.Printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Write what differs from the point that a disk shows; what it had there is saved"})),
+		acceptDiskPath(r, detachDiskCommand(r)),
 		conflictCommand(r),
 	)
+	return c
+}
+
+// acceptDiskPath lets a command whose argument is the ID of a disk also take the disk's path.
+func acceptDiskPath(r *cli.Remote, c *cobra.Command) *cobra.Command {
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return run(c, args)
+		}
+		var id string
+		if err := r.Do(func(d *client.Client) (err error) {
+			id, err = lookup.DiskID(c.Context(), d, args[0])
+			return err
+		}); err != nil {
+			return err
+		}
+		return run(c, []string{id})
+	}
 	return c
 }
 
@@ -148,11 +167,11 @@ func conflictCommand(r *cli.Remote) *cobra.Command {
 	}
 	resolve.Flags().StringVar(&keep, "keep", "", "ours: the point that the disk should show; theirs: what the disk has now")
 	c.AddCommand(
-		&cobra.Command{Use: "show [DISK]", Short: "List disks in conflict, with the ranges that were changed", Args: cobra.MaximumNArgs(1),
+		acceptDiskPath(r, &cobra.Command{Use: "show [DISK]", Short: "List disks in conflict, with the ranges that were changed", Args: cobra.MaximumNArgs(1),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Disk, error) {
 				return workflow.DiskConflicts(c.Context(), d, strings.Join(args, ""))
-			}, showConflicts)},
-		resolve,
+			}, showConflicts)}),
+		acceptDiskPath(r, resolve),
 	)
 	return c
 }

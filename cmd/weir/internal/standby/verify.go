@@ -3,6 +3,7 @@ package standby
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -96,9 +97,10 @@ func ScrubCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var rate string
 	c := &cobra.Command{
-		Use: "scrub", Short: "Read everything that the provider nodes store, and name what is damaged", Args: cobra.NoArgs,
-		Long: "Has every provider node read all of its packs and its index. What is damaged is repaired from another replica,\n" +
-			"or else from the gateway's own content of the volume; what neither has is named by volume, range and points. Exit code 6 when something is damaged or a node was not read.",
+		Use: "scrub", Short: "Read all data on the provider nodes, and repair or report damage", Args: cobra.NoArgs,
+		Long: "Every node reads all of its packs and its index. Damaged data is repaired from another replica, or else from the\n" +
+			"gateway's volume. Damage that cannot be repaired is listed by volume, range and recovery points.\n\n" +
+			"The exit code is 6 if damage remains, and otherwise 3 if a node or the bucket could not be read.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var limit int64
 			if rate != "" {
@@ -118,15 +120,24 @@ func ScrubCommand() *cobra.Command {
 				return err
 			}
 			err = r.Print(c, v, func(p *output.Printer) { showScrub(p, v) })
-			if !v.Sound {
-				err = errors.Join(err, fmt.Errorf("%w: see above", api.ErrDiffers))
-			}
-			return err
+			return errors.Join(err, scrubError(v))
 		},
 	}
 	r.AddFlags(c)
 	c.Flags().StringVar(&rate, "rate", "", "read at most so much a second on each node, for example `50M` (default: no limit)")
 	return c
+}
+
+// scrubError returns the error that gives a scrub its exit code. A node that could not be read is no evidence of damage.
+func scrubError(r api.ScrubResult) error {
+	switch {
+	case r.Sound:
+		return nil
+	case slices.ContainsFunc(r.Nodes, func(n api.ScrubNode) bool { return len(n.Damages) > 0 }):
+		return fmt.Errorf("%w: see above", api.ErrDiffers)
+	}
+	return api.Advise(fmt.Errorf("%w: the scrub found no damage, but could not read everything", api.ErrUnavailable),
+		"run it again when all nodes and the bucket are reachable")
 }
 
 func showScrub(p *output.Printer, r api.ScrubResult) {

@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+)
+
+const decisionContinues = "The gateway still carries out a decision that it has received. To check, run: weir group show"
+
+// AfterInterrupt says, by command, what becomes of the operation when the command is interrupted.
+var AfterInterrupt = map[string]string{
+	"weir migrate cutover": "A cutover that had not fenced the source is rolled back. Otherwise the same command finishes it. " +
+		"To see which, run: weir migrate status",
+	"weir migrate start":    "A migration that has started continues. To check, run: weir migrate status",
+	"weir migrate failback": "A failback that has started continues in the gateway. To check, run: weir group show",
+	"weir volume move":      "A move that was still copying is undone. Otherwise it finishes by itself. To check, run: weir volume list",
+	"weir snapshot create": "The snapshot may still be created. With --consistent, the gateway runs the thaw hook in any case. " +
+		"To check, run: weir snapshot list",
+	"weir group restore":   decisionContinues,
+	"weir group takeover":  decisionContinues,
+	"weir group overwrite": decisionContinues,
+	"weir job wait":        "The job continues. To check, run: weir job list",
+}
+
+// Interrupted returns exit.ErrInterrupted, with advice, if c failed with err because a signal canceled ctx. Otherwise it returns err.
+// Advice in err takes precedence over AfterInterrupt.
+func Interrupted(ctx context.Context, c *cobra.Command, err error) error {
+	if ctx.Err() == nil || !errors.Is(err, context.Canceled) && !errors.Is(err, context.Cause(ctx)) {
+		return err
+	}
+	action := AfterInterrupt[c.CommandPath()]
+	if a := (interface{ Action() string })(nil); errors.As(err, &a) {
+		action = a.Action()
+	}
+	if action == "" {
+		return exit.ErrInterrupted
+	}
+	return api.Advise(exit.ErrInterrupted, "%s", action)
+}
