@@ -127,6 +127,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	root.InitDefaultCompletionCmd()
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	cli.FinishTree(root)
+	addExamples(root)
 	return root
 }
 

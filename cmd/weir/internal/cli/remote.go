@@ -29,12 +29,12 @@ type Remote struct {
 // AddFlags adds the connection flags and --json to c and its subcommands.
 func (r *Remote) AddFlags(c *cobra.Command) {
 	p := c.PersistentFlags()
-	p.StringVar(&r.context, "context", "", "the daemon, as a `CONTEXT` among those of weir context (WEIR_CONTEXT)")
+	p.StringVar(&r.context, "context", "", "saved `CONTEXT` that selects the daemon; see weir context (WEIR_CONTEXT)")
 	p.StringVar(&r.admin, "admin", "", "`ADDRESS` of the daemon (WEIR_ADMIN; default "+client.DefaultAddress+")")
-	p.StringVar(&r.data, "data", "", "data `DIR` of the daemon, which knows its address (WEIR_DATA)")
-	p.StringVar(&r.token, "token-file", "", "`FILE` with the daemon's token (or WEIR_TOKEN; found by itself for daemons of the same user)")
-	p.StringVar(&r.ca, "ca", "", "`FILE` with the certificate of the daemon, or of an authority, to trust for https addresses")
-	p.StringVar(&r.fingerprint, "fingerprint", "", "`SHA256` of the daemon's certificate, as it prints it at its start (WEIR_FINGERPRINT); instead of --ca")
+	p.StringVar(&r.data, "data", "", "data `DIR` of the daemon, from which its address is read (WEIR_DATA)")
+	p.StringVar(&r.token, "token-file", "", "`FILE` with an API token (or WEIR_TOKEN); not needed for a local daemon of the same user")
+	p.StringVar(&r.ca, "ca", "", "`FILE` with the daemon's certificate or its CA, for https addresses")
+	p.StringVar(&r.fingerprint, "fingerprint", "", "`SHA256` fingerprint that the daemon prints at startup, instead of --ca (WEIR_FINGERPRINT)")
 	p.BoolVar(&r.JSON, "json", false, "print JSON")
 }
 

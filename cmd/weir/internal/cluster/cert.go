@@ -19,7 +19,7 @@ const expiryWarning = 30 * 24 * time.Hour
 
 // CertCommand returns weir cert.
 func CertCommand() *cobra.Command {
-	c := &cobra.Command{Use: "cert", Short: "Certificates: issue, renew, show"}
+	c := &cobra.Command{Use: "cert", Short: "Manage a cluster's certificates with an offline authority"}
 	c.AddCommand(certIssue(), certRenew(), certAuthority(), certShow())
 	return c
 }
@@ -28,7 +28,7 @@ func certIssue() *cobra.Command {
 	var ca, out, role, name string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "issue --ca DIR --out DIR --role node|gateway|operator --name NAME", Short: "Issue a certificate of a cluster", Args: cobra.NoArgs,
+		Use: "issue --ca DIR --out DIR --role node|gateway|operator --name NAME", Short: "Issue a certificate for a node, gateway or operator", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			a, err := certs.OpenAuthority(ca)
 			if err != nil {
@@ -51,7 +51,7 @@ func certIssue() *cobra.Command {
 	p.StringVar(&ca, "ca", "", "`DIR` of the authority")
 	p.StringVar(&out, "out", "", "`DIR` for the certificate")
 	p.StringVar(&role, "role", "", "node, gateway or operator")
-	p.StringVar(&name, "name", "", "name of the machine")
+	p.StringVar(&name, "name", "", "name of the node, gateway or operator")
 	p.BoolVar(&asJSON, "json", false, "print JSON")
 	for _, f := range []string{"ca", "out", "role", "name"} {
 		_ = c.MarkFlagRequired(f)
@@ -63,9 +63,9 @@ func certRenew() *cobra.Command {
 	var ca string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "renew DIR --ca DIR", Short: "Make the certificate in a folder last two years from now", Args: cobra.ExactArgs(1),
-		Long: "Replaces node.crt in DIR. Its key stays the same, and need not be there. A daemon that runs takes the new file up by itself.\n" +
-			"It is for clusters whose authority is kept offline: where a cluster node has its key, certificates renew themselves.",
+		Use: "renew DIR --ca DIR", Short: "Renew the certificate in a directory for two years", Args: cobra.ExactArgs(1),
+		Long: "Replaces node.crt in DIR. The key stays the same and does not have to be present. A running daemon loads the new file\n" +
+			"automatically. You need this only with an offline authority; if a node has the authority's key, renewal is automatic.",
 		RunE: func(c *cobra.Command, args []string) error {
 			a, err := certs.OpenAuthority(ca)
 			if err != nil {
@@ -89,9 +89,9 @@ func certAuthority() *cobra.Command {
 	var nodes, gateways []string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "authority --replace DIR --out DIR --nodes a,b,c --gateways d,e", Short: "Make a new authority and certificates for a cluster that exists", Args: cobra.NoArgs,
-		Long: "For an authority that ends, or whose key is lost or in other hands. It writes what weir cluster init --out does, and changes\n" +
-			"nothing else. Machines with the old certificates and with the new ones do not reach each other: change all nodes at once.",
+		Use: "authority --replace DIR --out DIR --nodes a,b,c --gateways d,e", Short: "Replace the authority and all certificates of an existing cluster", Args: cobra.NoArgs,
+		Long: "Use this when the authority expires, or its key is lost or stolen. It writes the same files as weir cluster init --out,\n" +
+			"and changes nothing else. Daemons with old and new certificates cannot connect to each other, so switch all nodes at once.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			l, err := certs.Open(old)
 			if err != nil {
@@ -105,7 +105,7 @@ func certAuthority() *cobra.Command {
 		},
 	}
 	p := c.Flags()
-	p.StringVar(&old, "replace", "", "`DIR` with the present certificates of any machine of the cluster")
+	p.StringVar(&old, "replace", "", "`DIR` with the current certificates of any node or gateway")
 	p.StringVar(&out, "out", "", "`DIR` for authority and certificates")
 	p.StringSliceVar(&nodes, "nodes", nil, "names of the cluster nodes")
 	p.StringSliceVar(&gateways, "gateways", nil, "names of the gateways")
@@ -119,7 +119,7 @@ func certAuthority() *cobra.Command {
 func certShow() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "show FILE|DIR", Short: "Say whose a certificate is and when it ends", Args: cobra.ExactArgs(1),
+		Use: "show FILE|DIR", Short: "Show a certificate's identity and expiry date", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			infos, err := certs.Show(args[0])
 			if err != nil {
@@ -176,10 +176,10 @@ func showClosed(p *output.Printer, l api.CertificateList) {
 func clusterRevoke() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.Revocation
-	c := cli.WithRemoteFlags(r, &cobra.Command{Use: "revoke MACHINE", Short: "End the certificates of a machine for good", Args: cobra.ExactArgs(1),
-		Long: "Ends all certificates that were issued for a name so far, also on connections that are open. Run it at a provider.\n" +
-			"A gateway's points stay, and it goes on serving its hosts. A node is removed first, as by weir cluster remove.\n" +
-			"The name can enter again with a new key: by a token, or by weir cert issue.",
+	c := cli.WithRemoteFlags(r, &cobra.Command{Use: "revoke MACHINE", Short: "Permanently revoke the certificates of a node, gateway or operator", Args: cobra.ExactArgs(1),
+		Long: "Run this on a node. It revokes all certificates issued for the name so far, also on open connections. A gateway keeps\n" +
+			"its recovery points and continues to serve its hosts. A node is first removed, as by weir cluster remove.\n" +
+			"The name can join again with a new key, through a token or weir cert issue.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.CertificateList, error) {
 			in.Name = args[0]
 			return d.Revoke(c.Context(), in)

@@ -31,36 +31,36 @@ type daemonFlags struct {
 
 func (f *daemonFlags) common(c *cobra.Command) {
 	p := c.Flags()
-	p.StringVar(&f.file, "config", "", "YAML `FILE` with the same settings; flags win over it")
-	p.StringVar(&f.flags.Data, "data", "", "`DIR` for everything that is kept; made when it is not there (WEIR_DATA)")
-	p.StringVar(&f.flags.Admin, "admin", f.flags.Admin, "`HOST:PORT` of REST API, metrics and page; port 0 takes a free one, off none")
-	p.StringVar(&f.flags.AdminTLS, "admin-tls", f.flags.AdminTLS, "TLS at the admin port: auto (outside loopback), on, off")
-	p.StringVar(&f.flags.AdminTLSCert, "admin-tls-cert", "", "PEM `FILE` with the certificate of the admin port (default: one that Weir makes); read again when it changes")
+	p.StringVar(&f.file, "config", "", "YAML configuration `FILE`; flags override it")
+	p.StringVar(&f.flags.Data, "data", "", "data `DIR`, which is created if necessary (WEIR_DATA)")
+	p.StringVar(&f.flags.Admin, "admin", f.flags.Admin, "`HOST:PORT` of the REST API, metrics and web interface; port 0 picks a free port, and off disables it")
+	p.StringVar(&f.flags.AdminTLS, "admin-tls", f.flags.AdminTLS, "TLS on the admin port: auto (on, except on loopback), on or off")
+	p.StringVar(&f.flags.AdminTLSCert, "admin-tls-cert", "", "PEM `FILE` with the certificate of the admin port, reloaded when it changes (default: self-signed)")
 	p.StringVar(&f.flags.AdminTLSKey, "admin-tls-key", "", "PEM `FILE` with its key")
-	p.StringSliceVar(&f.flags.Proxies, "proxies", nil, "`ADDRESS,...` or networks of reverse proxies before the admin port, whose X-Forwarded-For is believed")
+	p.StringSliceVar(&f.flags.Proxies, "proxies", nil, "`ADDRESS,...` or networks of reverse proxies whose X-Forwarded-For header is trusted")
 	p.StringVar(&f.flags.Certs, "certs", "", "`DIR` with ca.crt, node.crt, node.key (default DATA/certs)")
-	p.Var(&f.flags.Memory, "memory", "what the daemon takes at most; 0: a quarter of the machine's or container's")
-	p.BoolVarP(&f.verbose, "verbose", "v", false, "log more")
+	p.Var(&f.flags.Memory, "memory", "memory limit of the daemon; 0 means a quarter of the computer's or container's memory")
+	p.BoolVarP(&f.verbose, "verbose", "v", false, "log debug messages")
 }
 
 func (f *daemonFlags) gateway(c *cobra.Command) {
 	p := c.Flags()
-	p.StringVar(&f.flags.Name, "name", "", "name of the gateway (default: that in its certificate)")
-	p.StringArrayVar(&f.volumes, "volume", nil, "volume `[GROUP/]NAME:SIZE` to open, made with its group when it is not there; may be repeated")
-	p.StringArrayVar(&f.disks, "disk", nil, "disk `VOLUME:KIND:PLACE` that follows a volume; kinds raw, block, nbd; may be repeated")
-	p.Var(&f.flags.Epoch, "epoch", "seal an epoch after this time")
-	p.Var(&f.flags.EpochBytes, "epoch-bytes", "seal an epoch after so many bytes")
+	p.StringVar(&f.flags.Name, "name", "", "name of the gateway (default: the name in its certificate)")
+	p.StringArrayVar(&f.volumes, "volume", nil, "volume `[GROUP/]NAME:SIZE` to open; it and its group are created if necessary; may be repeated")
+	p.StringArrayVar(&f.disks, "disk", nil, "standby disk `VOLUME:KIND:PLACE`, where KIND is raw, block or nbd; may be repeated")
+	p.Var(&f.flags.Epoch, "epoch", "end an epoch, which becomes a recovery point, after this time")
+	p.Var(&f.flags.EpochBytes, "epoch-bytes", "end an epoch after this many bytes")
 	p.Var(&f.flags.LogBudget, "log-budget", "size of the write logs of all groups together")
-	p.Var(&f.flags.Replication, "replication", "on or off")
-	p.Var(&f.flags.Writes, "writes", "when writes are answered: stable (on stable storage) or cached (fast); weir volume writes overrides it")
-	p.StringVar(&f.flags.Limit, "limit", "", "limit of the link by `SCHEDULE`, such as \"08:00-18:00 mon-fri 20Mbit; else unlimited\"; weir group limit overrides it")
-	p.StringVar(&f.flags.LimitZone, "limit-zone", "", "time `ZONE` of the schedule, such as Europe/Vienna (default: the machine's)")
+	p.Var(&f.flags.Replication, "replication", "replicate to the provider: on or off")
+	p.Var(&f.flags.Writes, "writes", "when writes are acknowledged: stable (once on stable storage) or cached (faster); weir volume writes overrides it")
+	p.StringVar(&f.flags.Limit, "limit", "", "bandwidth limit as a `SCHEDULE`, such as \"08:00-18:00 mon-fri 20Mbit; else unlimited\"; weir group limit overrides it")
+	p.StringVar(&f.flags.LimitZone, "limit-zone", "", "time `ZONE` of the schedule, such as Europe/Vienna (default: the local zone)")
 	f.packaging(c)
 	f.frontends(c)
 }
 
 func (f *daemonFlags) placesFlag(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` that may take disks: a folder, a device or an NBD URI; may be repeated; off is none (default: any)")
+	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` where standby disks are allowed: a directory, device or NBD URI; may be repeated; off allows none (default: anywhere)")
 }
 
 // config merges the defaults, the configuration file and the flags, in rising order of precedence.
@@ -183,8 +183,8 @@ func UpCommand() *cobra.Command {
 	f := &daemonFlags{flags: config.Default()}
 	c := &cobra.Command{
 		Use:   "up --data DIR [--volume [GROUP/]NAME:SIZE]... [--disk VOLUME:KIND:PLACE]...",
-		Short: "Gateway and one-node provider in one process, until SIGTERM",
-		Long:  "Runs a gateway and a provider cluster of one node in one process. What exists already is opened, not made again.",
+		Short: "Run a gateway and a single provider node in one process",
+		Long:  "Runs a gateway and a provider cluster of one node in one process, until SIGTERM. Existing volumes and disks are reused.",
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleAll) },
 	}
@@ -194,10 +194,10 @@ func UpCommand() *cobra.Command {
 	f.bucket(c)
 	f.scrubFlag(c)
 	f.placesFlag(c)
-	c.Flags().StringVar(&f.flags.Listen, "listen", "", "`HOST:PORT` at which other machines join this one's provider node (default: none can)")
-	c.Flags().StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which they reach it (default: --listen)")
-	c.Flags().IntVar(&f.flags.Replicas, "replicas", 0, "nodes that have each group once others have joined; 0 is the default, 3")
-	c.Flags().IntVar(&f.flags.KeepLast, "keep-last", 0, "unnamed points that the provider keeps of a new group; 0 is its default, -1 all")
+	c.Flags().StringVar(&f.flags.Listen, "listen", "", "`HOST:PORT` at which other nodes and gateways can join (default: none can)")
+	c.Flags().StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which others reach this node (default: --listen)")
+	c.Flags().IntVar(&f.flags.Replicas, "replicas", 0, "number of replicas of each group once other nodes have joined; 0 means the default, 3")
+	c.Flags().IntVar(&f.flags.KeepLast, "keep-last", 0, "number of unnamed recovery points to keep for a new group; 0 means the default rule, and -1 all")
 	return c
 }
 
@@ -206,7 +206,7 @@ func GatewayCommand() *cobra.Command {
 	f := &daemonFlags{flags: config.Default()}
 	c := &cobra.Command{
 		Use:   "gateway --data DIR --providers HOST:PORT,...",
-		Short: "NBD server, iSCSI target and write path, replicating to a provider cluster",
+		Short: "Run a gateway, which serves volumes and replicates them to a provider cluster",
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleGateway) },
 	}
@@ -214,8 +214,8 @@ func GatewayCommand() *cobra.Command {
 	f.gateway(c)
 	f.tokenFlag(c)
 	f.lendingFlag(c)
-	c.Flags().StringSliceVar(&f.flags.Providers, "providers", nil, "`HOST:PORT` of some provider nodes; the others are learnt")
-	c.Flags().BoolVar(&f.flags.Takeover, "takeover", false, "take the group from another gateway, which is fenced by it")
+	c.Flags().StringSliceVar(&f.flags.Providers, "providers", nil, "`HOST:PORT` of one or more provider nodes; the others are discovered")
+	c.Flags().BoolVar(&f.flags.Takeover, "takeover", false, "take over the group from another gateway, and fence that gateway")
 	return c
 }
 
@@ -224,7 +224,7 @@ func ProviderCommand() *cobra.Command {
 	f := &daemonFlags{flags: config.Default()}
 	c := &cobra.Command{
 		Use:   "provider --data DIR --name N --listen HOST:PORT [--bootstrap | --join HOST:PORT]",
-		Short: "A node of the provider cluster",
+		Short: "Run a node of the provider cluster",
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleProvider) },
 	}
@@ -233,16 +233,16 @@ func ProviderCommand() *cobra.Command {
 	f.lendingFlag(c)
 	f.bucket(c)
 	p := c.Flags()
-	p.StringVar(&f.flags.Name, "name", "", "name of the node (default: that in its certificate)")
+	p.StringVar(&f.flags.Name, "name", "", "name of the node (default: the name in its certificate)")
 	p.StringVar(&f.flags.Listen, "listen", f.flags.Listen, "`HOST:PORT` for gateways and other nodes")
 	p.StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which others reach this node (default: --listen)")
-	p.BoolVar(&f.flags.Bootstrap, "bootstrap", false, "begin a new cluster with this node when the folder has none")
-	p.StringVar(&f.flags.Join, "join", "", "`HOST:PORT` of a member to join; at the start of a member: where to look for the others, when all have moved")
-	p.IntVar(&f.flags.Replicas, "replicas", 0, "replication factor of a cluster that is begun here; 0 is the default, 3")
+	p.BoolVar(&f.flags.Bootstrap, "bootstrap", false, "create a new cluster with this node, unless the data directory already has one")
+	p.StringVar(&f.flags.Join, "join", "", "`HOST:PORT` of a node to join through; also finds the cluster again if all addresses have changed")
+	p.IntVar(&f.flags.Replicas, "replicas", 0, "number of replicas of each group in a new cluster; 0 means the default, 3")
 	p.StringVar(&f.flags.ServeNBD, "serve-nbd", f.flags.ServeNBD, "`HOST:PORT` at which this node serves its clones over NBD (see weir snapshot serve)")
-	p.Var(&f.flags.Writes, "writes", "when writes to clones are answered: stable (on stable storage) or cached (fast)")
-	p.StringVar(&f.flags.ServeISCSI, "serve-iscsi", f.flags.ServeISCSI, "the same over iSCSI")
-	p.IntVar(&f.flags.KeepLast, "keep-last", 0, "unnamed points that are kept of a new group; 0 is the default, -1 all")
+	p.Var(&f.flags.Writes, "writes", "when writes to clones are acknowledged: stable (once on stable storage) or cached (faster)")
+	p.StringVar(&f.flags.ServeISCSI, "serve-iscsi", f.flags.ServeISCSI, "`HOST:PORT` at which this node serves its clones over iSCSI")
+	p.IntVar(&f.flags.KeepLast, "keep-last", 0, "number of unnamed recovery points to keep for a new group; 0 means the default rule, and -1 all")
 	f.scrubFlag(c)
 	f.placesFlag(c)
 	f.nbdTLS(c)
@@ -251,11 +251,11 @@ func ProviderCommand() *cobra.Command {
 }
 
 func (f *daemonFlags) lendingFlag(c *cobra.Command) {
-	c.Flags().StringVar(&f.flags.Lending, "lending", f.flags.Lending, "whose content, when the provider has it already, is named instead of sent: that of the whole `cluster`, of the same gateway, or off")
+	c.Flags().StringVar(&f.flags.Lending, "lending", f.flags.Lending, "deduplicate against data that the provider already has from the whole `cluster`, from the same gateway, or off")
 }
 
 func (f *daemonFlags) scrubFlag(c *cobra.Command) {
-	c.Flags().Var(&f.flags.ScrubEvery, "scrub-every", "how long after a scrub the node reads all that is on its disk by itself, slowly; 0 never")
+	c.Flags().Var(&f.flags.ScrubEvery, "scrub-every", "interval between automatic background scrubs; 0 disables them")
 }
 
 // DemoCommand returns weir demo.
@@ -264,10 +264,10 @@ func DemoCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Show the main job: a volume, its writes, a disk that follows, compared byte by byte",
-		Long: "Starts gateway and provider in one process on loopback in a temporary folder, writes a real file system and\n" +
-			"everyday work on it through NBD, reads through iSCSI, waits until the disk has followed, and compares it with the\n" +
-			"volume byte by byte. Exits with 6 when anything differs.",
+		Short: "Demonstrate replication from a volume to a standby disk, on this computer",
+		Long: "Starts a gateway and a provider node on loopback, in a temporary directory. The demo writes a file system and typical\n" +
+			"changes through NBD, reads them through iSCSI, waits for the standby disk, and compares it with the volume byte by byte.\n" +
+			"The exit code is 6 if anything differs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !asJSON {
@@ -285,10 +285,10 @@ func DemoCommand() *cobra.Command {
 	}
 	p := c.Flags()
 	p.BoolVar(&asJSON, "json", false, "print JSON")
-	p.StringVar(&opt.Folder, "keep", "", "keep everything in this `DIR` (default: a temporary folder, removed)")
-	p.BoolVar(&opt.Hold, "hold", false, "stay up at the end, until interrupted, so that the page can be looked at")
+	p.StringVar(&opt.Folder, "keep", "", "keep the files in this `DIR` (default: a temporary directory that is removed)")
+	p.BoolVar(&opt.Hold, "hold", false, "keep running at the end until interrupted, so that you can open the web interface")
 	p.IntVar(&opt.Rounds, "rounds", 20, "rounds of small updates after the recorded ones")
-	p.BoolVarP(&opt.Verbose, "verbose", "v", false, "log what the parts do, to the standard error")
+	p.BoolVarP(&opt.Verbose, "verbose", "v", false, "print the daemon's log to the standard error")
 	opt.Log = os.Stderr
 	return c
 }

@@ -61,13 +61,13 @@ func (n *stoppedNode) config() (config.Config, error) {
 
 // keysCommand returns weir provider keys.
 func keysCommand() *cobra.Command {
-	c := &cobra.Command{Use: "keys", Short: "Data keys of a provider that is stopped: list, rotate, rewrap",
-		Long: "Looks after the keys that encrypt a provider's packs at rest. The provider's daemon must not run. Key file or\n" +
-			"command are those of the configuration file (encryption:), or given by --key-file."}
+	c := &cobra.Command{Use: "keys", Short: "Manage the encryption keys of a stopped node",
+		Long: "These commands manage the data keys that encrypt a node's packs. The node must be stopped. The wrapping key comes from\n" +
+			"the section encryption of the configuration file, or from --key-file."}
 	c.AddCommand(
-		keysSubcommand("list", "Show the data keys, and that they can be unwrapped", false, false),
+		keysSubcommand("list", "List the data keys, and check that they can be unwrapped", false, false),
 		keysSubcommand("rotate", "Give each group a new data key for new packs", true, false),
-		keysSubcommand("rewrap", "Wrap all data keys anew with what is configured; no pack is written", false, true))
+		keysSubcommand("rewrap", "Rewrap all data keys with the configured wrapping key; no pack is rewritten", false, true))
 	return c
 }
 
@@ -130,7 +130,7 @@ func showKeys(p *output.Printer, list []appliance.DataKey) {
 
 // indexCommand returns weir provider index.
 func indexCommand() *cobra.Command {
-	c := &cobra.Command{Use: "index", Short: "Snapshot index of a provider: rebuild"}
+	c := &cobra.Command{Use: "index", Short: "Repair a node's snapshot index"}
 	c.AddCommand(indexRebuild())
 	return c
 }
@@ -138,17 +138,15 @@ func indexCommand() *cobra.Command {
 func indexRebuild() *cobra.Command {
 	var node stoppedNode
 	var asJSON bool
-	c := &cobra.Command{Use: "rebuild --data DIR", Short: "Make the snapshot index anew from the store packs", Args: cobra.NoArgs,
-		Long: "The index says where in a node's store packs the content of each point is. A node whose index is lost or damaged does not start,\n" +
-			"and says so. This reads all store packs once, or what the bucket tells of them if there is one, and makes the index anew; each\n" +
-			"point is compared with the state hash of its commit. The rest of a cluster goes on meanwhile.\n\n" +
-			"When a daemon runs on the folder, it starts anew and does the work first, and weir events tells how it went: a weir up serves no\n" +
-			"volumes until then. Otherwise it is done here. Cut off at any moment, the old index or the new one is there.\n\n" +
-			"In DIR/provider/replica it leaves index.before, the old index: remove it once the node has started. Points that do not come out\n" +
-			"right are left out and named: most of them were deleted, and their packs are not all gone. The packs as they were are then kept in\n" +
-			"store.before: remove it when no point is missed. Another rebuild refuses to begin beside it.",
-		Example: "  weir provider index rebuild --data /var/lib/weir\n" +
-			"  weir provider index rebuild --data /var/lib/weir/provider --config /etc/weir/provider.yaml   # with a bucket, or encrypted",
+	c := &cobra.Command{Use: "rebuild --data DIR", Short: "Rebuild the snapshot index from the store packs", Args: cobra.NoArgs,
+		Long: "The index locates the data of each recovery point in a node's store packs. A node whose index is lost or damaged refuses\n" +
+			"to start. This command reads all store packs, or their manifests if there is a bucket, rebuilds the index, and checks each\n" +
+			"recovery point against its state hash. The other nodes keep running. If it is interrupted, the old or the new index remains.\n\n" +
+			"If a daemon is running in the data directory, it restarts and rebuilds the index itself, and weir events shows the result.\n" +
+			"Until then, weir up serves no volumes.\n\n" +
+			"The old index is kept as DIR/provider/replica/index.before. Remove it once the node has started. Recovery points that\n" +
+			"cannot be rebuilt are left out and listed; most are deleted ones whose packs partly remain. The old packs are then kept in\n" +
+			"store.before. Remove it if you miss no recovery point. While it exists, another rebuild is refused.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := node.config()
 			if err != nil {
@@ -209,13 +207,15 @@ func recoverCommand() *cobra.Command {
 	var node stoppedNode
 	var how appliance.Recovery
 	var asJSON bool
-	c := &cobra.Command{Use: "recover --data DIR", Short: "Make a cluster of one node of the packs and the bucket of a lost one", Args: cobra.NoArgs,
-		Long: "For a cluster whose agreement is lost: the majority of its nodes (--force, on a node that is left, which keeps its points and\n" +
-			"their names), Raft's folder of a node that stands alone, or all nodes. Each point is compared with the state\n" +
-			"hash of its commit. From a bucket the points come that it was told of, which is within minutes; packs in the folder bring later\n" +
-			"ones. No pack is deleted. No other node of the cluster may ever run again: make it empty, and let it join.\n\n" +
-			"A machine without anything of the old one also needs --cluster, the UUID below which the bucket keeps the packs, and --name.\n" +
-			"Its certificates are new: gateways need new ones too.",
+	c := &cobra.Command{Use: "recover --data DIR", Short: "Recover a lost cluster as a single node, from its packs and its bucket", Args: cobra.NoArgs,
+		Long: "Use this when the cluster's Raft state is lost: with the majority of the nodes, with the Raft directory of the only node,\n" +
+			"or with all nodes. After the loss of a majority, run it with --force on a remaining node, which keeps its recovery points\n" +
+			"and snapshot names.\n\n" +
+			"Each recovery point is checked against its state hash. The bucket has the recovery points up to a few minutes before the\n" +
+			"loss, and packs in the data directory add later ones. No pack is deleted. Never start another node of the old cluster\n" +
+			"again; empty its data directory, and join it as a new node.\n\n" +
+			"On a computer without the old data directory, also give --name, and --cluster with the UUID under which the bucket stores\n" +
+			"the packs. The node then gets a new authority, so the gateways need new certificates.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := node.config()
 			if err != nil {
@@ -232,9 +232,9 @@ func recoverCommand() *cobra.Command {
 		}}
 	node.add(c)
 	p := c.Flags()
-	p.StringVar(&how.Cluster, "cluster", "", "`UUID` of the cluster, for a folder without certificates")
-	p.StringVar(&how.Name, "name", "", "name of the node, likewise")
-	p.BoolVar(&how.Aside, "force", false, "also where Raft's folder is there: it is kept as raft.before")
+	p.StringVar(&how.Cluster, "cluster", "", "`UUID` of the cluster, if the data directory has no certificates")
+	p.StringVar(&how.Name, "name", "", "name of the node, if the data directory has no certificates")
+	p.BoolVar(&how.Aside, "force", false, "recover even if the Raft directory exists; it is kept as raft.before")
 	p.BoolVar(&asJSON, "json", false, "print JSON")
 	c.MarkFlagsRequiredTogether("cluster", "name")
 	return c

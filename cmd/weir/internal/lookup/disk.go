@@ -3,17 +3,19 @@ package lookup
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
-	"github.com/weirstor/weir/intercept/ident"
 )
+
+var uuidForm = regexp.MustCompile(`^[[:xdigit:]-]{32,36}$`)
 
 // DiskID returns the ID of the standby disk that name denotes. name is an ID, or a path or URI as weir disk list shows it.
 func DiskID(ctx context.Context, d *client.Client, name string) (string, error) {
-	if _, err := ident.ParseUUID(name); err == nil {
+	if uuidForm.MatchString(name) {
 		return name, nil
 	}
 	disks, err := d.Disks(ctx)

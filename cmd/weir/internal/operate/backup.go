@@ -17,12 +17,12 @@ import (
 
 // BackupCommand returns weir backup.
 func BackupCommand() *cobra.Command {
-	c := &cobra.Command{Use: "backup", Short: "Save and restore the configuration of a data folder",
-		Long: "A backup says who the gateway or node is, its certificates, users, access rules and hooks; no content of volumes.\n" +
-			"It has private keys and secrets in it: keep it like them."}
+	c := &cobra.Command{Use: "backup", Short: "Save and restore a daemon's configuration",
+		Long: "A backup contains the identity, certificates, users, access rules and hooks of a gateway or node, but no volume data.\n" +
+			"It includes private keys and secrets, so store it as securely as you store those."}
 	c.AddCommand(fetchBackupCommand())
 	var data string
-	save := &cobra.Command{Use: "config FILE", Short: "Save the configuration; the daemon may run", Args: cobra.ExactArgs(1),
+	save := &cobra.Command{Use: "config FILE", Short: "Save the configuration in a data directory, even while the daemon runs", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 			if err != nil {
@@ -33,7 +33,7 @@ func BackupCommand() *cobra.Command {
 			}
 			return nil
 		}}
-	load := &cobra.Command{Use: "restore FILE", Short: "Put a saved configuration into an empty data folder", Args: cobra.ExactArgs(1),
+	load := &cobra.Command{Use: "restore FILE", Short: "Restore a saved configuration into an empty data directory", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])
 			if err != nil {
@@ -51,7 +51,7 @@ func BackupCommand() *cobra.Command {
 			return err
 		}}
 	for _, sub := range []*cobra.Command{save, load} {
-		sub.Flags().StringVar(&data, "data", "", "data `FOLDER`")
+		sub.Flags().StringVar(&data, "data", "", "data `DIR` of the daemon")
 		_ = sub.MarkFlagRequired("data") // the flag exists
 		c.AddCommand(sub)
 	}
@@ -60,7 +60,7 @@ func BackupCommand() *cobra.Command {
 
 func fetchBackupCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "fetch FILE", Short: "Save the configuration of a running daemon, from afar", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{Use: "fetch FILE", Short: "Download the configuration of a running daemon", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			d, err := r.Connect()
 			if err != nil {

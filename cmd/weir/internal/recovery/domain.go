@@ -34,11 +34,11 @@ type machineText struct {
 
 func domainCommand(r *cli.Remote) *cobra.Command {
 	o := domainOptions{machine: hostconfig.Machine{Name: "weir", CPUs: 2}, memory: 2 << 30}
-	c := &cobra.Command{Use: "domain [GROUP]", Short: "Print the destination as libvirt domain XML, or as a command line of QEMU", Args: cobra.MaximumNArgs(1),
-		Long: "The machine has the disks of the migration, in the order of its volumes; of an instant cutover the volumes that are\n" +
-			"served, or the disks once they are complete; with --clone those of a clone that this daemon serves, such as for the test of\n" +
-			"a failover. Disks at other nodes are named by their paths there. With --overlay the\n" +
-			"commands that make the qcow2 files are printed to the standard error: run them first, on the machine of the disks.",
+	c := &cobra.Command{Use: "domain [GROUP]", Short: "Print the machine for the destination, as libvirt domain XML or a QEMU command line", Args: cobra.MaximumNArgs(1),
+		Long: "The machine gets the standby disks of the migration, in the order of the volumes. After an instant cutover, it gets the\n" +
+			"served volumes until their disks are complete. With --clone, it gets the volumes of a clone that this daemon serves,\n" +
+			"for example for a drill. Paths are those on the node that has the disk.\n\n" +
+			"With --overlay, the commands that create the qcow2 files go to the standard error. Run them first, on that node.",
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error {
 				m, err := o.find(c, d, args)
@@ -66,13 +66,13 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 		}}
 	f := c.Flags()
 	f.StringVar(&o.machine.Name, "name", o.machine.Name, "`NAME` of the machine")
-	f.Var(&o.memory, "memory", "its memory")
-	f.IntVar(&o.machine.CPUs, "cpus", o.machine.CPUs, "its processors")
-	f.BoolVar(&o.qemu, "qemu", false, "a command line instead of XML")
-	f.StringVar(&o.clone, "clone", "", "the machine runs on this `CLONE`, not on the disks of a migration")
-	f.StringVar(&o.failover, "failover", "", "at a provider: the machine runs on the disks of `GATEWAY/GROUP`, which was failed over")
+	f.Var(&o.memory, "memory", "memory of the machine")
+	f.IntVar(&o.machine.CPUs, "cpus", o.machine.CPUs, "number of virtual processors")
+	f.BoolVar(&o.qemu, "qemu", false, "print a QEMU command line instead of XML")
+	f.StringVar(&o.clone, "clone", "", "use the volumes of this `CLONE` instead of the disks of a migration")
+	f.StringVar(&o.failover, "failover", "", "on a node: use the standby disks of `GATEWAY/GROUP`, which was failed over")
 	c.MarkFlagsMutuallyExclusive("clone", "failover")
-	f.StringVar(&o.machine.OverlayDir, "overlay", "", "let the machine write to qcow2 files in `DIR`, over the disks, which stay as they were cut over")
+	f.StringVar(&o.machine.OverlayDir, "overlay", "", "write to qcow2 overlays in `DIR`, so that the disks stay as they were at the cutover")
 	return c
 }
 

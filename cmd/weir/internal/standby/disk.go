@@ -21,11 +21,11 @@ import (
 // DiskCommand returns weir disk.
 func DiskCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "disk", Short: "Disks that follow volumes: add, list, verify, detach, conflict"}
+	c := &cobra.Command{Use: "disk", Short: "Manage standby disks"}
 	r.AddFlags(c)
 	var in api.DiskAdd
 	add := &cobra.Command{
-		Use: "add VOLUME KIND PLACE", Short: "Let a disk follow a volume; kinds raw, block, nbd", Args: cobra.ExactArgs(3),
+		Use: "add VOLUME KIND PLACE", Short: "Add a standby disk for a volume; KIND is raw, block or nbd", Args: cobra.ExactArgs(3),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Disk, error) {
 			volume, err := lookup.VolumeID(c.Context(), d, args[0])
 			if err != nil {
@@ -35,16 +35,16 @@ func DiskCommand() *cobra.Command {
 			return d.AddDisk(c.Context(), in)
 		}, func(p *output.Printer, d api.Disk) { render.Disks(p, []api.Disk{d}) }),
 	}
-	add.Flags().StringVar(&in.Node, "node", "", "provider `NODE` that writes the disk (default: the one that answers)")
-	add.Flags().StringVar(&in.Policy, "policy", "", "for a disk that does not have what it should: `refuse|resync|overwrite` (default: refuse)")
+	add.Flags().StringVar(&in.Node, "node", "", "provider `NODE` that writes the disk (default: the node that receives the request)")
+	add.Flags().StringVar(&in.Policy, "policy", "", "what to do if the disk holds other data: `refuse|resync|overwrite` (default: refuse)")
 	c.AddCommand(add,
-		&cobra.Command{Use: "list", Short: "List disks", Args: cobra.NoArgs,
+		&cobra.Command{Use: "list", Short: "List the standby disks", Args: cobra.NoArgs,
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Disk, error) {
 				return d.Disks(c.Context())
 			}, render.Disks)},
-		acceptDiskPath(r, &cobra.Command{Use: "verify DISK", Short: "Read a whole disk and compare it with the point that it shows", Args: cobra.ExactArgs(1),
+		acceptDiskPath(r, &cobra.Command{Use: "verify DISK", Short: "Read a standby disk and compare it with its recovery point", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) }}),
-		acceptDiskPath(r, cli.FromCall(r, calls.RepairDisk, nil, func(p *output.Printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Write what differs from the point that a disk shows; what it had there is saved"})),
+		acceptDiskPath(r, cli.FromCall(r, calls.RepairDisk, nil, func(p *output.Printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Rewrite the blocks that differ from the recovery point, and save their old content"})),
 		acceptDiskPath(r, detachDiskCommand(r)),
 		conflictCommand(r),
 	)
@@ -72,8 +72,8 @@ func acceptDiskPath(r *cli.Remote, c *cobra.Command) *cobra.Command {
 
 func detachDiskCommand(r *cli.Remote) *cobra.Command {
 	var in calls.DetachDiskIn
-	c := cli.FromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{Use: "detach", Short: "Stop following; the disk keeps the point that it shows"})
-	c.Flags().BoolVar(&in.Force, "force", false, "even though others may have changed what the disk has")
+	c := cli.FromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{Use: "detach", Short: "Stop updating a standby disk, which keeps its current recovery point"})
+	c.Flags().BoolVar(&in.Force, "force", false, "detach the disk even if another program may have changed it")
 	detach := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var changed []api.Disk
@@ -155,19 +155,19 @@ func showRepairs(p *output.Printer, list []api.DiskRepair) {
 // conflictCommand returns weir disk conflict, for standby disks that another writer has changed.
 func conflictCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{
-		Use: "conflict", Short: "Disks that somebody else has changed: what was changed, and the way out",
-		Long: "A disk that somebody else has changed is left alone until an operator decides whose content stays.",
+		Use: "conflict", Short: "Show and resolve changes that another program made to a standby disk",
+		Long: "Weir stops updating a standby disk that another program has changed, until you decide which content to keep.",
 	}
 	var keep string
 	resolve := &cobra.Command{
-		Use: "resolve DISK --keep ours|theirs", Short: "Decide whose content of a disk in conflict stays", Args: cobra.ExactArgs(1),
-		Long: "--keep ours reads the whole disk, saves what differs from the point that it shows beside its sidecar, writes the point\n" +
-			"there again, and the disk follows on. --keep theirs leaves the disk as it is; it follows no more.",
+		Use: "resolve DISK --keep ours|theirs", Short: "Choose which content a standby disk in conflict keeps", Args: cobra.ExactArgs(1),
+		Long: "With --keep ours, Weir reads the whole disk, saves the changed blocks beside its state file, rewrites them from the\n" +
+			"recovery point, and resumes updating the disk. With --keep theirs, the disk stays as it is and is detached.",
 		RunE: func(c *cobra.Command, args []string) error { return resolveConflict(c, r, args[0], keep) },
 	}
-	resolve.Flags().StringVar(&keep, "keep", "", "ours: the point that the disk should show; theirs: what the disk has now")
+	resolve.Flags().StringVar(&keep, "keep", "", "ours: the recovery point; theirs: the disk's current content")
 	c.AddCommand(
-		acceptDiskPath(r, &cobra.Command{Use: "show [DISK]", Short: "List disks in conflict, with the ranges that were changed", Args: cobra.MaximumNArgs(1),
+		acceptDiskPath(r, &cobra.Command{Use: "show [DISK]", Short: "List the standby disks in conflict, with the changed ranges", Args: cobra.MaximumNArgs(1),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Disk, error) {
 				return workflow.DiskConflicts(c.Context(), d, strings.Join(args, ""))
 			}, showConflicts)}),

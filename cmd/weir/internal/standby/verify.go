@@ -21,7 +21,7 @@ func VerifyCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var repair bool
 	c := &cobra.Command{
-		Use: "verify [VOLUME]", Short: "Compare volumes on both sides, and their disks, byte for byte by hash", Args: cobra.MaximumNArgs(1),
+		Use: "verify [VOLUME]", Short: "Check that the gateway, the provider and the standby disks hold the same data", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			var v workflow.Verification
@@ -45,7 +45,7 @@ func VerifyCommand() *cobra.Command {
 	}
 	r.AddFlags(c)
 	c.Flags().String("group", "", "compare the volumes of this `GROUP`")
-	c.Flags().BoolVar(&repair, "repair", false, "write what differs on a disk from its point again; what the disk had there is saved")
+	c.Flags().BoolVar(&repair, "repair", false, "rewrite the blocks of a standby disk that differ, and save their old content")
 	return c
 }
 
@@ -124,7 +124,7 @@ func ScrubCommand() *cobra.Command {
 		},
 	}
 	r.AddFlags(c)
-	c.Flags().StringVar(&rate, "rate", "", "read at most so much a second on each node, for example `50M` (default: no limit)")
+	c.Flags().StringVar(&rate, "rate", "", "bytes per second that each node may read, for example `50M` (default: no limit)")
 	return c
 }
 

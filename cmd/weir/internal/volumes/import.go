@@ -31,19 +31,20 @@ type importFlags struct {
 
 func (i *importFlags) flags(c *cobra.Command) {
 	c.Flags().String("group", "", "`GROUP` of the volume, which can also be written GROUP/NAME (default: main)")
-	c.Flags().StringVar(&i.format, "format", "", "of the image, as QEMU calls it: qcow2, vmdk, vdi, vhdx, vpc and others; raw takes the file as it is (default: found out)")
-	c.Flags().BoolVar(&i.others, "with-backing", false, "read the files too that the image names, such as a backing file: only of images that you trust")
+	c.Flags().StringVar(&i.format, "format", "", "QEMU's name for the image format, such as qcow2, vmdk, vdi, vhdx or vpc; raw copies the file unchanged (default: detected)")
+	c.Flags().BoolVar(&i.others, "with-backing", false, "also read the files that the image refers to, such as a backing file; use it only for images that you trust")
 	c.Flags().BoolVar(&i.trim, "trim", false, "discard the free space of the file systems in the copy, so that it is not replicated; deleted files cannot be recovered from the copy")
-	c.Flags().BoolVar(&i.background, "background", false, "print the job instead of waiting for it")
+	c.Flags().BoolVar(&i.background, "background", false, "print the job's ID instead of waiting for it")
 }
 
 func importCommand(r *cli.Remote) *cobra.Command {
 	i := &importFlags{}
 	c := &cobra.Command{
-		Use: "import NAME SOURCE", Short: "Make a volume by copying what an NBD server exports, or an image", Args: cobra.ExactArgs(2),
-		Long: "SOURCE is an NBD URI (nbd://HOST/EXPORT, nbds://…, nbd+unix:///EXPORT?socket=PATH), or an image, packed or not, or block device of the\n" +
-			"gateway's machine. Holes and zeroes are not copied. There is no volume until all of it is there. It is a job: when this\n" +
-			"command is interrupted the job goes on; when the daemon ends nothing is left of it, and the command is given again.",
+		Use: "import NAME SOURCE", Short: "Create a volume by copying a disk image, an archive, a device or an NBD export", Args: cobra.ExactArgs(2),
+		Long: "SOURCE is the path of a disk image, archive or block device on the gateway, or an NBD URI such as nbd://HOST/EXPORT,\n" +
+			"nbds://HOST/EXPORT or nbd+unix:///EXPORT?socket=PATH. Nothing may write to it during the import.\n\n" +
+			"The volume appears when the copy is complete. Holes and zeroes are not copied. The import runs as a job, and continues\n" +
+			"if you interrupt this command. If the daemon stops, the partial copy is removed and you must run the command again.",
 		RunE: func(c *cobra.Command, args []string) error { return i.run(c, r, args[0], args[1]) },
 	}
 	i.flags(c)
