@@ -3,6 +3,7 @@ package standby
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,7 +21,7 @@ func VerifyCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var repair bool
 	c := &cobra.Command{
-		Use: "verify [VOLUME]", Short: "Compare volumes on both sides, and their disks, byte for byte by hash", Args: cobra.MaximumNArgs(1),
+		Use: "verify [VOLUME]", Short: "Check that the gateway, the provider and the standby disks hold the same data", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			var v workflow.Verification
@@ -44,7 +45,7 @@ func VerifyCommand() *cobra.Command {
 	}
 	r.AddFlags(c)
 	c.Flags().String("group", "", "compare the volumes of this `GROUP`")
-	c.Flags().BoolVar(&repair, "repair", false, "write what differs on a disk from its point again; what the disk had there is saved")
+	c.Flags().BoolVar(&repair, "repair", false, "rewrite the blocks of a standby disk that differ, and save their old content")
 	return c
 }
 
@@ -96,9 +97,10 @@ func ScrubCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var rate string
 	c := &cobra.Command{
-		Use: "scrub", Short: "Read everything that the provider nodes store, and name what is damaged", Args: cobra.NoArgs,
-		Long: "Has every provider node read all of its packs and its index. What is damaged is repaired from another replica,\n" +
-			"or else from the gateway's own content of the volume; what neither has is named by volume, range and points. Exit code 6 when something is damaged or a node was not read.",
+		Use: "scrub", Short: "Read all data on the provider nodes, and repair or report damage", Args: cobra.NoArgs,
+		Long: "Every node reads all of its packs and its index. Damaged data is repaired from another replica, or else from the\n" +
+			"gateway's volume. Damage that cannot be repaired is listed by volume, range and recovery points.\n\n" +
+			"The exit code is 6 if damage remains, and otherwise 3 if a node or the bucket could not be read.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var limit int64
 			if rate != "" {
@@ -118,15 +120,24 @@ func ScrubCommand() *cobra.Command {
 				return err
 			}
 			err = r.Print(c, v, func(p *output.Printer) { showScrub(p, v) })
-			if !v.Sound {
-				err = errors.Join(err, fmt.Errorf("%w: see above", api.ErrDiffers))
-			}
-			return err
+			return errors.Join(err, scrubError(v))
 		},
 	}
 	r.AddFlags(c)
-	c.Flags().StringVar(&rate, "rate", "", "read at most so much a second on each node, for example `50M` (default: no limit)")
+	c.Flags().StringVar(&rate, "rate", "", "bytes per second that each node may read, for example `50M` (default: no limit)")
 	return c
+}
+
+// scrubError returns the error that gives a scrub its exit code. A node that could not be read is no evidence of damage.
+func scrubError(r api.ScrubResult) error {
+	switch {
+	case r.Sound:
+		return nil
+	case slices.ContainsFunc(r.Nodes, func(n api.ScrubNode) bool { return len(n.Damages) > 0 }):
+		return fmt.Errorf("%w: see above", api.ErrDiffers)
+	}
+	return api.Advise(fmt.Errorf("%w: the scrub found no damage, but could not read everything", api.ErrUnavailable),
+		"run it again when all nodes and the bucket are reachable")
 }
 
 func showScrub(p *output.Printer, r api.ScrubResult) {
