@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // RestoreOptions specify the group to restore, the destination and the gateway that takes the group over.
@@ -30,6 +31,9 @@ type RestoreOptions struct {
 
 	// Changes is optional. It lists the differences between points, so that an IncrementalRestore compares only those ranges.
 	Changes Changes
+
+	// Images describes the disks of Continue. The provider refuses the takeover if they do not fit the group's volumes.
+	Images []chain.Image
 }
 
 // The steps that RestoreOptions.Report is called with, as text for display.
@@ -57,25 +61,41 @@ func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
 	return s.Finish(ctx, ident.UUID{})
 }
 
-// Continue takes the group over like Restore, but creates a directory whose volumes are backed by existing images. images
-// maps volume names to paths. A Shipper with Act Overwrite then sends the differences between the images and the newest
-// point, and continues from there.
-func Continue(ctx context.Context, opt RestoreOptions, images map[string]string) (ident.Point, error) {
+// Continue takes the group over like Restore, but creates a directory whose volumes are backed by existing images. paths maps
+// volume names to the images, which opt.Images must describe. A Shipper with Act Overwrite then sends the differences between the
+// images and the newest point, and continues from there.
+func Continue(ctx context.Context, opt RestoreOptions, paths map[string]string) (ident.Point, error) {
 	session, origin, err := takeForRestore(ctx, opt, ident.UUID{})
+	if err == nil {
+		err = opt.matchImages(session.Volumes) // an older node has not checked them
+	}
 	if err != nil {
 		return ident.Point{}, err
 	}
 	byID := make(map[ident.VolumeID]string)
 	for _, v := range origin.Volumes {
-		if images[v.Name] == "" {
-			return ident.Point{}, fmt.Errorf("%w: no disk is given for volume %s", intercept.ErrImage, v.Name)
-		}
-		byID[v.ID] = images[v.Name]
-	}
-	if len(images) > len(byID) {
-		return ident.Point{}, fmt.Errorf("%w: disks are given for %d volumes, the group has %d", intercept.ErrImage, len(images), len(byID))
+		byID[v.ID] = paths[v.Name]
 	}
 	return session.Head, intercept.RestoreOn(opt.Dir, opt.Intercept, origin, byID)
+}
+
+// matchImages returns intercept.ErrImage if opt has images that do not fit the volumes.
+func (opt *RestoreOptions) matchImages(volumes []chain.VolumeState) error {
+	if len(opt.Images) == 0 {
+		return nil
+	}
+	if err := chain.MatchImages(volumes, opt.Images); err != nil {
+		return fmt.Errorf("%w: %w", intercept.ErrImage, err)
+	}
+	return nil
+}
+
+// fromImages converts images for a session request.
+func fromImages(images []chain.Image) (out []*rpc.VolumeState) {
+	for _, image := range images {
+		out = append(out, &rpc.VolumeState{Volume: image.Volume.UUID[:], Name: image.Name, Size: image.Size})
+	}
+	return out
 }
 
 // headReader is implemented by a Provider that can describe a group without taking it over.
@@ -92,13 +112,16 @@ func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) 
 		if err == nil {
 			_, err = originOf(opt.Group, h.Point, h.Volumes)
 		}
-		if errors.Is(err, chain.ErrPartial) {
+		if err == nil && len(h.Volumes) > 0 { // the provider may hide the volumes until the group is taken
+			err = opt.matchImages(h.Volumes)
+		}
+		if errors.Is(err, chain.ErrPartial) || errors.Is(err, intercept.ErrImage) {
 			return Session{}, intercept.Origin{}, err
 		}
 	}
 	session, err := opt.Provider.OpenSession(ctx, SessionRequest{
 		Group: opt.Group, GroupName: opt.GroupName, Gateway: opt.Gateway, GatewayName: opt.GatewayName,
-		Cluster: opt.Cluster, Takeover: true, Replace: true, Holder: holder,
+		Cluster: opt.Cluster, Takeover: true, Replace: true, Holder: holder, Images: opt.Images,
 	})
 	if err != nil {
 		return session, intercept.Origin{}, fmt.Errorf("taking the group: %w", err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // Observer reads the state of a daemon.
@@ -27,13 +28,14 @@ type Decider interface {
 
 // Decision is a restore, takeover or overwrite that a gateway has accepted.
 type Decision struct {
-	gateway  Observer
+	gateway  Decider
+	created  bool // Decide has created the group for this decision
 	before   incarnation
 	accepted api.GroupDecision
 }
 
 // Decide sends a decision about the named group. st must be the gateway's status from just before the call. For a restore from
-// another group, Decide creates the group if it does not exist, and deletes it again if the gateway refuses the decision.
+// another group, Decide creates the group if it does not exist, and deletes it again if the restore is refused.
 func Decide(ctx context.Context, d Decider, st api.Status, name string, in api.GroupAct) (*Decision, error) {
 	g, err := st.Group(name)
 	created := errors.Is(err, api.ErrNotFound) && in.From != ""
@@ -45,18 +47,22 @@ func Decide(ctx context.Context, d Decider, st api.Status, name string, in api.G
 	}
 	accepted, err := d.DecideGroup(ctx, name, in)
 	if err != nil {
-		if created {
+		if created && ctx.Err() == nil { // after an interruption, the gateway may have accepted the decision
 			_ = d.DeleteGroup(ctx, name) // at worst, an empty group remains
 		}
 		return nil, err
 	}
-	return &Decision{gateway: d, before: incarnationOf(st, g), accepted: accepted}, nil
+	return &Decision{gateway: d, created: created, before: incarnationOf(st, g), accepted: accepted}, nil
 }
 
 // Wait returns the group once the gateway has reopened it and it replicates, or an error that says why it does not. It calls report
 // for each new stage and for each progress update.
 func (d *Decision) Wait(ctx context.Context, report func(Stage)) (api.Group, error) {
-	return awaitDecision(ctx, d.gateway, d.before, d.accepted, report)
+	g, err := awaitDecision(ctx, d.gateway, d.before, d.accepted, report)
+	if d.created && errors.Is(err, api.ErrConflict) && g.ID != d.accepted.Group && len(g.Volumes) == 0 {
+		_ = d.gateway.DeleteGroup(ctx, d.before.group) // at worst, an empty group remains
+	}
+	return g, err
 }
 
 // RestoreTarget returns the default local group for a restore from GATEWAY/NAME, which is NAME. It returns "" if a local group of
@@ -115,7 +121,8 @@ func awaitDecision(ctx context.Context, d Observer, before incarnation, decision
 		}
 		select {
 		case <-ctx.Done():
-			return g, fmt.Errorf("%w: %w: %s", api.ErrTimeout, ctx.Err(), now.Text)
+			return g, api.Advise(fmt.Errorf("%w: %w: %s", api.ErrTimeout, ctx.Err(), now.Text),
+				"the gateway continues; follow it with: weir group show %s", shell.Word(before.group))
 		case <-tick.C:
 		}
 	}

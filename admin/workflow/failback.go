@@ -14,6 +14,7 @@ type Returner interface {
 	Observer
 	StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error)
 	Failback(ctx context.Context, group string) (api.Failback, error)
+	StopFailback(ctx context.Context, group string) error
 }
 
 // Source is the gateway that serves a group now and hands it over.
@@ -66,8 +67,14 @@ func StartFailback(ctx context.Context, gateway Returner, group string, opt Fail
 		return nil, err
 	}
 	state, err := gateway.StartFailback(ctx, group, api.FailbackStart{Lost: opt.Lost})
-	if err == nil && opt.Source != nil {
+	if err != nil {
+		return nil, err
+	}
+	if opt.Source != nil { // only the gateway knows which of the cluster's groups it brings back
 		err = checkSource(ctx, opt.Source, state)
+	}
+	if err != nil && (g.Failback == "" || g.Failback == api.FailbackFailed) {
+		err = errors.Join(err, gateway.StopFailback(ctx, group))
 	}
 	if err != nil {
 		return nil, err
@@ -94,7 +101,7 @@ func (fb *Failback) Wait(ctx context.Context, report func(Stage)) (FailbackResul
 		}
 		select {
 		case <-ctx.Done():
-			return FailbackResult{Failback: &fb.state}, fmt.Errorf("%w: %w; the gateway goes on", api.ErrTimeout, ctx.Err())
+			return FailbackResult{Failback: &fb.state}, fmt.Errorf("%w: %w; the gateway continues", api.ErrTimeout, ctx.Err())
 		case <-tick.C:
 		}
 	}
@@ -178,7 +185,7 @@ func checkSource(ctx context.Context, source Source, f api.Failback) error {
 		}
 	}
 	return api.Advise(fmt.Errorf("%w: gateway %s does not have group %s", api.ErrConflict, st.Node, f.Group),
-		"name the gateway that goes on with it, %s; the failback has begun, and goes on", f.Holder)
+		"give --from the gateway that serves the group now; weir status at a provider node shows which one that is")
 }
 
 // handOver cuts over the group with this UUID without a destination, so that another gateway can take it. It resumes a handover that

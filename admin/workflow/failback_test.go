@@ -15,6 +15,7 @@ type sites struct {
 	standbyGroup string // UUID of the group shop at standby
 	migration    *api.Migration
 	cutOver      bool
+	stopped      bool
 }
 
 type home struct{ *sites }
@@ -38,6 +39,11 @@ func (h home) Failback(context.Context, string) (api.Failback, error) {
 		return api.Failback{}, api.ErrNotFound
 	}
 	return api.Failback{Group: "moved", Holder: "standby", State: api.FailbackFollowing, Rounds: 1}, nil
+}
+
+func (h home) StopFailback(context.Context, string) error {
+	h.stopped = true
+	return nil
 }
 
 type standby struct{ *sites }
@@ -95,6 +101,9 @@ func TestFailbackRefusesWrongCutover(t *testing.T) {
 	} {
 		if _, _, err := failBack(t, s); !errors.Is(err, api.ErrConflict) || s.cutOver {
 			t.Errorf("%s: error %v, cut over: %v", name, err, s.cutOver)
+		}
+		if want := s.standbyGroup == "other"; s.stopped != want {
+			t.Errorf("%s: the failback was stopped: %v, want %v", name, s.stopped, want)
 		}
 	}
 }

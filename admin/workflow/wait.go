@@ -24,7 +24,9 @@ const concurrentWaitsMax = 16
 func WaitForVolume(ctx context.Context, d VolumeWaiter, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error) {
 	var last string
 	w, err := d.Wait(ctx, volume, limit, func(p api.Progress) {
-		last = p.What
+		if last = p.What; p.Waiting != "" {
+			last += ": " + p.Waiting
+		}
 		report(p)
 	})
 	if err != nil && ctx.Err() != nil && last != "" {
@@ -85,7 +87,7 @@ func WaitForFirstSync(ctx context.Context, d MigrationReader, m api.Migration, r
 		}
 		select {
 		case <-ctx.Done():
-			return m, fmt.Errorf("%w: %w; the migration goes on", api.ErrTimeout, ctx.Err())
+			return m, fmt.Errorf("%w: %w; the migration continues", api.ErrTimeout, ctx.Err())
 		case <-time.After(syncPoll):
 		}
 		var err error

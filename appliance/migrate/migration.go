@@ -1,6 +1,10 @@
 package migrate
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // State is the state of a migration.
 type State string
@@ -84,6 +88,16 @@ type Migration struct {
 
 // Active reports whether the migration is neither done nor aborted.
 func (m *Migration) Active() bool { return m != nil && m.State != Done && m.State != Aborted }
+
+// DropVolumes removes the destinations of the volumes for which deleted returns true. It does not modify the slice and the map that
+// it replaces.
+func (m *Migration) DropVolumes(deleted func(volume string) bool) {
+	m.Disks = slices.DeleteFunc(slices.Clone(m.Disks), func(d Disk) bool { return deleted(d.Volume) })
+	if m.Clone != nil {
+		m.Clone.Places = maps.Clone(m.Clone.Places)
+		maps.DeleteFunc(m.Clone.Places, func(volume, _ string) bool { return deleted(volume) })
+	}
+}
 
 // steps returns the steps of the migration's cutover.
 func (m *Migration) steps() []Step {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
@@ -13,9 +12,6 @@ import (
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
 )
-
-// reconnectWindow is how long a detached host is assumed to have possibly only lost its connection.
-const reconnectWindow = 10 * time.Minute
 
 // Provider supplies the content of points.
 type Provider interface {
@@ -31,6 +27,11 @@ type Request struct {
 	Provider Provider
 	Report   func(api.Progress)
 
+	// DiscardUnsent skips KeepPresent, and commits the group's backlog together with the revert, so that what the revert overwrites is
+	// never sent. Requeue must then stop the upload that is in progress.
+	DiscardUnsent bool
+	Requeue       func()
+
 	// Elsewhere, if set, refuses a volume name that another group has.
 	Elsewhere func(volume string) error
 
@@ -41,12 +42,15 @@ type Request struct {
 	KeepPresent func(ctx context.Context) (name string, p replicate.RetainedPoint, err error)
 }
 
-// item is one volume of a revert. Volumes are matched by name.
+// item is one volume of a revert. Volumes are matched by name, and namesake says whether that is all they share.
 type item struct {
 	was    chain.VolumeState
 	volume *intercept.Volume // nil if it was deleted
 	id     ident.VolumeID    // ID of volume, or of the volume that will be created
 }
+
+// namesake reports whether the item's volume is not the point's volume, nor one that a revert has recreated from it.
+func (it item) namesake() bool { return !it.id.SameLineage(it.was.Volume) }
 
 // blank stands in for a deleted volume of this size until the volume is recreated.
 type blank int64
@@ -89,7 +93,7 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 		if i < 0 {
 			return nil, out, api.Advise(fmt.Errorf("%w: volume %q in point %d", api.ErrNotFound, name, q.To.Point.End), "it has: %s", strings.Join(there, ", "))
 		}
-		it := item{was: q.To.Volumes[i], id: ident.NewVolumeID()}
+		it := item{was: q.To.Volumes[i], id: q.To.Volumes[i].Volume.Recreated()}
 		if v, err := r.opt.Group.Volume(name); err == nil { // its only error is that there is none
 			it.volume, it.id = v, v.ID()
 		} else if err := q.elsewhere(name); err != nil && q.Volume != "" {
@@ -101,7 +105,13 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 		if err := it.possible(); err != nil {
 			return nil, out, err
 		}
-		items, out.Volumes = append(items, it), append(out.Volumes, api.RevertVolume{Name: name, Deleted: it.volume == nil})
+		items, out.Volumes = append(items, it), append(out.Volumes, api.RevertVolume{Name: name, Deleted: it.volume == nil, Namesake: it.namesake()})
+		if it.namesake() {
+			out.Warnings = append(out.Warnings, r.namesakeText(it))
+		}
+	}
+	if q.DiscardUnsent {
+		out.Discarded = r.opt.Group.PendingNames()
 	}
 	return items, out, nil
 }
@@ -157,30 +167,4 @@ func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Retai
 		}
 	}
 	return out, err
-}
-
-// checkOtherVolumes refuses a revert that would hold up the flushes of hosts of other volumes.
-func (r *Reverter) checkOtherVolumes(q Request, items []item) error {
-	if q.Yes || !r.opt.Group.SyncStatus().On {
-		return nil
-	}
-	for _, p := range r.opt.Access.Sessions() {
-		v, err := r.opt.Group.Volume(p.Name) // fails for points and clones
-		if err == nil && !p.ReadOnly() && !slices.ContainsFunc(items, func(it item) bool { return it.id == v.ID() }) {
-			return api.Advise(fmt.Errorf("%w: the group is in mode sync, so %s at volume %s would wait until the revert is committed", api.ErrConflict, p.Client, p.Name),
-				"accept that with --yes, or switch to weir group mode async meanwhile")
-		}
-	}
-	return nil
-}
-
-// recentWriters lists the hosts that may reconnect automatically and write their cached data over the reverted volume.
-func (r *Reverter) recentWriters(items []item) (warnings []string) {
-	for _, it := range items {
-		if d := r.opt.Access.LastWriter(it.id.UUID); time.Since(d.At) < reconnectWindow {
-			warnings = append(warnings, fmt.Sprintf("%s left %s %s ago: if it still has the volume mounted, restart it before it connects again",
-				d.Client, it.was.Name, time.Since(d.At).Round(time.Second)))
-		}
-	}
-	return warnings
 }

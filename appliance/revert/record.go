@@ -22,7 +22,7 @@ type record struct {
 	Span       intercept.Span   `json:"span"`
 	Volumes    []ident.VolumeID `json:"volumes"`
 	To         ident.Seq        `json:"to"`     // end of the point
-	Before     string           `json:"before"` // name of the snapshot of the state before the revert
+	Before     string           `json:"before"` // name of the snapshot of the state before the revert; empty if none was taken
 	Patch      string           `json:"patch"`  // name of the file
 	PatchBytes int64            `json:"patch_bytes"`
 }

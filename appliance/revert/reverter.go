@@ -160,7 +160,11 @@ func (r *Reverter) finish(rec record, report func(api.Progress)) error {
 	for _, v := range rec.Volumes {
 		r.opt.Access.Unreserve(v.UUID)
 	}
-	r.opt.Event("warning", "revert.done", fmt.Sprintf("reverted to point %d; the state from before is kept as %s", rec.To, rec.Before))
+	before := "the state from before is kept as " + rec.Before
+	if rec.Before == "" {
+		before = "the unsent writes to its volumes were discarded"
+	}
+	r.opt.Event("warning", "revert.done", fmt.Sprintf("reverted to point %d; %s", rec.To, before))
 	return nil
 }
 
@@ -169,8 +173,11 @@ func (r *Reverter) stop(rec record, err error) error {
 	if r.life.Err() != nil {
 		return fmt.Errorf("%w: weir is stopping, and finishes the revert at its next start", api.ErrUnavailable)
 	}
-	err = api.Advise(fmt.Errorf("a revert has stopped half way, so its volumes are closed and the group makes no points: %w", err),
-		"remove the cause, then: weir volume revert VOLUME@%d; or back to before it: weir volume revert VOLUME@%s", rec.To, shell.Word(rec.Before))
+	advice := fmt.Sprintf("remove the cause, then: weir volume revert VOLUME@%d", rec.To)
+	if rec.Before != "" {
+		advice += "; or back to before it: weir volume revert VOLUME@" + shell.Word(rec.Before)
+	}
+	err = api.Advise(fmt.Errorf("a revert has stopped half way, so its volumes are closed and the group makes no points: %w", err), "%s", advice)
 	r.opt.Event("error", "revert.stopped", err.Error())
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -27,7 +27,7 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 
 	items, out, err := r.plan(q)
 	if err == nil {
-		err = r.checkOtherVolumes(q, items)
+		err = r.checkConfirmed(q, items)
 	}
 	if err != nil {
 		return out, 0, err
@@ -38,9 +38,10 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 	}
 	rec, err := r.prepare(ctx, q, items, out.Volumes)
 	if err != nil {
+		r.opt.Group.SetSpan(r.latest().Span) // prepare may have opened one
 		return out, 0, err
 	}
-	out.Before, out.Warnings = rec.Before, r.recentWriters(items)
+	out.Before, out.Warnings = rec.Before, append(out.Warnings, r.recentWriters(items)...)
 	err = r.finish(rec, q.Report)
 	return out, r.latest().Span.End, err
 }
@@ -68,10 +69,17 @@ func (r *Reverter) unreserve(items []item) {
 // prepare performs all steps before the first write, and returns the record to finish. It stores the amount of differing data in
 // told.
 func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []api.RevertVolume) (rec record, err error) {
-	var present replicate.RetainedPoint // zero if the volumes are half written
+	var present replicate.RetainedPoint // zero if the provider does not have the volumes' present state
 	if stopped := r.latest(); stopped.Span.Open() {
 		rec.Span, rec.Before = stopped.Span, stopped.Before
-	} else {
+	}
+	switch {
+	case q.DiscardUnsent:
+		if rec.Span, err = r.opt.Group.SpanBacklog(); err != nil {
+			return rec, fmt.Errorf("nothing was reverted: %w", err)
+		}
+		q.Requeue()
+	case !rec.Span.Open():
 		q.Report(api.Progress{What: StepKeep})
 		if rec.Before, present, err = q.KeepPresent(ctx); err != nil {
 			return rec, err
@@ -101,7 +109,7 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 
 // begin recreates deleted volumes, and begins a span unless span is already open. If it fails, the volumes are deleted again.
 func (r *Reverter) begin(ctx context.Context, q Request, items []item, span intercept.Span) (intercept.Span, error) {
-	if err := r.checkOtherVolumes(q, items); err != nil { // the fetch may have taken hours
+	if err := r.checkConfirmed(q, items); err != nil { // the fetch may have taken hours
 		return span, err
 	}
 	if q.Making == nil || !slices.ContainsFunc(items, func(it item) bool { return it.volume == nil }) {
@@ -136,14 +144,14 @@ func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made 
 				return made, err
 			}
 			if _, err := r.opt.Group.CreateVolume(intercept.VolumeSpec{ID: it.id, Name: it.was.Name, Size: it.was.Size, BlockSize: it.was.BlockSize}); err != nil {
-				return made, fmt.Errorf("making volume %s anew: %w", it.was.Name, err)
+				return made, fmt.Errorf("recreating volume %s: %w", it.was.Name, err)
 			}
 			made = append(made, it.was.Name)
 		}
-		rules := r.opt.Access.Rules(it.was.Volume.UUID)
-		if rules.Revision == 0 || r.opt.Access.Rules(it.id.UUID).Revision != 0 {
+		if !r.inheritsRules(it) {
 			continue
 		}
+		rules := r.opt.Access.Rules(it.was.Volume.UUID)
 		rules.Revision = 0
 		if _, err := r.opt.Access.Set(ctx, it.id.UUID, it.was.Name, rules); err != nil {
 			return made, fmt.Errorf("access rules of volume %s: %w", it.was.Name, err)

@@ -47,7 +47,7 @@ const (
 	retrySoon    = "try again in a moment"
 	interrupt    = "wait for it to finish, or cancel it by interrupting the command that started it"
 	cancelJob    = interrupt + "; if it runs as a job, find it with weir job list and run: weir job cancel JOB"
-	waitForMove  = "the move finishes by itself; wait for it with: weir wait {subject}"
+	waitForMove  = "the move finishes once both groups can commit, and weir status shows a group that cannot; wait for it with: weir wait {subject}"
 	moveInFlight = "volume {subject} is moving between groups"
 )
 
@@ -85,11 +85,11 @@ var table = [numKinds]row{
 	},
 	Revert: {
 		state: "a revert in group {group} is running", advice: interrupt,
-		blockedBy: []Kind{Cutover, Revert, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
+		blockedBy: []Kind{Cutover, Revert, Move},
 	},
 	PreviewRevert: {
 		state: "a dry run of a revert in group {group} is running", advice: interrupt,
-		blockedBy: []Kind{Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
+		blockedBy: []Kind{Move},
 	},
 	Move: {
 		state: moveInFlight, advice: interrupt, stopOnClose: true,
@@ -98,7 +98,7 @@ var table = [numKinds]row{
 	},
 	FinishMove: {
 		state: moveInFlight, advice: waitForMove, stopOnClose: true,
-		blockedBy:     []Kind{StartMigration, Revert, PreviewRevert},
+		blockedBy:     []Kind{StartMigration},
 		blockedBySame: []Kind{Move, FinishMove},
 	},
 	Import: {

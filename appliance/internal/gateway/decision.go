@@ -12,9 +12,11 @@ import (
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/appliance/internal/ops/restore"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -28,6 +30,10 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	defer entry.BeginDecision()()
 	was := entry.Current()
 	if err := gw.checkDecision(entry, was, a); err != nil {
+		return d, err
+	}
+	images, err := gw.inspectDisks(a.Disks, was.Group)
+	if err != nil {
 		return d, err
 	}
 	if g := was.Group; g != nil {
@@ -46,6 +52,9 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	if a.Act == api.ActRestore {
 		if from, err = entry.Home.FindRestoreSource(ctx, a.From, was.ID); err == nil {
 			err = gw.CheckRestorable(ctx, entry.Home, from)
+		}
+		if err == nil {
+			err = gw.checkImages(from, images)
 		}
 		if err != nil {
 			return d, err
@@ -69,26 +78,12 @@ func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a ap
 	if !gw.proc.Config.Replication {
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	}
-	var own []*intercept.Volume
 	if g := was.Group; g != nil {
-		if err := g.CheckDecision(a); err != nil {
-			return err
-		}
-		own = g.Path.Volumes()
-	} else if was.Err == nil || entry.Unreadable || a.Act != api.ActRestore {
+		return g.CheckDecision(a)
+	}
+	if was.Err == nil || entry.Unreadable || a.Act != api.ActRestore {
 		_, err := entry.Serving()
 		return cmp.Or(err, api.ErrUnavailable)
-	}
-	for volume, path := range a.Disks {
-		if path == "" {
-			return fmt.Errorf("%w: volume %s has no disk", api.ErrInvalid, volume)
-		}
-		if err := gw.proc.CheckImage(path); err != nil {
-			return err
-		}
-		if err := checkDiskUnused(path, own); err != nil {
-			return fmt.Errorf("disk of volume %s: %w", volume, err)
-		}
 	}
 	return nil
 }
@@ -97,7 +92,7 @@ func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a ap
 func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a api.GroupAct, from ident.GroupID) error {
 	defer gw.groups.BeginChange()()
 	if entry.Current() != was {
-		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.Name)
+		return fmt.Errorf("%w: group %s has just been reopened", api.ErrConflict, entry.Name)
 	}
 	coming, err := gw.incomingVolumes(entry.Home, from)
 	if err != nil {
@@ -112,7 +107,7 @@ func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a a
 	if err != nil {
 		return err
 	}
-	entry.Home.Event("warning", "group.decided", fmt.Sprintf("an operator decided to %s group %s; it is opened anew for that", a.Act, entry.Name))
+	entry.Home.Event("warning", "group.decided", fmt.Sprintf("an operator decided to %s group %s; it is reopened for that", a.Act, entry.Name))
 	gw.reopenLocked(entry, was)
 	return nil
 }
@@ -157,19 +152,43 @@ func (gw *Gateway) incomingVolumes(home *group.Home, from ident.GroupID) (volume
 	return volumes, nil
 }
 
-// checkDiskUnused refuses a disk that is in use, before the group is taken from its current gateway. The images of the group's own
-// volumes are accepted, because the restore closes them.
-func checkDiskUnused(path string, own []*intercept.Volume) error {
-	if slices.ContainsFunc(own, func(v *intercept.Volume) bool { return v.Image() == path }) {
+// checkImages refuses disks that do not fit the volumes of the cluster's group. The cluster repeats the check when the group is taken,
+// which also covers a group whose volumes it hides from this gateway.
+func (gw *Gateway) checkImages(from ident.GroupID, images []chain.Image) error {
+	seen, _, _ := gw.cluster.LatestOf(from)
+	if len(images) == 0 || len(seen.GetVolumes()) == 0 {
 		return nil
 	}
-	f, err := vfs.OS{}.Claim(path)
-	switch {
-	case errors.Is(err, vfs.ErrLocked):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "shut down what uses it; the clone of an instant cutover lets go with weir clone delete, at its node")
-	case err != nil:
-		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	head, err := replicate.RetainedPointOf(&rpc.PointInfo{Point: seen.GetHead(), Volumes: seen.GetVolumes()})
+	if err != nil {
+		return err
 	}
-	f.Close()
+	if err := chain.MatchImages(head.Volumes, images); err != nil {
+		return fmt.Errorf("%w: nothing was restored: %w", api.ErrConflict, err)
+	}
 	return nil
+}
+
+// inspectDisks checks and describes the disks of a restore. g is the group that it replaces, or nil if that is not open.
+func (gw *Gateway) inspectDisks(disks map[string]string, g *group.Group) ([]chain.Image, error) {
+	for volume, path := range disks {
+		if path == "" {
+			return nil, fmt.Errorf("%w: volume %s has no disk", api.ErrInvalid, volume)
+		}
+		if err := gw.proc.CheckImage(path); err != nil {
+			return nil, err
+		}
+	}
+	var own []*intercept.Volume
+	if g != nil {
+		own = g.Path.Volumes()
+	}
+	images, err := restore.InspectImages(disks, own)
+	switch {
+	case errors.Is(err, intercept.ErrInUse):
+		return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "shut down what uses it; if that is the clone of an instant cutover, run at its node: weir clone delete CLONE")
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	return images, nil
 }

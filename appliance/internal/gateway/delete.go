@@ -34,7 +34,7 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 		return err
 	}
 	if g := was.Group; g != nil {
-		if err := lastCommit(g, ctx); err != nil {
+		if err := lastCommit(ctx, g); err != nil {
 			return err
 		}
 	}
@@ -49,6 +49,7 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 		if err := g.Stop("is being deleted with its group"); err != nil {
 			gw.proc.Log.Warn("a group that is deleted was not closed in order", "group", g.Name, "error", err)
 		}
+		entry.Home.PurgeIfEmpty(ctx, was.ID)
 	}
 	defer gw.groups.BeginChange()()
 	return gw.eraseLocked(entry)
@@ -70,9 +71,12 @@ func checkDeletable(g *group.Group) error {
 
 // lastCommit checks that a group can be deleted, and waits until the cluster has all of its points, including the deletion of its
 // volumes.
-func lastCommit(g *group.Group, ctx context.Context) error {
-	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g)); err != nil || g.Shipper == nil || g.CheckCommitting() != nil || len(g.Record.Get().Volumes) == 0 {
+func lastCommit(ctx context.Context, g *group.Group) error {
+	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g)); err != nil {
 		return err
+	}
+	if g.CheckReplicating() != nil || g.Purged() || len(g.Record.Get().Volumes) == 0 {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*cluster.ElectionGrace)
 	defer cancel()
@@ -86,7 +90,7 @@ func lastCommit(g *group.Group, ctx context.Context) error {
 func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState) error {
 	defer gw.groups.BeginChange()()
 	if entry.Current() != was {
-		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.Name)
+		return fmt.Errorf("%w: group %s has just been reopened", api.ErrConflict, entry.Name)
 	}
 	d := &group.Deletion{Aside: group.BranchName(entry.Name, time.Now())}
 	if g := was.Group; g != nil {
@@ -100,6 +104,14 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState) err
 		}
 		if len(g.Path.Volumes()) == 0 {
 			d.Aside = ""
+		}
+	}
+	for _, v := range entry.Record.Get().Volumes {
+		if v.Gone {
+			continue
+		}
+		if err := gw.shared.RecordDeleted(v.Name); err != nil {
+			return err
 		}
 	}
 	if entry.Record.Get().Deleted == nil {
@@ -133,7 +145,7 @@ func (gw *Gateway) eraseLocked(entry *group.Entry) error {
 	}
 	gw.groups.RemoveLocked(entry)
 	if slices.Contains(gw.proc.Config.GroupNames(), entry.Name) {
-		text += "; the configuration names it, so a start makes it anew"
+		text += "; the configuration names it, so the next start creates it again"
 	}
 	entry.Home.Event("info", "group.deleted", text)
 	return nil

@@ -27,6 +27,7 @@ type Service struct {
 type Groups interface {
 	BeginChange() (end func())
 	CheckNameFree(name string, except *group.Home) error
+	DetachOrphanedDisks(ctx context.Context, g *group.Group) error
 	Find(name string) (*group.Group, error)
 	Up() error
 	Volume(name string) (*group.Group, *intercept.Volume, error)
@@ -98,44 +99,6 @@ func (s *Service) ResizeVolume(ctx context.Context, name string, size int64) (ap
 	}
 	g.Event("info", "volume.resized", fmt.Sprintf("volume %s has %s now", name, config.Size(size)))
 	return g.Describe(v), nil
-}
-
-// DeleteVolume implements admin.Volumes.
-func (s *Service) DeleteVolume(ctx context.Context, name string, drop bool) error {
-	defer s.groups.BeginChange()()
-	g, v, err := s.groups.Volume(name)
-
-	if err != nil {
-		return err
-	}
-	_, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.ChangeVolume, Subject: v.Name()})
-	if err != nil {
-		return err
-	}
-	defer end()
-	id := v.ID().UUID
-	if !drop {
-		if err := g.CheckDetached(id, v.Name()); err != nil {
-			return err
-		}
-	}
-	reopen, err := g.Shared.DropSessions(ctx, v, "is being deleted")
-	defer reopen()
-	if err != nil {
-		return err
-	}
-	if err := g.Path.DeleteVolume(v.Name()); err != nil {
-		return apierr.FromVolume(err)
-	}
-	g.RecordVolumes()
-	g.Event("info", "volume.deleted", "volume "+v.Name()+" was deleted")
-	if err := g.Shared.Reservations.Save(id, nil); err != nil {
-		g.Event("warning", "reservations.kept", fmt.Sprintf("reservations of the deleted volume %s are still on disk: %v", v.Name(), err))
-	}
-	if err := g.Shared.ForgetVolumeSettings(id); err != nil {
-		g.Event("warning", "volume.choices", fmt.Sprintf("what was chosen for the deleted volume %s is still on disk: %v", v.Name(), err))
-	}
-	return nil
 }
 
 // reportSectorSize publishes the sector size of an imported or adopted volume if it is not 512 bytes, and warns if it does not match

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
@@ -30,6 +32,7 @@ type cutover struct {
 	to       *migrate.Clone // destination of an instant cutover; otherwise nil
 	handover bool           // the destination is another gateway
 	report   func(api.Progress)
+	sealed   bool // Commit has sealed the group's last point
 }
 
 // NewCutover returns the steps of the cutover of migration m, which run on g and send their progress to report.
@@ -54,6 +57,9 @@ var errDrained = fmt.Errorf("hosts were slowed down for %s", drainMax)
 // First, each disk is verified in full, unless its node knows that no other program can have written to it. Writes do not wait for
 // that.
 func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
+	if err := cmp.Or(c.g.CheckAccepted(ctx), c.checkDestinations(ctx, disks)); err != nil {
+		return err
+	}
 	if err := c.compare(ctx, disks); err != nil {
 		return err
 	}
@@ -62,33 +68,55 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	c.g.Path.SetHardThrottle(c.g.Path.Pending().Epochs > 1) // one epoch is always in flight
 	for last := time.Duration(math.MaxInt64); ; {
 		began := time.Now()
-		if err := c.drainRound(ctx, disks); err != nil {
+		if err := c.g.UnlessRefused(ctx, func(ctx context.Context) error { return c.drainRound(ctx, disks) }); err != nil {
 			return explainTimeout(ctx, err)
 		}
 		took := time.Since(began)
 		c.g.Proc.Log.Info("what waited has come over", "took", took)
 		if took <= drained || float64(took) > drainGain*float64(last) {
-			return c.covers(disks) // before the applications are stopped
+			return c.covers(ctx, disks) // before the applications are stopped
 		}
 		last = took
 		c.g.Path.SetHardThrottle(true)
 	}
 }
 
-var errUncovered = errors.New("was added after the migration started, and has no destination in it")
+var errUncovered = errors.New("has no destination in this migration: the volume was created, or its standby disk was detached, after the migration started")
 
-// covers returns an error unless the destination will have every volume of the group in full. Volumes may have been added since the
-// migration started, and a first sync may still be running.
-func (c *cutover) covers(disks []migrate.Disk) error {
+// covers returns an error unless the destination will have every volume of the group in full.
+func (c *cutover) covers(ctx context.Context, disks []migrate.Disk) error {
+	return cmp.Or(c.checkDestinations(ctx, disks), c.g.CheckFirstSync(c.g.Path.Volumes()...))
+}
+
+// checkDestinations returns an error unless every volume has a destination. Disks are matched by the IDs that the cluster records,
+// because a volume may have been replaced by another one of the same name.
+func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (err error) {
 	volumes := c.g.Path.Volumes()
+	if len(volumes) == 0 {
+		return api.Advise(fmt.Errorf("%w: the group has no volume", api.ErrConflict), "end the migration with: weir migrate abort")
+	}
+	var have []api.Disk
+	if len(disks) > 0 {
+		if have, err = c.g.Disks(ctx); err != nil {
+			return err
+		}
+	}
 	for _, v := range volumes {
-		onDisk := slices.ContainsFunc(disks, func(d migrate.Disk) bool { return d.Volume == v.Name() })
-		if !c.handover && !onDisk && (c.to == nil || c.to.Places[v.Name()] == "") {
+		covered := c.handover || c.to != nil && c.to.Places[v.Name()] != ""
+		for _, d := range disks {
+			if d.Volume != v.Name() {
+				continue
+			}
+			if covered = slices.ContainsFunc(have, func(h api.Disk) bool { return h.ID == d.ID && h.VolumeID == v.ID().String() }); !covered {
+				break
+			}
+		}
+		if !covered {
 			return api.Advise(fmt.Errorf("%w: volume %s %w", api.ErrConflict, v.Name(), errUncovered),
 				"run weir migrate abort, give the volume a standby disk or a place, and run weir migrate start again")
 		}
 	}
-	return c.g.CheckFirstSync(volumes...)
+	return nil
 }
 
 // drainRound waits until everything written so far is on the disks or, if there are none, has been ingested by the provider.
@@ -136,6 +164,9 @@ func (c *cutover) Quiesce(ctx context.Context) error {
 }
 
 func (c *cutover) Resume() error {
+	if c.sealed {
+		c.g.Path.SetSpan(intercept.Span{})
+	}
 	c.g.Path.Release()
 	return c.g.Hooks.Run(context.Background(), group.HookResume)
 }
@@ -149,7 +180,11 @@ func (c *cutover) Hold(context.Context) error {
 func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, holdMax, errHeld)
 	defer cancel()
-	point, err := c.commit(ctx, disks)
+	var point string
+	err := c.g.UnlessRefused(ctx, func(ctx context.Context) (err error) {
+		point, err = c.commit(ctx, disks)
+		return err
+	})
 	return point, explainTimeout(ctx, err)
 }
 
@@ -168,13 +203,15 @@ const holdMax = 5 * time.Minute
 var errHeld = fmt.Errorf("writes have waited for %s", holdMax)
 
 func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, error) {
-	if err := c.covers(disks); err != nil { // the gate keeps volumes from being added from here on
+	if err := c.covers(ctx, disks); err != nil { // the gate keeps volumes from being added
 		return "", err
 	}
-	end, err := c.g.Path.Seal(ctx, time.Now().UTC().Format("cutover-20060102-150405"))
+	// A snapshot after this point would change the cluster's newest point, against which the group is fenced.
+	end, err := c.g.Path.SealLast(ctx, time.Now().UTC().Format("cutover-20060102-150405"))
 	if err != nil {
 		return "", fmt.Errorf("sealing: %w", err)
 	}
+	c.sealed = true
 	point, err := c.g.AwaitCommit(ctx, end, c.report)
 	if err != nil {
 		return "", err
@@ -227,6 +264,9 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 		u, err := rpc.ToUUID(v.GetVolume())
 		if err != nil {
 			return err
+		}
+		if v.GetPartial() {
+			return fmt.Errorf("%w: point %s has only a part of volume %s", api.ErrConflict, point, v.GetName())
 		}
 		if want := ledger.States[ident.VolumeID{UUID: u}].Bytes(); string(want[:]) != string(v.GetStateHash()) {
 			return fmt.Errorf("%w: volume %s at point %s: the provider has state %x, the gateway %x", api.ErrDiffers, v.GetName(), point, v.GetStateHash(), want)

@@ -108,6 +108,9 @@ func (x *migration) begin(ctx context.Context) (_ context.Context, _ *migrate.Mi
 		c := *m.Clone
 		m.Clone = &c
 	}
+	if m.State != migrate.Fenced {
+		m.DropVolumes(func(name string) bool { return group.VolumeIn(x.g.Path, name) == nil })
+	}
 	return ctx, &m, func() {
 		x.mu.Lock()
 		x.setLocked(&m)
@@ -152,7 +155,7 @@ func openMigration(g *group.Group, dir string) (*migration, error) {
 		if err != nil {
 			return x, err
 		}
-		x.m.State, x.m.Error = migrate.Following, "the process ended during the cutover; nothing was given away"
+		x.m.State, x.m.Error = migrate.Following, "the process ended during the cutover, so the cutover was rolled back"
 		return x, x.store.Save(x.m)
 	case migrate.Fenced:
 		err := fmt.Errorf("%w: migration %s is beyond its point of no return, and not finished", group.ErrMoved, x.m.ID)
@@ -362,17 +365,16 @@ func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Pr
 
 // cutoverError adds to the error of a cutover the state in which it left the group.
 func cutoverError(m *migrate.Migration, err error) error {
-	if m.State == migrate.Fenced {
-		return api.Advise(fmt.Errorf("cutover: %w", err), "the source is fenced; remove the cause and go on with: weir migrate cutover")
+	next := cmp.Or(api.ProblemOf(err).Action, "remove the cause and try again")
+	err = fmt.Errorf("cutover: %w", err)
+	switch {
+	case m.State == migrate.Fenced:
+		return api.Advise(err, "the source is fenced; remove the cause and finish with: weir migrate cutover; or, if no server has started at the destination, "+
+			"take the group back with: weir group takeover")
+	case errors.Is(err, migrate.ErrResume):
+		return api.Advise(err, "the cutover was rolled back, but applications on the source may still be stopped; start them, then %s", next)
 	}
-	if action := api.ProblemOf(err).Action; errors.Is(err, errUncovered) && !errors.Is(err, migrate.ErrResume) {
-		return api.Advise(fmt.Errorf("cutover: %w", err), "the source is still in use; %s", action)
-	}
-	if errors.Is(err, migrate.ErrResume) {
-		return api.Advise(fmt.Errorf("cutover: %w", err),
-			"nothing was given away, but the source's applications may still be at rest: start them by hand; then remove the cause and try again")
-	}
-	return api.Advise(fmt.Errorf("cutover: %w", err), "nothing was given away and the source goes on; remove the cause and try again")
+	return api.Advise(err, "the cutover was rolled back and the source keeps running; %s", next)
 }
 
 // show describes the migration, and what a cutover would have to wait for.

@@ -18,7 +18,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
@@ -81,29 +80,32 @@ func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bo
 	m.from.Event("info", "volume.left", fmt.Sprintf("volume %s has moved to group %s; its points stay", m.name, m.to.Name))
 	m.to.Event("info", "volume.moved", fmt.Sprintf("volume %s has come from group %s; its writes waited %d ms", m.name, m.from.Name, moved.Held.Milliseconds()))
 	if err := cmp.Or(m.arrived(), m.finish(ctx)); err != nil {
-		return fmt.Errorf("volume %s is in group %s, and the rest of its move follows by itself: %w", m.name, m.to.Name, err)
+		return fmt.Errorf("volume %s is in group %s, and the rest of its move finishes in the background: %w", m.name, m.to.Name, err)
 	}
 	return nil
 }
 
 func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage bool) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
 	for _, g := range []*group.Group{m.from, m.to} {
 		if err := g.CheckReplicating(); err != nil {
 			return fmt.Errorf("group %s: %w", g.Name, err)
 		}
 	}
-	if err := m.from.CheckFirstSync(v); err != nil {
+	if err := cmp.Or(m.to.CheckAccepted(ctx), m.from.CheckFirstSync(v)); err != nil {
 		return err
 	}
 	if v.Image() != "" && !copyImage {
 		return api.Advise(fmt.Errorf("%w: it is the adopted image %s; a move copies it into the data folder, and the image gets no later writes",
 			api.ErrConflict, v.Image()), "accept that with --copy-image")
 	}
+	if m.from.Purged() { // the cluster has no disks of the group, and can add none
+		return m.moveDisks(ctx, true)
+	}
 	if m.from.ConfiguredDisks.Pending(m.name) {
 		return api.Advise(fmt.Errorf("%w: a configured standby disk is not added yet", api.ErrConflict), "weir wait %s says why", shell.Word(m.name))
 	}
-	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
-	defer cancel()
 	if err := m.moveDisks(ctx, true); err != nil {
 		return err
 	}
@@ -165,8 +167,7 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 // checkQuota refuses n more bytes if they could exhaust the new group's quota, which would also block the points of its other
 // volumes.
 func (m *volumeMove) checkQuota(n int64) error {
-	seen, _, _ := m.to.Cluster.LatestOf(m.to.Path.ID())
-	if q := describe.Quota(seen); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
+	if q := m.to.Quota(); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
 		return api.Advise(fmt.Errorf("%w: the quota of group %s, %s, may have no room for it", api.ErrConflict, m.to.Name, config.Size(q.Bytes)),
 			"raise it above %d MiB with weir group quota", (q.Held+n)>>20+1)
 	}
@@ -210,18 +211,34 @@ func (m *volumeMove) finish(ctx context.Context) error {
 		return m.from.Path.Err()
 	}
 	m.report(api.Progress{What: "committing"})
-	if _, err := m.to.SealAndCommit(ctx); err != nil {
+	// A purged group has no standby disks and never commits again. The move must end without it, or it would block the other group.
+	if _, err := m.commit(ctx, m.to); err != nil && !m.to.Purged() {
 		return err
 	}
 	m.report(api.Progress{What: "handing over standby disks"})
-	if err := m.moveDisks(ctx, false); err != nil {
+	if err := m.moveDisks(ctx, false); err != nil && !m.from.Purged() && !m.to.Purged() {
 		return err
 	}
 	if err := left[i].Drop(); err != nil {
 		return apierr.FromVolume(err)
 	}
-	_, err := m.from.SealAndCommit(ctx)
-	return err
+	if _, err := m.commit(ctx, m.from); !errors.Is(err, group.ErrRefused) { // the volume no longer depends on its old group
+		return err
+	}
+	return nil
+}
+
+// commit returns a committed point of g that contains everything written before the call, or group.ErrRefused.
+func (m *volumeMove) commit(ctx context.Context, g *group.Group) (point ident.Point, err error) {
+	err = g.UnlessRefused(ctx, func(ctx context.Context) error {
+		end, err := g.Path.Seal(ctx, "")
+		if err != nil {
+			return fmt.Errorf("sealing: %w", err)
+		}
+		point, err = g.AwaitCommit(ctx, end, m.report)
+		return err
+	})
+	return point, err
 }
 
 // moveDisks assigns the volume's standby disks to the new group. If check is set, it only tests whether the cluster supports moves.
@@ -237,7 +254,7 @@ func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
 
 // followed waits until the volume's standby disks have reached a point of the new group, and returns them.
 func (m *volumeMove) followed(ctx context.Context) ([]api.Disk, error) {
-	point, err := m.to.SealAndCommit(ctx)
+	point, err := m.commit(ctx, m.to)
 	if err != nil {
 		return nil, err
 	}

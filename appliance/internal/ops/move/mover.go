@@ -67,6 +67,9 @@ func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.P
 		if err := g.CheckReplicating(); err != nil {
 			return nil, nil, err
 		}
+		if err := g.CheckAccepted(ctx); err != nil && !g.Purged() {
+			return nil, nil, fmt.Errorf("the earlier move of volume %s cannot finish: %w", v.Name(), err)
+		}
 		if !told {
 			report(api.Progress{What: "finishing its earlier move"})
 		}

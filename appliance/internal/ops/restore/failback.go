@@ -247,7 +247,7 @@ func (s *FailbackService) StopFailback(_ context.Context, groupName string) erro
 	if err := f.g.Record.Change(func(f *group.Record) { f.Failback = nil }); err != nil {
 		return err
 	}
-	f.g.Event("info", "failback.stopped", "the return of group "+f.g.Name+" was stopped; this gateway is what it was")
+	f.g.Event("info", "failback.stopped", "the return of group "+f.g.Name+" was stopped; its volumes here are unchanged")
 	return os.RemoveAll(f.g.Home.RestoringDir())
 }
 
@@ -444,7 +444,7 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 func (f *failback) fail(err error) {
 	g := f.g
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
-	g.Event("error", "failback.failed", fmt.Sprintf("group %s did not come back: %v; this gateway is what it was", g.Name, err))
+	g.Event("error", "failback.failed", fmt.Sprintf("group %s did not come back: %v; its volumes here are unchanged", g.Name, err))
 	f.standby.Close()
 	if err := os.RemoveAll(g.Home.RestoringDir()); err != nil {
 		g.Proc.Log.Warn("what a failback has filled is left", "error", err)

@@ -32,6 +32,19 @@ type restorer struct {
 	home   *group.Home
 	proc   *daemon.Process
 	report func(what string, p *api.Progress)
+	taken  bool // an attempt has taken the group from its gateway
+}
+
+// takingRemote is a connection to the provider that records whether it has been granted a session.
+type takingRemote struct {
+	*replicate.Remote
+	taken *bool
+}
+
+func (r takingRemote) OpenSession(ctx context.Context, q replicate.SessionRequest) (replicate.Session, error) {
+	s, err := r.Remote.OpenSession(ctx, q)
+	*r.taken = *r.taken || err == nil
+	return s, err
 }
 
 // RestoreIfDecided carries out a restore that the record of a closed group asks for. It is called before the group is opened.
@@ -69,12 +82,22 @@ func (r *restorer) run(ctx context.Context) error {
 				return errors.Join(fmt.Errorf("restoring group %s: %w", r.home.Name, err), serr)
 			}
 			_ = os.RemoveAll(r.home.RestoringDir()) // leftovers only use space until the next restore
-			r.home.Event("error", "group.restore_failed", fmt.Sprintf("group %s was not restored and is what it was: %v", r.home.Name, err))
+			r.home.Event("error", "group.restore_failed", r.failureText(err))
 			return r.home.Record.Change(func(f *group.Record) { f.Act, f.From, f.Disks = group.ActNone, ident.GroupID{}, nil })
 		}
 		r.home.Event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.home.Name, err))
+		r.report(fmt.Sprintf("restoring group %s: the last attempt failed and is repeated: %v", r.home.Name, err), nil)
 		_ = backoff.Sleep(ctx, restoreRetry) // the loop checks ctx
 	}
+}
+
+// failureText says what a restore that has failed permanently has changed.
+func (r *restorer) failureText(err error) string {
+	if r.taken {
+		return fmt.Sprintf("group %s was not restored: %v. Its volumes here are unchanged, but the gateway that had the group is already fenced. "+
+			"Remove the cause and restore again, or run at that gateway: weir group takeover GROUP", r.home.Name, err)
+	}
+	return fmt.Sprintf("group %s was not restored, and its volumes are unchanged: %v", r.home.Name, err)
 }
 
 // isPermanent reports whether a retry cannot succeed, or would fetch everything again only to fill the disk.
@@ -106,7 +129,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	defer hangUp()
 	remote := replicate.NewRemote(client)
 	opt := replicate.RestoreOptions{
-		Group: f.From, Provider: remote, Content: remote,
+		Group: f.From, Provider: takingRemote{remote, &r.taken}, Content: remote,
 		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
 		Report: func(step string, done, total int64) {
 			step = "restoring group " + r.home.Name + ": " + step
@@ -114,6 +137,9 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		},
 	}
 	if len(f.Disks) > 0 {
+		if opt.Images, err = InspectImages(f.Disks, nil); err != nil {
+			return "", err
+		}
 		point, err := replicate.Continue(ctx, opt, f.Disks)
 		if err != nil {
 			return "", err
@@ -132,7 +158,13 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	if err := r.putAside(); err != nil {
 		return "", err
 	}
-	return done, r.putInPlace()
+	if err := r.putInPlace(); err != nil {
+		return "", err
+	}
+	if b := r.home.Record.Get().Branches; len(b) > 0 && b[len(b)-1].Group != f.From {
+		r.home.PurgeIfEmpty(ctx, b[len(b)-1].Group)
+	}
+	return done, nil
 }
 
 // prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by hash, so only the checkpoint, which

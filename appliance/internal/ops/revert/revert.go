@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -66,20 +67,26 @@ func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest
 	if err != nil {
 		return api.Revert{}, err
 	}
+	backlog := x.backlog(ctx)
 	kept, release, err := x.pin(ctx, to.PointInfo)
 	if err != nil {
 		return api.Revert{}, err
 	}
 	defer release()
 
-	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.Remote, Report: report, KeepPresent: x.snapshotPresent,
-		Elsewhere: func(volume string) error { return s.groups.CheckNameFree(volume, x.g.Home) },
+	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.Remote, Report: report, KeepPresent: x.keepPresent,
+		DiscardUnsent: in.DiscardUnsent, Requeue: x.g.Shipper.Requeue,
+		Elsewhere: func(volume string) error { return s.groups.CheckNameFree(volume, nil) },
 		Making: func(create func() error) error {
 			defer s.groups.BeginChange()()
 			defer x.g.RecordVolumes()
 			return create()
 		}})
-	out.To = describe.Snapshot(to.group, to.PointInfo, false)
+	out.To, out.Backlog = describe.Snapshot(to.group, to.PointInfo, false), backlog
+	if out.Uncommitted && x.g.Quota().Full {
+		out.Warnings = append(out.Warnings, "the group is at its quota, so nothing is replicated until you delete snapshots or raise the quota with: weir group quota "+
+			shell.Word(x.g.Name)+" SIZE")
+	}
 	return out, err
 }
 
@@ -94,8 +101,11 @@ type foundPoint struct {
 func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.RevertRequest) (foundPoint, error) {
 	p, err := revertRun{g: g}.choose(ctx, in)
 	v := group.VolumeIn(g.Path, in.Volume)
-	named := func(x *rpc.VolumeState) bool { return x.GetName() == in.Volume }
-	if v == nil || slices.ContainsFunc(p.GetVolumes(), named) || err != nil && !errors.Is(err, api.ErrNotFound) {
+	same := func(x *rpc.VolumeState) bool {
+		id, err := rpc.ToUUID(x.GetVolume())
+		return err == nil && v.ID().SameLineage(ident.VolumeID{UUID: id})
+	}
+	if v == nil || slices.ContainsFunc(p.GetVolumes(), same) || err != nil && !errors.Is(err, api.ErrNotFound) {
 		return foundPoint{g.Name, p}, err
 	}
 	var newest foundPoint
@@ -107,7 +117,6 @@ func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.Revert
 		if err != nil && !errors.Is(err, api.ErrNotFound) {
 			return foundPoint{}, err
 		}
-		same := func(x *rpc.VolumeState) bool { return describe.UUID(x.GetVolume()) == v.ID().String() }
 		if slices.ContainsFunc(old.GetVolumes(), same) && old.GetTime() > newest.GetTime() {
 			newest = foundPoint{former.Name, old}
 		}
@@ -200,9 +209,45 @@ func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Re
 	}
 }
 
-// snapshotPresent implements revert.Request.KeepPresent.
-func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept replicate.RetainedPoint, err error) {
+// backlog returns the group's unsent writes and its quota.
+func (x revertRun) backlog(ctx context.Context) *api.RevertBacklog {
+	_, _ = x.g.Cluster.Refresh(ctx) // the cached status is good enough
+	p := x.g.Path.Pending()
+	out := &api.RevertBacklog{Bytes: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Quota: *x.g.Quota()}
+	if p.Draining > 0 {
+		out.Seconds = float64(out.Bytes) / p.Draining
+	}
+	return out
+}
 
+// keepPresent implements revert.Request.KeepPresent. It waits for the backlog before it names a point, so that an attempt that is
+// interrupted or refused meanwhile leaves no snapshot.
+func (x revertRun) keepPresent(ctx context.Context) (name string, kept replicate.RetainedPoint, err error) {
+	if err = x.g.CheckAccepted(ctx); err == nil {
+		err = x.g.UnlessRefused(ctx, func(ctx context.Context) error {
+			end, err := x.g.Path.Seal(ctx, "")
+			if err == nil {
+				_, err = x.g.AwaitCommit(ctx, end, func(p api.Progress) {
+					p.What = revert.StepKeep
+					x.report(p)
+				})
+			}
+			if err != nil {
+				return fmt.Errorf("nothing was reverted: %s: %w", revert.StepKeep, err)
+			}
+			name, kept, err = x.snapshotPresent(ctx)
+			return err
+		})
+	}
+	if errors.Is(err, group.ErrRefused) {
+		err = api.Advise(fmt.Errorf("nothing was reverted, because the present state cannot be kept: %w", err),
+			"add --discard-unsent to revert now and lose the unsent writes to these volumes; or %s", api.ProblemOf(err).Action)
+	}
+	return name, kept, err
+}
+
+// snapshotPresent commits the present state as a snapshot, and waits until the provider can read it.
+func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept replicate.RetainedPoint, err error) {
 	for at := x.g.Proc.Clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
 		name = at.Format("before-revert-20060102-150405")
 		_, err = x.find(ctx, name)
@@ -230,15 +275,27 @@ func (x revertRun) dryRun(ctx context.Context, q revert.Request) (api.Revert, er
 	return x.g.Reverter.DryRun(ctx, q, newest)
 }
 
-// run reverts the volumes and waits for the standby disks. The revert stays in effect even if that wait fails.
+// run reverts the volumes, and waits for the standby disks unless unsent writes are discarded. The revert stays in effect even if
+// that wait fails.
 func (x revertRun) run(ctx context.Context, q revert.Request) (api.Revert, error) {
+	if err := x.g.CheckFirstSync(x.g.Path.Volumes()...); err != nil {
+		return api.Revert{}, err
+	}
 	out, end, err := x.g.Reverter.Run(ctx, q)
-	if err != nil {
+	if err != nil || q.DiscardUnsent {
+		out.Uncommitted = true
 		return out, err
 	}
 	x.report(api.Progress{What: revert.StepCommit})
-	if out.Disks, err = x.followed(ctx, end, out.Volumes); err != nil {
-		return out, fmt.Errorf("the revert is done, with the state from before kept as %s, but the standby side has not followed: %w", out.Before, err)
+	err = x.g.UnlessRefused(ctx, func(ctx context.Context) (err error) {
+		out.Disks, err = x.followed(ctx, end, out.Volumes)
+		return err
+	})
+	switch {
+	case errors.Is(err, group.ErrRefused):
+		out.Uncommitted = true
+	case err != nil:
+		return out, fmt.Errorf("the revert is done, with the state from before kept as %s, but it has not reached the standby site: %w", out.Before, err)
 	}
 	return out, nil
 }

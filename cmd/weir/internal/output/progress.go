@@ -1,6 +1,7 @@
 package output
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"sync"
@@ -11,23 +12,27 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Bar is a progress bar. It is shown only on a terminal.
+// Bar is a progress bar. It is shown only on a terminal, but the reasons why an operation waits are also printed to a file or pipe.
 type Bar struct {
-	out io.Writer
-	mu  struct {
+	out     io.Writer // nil if no bar is shown
+	reasons io.Writer // nil if nothing at all is printed
+	mu      struct {
 		sync.Mutex
-		pb   *pb.ProgressBar
-		what string
+		pb      *pb.ProgressBar
+		what    string
+		waiting string
 	}
 }
 
-// NewBar returns a bar that writes to out. It shows nothing if quiet is set or out is not a terminal.
+// NewBar returns a bar that writes to out. It prints nothing if quiet is set.
 func NewBar(out io.Writer, quiet bool) *Bar {
-	f, ok := out.(*os.File)
-	if quiet || !ok || !isatty.IsTerminal(f.Fd()) {
+	if quiet {
 		return &Bar{}
 	}
-	return &Bar{out: out}
+	if f, ok := out.(*os.File); !ok || !isatty.IsTerminal(f.Fd()) {
+		return &Bar{reasons: out}
+	}
+	return &Bar{out: out, reasons: out}
 }
 
 // Visible reports whether the bar is shown.
@@ -54,11 +59,16 @@ func (c *progressReader) Read(p []byte) (int, error) {
 
 // Report updates the bar. It is safe for concurrent use.
 func (b *Bar) Report(p api.Progress) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.reasons != nil && p.Waiting != "" && p.Waiting != b.mu.waiting {
+		b.finishLocked()
+		b.mu.waiting = p.Waiting
+		fmt.Fprintln(b.reasons, Escape(p.What+": waiting: "+p.Waiting, ""))
+	}
 	if b.out == nil {
 		return
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
 	if b.mu.pb == nil || b.mu.what != p.What {
 		b.finishLocked()
 		b.mu.what = p.What

@@ -39,3 +39,16 @@ func TestBarOfUnknownLength(t *testing.T) {
 		}
 	}
 }
+
+// Without a terminal there is no bar, but each reason for waiting is still printed, once.
+func TestWaitingIsPrinted(t *testing.T) {
+	var out bytes.Buffer
+	for _, b := range []*Bar{NewBar(&out, false), NewBar(&out, true)} {
+		for _, why := range []string{"", "quota is full", "quota is full", "no provider"} {
+			b.Report(api.Progress{What: "committing", Waiting: why})
+		}
+	}
+	if want := "committing: waiting: quota is full\ncommitting: waiting: no provider\n"; out.String() != want {
+		t.Errorf("printed %q, want %q", &out, want)
+	}
+}

@@ -27,7 +27,8 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 		Use: "revert VOLUME@POINT", Short: "Bring a volume, or the whole group, back to a point or a time", Args: cobra.MinimumNArgs(1),
 		Long: "POINT is a point's name or end, or a time, which means the newest point that is not after it:\n" + revert.TimeForms + ".\n" +
 			"Times are in this machine's zone. Where a point has that name, the name wins.\n\n" +
-			"Hosts must have detached the volume. Its present state is kept as a point, later points stay, and standby disks follow.",
+			"Hosts must have detached the volume. Its present state is kept as a point, later points stay, and standby disks follow.\n" +
+			"Keeping the present state means sending all unsent writes first. After a ransomware attack, skip that with --discard-unsent.",
 		Example: "  weir volume revert web@14:00 --dry-run\n  weir volume revert \"web@10 minutes ago\"\n  weir volume revert db@before-upgrade --all-volumes",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Revert, error) {
 			what := strings.Join(args, " ") // allows an unquoted time such as web@10 minutes ago
@@ -54,17 +55,14 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 			}
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
-			out, err := d.Revert(c.Context(), group, in, b.Report)
-			if err != nil && c.Context().Err() != nil {
-				err = api.Advise(err, "a revert that has begun to write is finished all the same: weir events says so")
-			}
-			return out, err
+			return d.Revert(c.Context(), group, in, b.Report)
 		}, func(p *output.Printer, v api.Revert) { showRevert(p, v, now) }),
 	}
 	f := c.Flags()
 	f.BoolVar(&all, "all-volumes", false, "revert all volumes of the group, as they were together")
-	f.BoolVar(&in.DryRun, "dry-run", false, "change nothing: say which point it is, and how much differs")
-	f.BoolVar(&in.Yes, "yes", false, "in mode sync: although hosts of the other volumes wait meanwhile")
+	f.BoolVar(&in.DryRun, "dry-run", false, "change nothing: show the point, how much differs, the unsent writes and the quota")
+	f.BoolVar(&in.DiscardUnsent, "discard-unsent", false, "do not keep the present state: unsent writes to the reverted volumes are lost, and the revert cannot be undone")
+	f.BoolVar(&in.Yes, "yes", false, "confirm a revert that makes other hosts wait in mode sync, uses a former volume of the same name, or discards unsent snapshots")
 	return c
 }
 
@@ -77,11 +75,17 @@ func showRevert(p *output.Printer, v api.Revert, now time.Time) {
 	for _, x := range v.Volumes {
 		p.Line("  %s: %s %s", x.Name, output.Size(x.Bytes), differ)
 		if x.Deleted {
-			p.Line("  %s was deleted: it is made anew, with its access rules and without a standby disk", x.Name)
+			p.Line("  %s was deleted: it is created again, with its access rules and without a standby disk", x.Name)
 		}
 	}
 	if len(v.Others) > 0 {
 		p.Line("  not reverted: %s", strings.Join(v.Others, ", "))
+	}
+	if v.DryRun && v.Backlog != nil {
+		showBacklog(p, v.Backlog)
+	}
+	if len(v.Discarded) > 0 {
+		p.Line("  unsent snapshots to be discarded: %s", strings.Join(v.Discarded, ", "))
 	}
 	for _, d := range v.Disks {
 		p.Line("  standby disk %s has followed", d.Place)
@@ -89,8 +93,11 @@ func showRevert(p *output.Printer, v api.Revert, now time.Time) {
 	for _, w := range v.Warnings {
 		p.Line("note: %s", w)
 	}
+	if v.Uncommitted && len(v.Volumes) > 0 {
+		p.Line("hosts may attach now; the standby site does not have the revert yet; to wait for it: weir wait %s", shell.Word(v.Volumes[0].Name))
+	}
 	for _, x := range v.Volumes {
-		if v.DryRun || x.Deleted {
+		if v.Before == "" || x.Deleted {
 			continue
 		}
 		if len(v.Volumes) > 1 && len(v.Others) == 0 {
@@ -98,5 +105,28 @@ func showRevert(p *output.Printer, v api.Revert, now time.Time) {
 			return
 		}
 		p.Line("to undo it: weir volume revert %s@%s", shell.Word(x.Name), shell.Word(v.Before))
+	}
+}
+
+// showBacklog prints what a revert must send before it can keep the present state, and whether the quota allows that.
+func showBacklog(p *output.Printer, b *api.RevertBacklog) {
+	unsent, quota := output.Size(b.Bytes), "none"
+	took := time.Duration(b.Seconds) * time.Second
+	if took > 0 {
+		unsent += fmt.Sprintf(", about %s to send", took)
+	}
+	if b.Overflow {
+		unsent = "more than " + unsent
+	}
+	if b.Quota.Bytes > 0 {
+		quota = fmt.Sprintf("%s of %s used", output.Size(b.Quota.Held), output.Size(b.Quota.Bytes))
+	}
+	p.Line("  unsent writes of the group: %s", unsent)
+	p.Line("  quota: %s", quota)
+	switch {
+	case b.Quota.Full:
+		p.Line("note: the quota is full, so unsent writes cannot be kept; raise the quota, or revert with --discard-unsent")
+	case b.Overflow || took >= time.Minute:
+		p.Line("note: a revert first sends the unsent writes; --discard-unsent skips that, and loses those to the reverted volumes")
 	}
 }

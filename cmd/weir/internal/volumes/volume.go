@@ -64,19 +64,7 @@ func Command() *cobra.Command {
 	create.Flags().StringVar(&from, "from", "", "NBD URI, image or block device whose content is copied into the volume")
 	create.MarkFlagsMutuallyExclusive("adopt", "from")
 	create.Flags().IntVar(&blockSize, "block-size", 0, blockSizeHelp)
-	var force, drop bool
-	remove := &cobra.Command{
-		Use: "delete VOLUME", Short: "Remove a volume with its content on the gateway; points that contain it stay", Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			if !force {
-				return api.Advise(fmt.Errorf("%w: the content of volume %s on this gateway will be gone", exit.ErrUsage, args[0]), "add --yes if that is meant")
-			}
-			return r.Do(func(d *client.Client) error { return d.DeleteVolume(c.Context(), args[0], drop) })
-		},
-	}
-	remove.Flags().BoolVar(&force, "yes", false, "yes, remove it")
-	remove.Flags().BoolVar(&drop, "drop-sessions", false, "end the sessions of clients that are attached")
-	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), moveCommand(r), remove, accessCommand(r), attachCommand(r), detachCommand(),
+	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), moveCommand(r), deleteCommand(r), accessCommand(r), attachCommand(r), detachCommand(),
 		&cobra.Command{Use: "list [GROUP]", Short: "List volumes", Args: cobra.MaximumNArgs(1), RunE: cli.Call(r, lookup.Volumes, render.Volumes)},
 		&cobra.Command{Use: "show VOLUME", Short: "Show one volume and how to attach it", Args: cobra.ExactArgs(1),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {

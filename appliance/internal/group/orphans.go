@@ -1,0 +1,85 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// DetachOrphanedDisks detaches the standby disks of volumes that were deleted from g. The disks keep their content. A disk stays
+// attached until the deletion is committed, because a failover needs it for as long as the newest point has its volume.
+func (s *Set) DetachOrphanedDisks(ctx context.Context, g *Group) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	id := g.Path.ID()
+	r, err := g.Cluster.Calls.Disks(ctx, &rpc.DisksRequest{Group: id.UUID[:]})
+	if err != nil {
+		return apierr.FromCluster(err)
+	}
+	var errs []error
+	for _, d := range r.GetDisks() {
+		if !s.orphaned(g, d) {
+			continue
+		}
+		reply, err := g.Cluster.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: d.GetDisk().GetId(), Force: true})
+		if !errors.Is(err, rpc.ErrUnknown) { // another call has detached it
+			errs = append(errs, g.Cluster.DetachResult(d.GetDisk().GetPlace(), reply, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// SweepOrphanedDisks calls DetachOrphanedDisks for each group whose cached status shows such a disk. It finishes deletions that a
+// crash, a backlog or an outage has delayed.
+func (s *Set) SweepOrphanedDisks(ctx context.Context) {
+	for _, g := range s.Serving() {
+		_, disks, _ := g.Cluster.LatestOf(g.Path.ID())
+		if !slices.ContainsFunc(disks, func(d *rpc.DiskStatus) bool { return s.orphaned(g, d) }) {
+			continue
+		}
+		if err := s.DetachOrphanedDisks(ctx, g); err != nil && ctx.Err() == nil {
+			g.Proc.Log.Warn("the standby disk of a deleted volume is not detached yet", "group", g.Name, "error", err)
+		}
+	}
+}
+
+// orphaned reports whether the volume of a disk is neither on this gateway nor in the newest point of g. It is false unless this
+// gateway owns the group, because another gateway may have added the volume.
+func (s *Set) orphaned(g *Group, d *rpc.DiskStatus) bool {
+	volume := describe.UUID(d.GetDisk().GetVolume())
+	if VolumeIn(g.Path, volume) != nil || d.GetState() == "detached" || g.CheckReplicating() != nil || g.Record.Get().Act != ActNone {
+		return false
+	}
+	ledger := g.Path.Ledger()
+	for id := range ledger.States {
+		if id.String() == volume {
+			return false
+		}
+	}
+	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+	owner := describe.UUID(seen.GetGateway())
+	return ledger.Sent == nil && owner == g.Shared.GatewayID.String() && !slices.ContainsFunc(s.All(), func(e *Entry) bool { return e.Home.Has(volume) })
+}
+
+// PurgeIfEmpty removes a closed group from the cluster if it has no recovery point. Every group registers with the cluster when it
+// is opened, so one that was created only to receive a restore would otherwise stay listed there. A failure is only logged.
+func (g *Home) PurgeIfEmpty(ctx context.Context, id ident.GroupID) {
+	if seen, _, _ := g.Cluster.LatestOf(id); seen.GetHead() != nil || id.IsZero() || !bool(g.Proc.Config.Replication) || g.Cluster.Outage() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	r, err := g.Cluster.Calls.DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: id.UUID[:], DryRun: true})
+	if err == nil && r.GetPoints() == 0 {
+		_, err = g.Cluster.Calls.DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: id.UUID[:]})
+	}
+	if err != nil && !errors.Is(err, rpc.ErrUnknown) {
+		g.Proc.Log.Info("an empty group stays listed at the provider", "group", id, "reason", err)
+	}
+}

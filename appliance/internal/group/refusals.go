@@ -1,0 +1,102 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// ErrRefused means that the provider refuses a group's commits, and that waiting does not help. It wraps api.ErrConflict.
+var ErrRefused = fmt.Errorf("%w: the provider accepts no more data", api.ErrConflict)
+
+// CheckAccepted returns ErrRefused if the group has been purged at the provider, or if its quota is holding up a commit. The
+// shipper keeps retrying in both cases.
+func (g *Group) CheckAccepted(ctx context.Context) error {
+	if g.Purged() {
+		return api.Advise(fmt.Errorf("%w of group %s: the group no longer exists there", ErrRefused, g.Name),
+			"protect each of its volumes in another group: weir volume move VOLUME --group GROUP")
+	}
+	if g.Shipper == nil || !errors.Is(g.Shipper.Status().Refused, rpc.ErrQuota) {
+		return nil
+	}
+	if _, err := g.Cluster.Refresh(ctx); err != nil { // the quota may have been raised since the refusal
+		return nil
+	}
+	if q := g.Quota(); q.Full {
+		return api.Advise(fmt.Errorf("%w of group %s: its recovery points hold %d MiB, and its quota is %s", ErrRefused, g.Name, q.Held>>20, config.Size(q.Bytes)),
+			"delete snapshots, or raise the quota with: weir group quota %s SIZE", shell.Word(g.Name))
+	}
+	return nil
+}
+
+// Quota returns the group's quota from the cached status of the cluster.
+func (g *Group) Quota() *api.Quota {
+	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+	return describe.Quota(seen)
+}
+
+// Purged reports whether the cluster does not have the group and refuses to create it again.
+func (g *Group) Purged() bool {
+	if g.Shipper == nil {
+		return false
+	}
+	refused := g.Shipper.Status().Refused
+	seen, _, err := g.Cluster.LatestOf(g.Path.ID())
+	return errors.Is(refused, rpc.ErrDenied) && !errors.Is(refused, rpc.ErrRevoked) && seen == nil && err == nil
+}
+
+// UnlessRefused runs work, which waits for commits of the group. If CheckAccepted fails meanwhile, UnlessRefused cancels work and
+// returns that error.
+func (g *Group) UnlessRefused(ctx context.Context, work func(context.Context) error) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watching.Go(func() {
+		for backoff.Sleep(ctx, daemon.ProgressInterval) == nil {
+			if err := g.CheckAccepted(ctx); err != nil {
+				cancel(err)
+			}
+		}
+	})
+	err := work(ctx)
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, ErrRefused) {
+		return cause
+	}
+	return err
+}
+
+// CheckWritable returns api.ErrConflict if the group is read-only until an operator decides.
+func (g *Group) CheckWritable() error {
+	if err := g.Diverged.Get(); err != nil {
+		return api.Advise(fmt.Errorf("%w: group %s is read-only: %w", api.ErrConflict, g.Name, err), "%s", divergenceAdvice(g.Name, err))
+	}
+	return nil
+}
+
+// How long a commit may take before a command says why it waits, if an obstacle is known and if none is.
+const (
+	obstaclePatience = 5 * time.Second
+	backlogPatience  = 30 * time.Second
+)
+
+// waitingFor returns the value of api.Progress.Waiting for a commit that has been awaited since began.
+func (g *Group) waitingFor(began time.Time) string {
+	switch waited, obstacle := time.Since(began), g.CommitObstacle(); {
+	case waited >= obstaclePatience && obstacle != "":
+		return obstacle
+	case waited >= backlogPatience:
+		return "the provider has not received all writes yet; to see why, run: weir group lag " + shell.Word(g.Name)
+	}
+	return ""
+}

@@ -1,0 +1,127 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// deletion is the result of weir volume delete.
+type deletion struct {
+	Volume     string    `json:"volume"`
+	ID         string    `json:"id"`
+	Group      string    `json:"group"`
+	Configured bool      `json:"configured,omitempty"`
+	Disks      []string  `json:"disks,omitempty"` // paths of the standby disks
+	Points     int       `json:"points"`          // recovery points that contain the volume
+	MorePoints bool      `json:"more_points,omitempty"`
+	Snapshots  []string  `json:"snapshots,omitempty"`
+	LockedTo   time.Time `json:"locked_until,omitzero"`
+	Unknown    string    `json:"unknown,omitempty"` // why the provider's disks and points could not be listed
+}
+
+// deleteCommand is weir volume delete.
+func deleteCommand(r *cli.Remote) *cobra.Command {
+	var yes, drop bool
+	c := &cobra.Command{
+		Use: "delete VOLUME", Short: "Remove a volume with its content on the gateway; points that contain it stay", Args: cobra.ExactArgs(1),
+		Long: "The volume's standby disks are detached and keep their content. The provider keeps the recovery points that contain the\n" +
+			"volume until they expire or are deleted, and weir volume revert can bring the volume back from one of them.",
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			if yes {
+				return nil
+			}
+			return api.Advise(fmt.Errorf("%w: the content of volume %s on this gateway will be gone, and its standby disks will be detached", exit.ErrUsage, args[0]),
+				"add --yes if that is meant")
+		},
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (deletion, error) {
+			return deleteVolume(c.Context(), d, args[0], drop)
+		}, showDeletion),
+	}
+	c.Flags().BoolVar(&yes, "yes", false, "yes, remove it")
+	c.Flags().BoolVar(&drop, "drop-sessions", false, "end the sessions of clients that are attached")
+	return c
+}
+
+func deleteVolume(ctx context.Context, d *client.Client, name string, drop bool) (deletion, error) {
+	v, err := d.Volume(ctx, name)
+	if err != nil { // the deletion gives a more precise reason, such as a group that is closed
+		return deletion{Volume: name, Unknown: err.Error()}, d.DeleteVolume(ctx, name, drop)
+	}
+	out := deletion{Volume: v.Name, ID: v.ID, Group: v.Group, Configured: v.Configured}
+	disks, listErr := d.Disks(ctx)
+	if err := d.DeleteVolume(ctx, v.ID, drop); err != nil {
+		return out, err
+	}
+	for _, disk := range disks {
+		if disk.VolumeID == v.ID {
+			out.Disks = append(out.Disks, disk.Place)
+		}
+	}
+	if listErr == nil {
+		listErr = out.countPoints(ctx, d)
+	}
+	if listErr != nil {
+		out.Unknown = listErr.Error()
+	}
+	return out, nil
+}
+
+// countPoints records the recovery points of the group that still contain the volume.
+func (x *deletion) countPoints(ctx context.Context, d *client.Client) error {
+	points, more, err := lookup.PointQuery{Budget: lookup.DefaultBudget}.Fetch(ctx, d, x.Group)
+	x.MorePoints = more
+	for _, p := range points {
+		if !slices.ContainsFunc(p.Volumes, func(v api.SnapshotVolume) bool { return v.ID == x.ID }) {
+			continue
+		}
+		if x.Points++; p.Name != "" {
+			x.Snapshots = append(x.Snapshots, p.Name)
+		}
+		if p.LockedUntil.After(x.LockedTo) {
+			x.LockedTo = p.LockedUntil
+		}
+	}
+	return err
+}
+
+func showDeletion(p *output.Printer, x deletion) {
+	p.Line("deleted volume %s", x.Volume)
+	for _, place := range x.Disks {
+		p.Line("standby disk %s is detached with the deletion, and keeps its content; remove the file if you no longer need it", place)
+	}
+	if x.Configured {
+		p.Line("the configuration still names %s: remove it there; a restart does not create it again", x.Volume)
+	}
+	switch {
+	case x.Unknown != "":
+		p.Line("the provider may still hold its content; its recovery points could not be listed: %s", x.Unknown)
+	case x.MorePoints:
+		p.Line("the provider still holds its content in %d or more recovery points of group %s", x.Points, x.Group)
+	case x.Points > 0:
+		p.Line("the provider still holds its content in %d of the recovery points of group %s", x.Points, x.Group)
+	default:
+		return
+	}
+	if len(x.Snapshots) > 0 {
+		p.Line("  snapshots among them: %s", api.ShortList(x.Snapshots, 8))
+	}
+	if !x.LockedTo.IsZero() {
+		p.Line("  some are locked until %s, and cannot be deleted before", output.Time(x.LockedTo))
+	}
+	p.Line("that space is freed when the last of them expires, which takes long in a group with few writes")
+	p.Line("to free it now, delete them, which also deletes the other volumes' state at those times:")
+	p.Line("  weir snapshot list %s", shell.Word(x.Group+"/"+x.Volume))
+	p.Line("  weir snapshot delete %s@POINT", shell.Word(x.Group+"/"+x.Volume))
+}
