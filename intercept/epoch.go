@@ -164,11 +164,11 @@ func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 	for {
 		o.stacks.Lock()
 		changed = o.stacks.changed
-		run := upTo(o.stacks.runLocked(o.ledger.committedEnd()), end)
+		run, span := upTo(o.runLocked(), end), o.sealer.currentSpan()
 		if len(run) > 1 && run[0].busy {
 			run = run[:1]
 		}
-		if len(run) <= 1 || o.shadows.keptPointLocked() != nil || o.sealer.currentSpan().splits(run[len(run)-1].end) {
+		if len(run) <= 1 || o.shadows.keptPointLocked(span) != nil || span.splits(run[len(run)-1].end) {
 			e, err = o.epochLocked(run)
 			o.stacks.Unlock()
 			return e, changed, err
@@ -205,7 +205,7 @@ func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
 	committed := o.ledger.committedEnd()
 	bottom := o.stacks.current.Load().layers[0]
 	e := &Epoch{shadows: o.shadows, first: committed + 1}
-	switch s := o.shadows.keptPointLocked(); {
+	switch s := o.shadows.keptPointLocked(o.sealer.currentSpan()); {
 	case s != nil && s.name == "": // the time of the seal is no longer known
 		e.end, e.sealedAt, e.after = s.end, o.now(), s.table
 	case s != nil:

@@ -47,6 +47,7 @@ type SessionRequest struct {
 	Replace     bool            // continue even if the head is neither KnownHead nor Sent
 	Term        uint64          // newest term that the gateway was granted; 0: unknown
 	Apart       bool            // create the group even if the gateway has another of the same name
+	Images      []chain.Image   // if there are any, the session is granted only if they fit the volumes of the head
 }
 
 // Session holds a granted session term and the state of the group at the provider.
@@ -94,6 +95,7 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 		Apart:       q.Apart,
 		Holder:      knownBytes(q.Holder),
 		Term:        q.Term,
+		Images:      fromImages(q.Images),
 	})
 	if err != nil {
 		return Session{}, err

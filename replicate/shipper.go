@@ -58,6 +58,7 @@ type Shipper struct {
 	pacer    pacer
 	indexer  *indexer
 	retry    chan struct{} // signalled by Retry to leave the Blocked state
+	requeue  requeueRequest
 	began    time.Time
 
 	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
@@ -172,7 +173,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 	delay := reconnectDelayMin
 	for {
 		began := time.Now()
-		err := s.session(ctx)
+		err := s.sessions(ctx)
 		s.stages.Apportion(stages.Connecting)
 		switch {
 		case ctx.Err() != nil:
@@ -217,11 +218,11 @@ func (s *Shipper) Run(ctx context.Context) error {
 	}
 }
 
-// refused records err in the status if it means that the provider accepts no points: rpc.ErrFull, rpc.ErrQuota or
+// refused records err in the status if it means that the provider accepts no points: rpc.ErrFull, rpc.ErrQuota, rpc.ErrDenied or
 // rpc.ErrNoQuorum. The status lasts until a point is committed, because the next session opens successfully even if its
 // epoch is then refused again.
 func (s *Shipper) refused(err error) {
-	for _, e := range []error{rpc.ErrFull, rpc.ErrQuota, rpc.ErrNoQuorum} {
+	for _, e := range []error{rpc.ErrFull, rpc.ErrQuota, rpc.ErrDenied, rpc.ErrNoQuorum} {
 		if errors.Is(err, e) {
 			s.setRefused(err)
 		}

@@ -21,6 +21,8 @@ type Volume struct {
 	MovingTo  string       `json:"moving_to,omitempty" doc:"the group that it is being copied to"`
 	Trims     []Trim       `json:"trims,omitempty" doc:"only in the result of an import with trim: one for each file system found"`
 	Untrimmed []Untrimmed  `json:"untrimmed,omitempty" doc:"only in the result of an import with trim: other content that was copied whole"`
+
+	Configured bool `json:"configured,omitempty" doc:"the gateway's configuration names the volume or a standby disk of it"`
 }
 
 // HostCounters counts the hosts' I/O to a volume since the process started.

@@ -6,6 +6,8 @@ type Progress struct {
 	Done  int64  `json:"done"`
 	Total int64  `json:"total"`
 	Unit  string `json:"unit" doc:"bytes, points or disks"`
+
+	Waiting string `json:"waiting,omitempty" doc:"what the step is waiting for, if it has been held up for some time"`
 }
 
 // WaitResult is the result of waiting for a volume's replication.

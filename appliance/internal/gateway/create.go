@@ -155,6 +155,11 @@ func (gw *Gateway) makeVolumes(g *group.Group, volumes []config.Volume) error {
 			g.Event("warning", "volume.left_out", fmt.Sprintf("the configured volume %s is not made: %v", v.Name, err))
 			continue
 		}
+		if gw.shared.WasDeleted(v.Name) {
+			g.Event("warning", "volume.left_out", fmt.Sprintf("the configured volume %s was deleted, and is not created again; remove it from the configuration, "+
+				"or create it with: weir volume create %s SIZE", v.Name, shell.Word(v.Name)))
+			continue
+		}
 		if _, err := g.Path.CreateVolume(intercept.VolumeSpec{Name: v.Name, Size: int64(v.Size), BlockSize: v.BlockSize}); err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
@@ -167,7 +172,7 @@ func (gw *Gateway) makeVolumes(g *group.Group, volumes []config.Volume) error {
 // checkConfiguredDisks refuses configured disks for volumes that do not exist, which would be waited for forever.
 func (gw *Gateway) checkConfiguredDisks() error {
 	for _, d := range gw.proc.Config.Disks {
-		if _, _, err := gw.groups.LookUp(d.Volume); !errors.Is(err, api.ErrNotFound) || gw.groups.CheckRecordsReadable() != nil {
+		if _, _, err := gw.groups.LookUp(d.Volume); !errors.Is(err, api.ErrNotFound) || gw.groups.CheckRecordsReadable() != nil || gw.shared.WasDeleted(d.Volume) {
 			continue
 		}
 		var names []string

@@ -73,6 +73,10 @@ func (gw *Gateway) Start(ctx context.Context) error {
 	gw.proc.Closers.Every("limits of the link", group.LimitTick, func(context.Context) { gw.each((*group.Group).ApplyLimitSchedule) })
 	gw.proc.Closers.Every("sending of access rules", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.AccessSender.Sync(ctx) }) })
 	gw.proc.Closers.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
+	gw.proc.Closers.Every("detaching the disks of deleted volumes", cluster.PollInterval, gw.groups.SweepOrphanedDisks)
+	if err := gw.shared.ForgetUnconfigured(); err != nil {
+		gw.proc.Log.Warn("the list of deleted volumes is not updated", "error", err)
+	}
 	return gw.checkConfiguredDisks()
 }
 

@@ -34,6 +34,9 @@ const (
 
 // act returns the decision that the shipper must carry out.
 func (g *Group) act(f Record) replicate.Act {
+	if !g.Proc.Config.Replication { // there is no shipper, so a read-only group stays read-only
+		return replicate.None
+	}
 	switch f.Act {
 	case ActOverwrite:
 		return replicate.Overwrite
@@ -42,7 +45,8 @@ func (g *Group) act(f Record) replicate.Act {
 	case actTakeover:
 		return replicate.Takeover
 	}
-	if g.Proc.Config.Takeover {
+	// A setting applies to every group at every start, so it must not undo a cutover.
+	if cutOver := f.ReadOnly != nil && errors.Is(f.ReadOnly.err(), ErrMoved); g.Proc.Config.Takeover && !cutOver {
 		return replicate.Takeover
 	}
 	return replicate.None

@@ -67,6 +67,10 @@ func (a *diskAdder) run(ctx context.Context) {
 			close(a.mu.done)
 			return
 		}
+		if VolumeIn(a.g.Path, d.Volume) == nil { // it has been deleted
+			a.note(d, nil)
+			continue
+		}
 		if a.g.Diverged.Get() != nil {
 			a.g.Event("info", "disk.left_out", fmt.Sprintf("disk %s is not added while the group is read-only: a server may run on it", d.Place))
 			a.note(d, nil)

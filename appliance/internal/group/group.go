@@ -105,8 +105,8 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	}
 	g.closing.Add("revert", g.Reverter.Close)
 	awaitLogBudget(ctx, g.Path)
+	g.fenceIfReadOnly()
 	if g.Proc.Config.Replication {
-		g.fenceIfReadOnly()
 		if err := g.startShipper(); err != nil {
 			return err
 		}

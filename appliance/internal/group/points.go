@@ -52,6 +52,9 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 	defer func() { release() }()
 	id := g.Path.ID()
 	if errors.Is(err, intercept.ErrBusy) {
+		if g.CutoverRunning() {
+			return api.Snapshot{}, gate.Op{Kind: gate.Cutover}.Refusal(g.Name)
+		}
 		return api.Snapshot{}, gate.Op{Kind: gate.UnfinishedRevert}.Refusal(g.Name)
 	}
 	if err != nil && end == 0 {
@@ -150,6 +153,9 @@ func (l *latePoints) follow(g *Group, name string, end ident.Seq, release func()
 	wait := func() {
 		defer release()
 		_, err := g.AwaitCommit(l.ctx, end, func(api.Progress) {})
+		if err == nil && g.CheckPointNameFree(l.ctx, g.Path.ID(), name) == nil {
+			err = errors.New("it was discarded before it reached the provider")
+		}
 		switch {
 		case err == nil:
 			g.Event("info", "snapshot.created", fmt.Sprintf("point %s at %d, for which nobody waited any more, was made", name, end))

@@ -26,6 +26,8 @@ type GatewayFile struct {
 	Sensitivity map[ident.UUID]engine.Sensitivity `json:"sensitivity,omitempty"` // per-volume overrides
 	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`      // per-volume overrides
 	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`       // by volume: the mode pages that iSCSI initiators have set
+
+	DeletedVolumes []string `json:"deleted_volumes,omitempty"` // names that the configuration still has, and that an operator has deleted
 }
 
 // Record is the content of DATA/group-records/NAME.json: a group's settings and pending decisions. It is stored outside the group's

@@ -33,7 +33,7 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 	defer tick.Stop()
 	start := g.Path.Pending().Epochs
 	var told time.Time
-	last := -1
+	last, began := -1, time.Now()
 	for {
 		if p := g.Path.Ledger().Committed; p.End >= end {
 			return p, nil
@@ -45,7 +45,7 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 		start = max(start, pending.Epochs)
 		if pending.Epochs != last || time.Since(told) >= daemon.ProgressInterval {
 			last, told = pending.Epochs, time.Now()
-			report(api.Progress{What: "committing", Done: int64(start - pending.Epochs), Total: int64(start), Unit: "points"})
+			report(api.Progress{What: "committing", Done: int64(start - pending.Epochs), Total: int64(start), Unit: "points", Waiting: g.waitingFor(began)})
 		}
 		select {
 		case <-ctx.Done():

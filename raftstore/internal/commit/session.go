@@ -87,6 +87,9 @@ func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rp
 	if err := s.CheckHistory(cmd, r); err != nil {
 		return meta.Result{}, err
 	}
+	if err := s.checkImages(cmd.Group, r); err != nil {
+		return meta.Result{}, err
+	}
 	return s.raft.Propose(cmd)
 }
 
