@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/target"
 )
 
 // TestCutoverComparesStates: a point that does not have the state that the gateway computed from its own bytes ends a cutover before
@@ -106,7 +107,7 @@ func TestFailedResumeIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	hook(t, s.proc.Config.Data, group.HookQuiesce, "exit 1")
-	for script, want := range map[string]string{"exit 0": "the source goes on", "exit 1": "may still be at rest"} {
+	for script, want := range map[string]string{"exit 0": "the source keeps running", "exit 1": "may still be stopped"} {
 		hook(t, s.proc.Config.Data, group.HookResume, script)
 		_, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, quiet)
 		if err == nil || !strings.Contains(api.ProblemOf(err).Action, want) {
@@ -162,5 +163,51 @@ func TestHandoverNeedsFirstSync(t *testing.T) {
 	handover := migration.NewCutover(s.main(), &migrate.Migration{Handover: true}, quiet)
 	if _, err := handover.Commit(ctx, nil); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("the last commit of a handover during the first sync: %v", err)
+	}
+}
+
+// A snapshot during a cutover is taken or refused, and never disturbs the cutover.
+func TestSnapshotsDuringCutover(t *testing.T) {
+	s, _, _ := withStandbyDisk(t)
+	ending(t, nil)(s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}))
+	want := map[migrate.Step]error{migrate.Hold: nil, migrate.Commit: nil, migrate.Verify: api.ErrConflict, migrate.Fence: api.ErrConflict}
+	ending(t, nil)(s.migrations.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
+		if want, ok := want[migrate.Step(p.What)]; ok {
+			if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "at-"+p.What); !errors.Is(err, want) {
+				t.Errorf("a snapshot before the step %s: %v, want %v", p.What, err, want)
+			}
+		}
+	}))
+}
+
+// The disk of a deleted volume is no destination, neither for a new volume of the same name nor in the result.
+func TestCutoverMatchesDisksByIdentity(t *testing.T) {
+	s, _, _ := withStandbyDisk(t)
+	ctx, ok, w := t.Context(), ending(t, nil), api.VolumeCreate{Name: "w", Size: 1 << 20}
+	ok(s.volumes.CreateVolume(ctx, w))
+	ok(s.standbyDisks.AddDisk(ctx, api.DiskAdd{Volume: "w", Kind: "raw", Place: filepath.Join(t.TempDir(), "w.img")}))
+	ok(s.migrations.StartMigration(ctx, api.DefaultGroup, api.MigrationStart{}))
+	ok(nil, s.volumes.DeleteVolume(ctx, "w", true))
+	ok(s.volumes.CreateVolume(ctx, w))
+	ending(t, api.ErrConflict)(s.migrations.Cutover(ctx, api.DefaultGroup, atStep(string(migrate.Quiesce), func() { t.Error("the applications were stopped") })))
+	ok(nil, s.volumes.DeleteVolume(ctx, "w", true))
+	if m, err := s.migrations.Cutover(ctx, api.DefaultGroup, quiet); err != nil || len(m.Disks) != 1 || m.Disks[0].Volume != "v" {
+		t.Errorf("%+v, %v", m.Disks, err)
+	}
+}
+
+func TestCutOverGroupStaysReadOnly(t *testing.T) {
+	s, c := startToMove(t)
+	ending(t, nil)(s.migrations.Cutover(t.Context(), api.DefaultGroup, quiet))
+	stop(t, s)
+	off, takeover := c, c
+	off.Replication, takeover.Takeover = false, true
+	for name, c := range map[string]config.Config{"--replication off": off, "--takeover": takeover} {
+		s := start(t, api.RoleAll, c)
+		v, _ := s.main().Volume("v")
+		if err := v.WriteAt(blockOf(1), 0, true); !errors.Is(err, target.ErrFenced) || !s.overview.Status().Groups[0].Moved {
+			t.Errorf("a write with %s: %v", name, err)
+		}
+		stop(t, s)
 	}
 }

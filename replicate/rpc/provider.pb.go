@@ -305,19 +305,22 @@ func (x *VolumeState) GetPartial() bool {
 }
 
 type OpenSessionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	GroupName     string                 `protobuf:"bytes,2,opt,name=group_name,json=groupName,proto3" json:"group_name,omitempty"`
-	Gateway       []byte                 `protobuf:"bytes,3,opt,name=gateway,proto3" json:"gateway,omitempty"` // UUID of the gateway's data folder
-	GatewayName   string                 `protobuf:"bytes,4,opt,name=gateway_name,json=gatewayName,proto3" json:"gateway_name,omitempty"`
-	Cluster       []byte                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                      // cluster that the gateway knows; empty: none yet
-	KnownHead     *Point                 `protobuf:"bytes,6,opt,name=known_head,json=knownHead,proto3" json:"known_head,omitempty"` // last point that the gateway knows committed; absent: none
-	Takeover      bool                   `protobuf:"varint,7,opt,name=takeover,proto3" json:"takeover,omitempty"`                   // the operator's explicit act: take the group from another gateway
-	Sent          *Point                 `protobuf:"bytes,8,opt,name=sent,proto3" json:"sent,omitempty"`                            // point whose commit may have been sent, outcome unknown; absent: none
-	Replace       bool                   `protobuf:"varint,9,opt,name=replace,proto3" json:"replace,omitempty"`                     // the operator's explicit act: go on although the head is none of the two points
-	Apart         bool                   `protobuf:"varint,10,opt,name=apart,proto3" json:"apart,omitempty"`                        // the operator's explicit act: begin a group beside one of the same gateway and name
-	Holder        []byte                 `protobuf:"bytes,11,opt,name=holder,proto3" json:"holder,omitempty"`                       // only while this gateway holds the group; empty: whoever does
-	Term          uint64                 `protobuf:"varint,12,opt,name=term,proto3" json:"term,omitempty"`                          // newest session term that the gateway was given; 0: none is known
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Group       []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	GroupName   string                 `protobuf:"bytes,2,opt,name=group_name,json=groupName,proto3" json:"group_name,omitempty"`
+	Gateway     []byte                 `protobuf:"bytes,3,opt,name=gateway,proto3" json:"gateway,omitempty"` // UUID of the gateway's data folder
+	GatewayName string                 `protobuf:"bytes,4,opt,name=gateway_name,json=gatewayName,proto3" json:"gateway_name,omitempty"`
+	Cluster     []byte                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                      // cluster that the gateway knows; empty: none yet
+	KnownHead   *Point                 `protobuf:"bytes,6,opt,name=known_head,json=knownHead,proto3" json:"known_head,omitempty"` // last point that the gateway knows committed; absent: none
+	Takeover    bool                   `protobuf:"varint,7,opt,name=takeover,proto3" json:"takeover,omitempty"`                   // the operator's explicit act: take the group from another gateway
+	Sent        *Point                 `protobuf:"bytes,8,opt,name=sent,proto3" json:"sent,omitempty"`                            // point whose commit may have been sent, outcome unknown; absent: none
+	Replace     bool                   `protobuf:"varint,9,opt,name=replace,proto3" json:"replace,omitempty"`                     // the operator's explicit act: go on although the head is none of the two points
+	Apart       bool                   `protobuf:"varint,10,opt,name=apart,proto3" json:"apart,omitempty"`                        // the operator's explicit act: begin a group beside one of the same gateway and name
+	Holder      []byte                 `protobuf:"bytes,11,opt,name=holder,proto3" json:"holder,omitempty"`                       // only while this gateway holds the group; empty: whoever does
+	Term        uint64                 `protobuf:"varint,12,opt,name=term,proto3" json:"term,omitempty"`                          // newest session term that the gateway was given; 0: none is known
+	// The disks on which a restore continues: name and size, and the volume that each is recorded to hold, or zeroes. The session is
+	// refused unless they fit the volumes of the head.
+	Images        []*VolumeState `protobuf:"bytes,15,rep,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -434,6 +437,13 @@ func (x *OpenSessionRequest) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *OpenSessionRequest) GetImages() []*VolumeState {
+	if x != nil {
+		return x.Images
+	}
+	return nil
 }
 
 type OpenSessionReply struct {
@@ -4154,7 +4164,7 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"state_hash\x18\x05 \x01(\fR\tstateHash\x12-\n" +
 	"\aclasses\x18\x06 \x03(\v2\x13.weir.v1.ClassCountR\aclasses\x12\x18\n" +
-	"\apartial\x18\a \x01(\bR\apartial\"\xeb\x02\n" +
+	"\apartial\x18\a \x01(\bR\apartial\"\x99\x03\n" +
 	"\x12OpenSessionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1d\n" +
 	"\n" +
@@ -4170,7 +4180,8 @@ const file_provider_proto_rawDesc = "" +
 	"\x05apart\x18\n" +
 	" \x01(\bR\x05apart\x12\x16\n" +
 	"\x06holder\x18\v \x01(\fR\x06holder\x12\x12\n" +
-	"\x04term\x18\f \x01(\x04R\x04term\"\xb3\x01\n" +
+	"\x04term\x18\f \x01(\x04R\x04term\x12,\n" +
+	"\x06images\x18\x0f \x03(\v2\x14.weir.v1.VolumeStateR\x06images\"\xb3\x01\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\"\n" +
@@ -4567,92 +4578,93 @@ var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
 	0,  // 1: weir.v1.OpenSessionRequest.known_head:type_name -> weir.v1.Point
 	0,  // 2: weir.v1.OpenSessionRequest.sent:type_name -> weir.v1.Point
-	0,  // 3: weir.v1.OpenSessionReply.head:type_name -> weir.v1.Point
-	3,  // 4: weir.v1.OpenSessionReply.volumes:type_name -> weir.v1.VolumeState
-	1,  // 5: weir.v1.HavePacksRequest.packs:type_name -> weir.v1.PackRef
-	0,  // 6: weir.v1.HavePacksRequest.known_head:type_name -> weir.v1.Point
-	0,  // 7: weir.v1.CommitReply.point:type_name -> weir.v1.Point
-	0,  // 8: weir.v1.PointInfo.point:type_name -> weir.v1.Point
-	3,  // 9: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
-	12, // 10: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
-	0,  // 11: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
-	0,  // 12: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
-	0,  // 13: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
-	0,  // 14: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
-	23, // 15: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
-	0,  // 16: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
-	0,  // 17: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
-	0,  // 18: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
-	0,  // 19: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
-	0,  // 20: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
-	31, // 21: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
-	3,  // 22: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
-	32, // 23: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
-	0,  // 24: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
-	34, // 25: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
-	0,  // 26: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
-	23, // 27: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
-	34, // 28: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
-	34, // 29: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
-	34, // 30: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
-	35, // 31: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
-	0,  // 32: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
-	23, // 33: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
-	45, // 34: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
-	0,  // 35: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 36: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 37: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	46, // 38: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	48, // 39: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	50, // 40: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	51, // 41: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	44, // 42: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	47, // 43: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 44: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	6,  // 45: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	8,  // 46: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	10, // 47: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	13, // 48: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	15, // 49: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	17, // 50: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	19, // 51: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	21, // 52: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	24, // 53: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	26, // 54: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	28, // 55: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	30, // 56: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	36, // 57: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	38, // 58: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	40, // 59: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	42, // 60: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	49, // 61: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	53, // 62: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	55, // 63: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 64: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	7,  // 65: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	9,  // 66: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	11, // 67: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	14, // 68: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	16, // 69: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	18, // 70: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	20, // 71: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	22, // 72: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	25, // 73: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	27, // 74: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	29, // 75: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	33, // 76: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	37, // 77: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	39, // 78: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	41, // 79: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	43, // 80: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	52, // 81: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	54, // 82: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	56, // 83: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	64, // [64:84] is the sub-list for method output_type
-	44, // [44:64] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	3,  // 3: weir.v1.OpenSessionRequest.images:type_name -> weir.v1.VolumeState
+	0,  // 4: weir.v1.OpenSessionReply.head:type_name -> weir.v1.Point
+	3,  // 5: weir.v1.OpenSessionReply.volumes:type_name -> weir.v1.VolumeState
+	1,  // 6: weir.v1.HavePacksRequest.packs:type_name -> weir.v1.PackRef
+	0,  // 7: weir.v1.HavePacksRequest.known_head:type_name -> weir.v1.Point
+	0,  // 8: weir.v1.CommitReply.point:type_name -> weir.v1.Point
+	0,  // 9: weir.v1.PointInfo.point:type_name -> weir.v1.Point
+	3,  // 10: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
+	12, // 11: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
+	0,  // 12: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
+	0,  // 13: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
+	0,  // 14: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
+	0,  // 15: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
+	23, // 16: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
+	0,  // 17: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
+	0,  // 18: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
+	0,  // 19: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
+	0,  // 20: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
+	0,  // 21: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
+	31, // 22: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
+	3,  // 23: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
+	32, // 24: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
+	0,  // 25: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
+	34, // 26: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
+	0,  // 27: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
+	23, // 28: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
+	34, // 29: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
+	34, // 30: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
+	34, // 31: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
+	35, // 32: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
+	0,  // 33: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
+	23, // 34: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
+	45, // 35: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
+	0,  // 36: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 37: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 38: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	46, // 39: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	48, // 40: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	50, // 41: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	51, // 42: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	44, // 43: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	47, // 44: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 45: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	6,  // 46: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	8,  // 47: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	10, // 48: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	13, // 49: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	15, // 50: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	17, // 51: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	19, // 52: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	21, // 53: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	24, // 54: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	26, // 55: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	28, // 56: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	30, // 57: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	36, // 58: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	38, // 59: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	40, // 60: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	42, // 61: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	49, // 62: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	53, // 63: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	55, // 64: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	5,  // 65: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	7,  // 66: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	9,  // 67: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	11, // 68: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	14, // 69: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	16, // 70: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	18, // 71: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	20, // 72: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	22, // 73: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	25, // 74: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	27, // 75: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	29, // 76: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	33, // 77: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	37, // 78: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	39, // 79: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	41, // 80: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	43, // 81: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	52, // 82: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	54, // 83: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	56, // 84: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	65, // [65:85] is the sub-list for method output_type
+	45, // [45:65] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }

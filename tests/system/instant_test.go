@@ -72,13 +72,13 @@ func TestInstantCutover(t *testing.T) {
 	if err := os.Remove(folder); err != nil {
 		t.Fatal(err)
 	}
-	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "the source goes on") {
+	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "the source keeps running") {
 		t.Errorf("a destination that is not there: %s", out)
 	}
 	if err := errors.Join(os.Mkdir(folder, 0o700), os.WriteFile(disk, []byte("somebody's"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "the source goes on") {
+	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "the source keeps running") {
 		t.Errorf("a destination that has content already: %s", out)
 	}
 	if err := os.RemoveAll(folder); err != nil {

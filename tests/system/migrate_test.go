@@ -31,7 +31,7 @@ func TestCutover(t *testing.T) {
 	w := startWriter(t, d)
 
 	hook(t, d, "quiesce", "exit 3")
-	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "the source goes on") {
+	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "the source keeps running") {
 		t.Errorf("a failed hook says: %s", out)
 	}
 	w.goesOn(t, ctx)

@@ -1,0 +1,31 @@
+package appliance
+
+import (
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// A group that was purged behind its gateway's back accepts no volume, can be emptied and deleted, and blocks no other group.
+func TestMoveOutOfPurgedGroup(t *testing.T) {
+	s, ctx, ok := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil)
+	defer stop(t, s)
+	put(t, s, "web", blockOf(1), 0)
+	ok(s.verifier.Wait(ctx, "web", quiet))
+	ok(s.points.CreateSnapshot(ctx, "main", "noon"))
+	shop, _ := s.groups.Find("shop")
+	id := shop.Path.ID()
+	ok(s.cluster.Calls.DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: id.UUID[:]}))
+	put(t, s, "web", blockOf(2), 0)
+	testenv.Until(t, "the gateway notices the purge", shop.Purged)
+
+	ending(t, group.ErrRefused)(s.mover.MoveVolume(ctx, "v", api.VolumeMove{Group: "shop"}, quiet))
+	ok(s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: "main"}, quiet))
+	hasBlock(t, s, "web", 2)
+	ok(s.reverts.Revert(ctx, "main", api.RevertRequest{Volume: "v", Point: "noon"}, quiet))
+	ok(s.migrations.StartMigration(ctx, "main", api.MigrationStart{Handover: true}))
+	ok(nil, s.gateway.DeleteGroup(ctx, "shop"))
+}
