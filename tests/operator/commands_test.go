@@ -1,0 +1,417 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+// command is one command of an operator, with its scope. It refers to everything by name, so that it can be replayed on new daemons.
+type command struct {
+	at   string // the daemon
+	line string // what an operator would type after weir; paths are relative to the world's directory
+	run  func(ctx context.Context, w *world, d *client.Client) (promise, error)
+
+	mayWait       bool // it may wait for an operator
+	whileAttached bool // the hosts of the volumes in its scope keep writing
+
+	creates   string            // a volume, which then holds initial
+	initial   content           // likewise
+	volume    string            // the volume that it deletes or reverts
+	revertsTo string            // the snapshot to which it reverts volume, or else all volumes of group
+	replaces  string            // a group whose volumes it may remove, or replace with the provider's or with disks
+	disks     map[string]string // by volume: the files on which it restores
+	group     string            // the group that revertsTo and snapshot refer to
+	snapshot  string            // the name of a snapshot that it deletes or renames
+	purges    string            // GATEWAY/GROUP
+	decides   bool              // it may change the site that has a group
+}
+
+func (c command) verb() string {
+	words := strings.Fields(c.line)
+	if words[0] == "failover" {
+		return words[0]
+	}
+	return words[0] + " " + words[1]
+}
+
+// destroys reports whether the command can undo what another one has done.
+func (c command) destroys() bool {
+	return c.decides || cmp.Or(c.volume, c.revertsTo, c.replaces, c.snapshot, c.purges) != ""
+}
+
+// covers reports whether the command may change or remove a volume.
+func (c command) covers(v *volume) bool {
+	return c.at == v.gateway && (c.volume == v.Name || c.replaces == v.Group || c.revertsTo != "" && c.volume == "" && c.group == v.Group)
+}
+
+// dropsSnapshot reports whether the command may remove a snapshot that s has.
+func (c command) dropsSnapshot(s *state, key snapshotKey) bool {
+	if g := s.group(node, key.group); c.purges != "" {
+		return g.Gateway != nil && g.Gateway.Name+"/"+g.Name == c.purges
+	}
+	return c.snapshot == key.name && s.group(c.at, key.group).Name == c.group
+}
+
+// plain returns a command that promises nothing beyond the general rules.
+func plain(at, line string, call func(ctx context.Context, w *world, d *client.Client) error) command {
+	return command{at: at, line: line, run: func(ctx context.Context, w *world, d *client.Client) (promise, error) { return nil, call(ctx, w, d) }}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func quiet(api.Progress) {}
+
+// option returns text with a leading space if it applies.
+func option(applies bool, text string) string {
+	if applies {
+		return " " + text
+	}
+	return ""
+}
+
+func fileOptions(flag string, files map[string]string) (text string) {
+	for _, volume := range slices.Sorted(maps.Keys(files)) {
+		text += fmt.Sprintf(" %s %s=%s", flag, volume, files[volume])
+	}
+	return text
+}
+
+// holds reports whether a file in the world's directory has the content.
+func (w *world) holds(file string, want content) bool {
+	got, err := readImage(w.path(file))
+	return err == nil && slices.Equal(got, want)
+}
+
+func createVolume(at, group, name string) command {
+	c := plain(at, fmt.Sprintf("volume create %s/%s %d", group, name, volumeBlocks*blockBytes), func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.CreateVolume(ctx, api.VolumeCreate{Name: name, Group: group, Size: volumeBlocks * blockBytes}))
+	})
+	c.creates = name
+	return c
+}
+
+// importVolume creates a volume from a new file, which it copies or adopts.
+func importVolume(at, group, name, file string, adopt bool) command {
+	initial := slices.Repeat(content{1 << 40}, volumeBlocks)
+	line := fmt.Sprintf("volume import %s/%s %s", group, name, file)
+	if adopt {
+		line = fmt.Sprintf("volume create %s/%s --adopt %s", group, name, file)
+	}
+	c := plain(at, line, func(ctx context.Context, w *world, d *client.Client) error {
+		switch err := writeImage(w.path(file), initial); {
+		case err != nil:
+			return err
+		case adopt:
+			return errorOf(d.CreateVolume(ctx, api.VolumeCreate{Name: name, Group: group, Adopt: w.path(file)}))
+		}
+		in := calls.ImportVolumeIn{Volume: name, VolumeImport: api.VolumeImport{Source: w.path(file), Group: group}}
+		return errorOf(client.Follow(ctx, d, calls.ImportVolume, in, nil))
+	})
+	c.creates, c.initial = name, initial
+	return c
+}
+
+func resizeVolume(at, name string, size int64) command {
+	return plain(at, fmt.Sprintf("volume resize %s %d", name, size), func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.ResizeVolume(ctx, name, size))
+	})
+}
+
+func deleteVolume(at, name string, drop bool) command {
+	c := plain(at, "volume delete "+name+" --yes"+option(drop, "--drop-sessions"), func(ctx context.Context, _ *world, d *client.Client) error {
+		return d.DeleteVolume(ctx, name, drop)
+	})
+	c.volume = name
+	return c
+}
+
+func moveVolume(at, name, group string) command {
+	return plain(at, "volume move "+name+" --copy-image --group "+group, func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(client.Follow(ctx, d, calls.MoveVolume, calls.ToVolume[api.VolumeMove]{Volume: name, Body: api.VolumeMove{Group: group, CopyImage: true}}, nil))
+	})
+}
+
+func setWrites(at, name, writes string) command {
+	return plain(at, "volume writes "+name+" "+writes, func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.SetWrites(ctx, name, api.Writes{Writes: writes}))
+	})
+}
+
+func setAccess(at, name string) command {
+	return plain(at, "volume access set "+name+" --host 127.0.0.1", func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.SetAccess(ctx, name, api.Access{Hosts: []api.AccessEntry{{Name: "127.0.0.1"}}}))
+	})
+}
+
+func revert(at, group string, in api.RevertRequest) command {
+	line := fmt.Sprintf("volume revert %s/%s@%s", group, cmp.Or(in.Volume, "VOLUME"), in.Point) + option(in.Volume == "", "--all-volumes") +
+		option(in.Yes, "--yes") + option(in.DiscardUnsent, "--discard-unsent")
+	return command{at: at, line: line, group: group, volume: in.Volume, revertsTo: in.Point,
+		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
+			out, err := d.Revert(ctx, group, in, nil)
+			return func(m *model, after *state) error {
+				for _, x := range out.Volumes {
+					v, want := after.volumes[at+"/"+x.Name], m.points[pointID(out.To)][x.Name]
+					if v == nil || !v.content.grownFrom(want) {
+						return fmt.Errorf("%s is %+v, want the content %v", x.Name, v, want)
+					}
+					if !in.Yes && !slices.ContainsFunc(out.To.Volumes, func(old api.SnapshotVolume) bool { return sameLineage(old.ID, v.ID) }) {
+						return fmt.Errorf("%s was filled from another volume without a confirmation", x.Name)
+					}
+				}
+				return nil
+			}, err
+		}}
+}
+
+func sameLineage(a, b string) bool {
+	x, errA := ident.ParseUUID(a)
+	y, errB := ident.ParseUUID(b)
+	return errA == nil && errB == nil && ident.VolumeID{UUID: x}.SameLineage(ident.VolumeID{UUID: y})
+}
+
+func createSnapshot(at, group, name string) command {
+	return command{at: at, line: fmt.Sprintf("snapshot create %s/VOLUME@%s", group, name),
+		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
+			out, err := d.CreateSnapshot(ctx, group, name)
+			return func(m *model, after *state) error {
+				if _, ok := after.snapshots[snapshotKey{out.GroupID, name}]; !ok {
+					return errors.New("the provider does not have it")
+				}
+				for _, v := range out.Volumes {
+					if got := m.points[pointID(out)][v.Name]; !m.recoverableOf(out.GroupID, v.ID).allows(got) {
+						return fmt.Errorf("it holds %v of %s, want %v", got, v.Name, m.recoverableOf(out.GroupID, v.ID))
+					}
+				}
+				return nil
+			}, err
+		}}
+}
+
+func createMoment(at, name string, groups []string) command {
+	return plain(at, fmt.Sprintf("snapshot create %s@%s", strings.Join(groups, ","), name), func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(client.Do(ctx, d, calls.CreateMoment, calls.With[api.MomentCreate]{Body: api.MomentCreate{Name: name, Groups: groups}}))
+	})
+}
+
+func deleteSnapshot(at, group, name string) command {
+	c := plain(at, fmt.Sprintf("snapshot delete %s/VOLUME@%s", group, name), func(ctx context.Context, _ *world, d *client.Client) error {
+		return d.DeleteSnapshot(ctx, group, name)
+	})
+	c.group, c.snapshot = group, name
+	return c
+}
+
+func renameSnapshot(at, group, name, to string) command {
+	c := plain(at, fmt.Sprintf("snapshot name %s/VOLUME@%s %s", group, name, to), func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(client.Do(ctx, d, calls.NameSnapshot, calls.ToPoint[api.SnapshotName]{Group: group, Point: name, Body: api.SnapshotName{Name: to}}))
+	})
+	c.group, c.snapshot = group, name
+	return c
+}
+
+func setRetention(at, group string, last uint32) command {
+	return plain(at, fmt.Sprintf("snapshot retention %s/VOLUME --keep-last %d", group, last), func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.SetRetention(ctx, group, api.RetentionSet{Retention: api.Retention{Last: last}}))
+	})
+}
+
+func serveClone(group, point, name string) command {
+	return plain(node, fmt.Sprintf("snapshot serve %s/VOLUME@%s --all-volumes --name %s", group, point, name), func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.CreateClone(ctx, api.CloneCreate{Group: group, Point: point, Name: name}))
+	})
+}
+
+// deleteClone deletes the first clone. It takes no name, because the clones of instant cutovers have random names.
+func deleteClone() command {
+	return plain(node, "clone delete FIRST-CLONE", func(ctx context.Context, _ *world, d *client.Client) error {
+		clones, err := d.Clones(ctx)
+		if err != nil || len(clones) == 0 {
+			return cmp.Or(err, api.ErrNotFound)
+		}
+		return d.DeleteClone(ctx, clones[0].Name, false)
+	})
+}
+
+func addDisk(at, volume, file, policy string) command {
+	return plain(at, fmt.Sprintf("disk add %s raw %s --policy %s", volume, file, policy), func(ctx context.Context, w *world, d *client.Client) error {
+		return errorOf(d.AddDisk(ctx, api.DiskAdd{Volume: volume, Kind: "raw", Place: w.path(file), Policy: policy}))
+	})
+}
+
+func detachDisk(at, file string) command {
+	return plain(at, "disk detach ID-OF-"+file+" --force", func(ctx context.Context, w *world, d *client.Client) error {
+		disks, err := d.Disks(ctx)
+		if i := slices.IndexFunc(disks, func(x api.Disk) bool { return x.Place == w.path(file) }); i >= 0 {
+			return d.ForceDetachDisk(ctx, disks[i].ID)
+		}
+		return cmp.Or(err, api.ErrNotFound)
+	})
+}
+
+func createGroup(at, name string) command {
+	return plain(at, "group create "+name, func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.CreateGroup(ctx, api.GroupCreate{Name: name}))
+	})
+}
+
+func deleteGroup(at, name string) command {
+	c := plain(at, "group delete "+name+" --yes", func(ctx context.Context, _ *world, d *client.Client) error { return d.DeleteGroup(ctx, name) })
+	c.replaces = name
+	return c
+}
+
+func purgeGroup(name string) command {
+	c := plain(node, "group purge "+name+" --yes", func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(client.Do(ctx, d, calls.PurgeGroup, calls.With[api.GroupPurge]{Body: api.GroupPurge{Group: name}}))
+	})
+	c.purges = name
+	return c
+}
+
+func grantGroup(name, to string) command {
+	return plain(node, "group grant "+name+" --to "+to, func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.Grant(ctx, api.Grant{Group: name, Gateway: to}))
+	})
+}
+
+func setQuota(name string, bytes int64) command {
+	c := plain(node, fmt.Sprintf("group quota %s %d", name, bytes), func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.SetQuota(ctx, name, api.QuotaSet{Bytes: bytes}))
+	})
+	c.mayWait = true // it can hold up the other command of its step
+	return c
+}
+
+func setMode(at, group, mode string) command {
+	return plain(at, "group mode "+group+" "+mode, func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.SetGroupMode(ctx, group, api.GroupMode{Mode: mode}))
+	})
+}
+
+func setWeight(at, group string, weight int) command {
+	return plain(at, fmt.Sprintf("group weight %s %d", group, weight), func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.ChangeGroup(ctx, group, api.GroupChange{Weight: &weight}))
+	})
+}
+
+// decide is weir group restore, takeover and overwrite. The disks of in are file names.
+func decide(at, group string, in api.GroupAct) command {
+	c := command{at: at, line: "group " + in.Act + " " + group + option(in.From != "", "--from "+in.From) + fileOptions("--disk", in.Disks), decides: true, disks: in.Disks}
+	if in.Act == api.ActRestore {
+		c.replaces = group
+	}
+	c.run = func(ctx context.Context, w *world, d *client.Client) (promise, error) {
+		st, err := d.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		decision, err := workflow.Decide(ctx, d, st, group, api.GroupAct{Act: in.Act, From: in.From, Disks: w.paths(in.Disks)})
+		if err != nil {
+			return nil, err
+		}
+		_, err = decision.Wait(ctx, func(workflow.Stage) {})
+		return func(m *model, after *state) error {
+			for _, v := range after.volumesOf(at, group) {
+				if want := m.recoverableOf(v.GroupID, v.ID); in.Act == api.ActRestore && len(in.Disks) == 0 && !want.allows(v.content) {
+					return fmt.Errorf("%s holds %v, and the provider had %v", v.Name, v.content, want)
+				}
+			}
+			return nil
+		}, err
+	}
+	return c
+}
+
+// startMigration starts a migration. The places of in are file names.
+func startMigration(at, group string, in api.MigrationStart) command {
+	line := "migrate start " + group + option(in.Handover, "--handover") + option(in.Instant, "--instant") + fileOptions("--place", in.Places)
+	return plain(at, line, func(ctx context.Context, w *world, d *client.Client) error {
+		return errorOf(d.StartMigration(ctx, group, api.MigrationStart{Handover: in.Handover, Instant: in.Instant, Places: w.paths(in.Places)}))
+	})
+}
+
+func abortMigration(at, group string) command {
+	return plain(at, "migrate abort "+group, func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.AbortMigration(ctx, group))
+	})
+}
+
+func cutover(at, group string) command {
+	return command{at: at, line: "migrate cutover " + group, run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
+		out, err := d.Cutover(ctx, group, quiet)
+		return func(m *model, after *state) error {
+			places := map[string]string{}
+			for _, d := range out.Disks {
+				places[d.Volume] = d.Place
+			}
+			for _, v := range cmp.Or(out.Clone, &api.MigrationClone{}).Volumes {
+				places[v.Volume] = v.Place
+			}
+			for _, v := range after.volumesOf(at, group) {
+				m.recoverable[[2]string{v.GroupID, v.ID}] = exactly(v.content) // a later restore must have every write
+				if got, err := readImage(places[v.Name]); !out.Handover && !slices.Equal(got, v.content) {
+					return fmt.Errorf("the destination of %s holds %v, want %v: %v", v.Name, got, v.content, err)
+				}
+			}
+			return nil
+		}, err
+	}}
+}
+
+// failback brings a group back from the gateway from, or as from a lost gateway if that is empty.
+func failback(at, group, from string) command {
+	line := "migrate failback " + group + option(from != "", "--from "+from) + option(from == "", "--lost")
+	return command{at: at, line: line, replaces: group, decides: true, mayWait: true,
+		run: func(ctx context.Context, w *world, d *client.Client) (promise, error) {
+			opt := workflow.FailbackOptions{Lost: from == ""}
+			if from != "" {
+				opt.Source = w.api(from)
+			}
+			fb, err := workflow.StartFailback(ctx, d, group, opt)
+			if err != nil {
+				return nil, err
+			}
+			out, err := fb.Wait(ctx, func(workflow.Stage) {})
+			return func(_ *model, after *state) error {
+				for _, v := range after.volumes {
+					if out.Downtime == 0 || v.gateway != from || v.GroupID != out.Group.ID {
+						continue
+					}
+					if back := after.volumes[at+"/"+v.Name]; back == nil || !slices.Equal(back.content, v.content) {
+						return fmt.Errorf("%s has come back as %+v, want the content %v", v.Name, back, v.content)
+					}
+				}
+				return nil
+			}, err
+		}}
+}
+
+func failover(name string, force bool, disks map[string]string) command {
+	return command{at: node, line: "failover " + name + option(force, "--force") + fileOptions("--disk", disks), decides: true,
+		run: func(ctx context.Context, w *world, d *client.Client) (promise, error) {
+			out, err := d.Failover(ctx, api.FailoverRequest{Group: name, Force: force, Disks: w.paths(disks)}, quiet)
+			return func(m *model, _ *state) error {
+				if len(out.Lacking) > 0 {
+					return fmt.Errorf("it has no disks for %v", out.Lacking)
+				}
+				for _, d := range out.Disks {
+					if got, err := readImage(d.Place); err != nil || !m.recoverableOf(out.ID, d.VolumeID).allows(got) {
+						return fmt.Errorf("disk %s holds %v, want %v: %v", d.Place, got, m.recoverableOf(out.ID, d.VolumeID), err)
+					}
+				}
+				return nil
+			}, err
+		}}
+}

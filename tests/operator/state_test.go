@@ -1,0 +1,162 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	nbd "github.com/weirstor/weir/target/nbd/client"
+)
+
+// volume is a volume at a gateway.
+type volume struct {
+	api.Volume
+	gateway string
+	content content
+}
+
+// key identifies the place of a volume. Over time, different volumes may have the same key.
+func (v *volume) key() string { return v.gateway + "/" + v.Name }
+
+// snapshotKey identifies a snapshot by the ID of its group and by its name.
+type snapshotKey struct{ group, name string }
+
+// state is what the API shows of all three daemons.
+type state struct {
+	status    map[string]api.Status // by daemon
+	volumes   map[string]*volume    // by key; content is filled by the model
+	snapshots map[snapshotKey]api.Snapshot
+	failovers []api.Failover
+	disks     []api.Disk
+	clones    []api.Clone
+}
+
+func (w *world) observe(ctx context.Context) (*state, error) {
+	s := &state{status: map[string]api.Status{}, volumes: map[string]*volume{}, snapshots: map[snapshotKey]api.Snapshot{}}
+	p := w.api(node)
+	if _, err := p.Cluster(ctx); err != nil { // makes the node refresh its status
+		return nil, err
+	}
+	for name, d := range w.daemons {
+		st, err := d.Client.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s.status[name] = st
+	}
+	for _, gw := range gateways {
+		for _, v := range s.status[gw].Volumes {
+			found := &volume{Volume: v, gateway: gw}
+			s.volumes[found.key()] = found
+		}
+	}
+	for _, g := range s.status[node].Groups {
+		points, err := p.Snapshots(ctx, g.ID)
+		if err != nil && !errors.Is(err, api.ErrNotFound) { // an empty group may just have been removed
+			return nil, err
+		}
+		for _, point := range points {
+			if point.Name != "" {
+				s.snapshots[snapshotKey{g.ID, point.Name}] = point
+			}
+		}
+	}
+	var errs [3]error
+	s.failovers, errs[0] = p.Failovers(ctx)
+	s.disks, errs[1] = p.Disks(ctx)
+	s.clones, errs[2] = p.Clones(ctx)
+	return s, errors.Join(errs[:]...)
+}
+
+// sortedVolumes returns the volumes in the order of their keys.
+func (s *state) sortedVolumes() (out []*volume) {
+	for _, key := range slices.Sorted(maps.Keys(s.volumes)) {
+		out = append(out, s.volumes[key])
+	}
+	return out
+}
+
+// volumesOf returns the volumes of a group at a gateway.
+func (s *state) volumesOf(gateway, group string) []*volume {
+	return slices.DeleteFunc(s.sortedVolumes(), func(v *volume) bool { return v.gateway != gateway || v.Group != group })
+}
+
+// group returns a group at a daemon by its ID, or the zero Group.
+func (s *state) group(daemon, id string) api.Group {
+	for _, g := range s.status[daemon].Groups {
+		if g.ID == id {
+			return g
+		}
+	}
+	return api.Group{}
+}
+
+func readOnly(g api.Group) bool { return len(g.Choices) > 0 }
+
+// overQuota reports whether a quota may hold up the commits of a group.
+func overQuota(g api.Group) bool { return g.Quota != nil && g.Quota.Bytes > 0 }
+
+// facts lists what a refused command must leave as it is, apart from the content of volumes. It leaves out what changes in the
+// background: unnamed points, empty groups at the provider, and the disks of deleted volumes.
+func (s *state) facts() (facts []string) {
+	add := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
+	exists := map[string]bool{}
+	for _, gw := range gateways {
+		for _, g := range s.status[gw].Groups {
+			add("group %s/%s is %s, read-only %v, migration %q, mode %s, weight %d", gw, g.Name, g.ID, readOnly(g), g.Migration, g.Mode.Mode, g.Weight)
+		}
+	}
+	for _, v := range s.volumes {
+		add("volume %s is %s in group %s, with %d bytes and %s writes", v.key(), v.ID, v.Group, v.Size, v.Writes)
+		exists[v.GroupID+v.ID] = exists[v.GroupID+v.ID] || !readOnly(s.group(v.gateway, v.GroupID))
+	}
+	for _, f := range s.failovers {
+		add("the provider has %s as %s, in state %s, with a quota: %v", f.ID, f.Name, f.State, overQuota(s.group(node, f.ID)))
+		for key, point := range s.snapshots {
+			if key.group == f.ID {
+				add("snapshot %s of %s is point %d", key.name, f.Name, point.Point.End)
+			}
+		}
+	}
+	for _, d := range s.disks {
+		if exists[d.GroupID+d.VolumeID] {
+			add("disk %s follows volume %s", d.Place, d.VolumeID)
+		}
+	}
+	for _, c := range s.clones {
+		add("clone %s", c.Name)
+	}
+	slices.Sort(facts)
+	return facts
+}
+
+// attach connects to a volume as a host. It waits while the volume is closed, as it is during a revert.
+func (w *world) attach(ctx context.Context, v *volume) (conn *nbd.Client, err error) {
+	err = eventually(ctx, func() (err error) {
+		conn, err = nbd.Dial(w.daemons[v.gateway].Addresses.NBD, v.Name)
+		return err
+	})
+	if err != nil {
+		return nil, violated(ruleEnds, "volume %s cannot be attached: %v", v.key(), err)
+	}
+	return conn, nil
+}
+
+// readPoint reads a volume of a recovery point at the provider.
+func (w *world) readPoint(ctx context.Context, group string, point api.Snapshot, v api.SnapshotVolume) (c content, err error) {
+	err = eventually(ctx, func() error {
+		r, err := w.api(node).PointContent(ctx, group, point.Name, v.Name, 0, v.Size)
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		b, err := io.ReadAll(r)
+		c = contentOf(b)
+		return err
+	})
+	return c, err
+}

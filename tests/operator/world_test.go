@@ -1,0 +1,119 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+const node = "p1"
+
+var gateways = []string{"gw1", "gw2"}
+
+// world is the daemons of one sequence. They are replaced only while no command runs.
+type world struct {
+	dir     string // also has the disks and images that commands name
+	daemons map[string]*harness.Daemon
+}
+
+func (w *world) start(ctx context.Context, binary string) (err error) {
+	w.daemons = map[string]*harness.Daemon{}
+	if w.dir, err = os.MkdirTemp("", "weir-operator-"); err != nil {
+		return err
+	}
+	authority, err := certs.NewAuthority(w.path("ca"), time.Now())
+	if err != nil {
+		return err
+	}
+	listen, err := testenv.ReserveAddress()
+	if err != nil {
+		return err
+	}
+	const free = "127.0.0.1:0"
+	for _, name := range append([]string{node}, gateways...) {
+		role, args := certs.Gateway, []string{"gateway", "--providers", listen, "--nbd", free, "--iscsi", "off", "--epoch", "20ms", "--log-budget", "64M"}
+		if name == node {
+			role, args = certs.Node, []string{"provider", "--bootstrap", "--listen", listen, "--serve-nbd", free, "--keep-last", "3"}
+		}
+		if _, err := authority.Issue(w.path(name+".certs"), role, name, time.Now()); err != nil {
+			return err
+		}
+		spec := harness.Spec{Binary: binary, Args: append(args, "--admin", free, "--certs", w.path(name+".certs")), Data: w.path(name),
+			Log: w.path(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + w.path("cache")}, MayFail: true}
+		d, err := spec.Start(ctx)
+		if err != nil {
+			return err
+		}
+		w.daemons[name] = d
+	}
+	return w.awaitProvider(ctx)
+}
+
+// awaitProvider waits until the node leads its cluster, and both gateways reach it.
+func (w *world) awaitProvider(ctx context.Context) error {
+	return eventually(ctx, func() error {
+		for name, d := range w.daemons {
+			if c, err := d.Client.Cluster(ctx); err != nil || c.Leader == "" {
+				return fmt.Errorf("%s sees no leader: %v", name, err)
+			}
+		}
+		return nil
+	})
+}
+
+// restart starts a daemon that was killed.
+func (w *world) restart(ctx context.Context, name string) error {
+	w.api(name).Close()
+	d, err := w.daemons[name].Restart(ctx)
+	if err != nil {
+		return violated(ruleRecovers, "%v", err)
+	}
+	w.daemons[name] = d
+	return w.awaitProvider(ctx)
+}
+
+// close kills the daemons. It removes their files unless the sequence has failed with err, which it then returns with their location.
+func (w *world) close(err error) error {
+	for name, d := range w.daemons {
+		if !d.Alive() {
+			err = errors.Join(err, fmt.Errorf("%s has ended:\n%s", name, d.LogTail()))
+		}
+		d.Client.Close()
+		_ = d.Kill() // fails only if it has ended
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nthe logs and data directories are in %s", err, w.dir)
+	}
+	return os.RemoveAll(w.dir)
+}
+
+func (w *world) api(daemon string) *client.Client { return w.daemons[daemon].Client }
+
+func (w *world) path(name string) string { return filepath.Join(w.dir, name) }
+
+// paths returns files, which maps volumes to file names, with absolute paths.
+func (w *world) paths(files map[string]string) map[string]string {
+	out := map[string]string{}
+	for volume, name := range files {
+		out[volume] = w.path(name)
+	}
+	return out
+}
+
+// patience is far longer than anything in this test takes on a busy machine.
+const patience = time.Minute
+
+// eventually repeats check until it returns nil, and returns its last error if that takes too long.
+func eventually(ctx context.Context, check func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return testenv.Poll(ctx, check)
+}
