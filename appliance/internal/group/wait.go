@@ -41,6 +41,9 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 		if err := g.CheckCommitting(); err != nil {
 			return ident.Point{}, err
 		}
+		if err := g.checkNotPurged(); err != nil {
+			return ident.Point{}, err
+		}
 		pending := g.Path.Pending()
 		start = max(start, pending.Epochs)
 		if pending.Epochs != last || time.Since(told) >= daemon.ProgressInterval {
