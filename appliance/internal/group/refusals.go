@@ -22,9 +22,8 @@ var ErrRefused = fmt.Errorf("%w: the provider accepts no more data", api.ErrConf
 // CheckAccepted returns ErrRefused if the group has been purged at the provider, or if its quota is holding up a commit. The
 // shipper keeps retrying in both cases.
 func (g *Group) CheckAccepted(ctx context.Context) error {
-	if g.Purged() {
-		return api.Advise(fmt.Errorf("%w of group %s: the group no longer exists there", ErrRefused, g.Name),
-			"protect each of its volumes in another group: weir volume move VOLUME --group GROUP")
+	if err := g.checkNotPurged(); err != nil {
+		return err
 	}
 	if g.Shipper == nil || !errors.Is(g.Shipper.Status().Refused, rpc.ErrQuota) {
 		return nil
@@ -37,6 +36,14 @@ func (g *Group) CheckAccepted(ctx context.Context) error {
 			"delete snapshots, or raise the quota with: weir group quota %s SIZE", shell.Word(g.Name))
 	}
 	return nil
+}
+
+func (g *Group) checkNotPurged() error {
+	if !g.Purged() {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w of group %s: %s", ErrRefused, g.Name, g.Shipper.Status().Reason),
+		"protect each of its volumes in another group: weir volume move VOLUME --group GROUP")
 }
 
 // Quota returns the group's quota from the cached status of the cluster.
