@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -9,6 +10,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -82,5 +86,33 @@ func TestRevertAsksBeforeNamesake(t *testing.T) {
 	hasBlock(t, s, "web", 1)
 	if !s.shared.Access.Rules(v.ID().UUID).ReadOnly {
 		t.Error("the former volume's content is served without its access rules")
+	}
+}
+
+// A crash after a revert has recreated a volume, and before it has stored its patch, must not leave an empty volume under the old name.
+func TestCrashWhileRevertRecreatesVolume(t *testing.T) {
+	s, ok := withDeletedVolume(t), ending(t, nil)
+	defer func() { stop(t, s) }()
+	shop, _ := s.groups.Find("shop")
+	record := filepath.Join(shop.Home.Dir(), "revert.json")
+	var atCrash []byte
+	id := shop.Path.ID()
+	point, err := cluster.FindPoint(t.Context(), s.cluster.Calls, id.UUID[:], "noon")
+	ok(nil, err)
+	to, err := replicate.RetainedPointOf(point)
+	ok(nil, err)
+	hasBlock(t, s, "web@noon", 1) // waits until the provider can read the point
+	_, _, err = shop.Reverter.Run(t.Context(), revert.Request{To: to, DiscardUnsent: true, Requeue: func() {}, Provider: shop.Remote, Report: quiet,
+		Making: func(create func() error) error {
+			err := create()
+			atCrash, _ = os.ReadFile(record)
+			return err
+		}})
+	ok(nil, err)
+	stop(t, s)
+	ok(nil, os.WriteFile(record, atCrash, 0o600))
+	s = start(t, api.RoleAll, s.proc.Config)
+	if _, _, err := s.groups.Volume("web"); !errors.Is(err, api.ErrNotFound) {
+		t.Errorf("the volume after the crash: %v", err)
 	}
 }

@@ -25,6 +25,9 @@ type record struct {
 	Before     string           `json:"before"` // name of the snapshot of the state before the revert; empty if none was taken
 	Patch      string           `json:"patch"`  // name of the file
 	PatchBytes int64            `json:"patch_bytes"`
+
+	// Recreating lists the volumes that the next revert is creating. They are empty until its record replaces this one.
+	Recreating []ident.VolumeID `json:"recreating,omitempty"`
 }
 
 // loadRecord returns the record in dir; the zero record if there is none.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
@@ -55,6 +56,14 @@ func Open(opt Options) (*Reverter, error) {
 	rec, err := loadRecord(opt.Dir)
 	if err != nil {
 		return nil, api.Advise(err, "remove the file; if a revert was under way, give it again before hosts attach")
+	}
+	for _, v := range opt.Group.Volumes() {
+		if !slices.Contains(rec.Recreating, v.ID()) {
+			continue
+		}
+		if err := opt.Group.DeleteVolume(v.Name()); err != nil {
+			return nil, fmt.Errorf("deleting the empty volume %s of an interrupted revert: %w", v.Name(), err)
+		}
 	}
 	r := &Reverter{opt: opt}
 	r.life, r.end = context.WithCancel(context.Background())

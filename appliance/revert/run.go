@@ -138,6 +138,18 @@ func (r *Reverter) beginSpan(ctx context.Context, q Request, items []item, span 
 // recreate creates the volumes that were deleted, and returns the names of those that it created, even with an error. A volume
 // without access rules inherits those of the volume whose content it receives.
 func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made []string, err error) {
+	previous := r.latest()
+	previous.Recreating = nil
+	for _, it := range items {
+		if it.volume == nil {
+			previous.Recreating = append(previous.Recreating, it.id)
+		}
+	}
+	if previous.Recreating != nil {
+		if err := previous.store(r.opt.Dir); err != nil {
+			return nil, err
+		}
+	}
 	for _, it := range items {
 		if it.volume == nil {
 			if err := q.elsewhere(it.was.Name); err != nil { // the name may have been taken since the plan was made
