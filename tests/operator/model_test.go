@@ -182,17 +182,21 @@ func (m *model) awaitDetached(ctx context.Context, s step, hosts map[string]*hos
 	})
 }
 
-// waitLimit interrupts a command that may wait for an operator.
-const waitLimit = 1500 * time.Millisecond
+// The times after which commands are interrupted that may wait for an operator: at a full quota, and for other reasons.
+const (
+	quotaLimit = time.Second
+	waitLimit  = 4 * time.Second
+)
 
 func (m *model) runCommands(ctx context.Context, s step) ([]result, error) {
-	mayWait := slices.ContainsFunc(m.now.status[node].Groups, overQuota) || slices.ContainsFunc(s.commands, func(c command) bool { return c.mayWait })
 	limit := patience
 	switch {
 	case s.interrupt:
 		limit = s.delay
-	case mayWait || s.kill != "": // the daemon is started again only after the commands
+	case slices.ContainsFunc(s.commands, func(c command) bool { return c.mayWait }):
 		limit = waitLimit
+	case slices.ContainsFunc(m.now.status[node].Groups, overQuota):
+		limit = quotaLimit
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -203,8 +207,8 @@ func (m *model) runCommands(ctx context.Context, s step) ([]result, error) {
 	}
 	if s.kill != "" {
 		time.Sleep(s.delay)
-		_ = m.w.daemons[s.kill].Kill() // if it has ended by itself, its log says so
-		time.AfterFunc(100*time.Millisecond, cancel)
+		_ = m.w.daemons[s.kill].Kill()               // if it has ended by itself, its log says so
+		time.AfterFunc(100*time.Millisecond, cancel) // the daemon is started again only after the commands
 	}
 	if running.Wait(); limit == patience && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return results, violated(ruleEnds, "the commands ran for %v", limit)
@@ -248,7 +252,8 @@ func (m *model) settle(ctx context.Context, certain bool) (s *state, err error) 
 	return s, nil
 }
 
-// checkSnapshots checks that the snapshots from before the step are still there. It reads those that are new, and one other.
+// checkSnapshots checks that the snapshots from before the step are still there. Of those that the operator has made, it reads the new
+// ones and one other.
 func (m *model) checkSnapshots(ctx context.Context, after *state, scope []command) error {
 	for key, was := range m.now.snapshots {
 		if now, ok := after.snapshots[key]; ok && now.Point.Digest == was.Point.Digest {
@@ -261,7 +266,7 @@ func (m *model) checkSnapshots(ctx context.Context, after *state, scope []comman
 	reread := true
 	for key, point := range after.snapshots { // in random order
 		known := m.points[pointID(point)]
-		if known != nil && !reread {
+		if known != nil && !reread || !slices.Contains(snapshotNames, key.name) { // the names of automatic snapshots need not be unique
 			continue
 		}
 		reread = reread && known == nil
@@ -311,6 +316,9 @@ func (m *model) checkVolumes(ctx context.Context, after *state, hosts map[string
 			m.inherit(was, v)
 		}
 		if expected != nil && v.Size >= was.Size && expected.allows(v.content) {
+			if slices.ContainsFunc(scope, func(c command) bool { return c.decides && c.at == v.gateway && c.replaces == "" }) {
+				m.recoverableOf(v.GroupID, v.ID).add(v.content) // a takeover or overwrite may send it
+			}
 			continue
 		}
 		if !slices.ContainsFunc(scope, func(c command) bool { return m.explains(c, v, after) }) {
@@ -359,7 +367,9 @@ func (m *model) explains(c command, v *volume, after *state) bool {
 // probe writes to every volume, waits until that is committed, and checks that at most one site accepts each group's writes. A
 // gateway that has lost a group notices that when it commits. probe then replaces the model's state.
 func (m *model) probe(ctx context.Context, s *state) error {
+	var refusing []*volume
 	err := eventually(ctx, func() error {
+		refusing = nil
 		writers := map[string]string{}
 		for _, f := range s.failovers {
 			if f.State != api.FailoverStandby {
@@ -376,6 +386,8 @@ func (m *model) probe(ctx context.Context, s *state) error {
 				second = violated(ruleOneWriter, "%s and %s, for volume %s", other, v.gateway, v.Name)
 			} else if accepted {
 				writers[v.GroupID] = v.gateway
+			} else {
+				refusing = append(refusing, v)
 			}
 		}
 		return second
@@ -383,11 +395,18 @@ func (m *model) probe(ctx context.Context, s *state) error {
 	if err != nil {
 		return err
 	}
-	if m.now, err = m.w.observe(ctx); err != nil {
-		return err
-	}
-	m.now.volumes = s.volumes
-	return nil
+	return eventually(ctx, func() (err error) {
+		if m.now, err = m.w.observe(ctx); err != nil {
+			return err
+		}
+		m.now.volumes = s.volumes
+		for _, v := range refusing {
+			if g := m.now.group(v.gateway, v.GroupID); !readOnly(g) {
+				return violated(ruleVolumes, "%s refuses writes, and its group offers no decision: %+v", v.key(), g)
+			}
+		}
+		return nil
+	})
 }
 
 // probeVolume reports whether a volume accepts a write and its gateway remains writable. If the write is committed, it checks the
@@ -398,11 +417,15 @@ func (m *model) probeVolume(ctx context.Context, s *state, v *volume) (accepted 
 		return false, err
 	}
 	defer h.conn.Close()
-	if !h.write() {
-		return false, nil
+	write := func() bool {
+		acknowledged := h.write()
+		for block, stamps := range h.volume {
+			v.content[block] = stamps[0] // a write that is refused comes second
+		}
+		return acknowledged
 	}
-	for block, stamps := range h.volume {
-		v.content[block] = stamps[0]
+	if !write() {
+		return false, nil
 	}
 	if slices.ContainsFunc(s.status[node].Groups, overQuota) && (overQuota(s.group(node, v.GroupID)) || v.MovingTo != "") {
 		return true, nil
@@ -412,7 +435,7 @@ func (m *model) probeVolume(ctx context.Context, s *state, v *volume) (accepted 
 	case errors.Is(err, api.ErrTimeout):
 		return false, violated(ruleEnds, "weir wait %s: %v", v.key(), err)
 	case err != nil: // the group has become read-only or was purged, or a disk is in conflict
-		return true, nil
+		return write(), nil
 	}
 	m.recoverable[[2]string{v.GroupID, v.ID}] = exactly(v.content)
 	for _, d := range waited.Disks {

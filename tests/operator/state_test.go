@@ -101,13 +101,14 @@ func readOnly(g api.Group) bool { return len(g.Choices) > 0 }
 func overQuota(g api.Group) bool { return g.Quota != nil && g.Quota.Bytes > 0 }
 
 // facts lists what a refused command must leave as it is, apart from the content of volumes. It leaves out what changes in the
-// background: unnamed points, empty groups at the provider, and the disks of deleted volumes.
+// background: unnamed points, empty groups that the provider lists or takes away, and the disks of deleted volumes.
 func (s *state) facts() (facts []string) {
 	add := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
 	exists := map[string]bool{}
 	for _, gw := range gateways {
 		for _, g := range s.status[gw].Groups {
-			add("group %s/%s is %s, read-only %v, migration %q, mode %s, weight %d", gw, g.Name, g.ID, readOnly(g), g.Migration, g.Mode.Mode, g.Weight)
+			add("group %s/%s is %s, read-only %v, migration %q, mode %s, weight %d", gw, g.Name, g.ID, readOnly(g) && len(g.Volumes) > 0,
+				g.Migration, g.Mode.Mode, g.Weight)
 		}
 	}
 	for _, v := range s.volumes {

@@ -133,10 +133,14 @@ func showMigration(p *output.Printer, m api.Migration) {
 
 func showTrial(p *output.Printer, m api.Migration) {
 	if volume, node := m.Trial(); volume != "" {
-		p.Line("  try the servers on a clone first, which node %s serves:", node)
+		clone := "trial-run"
+		if m.Group != api.DefaultGroup { // a node has each clone name once
+			clone += "-" + m.Group
+		}
+		p.Line("  try the servers on a clone first, which node %s serves if it has the setting serve_nbd:", node)
 		p.Line("    weir snapshot create %s@trial", shell.Word(volume))
-		p.Line("    at the node: weir snapshot serve %s@trial --all-volumes --writable --name trial-run", shell.Word(volume))
-		p.Line("    at the node: weir migrate domain --clone trial-run")
+		p.Line("    at the node: weir snapshot serve %s@trial --all-volumes --writable --name %s", shell.Word(volume), shell.Word(clone))
+		p.Line("    at the node: weir migrate domain --clone %s", shell.Word(clone))
 	}
 }
 
