@@ -34,7 +34,7 @@ func startForDiscard(t *testing.T, good []byte, limit string) *System {
 // On a slow link, a revert that discards unsent writes never sends them. Other volumes keep theirs.
 func TestRevertDiscardsBacklog(t *testing.T) {
 	good, ctx, ok := bytes.Repeat(blockOf(1), 1024), t.Context(), ending(t, nil)
-	s := startForDiscard(t, good, "256kbit") // the garbage would take two minutes
+	s := startForDiscard(t, good, "512kbit") // the garbage would take a minute
 	defer stop(t, s)
 	put(t, s, "web", noiseOf(1, len(good)), 0)
 	put(t, s, "db", blockOf(2), 0)

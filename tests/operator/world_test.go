@@ -39,7 +39,7 @@ func (w *world) start(ctx context.Context, binary string) (err error) {
 	}
 	const free = "127.0.0.1:0"
 	for _, name := range append([]string{node}, gateways...) {
-		role, args := certs.Gateway, []string{"gateway", "--providers", listen, "--nbd", free, "--iscsi", "off", "--epoch", "20ms", "--log-budget", "64M"}
+		role, args := certs.Gateway, []string{"gateway", "--providers", listen, "--nbd", free, "--iscsi", "off", "--epoch", "20ms", "--log-budget", "256M"}
 		if name == node {
 			role, args = certs.Node, []string{"provider", "--bootstrap", "--listen", listen, "--serve-nbd", free, "--keep-last", "3"}
 		}
