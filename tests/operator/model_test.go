@@ -152,7 +152,7 @@ func (m *model) perform(ctx context.Context, s step) (hosts map[string]*host, re
 	}
 	results, err = m.runCommands(ctx, s)
 	stopWriting()
-	hung := time.AfterFunc(patience, func() {
+	hung := time.AfterFunc(*patience, func() {
 		for _, h := range hosts {
 			_ = h.conn.Close()
 		}
@@ -189,7 +189,7 @@ const (
 )
 
 func (m *model) runCommands(ctx context.Context, s step) ([]result, error) {
-	limit := patience
+	limit := *patience
 	switch {
 	case s.interrupt:
 		limit = s.delay
@@ -210,7 +210,7 @@ func (m *model) runCommands(ctx context.Context, s step) ([]result, error) {
 		_ = m.w.daemons[s.kill].Kill()               // if it has ended by itself, its log says so
 		time.AfterFunc(100*time.Millisecond, cancel) // the daemon is started again only after the commands
 	}
-	if running.Wait(); limit == patience && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if running.Wait(); limit == *patience && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return results, violated(ruleEnds, "the commands ran for %v", limit)
 	}
 	return results, nil
@@ -430,7 +430,7 @@ func (m *model) probeVolume(ctx context.Context, s *state, v *volume) (accepted 
 	if slices.ContainsFunc(s.status[node].Groups, overQuota) && (overQuota(s.group(node, v.GroupID)) || v.MovingTo != "") {
 		return true, nil
 	}
-	waited, err := m.w.api(v.gateway).Wait(ctx, v.Name, patience, func(api.Progress) {})
+	waited, err := m.w.api(v.gateway).Wait(ctx, v.Name, *patience, func(api.Progress) {})
 	switch {
 	case errors.Is(err, api.ErrTimeout):
 		return false, violated(ruleEnds, "weir wait %s: %v", v.key(), err)

@@ -19,6 +19,7 @@ import (
 var (
 	totalSteps = flag.Int("steps", 0, "steps of the random operator (default 400, and 40 with -short)")
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "how long to shrink a failing sequence")
+	patience   = flag.Duration("patience", time.Minute, "after how long an operation counts as one that does not end")
 )
 
 // sequenceSteps is how many steps run on one set of daemons. It keeps a failing sequence short enough to shrink.

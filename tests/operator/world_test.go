@@ -108,12 +108,9 @@ func (w *world) paths(files map[string]string) map[string]string {
 	return out
 }
 
-// patience is far longer than anything in this test takes on a busy machine.
-const patience = time.Minute
-
 // eventually repeats check until it returns nil, and returns its last error if that takes too long.
 func eventually(ctx context.Context, check func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, *patience)
 	defer cancel()
 	return testenv.Poll(ctx, check)
 }
