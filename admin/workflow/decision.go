@@ -164,6 +164,8 @@ func pollDecision(ctx context.Context, d Observer, before incarnation, decision 
 		return g, now, api.Advise(fmt.Errorf("%w: group %s: %s", api.ErrConflict, g.Name, g.Error), "%s", cmp.Or(g.Health.Action, st.Health.Action))
 	case decision.Act == api.ActRestore && g.ID != decision.Group:
 		return g, now, restoreError(ctx, d, g.Name, incarnationOf(st, g).at)
+	case g.Deciding != "" && g.Error != "":
+		return g, Stage{Text: "waiting, because the last attempt failed: " + g.Error}, nil
 	case g.Deciding != "":
 		return g, Stage{"the group is being brought together with the cluster's", g.DecidingProgress}, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
@@ -62,6 +63,11 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 		d.Group = from.String()
 	}
 	if g := was.Group; g != nil {
+		if a.Act == api.ActTakeover {
+			if err := gw.checkSameHistory(ctx, g); err != nil {
+				return d, err
+			}
+		}
 		if d.Group == was.ID.String() { // if another group is restored, this group's clone may keep running
 			if err := migration.Of(g).WithdrawClone(ctx); err != nil {
 				return d, err
@@ -150,6 +156,23 @@ func (gw *Gateway) incomingVolumes(home *group.Home, from ident.GroupID) (volume
 		volumes = append(volumes, group.RecordedVolume{ID: id, Name: v.GetName()})
 	}
 	return volumes, nil
+}
+
+// checkSameHistory refuses a takeover if another gateway has committed points to the group. The cluster would refuse it too, but only
+// after the group has been reopened and has accepted writes. While the cluster is unreachable, the decision is accepted.
+func (gw *Gateway) checkSameHistory(ctx context.Context, g *group.Group) error {
+	if gw.cluster.Outage() != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	h, err := g.Remote.Head(ctx, g.Path.ID())
+	ledger := g.Path.Ledger()
+	if err != nil || h.Point == ledger.Committed || h.Point.Behind(ledger.Committed) || ledger.Sent != nil && h.Point == *ledger.Sent {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: group %s was not taken over, because the cluster has points that are not in this gateway's history", api.ErrConflict, g.Name),
+		"continue from the cluster's newest point with: weir group restore%s; or replace it by this gateway's content with: weir group overwrite%[1]s", api.GroupArgument(g.Name))
 }
 
 // checkImages refuses disks that do not fit the volumes of the cluster's group. The cluster repeats the check when the group is taken,
