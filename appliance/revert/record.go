@@ -22,9 +22,12 @@ type record struct {
 	Span       intercept.Span   `json:"span"`
 	Volumes    []ident.VolumeID `json:"volumes"`
 	To         ident.Seq        `json:"to"`     // end of the point
-	Before     string           `json:"before"` // name of the snapshot of the state before the revert
+	Before     string           `json:"before"` // name of the snapshot of the state before the revert; empty if none was taken
 	Patch      string           `json:"patch"`  // name of the file
 	PatchBytes int64            `json:"patch_bytes"`
+
+	// Recreating lists the volumes that the next revert is creating. They are empty until its record replaces this one.
+	Recreating []ident.VolumeID `json:"recreating,omitempty"`
 }
 
 // loadRecord returns the record in dir; the zero record if there is none.

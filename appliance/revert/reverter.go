@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
@@ -55,6 +56,14 @@ func Open(opt Options) (*Reverter, error) {
 	rec, err := loadRecord(opt.Dir)
 	if err != nil {
 		return nil, api.Advise(err, "remove the file; if a revert was under way, give it again before hosts attach")
+	}
+	for _, v := range opt.Group.Volumes() {
+		if !slices.Contains(rec.Recreating, v.ID()) {
+			continue
+		}
+		if err := opt.Group.DeleteVolume(v.Name()); err != nil {
+			return nil, fmt.Errorf("deleting the empty volume %s of an interrupted revert: %w", v.Name(), err)
+		}
 	}
 	r := &Reverter{opt: opt}
 	r.life, r.end = context.WithCancel(context.Background())
@@ -160,7 +169,11 @@ func (r *Reverter) finish(rec record, report func(api.Progress)) error {
 	for _, v := range rec.Volumes {
 		r.opt.Access.Unreserve(v.UUID)
 	}
-	r.opt.Event("warning", "revert.done", fmt.Sprintf("reverted to point %d; the state from before is kept as %s", rec.To, rec.Before))
+	before := "the state from before is kept as " + rec.Before
+	if rec.Before == "" {
+		before = "the unsent writes to its volumes were discarded"
+	}
+	r.opt.Event("warning", "revert.done", fmt.Sprintf("reverted to point %d; %s", rec.To, before))
 	return nil
 }
 
@@ -169,8 +182,11 @@ func (r *Reverter) stop(rec record, err error) error {
 	if r.life.Err() != nil {
 		return fmt.Errorf("%w: weir is stopping, and finishes the revert at its next start", api.ErrUnavailable)
 	}
-	err = api.Advise(fmt.Errorf("a revert has stopped half way, so its volumes are closed and the group makes no points: %w", err),
-		"remove the cause, then: weir volume revert VOLUME@%d; or back to before it: weir volume revert VOLUME@%s", rec.To, shell.Word(rec.Before))
+	advice := fmt.Sprintf("remove the cause, then: weir volume revert VOLUME@%d", rec.To)
+	if rec.Before != "" {
+		advice += "; or back to before it: weir volume revert VOLUME@" + shell.Word(rec.Before)
+	}
+	err = api.Advise(fmt.Errorf("a revert has stopped half way, so its volumes are closed and the group makes no points: %w", err), "%s", advice)
 	r.opt.Event("error", "revert.stopped", err.Error())
 	r.mu.Lock()
 	defer r.mu.Unlock()
