@@ -8,8 +8,8 @@ import (
 )
 
 // FileSystem is a file system found on a View. Offsets are relative to that View. Each call reads the View's current
-// content, and the methods are safe for concurrent use if the View's ReadAt is. Errors come only from the View; invalid
-// structures are skipped without an error.
+// content, and the methods are safe for concurrent use if the View's ReadAt is. Invalid structures are skipped without
+// an error. Errors come only from the View, except for ErrDamaged where a method documents it.
 type FileSystem interface {
 	Locator
 	// Kind returns "ext4", "xfs" or "ntfs".
@@ -32,8 +32,12 @@ type FileSystem interface {
 	// Reserved reports whether an inode is internal to the file system rather than a user's file.
 	Reserved(number uint64) bool
 	// ReadDir calls visit for each entry of a directory except "." and "..", until visit returns false. The name is valid
-	// only during the call.
+	// only during the call. If ReadDir has to skip entries, it sets dir.Partial.
 	ReadDir(dir *Inode, visit func(name []byte, child uint64) bool) error
+	// Readlink returns the target of a symbolic link, or ErrDamaged.
+	Readlink(link *Inode) (string, error)
+	// Xattrs returns the extended attributes of an inode as Linux presents them, including POSIX ACLs, or ErrDamaged.
+	Xattrs(ino *Inode) ([]Xattr, error)
 }
 
 // Type is the file type of an inode.
@@ -64,12 +68,14 @@ type Inode struct {
 	Size       int64
 	Links      uint32
 	Modified   time.Time
+	Accessed   time.Time
+	Unix       Unix           // zero on NTFS
 	Record     target.Range   // location of the on-disk inode
 	Digest     uint64         // xxh3 hash of the on-disk inode, to detect changes
 	Runs       []Run          // locations of the content
 	Nodes      []target.Range // extent tree blocks and indirect blocks
 	Inline     []byte         // content that is stored inside the inode
-	Partial    bool           // Runs is incomplete, because the file is damaged or has too many runs
+	Partial    bool           // Runs, or the listing of a directory, is incomplete, because of damage or size
 	Opaque     string         // why the bytes at Runs are not the content, such as "compressed"; "" if they are
 	Unwritten  int64          // number of bytes at the end that read as zeroes, regardless of the data on disk
 

@@ -143,7 +143,8 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 		return nil, nil
 	}
 	ino := &fs.Inode{Number: number, Generation: uint64(le32(raw, 0x64)), Links: uint32(links), Record: record, Digest: xxh3.Hash(raw),
-		Size: int64(uint64(le32(raw, 0x4)) | uint64(le32(raw, 0x6c))<<32), Modified: modified(raw)}
+		Size:     int64(uint64(le32(raw, 0x4)) | uint64(le32(raw, 0x6c))<<32),
+		Modified: timeAt(raw, 0x10, 0x88), Accessed: timeAt(raw, 0x8, 0x8c), Unix: unixOf(raw)}
 	if ino.Size < 0 {
 		ino.Size = 0
 	}
@@ -190,15 +191,55 @@ func (f *FileSystem) attributeBlock(raw []byte) uint64 {
 	return block
 }
 
-// modified returns the inode's mtime, with nanoseconds if the inode is large enough to store them.
-func modified(raw []byte) time.Time {
-	sec, nsec := int64(int32(le32(raw, 0x10))), int64(0)
-	if len(raw) >= 0x8c && le16(raw, 0x80) >= 0x0c {
-		extra := le32(raw, 0x88)
-		sec += int64(extra&3) << 32
-		nsec = int64(extra >> 2)
+// timeAt returns the timestamp at offset at. The field at offset extra adds nanoseconds and later epochs, if the inode is large
+// enough to have it.
+func timeAt(raw []byte, at, extra int) time.Time {
+	sec, nsec := int64(int32(le32(raw, at))), int64(0)
+	if len(raw) >= extra+4 && 0x80+int(le16(raw, 0x80)) >= extra+4 {
+		bits := le32(raw, extra)
+		sec += int64(bits&3) << 32
+		nsec = int64(bits >> 2)
 	}
 	return time.Unix(sec, nsec)
+}
+
+// unixOf returns an inode's owner and mode. A device has its number in i_block, in the old 16-bit or the new 32-bit encoding.
+func unixOf(raw []byte) fs.Unix {
+	u := fs.Unix{Mode: le16(raw, 0x0),
+		UID: uint32(le16(raw, 0x2)) | uint32(le16(raw, 0x78))<<16, GID: uint32(le16(raw, 0x18)) | uint32(le16(raw, 0x7a))<<16}
+	switch short, long := le32(raw, 0x28), le32(raw, 0x2c); {
+	case !u.IsDevice():
+	case short != 0:
+		u.Major, u.Minor = short>>8&0xff, short&0xff
+	default:
+		u.Major, u.Minor = long>>8&0xfff, long&0xff|long>>12&0xfff00
+	}
+	return u
+}
+
+// Readlink implements fs.FileSystem.
+func (f *FileSystem) Readlink(link *fs.Inode) (string, error) {
+	if link.Size == 0 || link.Size > fs.MaxLinkBytes {
+		return "", fs.ErrDamaged
+	}
+	b, err := f.readAll(link, link.Size)
+	return string(b), err
+}
+
+// readAll returns the content of a small inode that must have size bytes and no holes.
+func (f *FileSystem) readAll(ino *fs.Inode, size int64) ([]byte, error) {
+	if ino == nil || ino.Partial || ino.Size != size {
+		return nil, fs.ErrDamaged
+	}
+	if ino.Inline != nil {
+		return ino.Inline, nil
+	}
+	b := make([]byte, size)
+	covered, err := fs.ReadRuns(f.r, ino.Runs, b, 0)
+	if err == nil && !covered {
+		err = fs.ErrDamaged
+	}
+	return b, err
 }
 
 // journalFile returns the journal's inode, or nil. If the inode maps no blocks, it uses the backup of the block map in

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Block types and flags of the journal ("Journal (jbd2)"). Everything in it is big-endian.
@@ -19,12 +20,15 @@ const (
 	jbdSuperV2    = 4
 	jbdRevoke     = 5
 
+	jbdCompatChecksum = 0x1 // version 1: each commit block has a checksum of its transaction
+
 	jbdIncompat64Bit  = 0x2
+	jbdIncompatAsync  = 0x4 // a commit block may reach the disk before the rest of its transaction
 	jbdIncompatCsumV2 = 0x8
 	jbdIncompatCsumV3 = 0x10
-	// jbdIncompatKnown are the supported features: those above, revoke records and asynchronous commits. Fast commits
+	// jbdIncompatKnown are the supported features: those above and revoke records. Fast commits
 	// (0x20) are not supported; they add records of another format after the transactions.
-	jbdIncompatKnown = 0x1 | jbdIncompat64Bit | 0x4 | jbdIncompatCsumV2 | jbdIncompatCsumV3
+	jbdIncompatKnown = 0x1 | jbdIncompat64Bit | jbdIncompatAsync | jbdIncompatCsumV2 | jbdIncompatCsumV3
 
 	tagEscaped = 0x1 // the block starts with the magic number, which the journal stores as zeroes
 	tagSameID  = 0x2 // no UUID follows
@@ -35,8 +39,8 @@ const (
 
 // Replayed returns a View of the file system as a mount would see it, with the journal's committed transactions overlaid
 // in memory. The Replay lists the replaced blocks or explains why the journal cannot be read. If the journal is missing
-// or empty, the View is the original one. Descriptor checksums are not verified: a transaction counts if its commit block
-// exists, and the scan ends at the first block that is out of sequence, as in kernel recovery.
+// or empty, the View is the original one. As in kernel recovery, the scan ends at the first block that is out of sequence,
+// and a last transaction that was not written completely does not count.
 func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	ino, err := f.journalFile(fs.NewReadBudget(maxNodes))
 	if err != nil || ino == nil {
@@ -55,14 +59,18 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	if err := j.scan(); err != nil {
 		return f.r, fs.Replay{}, err
 	}
+	cut := ""
+	if j.damaged {
+		cut = "its journal is damaged"
+	}
 	if len(j.newest) == 0 {
-		return f.r, fs.Replay{}, nil
+		return f.r, fs.Replay{Cut: cut}, nil
 	}
 	var over []target.Range
 	for block := range j.newest {
-		over = append(over, f.span(block, 1))
+		over = append(over, target.Range{Off: int64(block) * f.block, Len: f.block})
 	}
-	return newOverlay(f, j.newest), fs.Replay{Blocks: len(over), Over: fs.Union(over)}, nil
+	return newOverlay(f, j.newest), fs.Replay{Blocks: len(over), Over: fs.Union(over), Cut: cut}, nil
 }
 
 // unreplayed returns the result for an unreadable journal. It gives the reason only if the file system needs recovery.
@@ -84,14 +92,30 @@ type journaled struct {
 type journal struct {
 	f        *FileSystem
 	runs     []fs.Run
+	compat   uint32
 	incompat uint32
+	seed     uint32 // CRC-32C of the journal's UUID
 	first    uint64 // first journal block of the ring
 	end      uint64 // block after the last one of the ring
 	start    uint64 // block of the oldest transaction
 	sequence uint32 // of the oldest transaction
 	empty    bool   // the journal is clean and has nothing to replay
 
-	newest map[uint64]journaled
+	newest  map[uint64]journaled
+	damaged bool // a committed transaction could not be replayed
+}
+
+// transaction collects the blocks of a transaction whose commit block has not been read yet.
+type transaction struct {
+	sequence uint32
+	blocks   map[uint64]journaled
+	revokes  []uint64
+	sum      uint32 // version 1 checksum of the blocks so far
+	invalid  bool   // a block is missing, or does not match its checksum
+}
+
+func newTransaction(sequence uint32) *transaction {
+	return &transaction{sequence: sequence, blocks: map[uint64]journaled{}, sum: ^uint32(0)}
 }
 
 // open reads the journal's superblock and reports whether the journal can be replayed.
@@ -107,7 +131,7 @@ func (j *journal) open() (bool, error) {
 	j.end, j.first = uint64(be32(b, 16)), uint64(be32(b, 20))
 	j.sequence, j.start = be32(b, 24), uint64(be32(b, 28))
 	if kind == jbdSuperV2 {
-		j.incompat = be32(b, 40)
+		j.compat, j.incompat, j.seed = be32(b, 36), be32(b, 40), crc32c.Sum(b[48:64])
 	}
 	j.empty = j.start == 0
 	ok := j.start >= j.first && j.start < j.end && j.first > 0 && j.end*uint64(j.f.block) <= maxJournalBytes
@@ -116,78 +140,86 @@ func (j *journal) open() (bool, error) {
 
 // scan follows the ring from the oldest transaction to the first block that is invalid or out of sequence.
 func (j *journal) scan() error {
-	at, sequence := j.start, j.sequence
-	pending := map[uint64]journaled{}
-	var revokes []uint64
-	for range j.end - j.first {
+	at, t := j.start, newTransaction(j.sequence)
+	torn := false // an earlier transaction looks unfinished, which only the last one can be
+	for left := int64(j.end - j.first); left > 0; {
 		b, err := j.read(at)
 		if err != nil {
 			return err
 		}
-		if b == nil || be32(b, 0) != jbdMagic || be32(b, 8) != sequence {
+		if b == nil || be32(b, 0) != jbdMagic || be32(b, 8) != t.sequence {
 			return nil
 		}
-		next := j.after(at, 1)
+		blocks := uint64(1)
 		switch be32(b, 4) {
 		case jbdDescriptor:
-			next = j.after(next, j.descriptor(b, next, sequence, pending))
+			n, err := j.descriptor(t, b, j.after(at, 1))
+			if err != nil {
+				return err
+			}
+			blocks += n
 		case jbdRevoke:
-			revokes = j.revokes(b, revokes)
+			t.invalid = t.invalid || !j.tailMatches(b)
+			t.revokes = j.revokes(b, t.revokes)
 		case jbdCommit:
-			j.commit(sequence, pending, revokes)
-			pending, revokes = map[uint64]journaled{}, nil
-			sequence++
+			switch committed := j.commitMatches(t, b); {
+			case torn, committed && t.invalid && !j.async():
+				j.damaged = true
+				return nil
+			case !committed || t.invalid:
+				torn = true
+			default:
+				j.commit(t)
+			}
+			t = newTransaction(t.sequence + 1)
 		default:
 			return nil
 		}
-		at = next
+		at, left = j.after(at, blocks), left-int64(blocks)
 	}
 	return nil
 }
 
-// descriptor adds the data blocks that follow a descriptor block to pending, and returns their number.
-func (j *journal) descriptor(b []byte, data uint64, sequence uint32, pending map[uint64]journaled) uint64 {
-	limit := len(b)
-	if j.incompat&(jbdIncompatCsumV2|jbdIncompatCsumV3) != 0 {
-		limit -= 4 // the tail holds a checksum
+// descriptor adds the data blocks that follow a descriptor block to t, and returns their number. data is the first of them.
+func (j *journal) descriptor(t *transaction, b []byte, data uint64) (n uint64, err error) {
+	j.checkDescriptor(t, b)
+	if j.hasBlockSums() {
+		b = b[:len(b)-4] // the tail holds a checksum
 	}
-	n := uint64(0)
-	for at := 12; ; {
-		block, flags, size := j.tag(b[:limit], at)
-		if size == 0 {
-			return n
-		}
+	for at, last := 12, false; !last && at+j.tagBytes() <= len(b); n++ {
+		tag := j.tag(b[at:])
 		off, ok := j.offset(j.after(data, n))
-		if ok && block < j.f.blocks {
-			pending[block] = journaled{off: off, sequence: sequence, escaped: flags&tagEscaped != 0}
+		if ok && tag.block < uint64(j.f.size/j.f.block) {
+			t.blocks[tag.block] = journaled{off: off, sequence: t.sequence, escaped: tag.flags&tagEscaped != 0}
+		} else {
+			t.invalid = true
 		}
-		n++
-		at += size
-		if flags&tagSameID == 0 {
+		if err := j.checkData(t, j.after(data, n), tag.sum); err != nil {
+			return 0, err
+		}
+		if at += j.tagBytes(); tag.flags&tagSameID == 0 {
 			at += 16
 		}
-		if flags&tagLast != 0 {
-			return n
-		}
+		last = tag.flags&tagLast != 0
 	}
+	return n, nil
 }
 
-// tag reads the block tag at an offset of a descriptor block; size 0 means that there is none.
-func (j *journal) tag(b []byte, at int) (block uint64, flags uint32, size int) {
-	size = j.tagBytes()
-	if at+size > len(b) {
-		return 0, 0, 0
-	}
-	block = uint64(be32(b, at))
+// blockTag describes one data block of a transaction.
+type blockTag struct {
+	block      uint64 // the file system block that it replaces
+	flags, sum uint32
+}
+
+func (j *journal) tag(b []byte) blockTag {
+	tag := blockTag{block: uint64(be32(b, 0)), flags: be32(b, 4) & 0xffff, sum: be32(b, 4) >> 16}
 	if j.incompat&jbdIncompatCsumV3 != 0 {
-		flags = be32(b, at+4)
-	} else {
-		flags = uint32(binary.BigEndian.Uint16(b[at+6:]))
+		tag.sum = be32(b, 12)
 	}
 	if j.incompat&jbdIncompat64Bit != 0 {
-		block |= uint64(be32(b, at+8)) << 32
+		tag.block |= uint64(be32(b, 8)) << 32
 	}
-	return block, flags, size
+	return tag
 }
 
 func (j *journal) tagBytes() int {
@@ -221,10 +253,10 @@ func (j *journal) revokes(b []byte, to []uint64) []uint64 {
 
 // commit applies a transaction to j.newest. A revoke record cancels the copies of a block from this transaction and
 // earlier ones; a later transaction may log the block again.
-func (j *journal) commit(sequence uint32, pending map[uint64]journaled, revokes []uint64) {
-	maps.Copy(j.newest, pending)
-	for _, block := range revokes {
-		if p, ok := j.newest[block]; ok && int32(p.sequence-sequence) <= 0 {
+func (j *journal) commit(t *transaction) {
+	maps.Copy(j.newest, t.blocks)
+	for _, block := range t.revokes {
+		if p, ok := j.newest[block]; ok && int32(p.sequence-t.sequence) <= 0 {
 			delete(j.newest, block)
 		}
 	}

@@ -2,6 +2,7 @@ package fstest
 
 import (
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,9 +17,9 @@ type FileView struct{ File *os.File }
 // ReadAt implements fs.View. Bytes beyond the end of the file read as zeroes.
 func (v FileView) ReadAt(p []byte, off int64) error {
 	n, err := v.File.ReadAt(p, off)
-	if n < len(p) {
+	if errors.Is(err, io.EOF) {
 		clear(p[n:])
-		err = nil
+		return nil
 	}
 	return err
 }

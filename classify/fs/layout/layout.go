@@ -107,7 +107,7 @@ func (l *Layout) probe(on *layer, label string, depth int) error {
 // system opens the file system at the start of a device, and reports whether there is one.
 func (l *Layout) system(on *layer, label string) (bool, error) {
 	size := on.size()
-	for _, open := range []func(fs.View, int64) (fs.FileSystem, fs.View, fs.Replay, error){l.openExt4, l.openXFS, openNTFS} {
+	for _, open := range []func(fs.View, int64) (fs.FileSystem, fs.View, fs.Replay, error){l.openExt4, l.openXFS, l.openNTFS} {
 		f, view, replayed, err := open(on, size)
 		if f == nil && err == nil {
 			continue
@@ -134,14 +134,14 @@ func (l *Layout) openExt4(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Rep
 	if f == nil || err != nil || !l.replay {
 		return orNil(f), r, fs.Replay{}, err
 	}
-	over, told, err := f.Replayed()
-	if err != nil || told.Blocks == 0 {
-		return f, r, told, err
+	over, replay, err := f.Replayed()
+	if err != nil || replay.Blocks == 0 {
+		return f, r, replay, err
 	}
 	if again, err := ext4.Open(over, size); again != nil || err != nil {
-		return orNil(again), over, told, err
+		return orNil(again), over, replay, err
 	}
-	return f, r, fs.Replay{Cut: "what its journal holds makes no sense"}, nil
+	return f, r, fs.Replay{Cut: "its journal is damaged"}, nil
 }
 
 func (l *Layout) openXFS(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Replay, error) {
@@ -149,19 +149,23 @@ func (l *Layout) openXFS(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Repl
 	if f == nil || err != nil || !l.replay {
 		return orNil(f), r, fs.Replay{}, err
 	}
-	over, told, err := f.Replayed()
-	if err != nil || told.Blocks == 0 {
-		return f, r, told, err
+	over, replay, err := f.Replayed()
+	if err != nil || replay.Blocks == 0 {
+		return f, r, replay, err
 	}
 	if again, err := xfs.Open(over, size); again != nil || err != nil {
-		return orNil(again), over, told, err
+		return orNil(again), over, replay, err
 	}
-	return f, r, fs.Replay{Cut: "what its journal holds makes no sense"}, nil
+	return f, r, fs.Replay{Cut: "its journal is damaged"}, nil
 }
 
-func openNTFS(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Replay, error) {
+func (l *Layout) openNTFS(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Replay, error) {
 	f, err := ntfs.Open(r, size)
-	return orNil(f), r, fs.Replay{}, err
+	if f == nil || err != nil || !l.replay {
+		return orNil(f), r, fs.Replay{}, err
+	}
+	replay, err := f.Replay()
+	return f, r, replay, err
 }
 
 // orNil converts f to the interface type, so that a nil pointer becomes a nil interface.

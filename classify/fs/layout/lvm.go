@@ -41,6 +41,9 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 	for _, name := range vg.others {
 		l.addUnreadable(Unreadable{"logical volume", join(label, "lvm "+vg.name+"/"+name), "it is not linear, or not on this volume alone"})
 	}
+	for _, name := range vg.merging {
+		l.addUnreadable(Unreadable{"logical volume", join(label, "lvm "+vg.name+"/"+name), "an LVM snapshot is being merged into it"})
+	}
 	l.prefix("lvm", before)
 	return true, nil
 }

@@ -8,7 +8,8 @@ import (
 
 // lvmVG is a volume group as one of its physical volumes sees it.
 type lvmVG struct {
-	others   []string // visible logical volumes that cannot be read
+	others   []string // visible logical volumes that are not linear
+	merging  []string // logical volumes into which a snapshot is being merged
 	name     string
 	extent   int64 // bytes
 	peStart  int64 // byte offset of the first physical extent
@@ -54,6 +55,7 @@ func parseVG(text []byte, uuid string) *lvmVG {
 			return vg
 		}
 		if lvs := n.section("logical_volumes"); lvs != nil {
+			vg.merging = mergeTargets(lvs)
 			for _, lv := range lvs.sections {
 				vg.addLV(lv)
 			}
@@ -62,10 +64,23 @@ func parseVG(text []byte, uuid string) *lvmVG {
 	return vg
 }
 
+// mergeTargets returns the origins of the snapshots that are being merged (lib/snapshot/snapshot.c). Until the merge ends, part of
+// an origin's content is in its snapshot.
+func mergeTargets(lvs *lvmNode) (origins []string) {
+	for _, lv := range lvs.sections {
+		for _, s := range lv.sections {
+			if s.text("merging_store") != "" && len(origins) < maxLayers {
+				origins = append(origins, s.text("origin"))
+			}
+		}
+	}
+	return origins
+}
+
 // addLV adds a visible logical volume to vg.volumes if it is linear, and otherwise to vg.others. A hidden one is skipped
 // because it is part of another: the data of a thin pool, or the origin of a cache that holds newer blocks.
 func (vg *lvmVG) addLV(n *lvmNode) {
-	if status := n.lists["status"]; status != nil && !slices.Contains(status, "VISIBLE") {
+	if status := n.lists["status"]; status != nil && !slices.Contains(status, "VISIBLE") || slices.Contains(vg.merging, n.name) {
 		return
 	}
 	if lv, ok := vg.linear(n); ok {

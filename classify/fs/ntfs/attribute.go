@@ -39,6 +39,7 @@ type file struct {
 	parent  uint64 // record number of a parent directory
 
 	elsewhere string // if set, why a reparse point keeps the content outside the data stream
+	isLink    bool   // the reparse point stands for another name, as a junction does
 }
 
 // stream is the content of an attribute.
@@ -65,6 +66,8 @@ const (
 	tagDedup     = 0x80000013 // deduplicated into the volume's chunk store
 	tagCloud     = 0x9000001a // stored on a server; the bits in cloudMask can have any value
 	cloudMask    = 0x0000f000
+	tagSurrogate = 0x20000000 // the bit that all kinds of links have
+	tagJunction  = 0xa0000003
 	tagSymlink   = 0xa000000c
 	tagLXSymlink = 0xa000001d // created by the Windows Subsystem for Linux
 )
@@ -78,8 +81,8 @@ func reparsed(tag uint32) string {
 		return "deduplicated by Windows"
 	case tag&^cloudMask == tagCloud:
 		return "in the cloud"
-	case tag == tagSymlink || tag == tagLXSymlink:
-		return "a link of Windows"
+	case tag == tagSymlink || tag == tagLXSymlink || tag == tagJunction:
+		return "a Windows link"
 	}
 	return fmt.Sprintf("kept elsewhere by Windows (reparse tag %08x)", tag)
 }
@@ -124,8 +127,8 @@ func (w *file) attribute(kind uint32, a []byte) {
 	}
 	switch kind {
 	case attrStandard:
-		if v := resident(a); len(v) >= 16 {
-			w.ino.Modified = fileTime(le64(v, 8))
+		if v := resident(a); len(v) >= 32 {
+			w.ino.Modified, w.ino.Accessed = fileTime(le64(v, 8)), fileTime(le64(v, 24))
 		}
 	case attrName:
 		if v := resident(a); len(v) >= 8 {
@@ -169,7 +172,7 @@ func (w *file) reparse(a []byte) {
 	if len(v) >= 4 {
 		tag = le32(v, 0)
 	}
-	w.elsewhere = reparsed(tag)
+	w.elsewhere, w.isLink = reparsed(tag), tag&tagSurrogate != 0
 }
 
 // resident returns the value of a resident attribute, or nil if the attribute is non-resident or invalid.

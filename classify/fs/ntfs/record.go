@@ -59,7 +59,10 @@ func (f *FileSystem) inode(n uint64, fuel *fs.ReadBudget) (*fs.Inode, error) {
 	content := rec.data
 	if ino.Type == fs.Dir {
 		content = rec.entries
-		ino.Inline = rec.root
+		ino.Inline, ino.Partial = rec.root, ino.Partial || content.broken
+		if rec.isLink {
+			ino.Opaque = rec.elsewhere
+		}
 	} else {
 		ino.Inline = content.inline
 		content.describe(ino)
@@ -71,6 +74,12 @@ func (f *FileSystem) inode(n uint64, fuel *fs.ReadBudget) (*fs.Inode, error) {
 	ino.Extra, ino.ExtraPartial = fs.Places(rec.extra.runs), len(rec.extra.runs) >= fs.MaxRuns
 	return ino, nil
 }
+
+// Readlink implements fs.FileSystem. Links are reparse points, which this package reports as opaque files or directories.
+func (f *FileSystem) Readlink(*fs.Inode) (string, error) { return "", fs.ErrDamaged }
+
+// Xattrs implements fs.FileSystem. Named streams and security descriptors are not presented as extended attributes.
+func (f *FileSystem) Xattrs(*fs.Inode) ([]fs.Xattr, error) { return nil, nil }
 
 // offsetOf maps file offset at to a disk offset, and returns the number of contiguous bytes there. n is 0 in a hole.
 func offsetOf(runs []fs.Run, at int64) (off, n int64) {
@@ -129,10 +138,9 @@ func fixup(b []byte, magic string) bool {
 
 // fileTime converts a Windows FILETIME, which counts units of 100 ns since 1601.
 func fileTime(t uint64) time.Time {
-	const epoch = 116444736000000000
-	if t < epoch || t-epoch > 1<<62 {
+	const epoch = 11644473600 // seconds until 1970
+	if t == 0 || t > 1<<61 {
 		return time.Time{}
 	}
-	t -= epoch
-	return time.Unix(int64(t/1e7), int64(t%1e7)*100)
+	return time.Unix(int64(t/1e7)-epoch, int64(t%1e7)*100)
 }

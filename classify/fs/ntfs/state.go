@@ -33,6 +33,15 @@ func (f *FileSystem) FreeSpaceWarning() (string, error) {
 	return "", nil
 }
 
+// Replay reports whether the log may hold changes that are missing from the rest of the file system. This package does not replay
+// the log.
+func (f *FileSystem) Replay() (fs.Replay, error) {
+	if inUse, err := f.logInUse(); !inUse || err != nil {
+		return fs.Replay{}, err
+	}
+	return fs.Replay{Cut: "Windows had it mounted, and Weir does not replay the NTFS log"}, nil
+}
+
 // flagged reports whether $Volume is marked as dirty or as having an unfinished chkdsk run.
 func (f *FileSystem) flagged() (bool, error) {
 	const dirty, checking = 0x0001, 0x4000

@@ -17,17 +17,20 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 		return nil
 	}
 	if dir.Inline != nil {
-		f.readShortDir(dir.Inline, visit)
+		f.readShortDir(dir, visit)
 		return nil
 	}
 	block, left, next := make([]byte, f.dirBlock), int64(maxDirBytes), int64(0)
 	for _, r := range dir.Runs {
-		for at := max(next, r.File/f.dirBlock*f.dirBlock); at < min(r.File+r.Len, dirDataEnd) && left > 0; at = next {
-			next, left = at+f.dirBlock, left-f.dirBlock
-			if err := f.readDirBlock(dir, at, block); err != nil {
-				return err
+		for at := max(next, r.File/f.dirBlock*f.dirBlock); at < min(r.File+r.Len, dirDataEnd); at = next {
+			if next, left = at+f.dirBlock, left-f.dirBlock; left < 0 {
+				dir.Partial = true
+				return nil
 			}
-			if !f.entries(block, visit) {
+			if _, err := fs.ReadRuns(f.r, dir.Runs, block, at); err != nil { // a directory block may span several extents
+				return fmt.Errorf("xfs directory %d: %w", dir.Number, err)
+			}
+			if !f.entries(dir, block, visit) {
 				return nil
 			}
 		}
@@ -35,34 +38,21 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 	return nil
 }
 
-// readDirBlock reads the directory block at logical offset at. The block may span several extents.
-func (f *FileSystem) readDirBlock(dir *fs.Inode, at int64, b []byte) error {
-	clear(b)
-	for _, r := range dir.Runs {
-		from, to := max(at, r.File), min(at+int64(len(b)), r.File+r.Len)
-		if from >= to {
-			continue
-		}
-		if err := f.r.ReadAt(b[from-at:to-at], r.Off+from-r.File); err != nil {
-			return fmt.Errorf("xfs directory %d: %w", dir.Number, err)
-		}
-	}
-	return nil
-}
-
 // entries visits the entries of a data block (struct xfs_dir3_data_hdr, xfs_dir2_data_entry). It returns false if visit
 // does.
-func (f *FileSystem) entries(b []byte, visit func(name []byte, child uint64) bool) bool {
+func (f *FileSystem) entries(dir *fs.Inode, b []byte, visit func(name []byte, child uint64) bool) bool {
 	at, end := 16, len(b)
 	switch string(b[:4]) {
 	case "XDB3", "XD2B":
 		tail := be32(b, len(b)-8)
 		if uint64(tail) > uint64(len(b)/8) {
+			dir.Partial = true
 			return true
 		}
 		end -= 8 + 8*int(tail)
 	case "XDD3", "XD2D":
 	default:
+		dir.Partial = true
 		return true
 	}
 	if b[3] == '3' {
@@ -72,6 +62,7 @@ func (f *FileSystem) entries(b []byte, visit func(name []byte, child uint64) boo
 		if be16(b, at) == 0xffff {
 			n := int(be16(b, at+2))
 			if n < 8 {
+				dir.Partial = true
 				return true
 			}
 			at += n
@@ -83,6 +74,7 @@ func (f *FileSystem) entries(b []byte, visit func(name []byte, child uint64) boo
 			n++
 		}
 		if name == 0 || at+n > end {
+			dir.Partial = true
 			return true
 		}
 		s := b[at+9 : at+9+name]
@@ -95,8 +87,10 @@ func (f *FileSystem) entries(b []byte, visit func(name []byte, child uint64) boo
 }
 
 // readShortDir visits the entries of a short-form directory, which is stored in its inode (struct xfs_dir2_sf_hdr).
-func (f *FileSystem) readShortDir(b []byte, visit func(name []byte, child uint64) bool) {
+func (f *FileSystem) readShortDir(dir *fs.Inode, visit func(name []byte, child uint64) bool) {
+	b := dir.Inline
 	if len(b) < 6 {
+		dir.Partial = true
 		return
 	}
 	n, wide, at := int(b[0]), b[1] != 0, 6
@@ -105,6 +99,7 @@ func (f *FileSystem) readShortDir(b []byte, visit func(name []byte, child uint64
 	}
 	for range n {
 		if at >= len(b) {
+			dir.Partial = true
 			return
 		}
 		name := int(b[at])
@@ -117,6 +112,7 @@ func (f *FileSystem) readShortDir(b []byte, visit func(name []byte, child uint64
 			width = 8
 		}
 		if name == 0 || end+width > len(b) {
+			dir.Partial = true
 			return
 		}
 		child := uint64(be32(b, end))

@@ -161,12 +161,9 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	if !f.inUse(raw) {
 		return nil, nil
 	}
-	core, flags2 := 100, uint64(0)
-	if raw[4] == 3 {
-		core, flags2 = 176, be64(raw, 120)
-	}
+	flags2 := flags2Of(raw)
 	ino := &fs.Inode{Number: number, Generation: uint64(be32(raw, 92)), Links: be32(raw, 16), Record: record, Digest: digest(raw),
-		Size: int64(be64(raw, 56) &^ (1 << 63)), Modified: modified(raw, flags2)}
+		Size: int64(be64(raw, 56) &^ (1 << 63)), Modified: timeAt(raw, 40), Accessed: timeAt(raw, 32), Unix: unixOf(raw)}
 	if raw[4] == 1 {
 		ino.Links = uint32(be16(raw, 6)) // di_onlink
 	}
@@ -183,33 +180,59 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	} else if flags2&^flags2Known != 0 {
 		ino.Opaque = "stored in a way that is not known"
 	}
-	fork, attributes := raw[core:], []byte(nil)
-	if n := int(raw[82]) * 8; n > 0 && n <= len(fork) {
-		fork, attributes = fork[:n], fork[n:]
+	data, attributes := forksOf(raw)
+	if ino.Unix.IsDevice() && len(data.bytes) >= 4 {
+		ino.Unix.Major, ino.Unix.Minor = be32(data.bytes, 0)>>18, be32(data.bytes, 0)&(1<<18-1) // xfs_dev_t
 	}
-	extents, attributeExtents := uint64(be32(raw, 76)), uint64(be16(raw, 80))
-	if flags2&flag2NRext64 != 0 {
-		extents, attributeExtents = be64(raw, 24), uint64(be32(raw, 76))
-	}
-	if err := f.fork(ino, raw[5], fork, extents, fuel); err != nil || raw[82] == 0 {
+	if err := f.fork(ino, data, fuel); err != nil || raw[82] == 0 {
 		return ino, err
 	}
-	return ino, f.attributeFork(ino, raw[83], attributes, attributeExtents, fuel)
+	mapped := fs.Inode{Type: fs.File}
+	err := f.fork(&mapped, attributes, fuel)
+	ino.Extra, ino.ExtraPartial = append(mapped.Nodes, fs.Places(mapped.Runs)...), mapped.Partial
+	return ino, err
 }
 
-// attributeFork fills ino.Extra from the attribute fork, which is mapped in the same way as the data fork.
-func (f *FileSystem) attributeFork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.ReadBudget) error {
-	mapped := fs.Inode{Type: fs.File}
-	err := f.fork(&mapped, format, fork, extents, fuel)
-	ino.Extra, ino.ExtraPartial = append(mapped.Nodes, fs.Places(mapped.Runs)...), mapped.Partial
-	return err
+func flags2Of(raw []byte) uint64 {
+	if raw[4] != 3 {
+		return 0
+	}
+	return be64(raw, 120)
+}
+
+func unixOf(raw []byte) fs.Unix {
+	return fs.Unix{Mode: be16(raw, 2), UID: be32(raw, 8), GID: be32(raw, 12)}
+}
+
+// storedFork is the part of an inode that holds or maps its data or its extended attributes.
+type storedFork struct {
+	format  byte
+	extents uint64
+	bytes   []byte
+}
+
+// forksOf returns the two forks of an inode. attributes has no bytes if the inode has no such fork.
+func forksOf(raw []byte) (data, attributes storedFork) {
+	data = storedFork{format: raw[5], extents: uint64(be32(raw, 76)), bytes: raw[forkBytes2:]}
+	attributes = storedFork{format: raw[83], extents: uint64(be16(raw, 80))}
+	if raw[4] == 3 {
+		data.bytes = raw[coreBytes:]
+	}
+	if n := int(raw[82]) * 8; n > 0 && n <= len(data.bytes) {
+		data.bytes, attributes.bytes = data.bytes[:n], data.bytes[n:]
+	}
+	if flags2Of(raw)&flag2NRext64 != 0 {
+		data.extents, attributes.extents = be64(raw, 24), uint64(be32(raw, 76))
+	}
+	return data, attributes
 }
 
 // fork fills the inode's inline content or block map from a fork.
-func (f *FileSystem) fork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.ReadBudget) error {
-	switch format {
+func (f *FileSystem) fork(ino *fs.Inode, stored storedFork, fuel *fs.ReadBudget) error {
+	switch fork, extents := stored.bytes, stored.extents; stored.format {
 	case formatLocal:
 		ino.Inline = append([]byte(nil), fork[:min(int64(len(fork)), ino.Size)]...)
+		ino.Partial = ino.Size > int64(len(fork))
 	case formatExtents:
 		w := &bmap{f: f, ino: ino}
 		ino.Partial = extents > uint64(len(fork)/16)
@@ -223,13 +246,13 @@ func (f *FileSystem) fork(ino *fs.Inode, format byte, fork []byte, extents uint6
 	return nil
 }
 
-// modified returns the inode's mtime.
-func modified(raw []byte, flags2 uint64) time.Time {
-	if flags2&flag2BigTime != 0 {
-		t := be64(raw, 40)
+// timeAt returns the timestamp at offset at of an inode.
+func timeAt(raw []byte, at int) time.Time {
+	if flags2Of(raw)&flag2BigTime != 0 {
+		t := be64(raw, at)
 		return time.Unix(int64(t/1e9)-1<<31, int64(t%1e9))
 	}
-	return time.Unix(int64(int32(be32(raw, 40))), int64(be32(raw, 44)))
+	return time.Unix(int64(int32(be32(raw, at))), int64(be32(raw, at+4)))
 }
 
 // digest hashes an inode without the fields that depend on when it was flushed, so that the copies on disk and in the log

@@ -48,7 +48,7 @@ func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 		header = 64
 	}
 	b := make([]byte, header+dotBytes+8)
-	err := f.readDirBlock(dir, 0, b)
+	_, err := fs.ReadRuns(f.r, dir.Runs, b, 0)
 	return be64(b, header+dotBytes), err
 }
 

@@ -1,6 +1,7 @@
 package xfs
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/weirstor/weir/classify/fs"
@@ -21,6 +22,7 @@ const (
 	linuxLittle  = 1   // written by a little-endian machine
 	recordMax    = 256<<10 + 32*logSector
 
+	inFlight        = 8         // number of records that XFS writes concurrently (XLOG_MAX_ICLOGS)
 	lastTries       = 64        // number of headers before the head to try when looking for a complete record
 	maxLogBytes     = 2 << 30   // XFS_MAX_LOG_BYTES
 	replayedBytes   = 96 << 20  // replay stops when the overlay and the uncommitted items exceed this size
@@ -29,8 +31,8 @@ const (
 )
 
 // Replayed returns a View of the file system as a mount would see it, with the log's committed transactions overlaid in
-// memory. The Replay lists the replaced sectors and says whether a limit ended the replay early. After a clean unmount,
-// the View is the original one. The scan ends at the first record that is torn or out of sequence, as in kernel recovery.
+// memory. The Replay lists the replaced sectors and says why the replay is incomplete, if it is. After a clean
+// unmount, the View is the original one. As in kernel recovery, the log ends at a torn record among the last ones.
 // Intent items are not completed, and quotas are not replayed.
 func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	span := f.fsSpan(f.logStart, f.logBlocks)
@@ -44,22 +46,27 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	}
 	l := &logRing{f: f, off: span.Off, sectors: span.Len / logSector}
 	tail, to, err := l.live()
-	if err != nil || tail == 0 {
-		return f.r, fs.Replay{}, err
-	}
 	p := newReplay(f)
-	if err := l.walk(tail, to, p.record); err != nil {
+	if err == nil && tail != 0 {
+		err = l.walk(tail, to, p.record)
+	}
+	if errors.Is(err, errLogDamaged) {
+		p.damaged = true
+	} else if err != nil {
 		return f.r, fs.Replay{}, err
 	}
 	if len(p.over.sectors) == 0 {
-		return f.r, fs.Replay{Cut: p.truncationReason()}, nil
+		return f.r, fs.Replay{Cut: p.incomplete()}, nil
 	}
 	var over []target.Range
 	for sector := range p.over.sectors {
 		over = append(over, target.Range{Off: sector * logSector, Len: logSector})
 	}
-	return p.over, fs.Replay{Blocks: len(over), Over: fs.Union(over), Cut: p.truncationReason()}, nil
+	return p.over, fs.Replay{Blocks: len(over), Over: fs.Union(over), Cut: p.incomplete()}, nil
 }
+
+// errLogDamaged reports that a record which replay needs is invalid.
+var errLogDamaged = errors.New(logDamaged)
 
 // logRing reads the log. Sectors are counted from its beginning.
 type logRing struct {
@@ -134,22 +141,28 @@ func (l *logRing) head() (int64, error) {
 // live returns the LSN at which replay starts and the sector at which it ends. tail is 0 if there is nothing to replay.
 func (l *logRing) live() (tail uint64, to int64, err error) {
 	if l.sectors < 64 {
-		return 0, 0, nil
+		return 0, 0, errLogDamaged
+	}
+	if first, err := l.cycle(0); err != nil || first == 0 { // a zeroed log is empty
+		return 0, 0, err
 	}
 	head, err := l.head()
 	if err != nil {
 		return 0, 0, err
 	}
 	last, err := l.last(head)
-	if err != nil || last == nil || last.unmount() || int64(uint32(last.tail)) >= l.sectors {
+	if err != nil || last != nil && last.unmount() {
 		return 0, 0, err
+	}
+	if last == nil || last.tail == 0 || int64(uint32(last.tail)) >= l.sectors {
+		return 0, 0, errLogDamaged
 	}
 	return last.tail, (last.at + last.sectors) % l.sectors, nil
 }
 
 // last returns the last complete record before head, or nil if there is none nearby.
 func (l *logRing) last(head int64) (*record, error) {
-	n := min(l.sectors, 4*recordMax/logSector)
+	n := min(l.sectors, (inFlight+1)*recordMax/logSector)
 	b := make([]byte, n*logSector)
 	if err := l.read(b, head+l.sectors-n); err != nil {
 		return nil, err
@@ -238,15 +251,18 @@ func restoreCycles(headers, payload []byte) {
 	}
 }
 
-// walk calls visit for each record from LSN tail up to sector to. It stops early at a record that is torn or out of
-// sequence, or when visit returns false.
+// walk calls visit for each record from LSN tail up to sector to. It stops early when visit returns false, or at a
+// record that is torn or out of sequence. It returns errLogDamaged if a crash cannot explain that record.
 func (l *logRing) walk(tail uint64, to int64, visit func(*record) (bool, error)) error {
 	before := tail - 1
 	at := int64(uint32(tail))
 	for left := l.sectors; left > 0; {
 		r, err := l.record(at)
-		if err != nil || r == nil || r.lsn <= before || before < tail && r.lsn != tail {
+		if err != nil {
 			return err
+		}
+		if r == nil || r.lsn <= before || before < tail && r.lsn != tail {
+			return l.checkTorn(at, to)
 		}
 		if more, err := visit(r); !more || err != nil {
 			return err
@@ -254,6 +270,29 @@ func (l *logRing) walk(tail uint64, to int64, visit func(*record) (bool, error))
 		before, left = r.lsn, left-r.sectors
 		if at = (at + r.sectors) % l.sectors; at == to {
 			return nil
+		}
+	}
+	return nil
+}
+
+// checkTorn returns errLogDamaged unless the invalid record at sector at may have been in flight together with the one that ends
+// at sector to. The changes in such records were not yet durable, so a mount discards them too (xlog_verify_head).
+func (l *logRing) checkTorn(at, to int64) error {
+	n := (to - at + l.sectors) % l.sectors
+	if n > inFlight*recordMax/logSector {
+		return errLogDamaged
+	}
+	later := 0
+	for i := int64(1); i < n; i++ {
+		r, err := l.record((at + i) % l.sectors)
+		if err != nil {
+			return err
+		}
+		if r == nil {
+			continue
+		}
+		if later, i = later+1, i+r.sectors-1; later >= inFlight {
+			return errLogDamaged
 		}
 	}
 	return nil

@@ -17,11 +17,13 @@ const (
 func (p *replay) buffer(x *item, lsn uint64) error {
 	h := x.regions[0]
 	if len(h) < bufferMap {
+		p.damaged = true
 		return nil
 	}
 	flags, sectors, at := le16(h, 4), int64(le16(h, 6)), int64(le64(h, 8))
 	switch {
 	case sectors > bufferSectors || !p.within(at, sectors):
+		p.damaged = true
 		return nil
 	case flags&bufferCancelled != 0:
 		p.over.drop(at, sectors)
@@ -36,6 +38,8 @@ func (p *replay) buffer(x *item, lsn uint64) error {
 	}
 	if patchPieces(b, h[bufferMap:], int(le32(h, 16)), x.regions[1:]) {
 		p.over.put(at, b)
+	} else {
+		p.damaged = true
 	}
 	return nil
 }
@@ -52,8 +56,9 @@ func (p *replay) newer(b []byte, at int64, lsn uint64) (bool, error) {
 	return ok && have >= lsn, nil
 }
 
-// patchPieces copies runs into b, one for each run of set bits in the bitmap of n 32-bit words. It returns false if the
-// runs do not match the bitmap or do not fit.
+// patchPieces copies runs into b, at the set bits in the bitmap of n 32-bit words. Adjacent bits can have several runs,
+// because the kernel splits a run where its buffer is not contiguous in memory. It returns false if the runs do not match the
+// bitmap or do not fit.
 func patchPieces(b, words []byte, n int, runs [][]byte) bool {
 	if n < 0 || n > len(words)/4 {
 		return false
@@ -74,11 +79,14 @@ func patchPieces(b, words []byte, n int, runs [][]byte) bool {
 			i += min(bits.TrailingZeros32(word>>(i%32)), 32-i%32)
 			continue
 		}
+		if len(runs) == 0 || len(runs[0]) < bufferPiece {
+			return false
+		}
 		first := i
-		for set(i) {
+		for set(i) && (i-first)*bufferPiece < len(runs[0]) {
 			i++
 		}
-		if len(runs) == 0 || len(runs[0]) != (i-first)*bufferPiece || i*bufferPiece > len(b) {
+		if len(runs[0]) != (i-first)*bufferPiece || i*bufferPiece > len(b) {
 			return false
 		}
 		copy(b[first*bufferPiece:], runs[0])
@@ -122,17 +130,22 @@ func (f *FileSystem) stamp(b []byte) (lsn uint64, ok bool) {
 	return lsn, [16]byte(b[id:]) == f.uuid && lsn != 0 && lsn != 1<<64-1
 }
 
+// inodesPerAllocation returns the largest number of inodes that are allocated at once: a chunk, or a block if that is larger.
+func (f *FileSystem) inodesPerAllocation() uint64 { return max(chunkInodes, uint64(1)<<f.inopLog) }
+
 // create replays the allocation of an inode chunk (struct xfs_icreate_log). The inodes stay free until they are logged.
 func (p *replay) create(x *item) error {
 	h := x.regions[0]
 	if len(h) < 28 {
+		p.damaged = true
 		return nil
 	}
 	ag, block := uint64(be32(h, 4)), uint64(be32(h, 8))
 	count, size, blocks := uint64(be32(h, 12)), uint64(be32(h, 16)), uint64(be32(h, 20))
 	span := p.f.agSpan(ag, block, blocks)
-	if size != uint64(p.f.inodeSize) || count > chunkInodes || span.Len == 0 || uint64(span.Len) != count*size ||
+	if size != uint64(p.f.inodeSize) || count > p.f.inodesPerAllocation() || span.Len == 0 || uint64(span.Len) != count*size ||
 		!p.within(span.Off/logSector, span.Len/logSector) {
+		p.damaged = true
 		return nil
 	}
 	p.over.put(span.Off/logSector, make([]byte, span.Len))

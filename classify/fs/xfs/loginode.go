@@ -32,6 +32,7 @@ var coreNumbers3 = [...]struct{ at, n int }{{24, 8}, {104, 8}, {112, 8}, {120, 8
 func (p *replay) inode(x *item, lsn uint64) error {
 	h := x.regions[0]
 	if len(h) < inodeFormat || len(x.regions) < 2 {
+		p.damaged = true
 		return nil
 	}
 	at := 16 // offset of the inode number
@@ -40,7 +41,8 @@ func (p *replay) inode(x *item, lsn uint64) error {
 	}
 	fields, blkno, in := le32(h, 4), int64(le64(h, at+24)), int64(le32(h, at+36))
 	sector, sectors := blkno+in/logSector, max(1, p.f.inodeSize/logSector)
-	if in > 1<<16 || in%p.f.inodeSize != 0 || blkno < 0 || blkno > p.f.Size()/logSector || !p.within(sector, sectors) {
+	if in > 1<<16 || in%p.f.inodeSize != 0 || blkno < 0 || blkno > p.f.size/logSector || !p.within(sector, sectors) {
+		p.damaged = true
 		return nil
 	}
 	b := make([]byte, sectors*logSector)
@@ -55,6 +57,8 @@ func (p *replay) inode(x *item, lsn uint64) error {
 	}
 	if p.patchInode(raw, x.regions[1:], fields, lsn) {
 		p.over.put(sector, b)
+	} else {
+		p.damaged = true
 	}
 	return nil
 }

@@ -21,6 +21,9 @@ const (
 	itemInode  = 0x123b
 	itemBuffer = 0x123c
 	itemCreate = 0x123f
+
+	itemRemap, itemRemapDone       = 0x1244, 0x1245 // XFS_LI_BUI, XFS_LI_BUD
+	itemExchange, itemExchangeDone = 0x1248, 0x1249 // XFS_LI_XMI, XFS_LI_XMD
 )
 
 const (

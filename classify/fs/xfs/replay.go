@@ -12,23 +12,34 @@ type replay struct {
 	f       *FileSystem
 	over    *overlay
 	open    map[uint32]*transaction
-	pending int64 // total size of the open transactions, in bytes
-	left    int64 // remaining budget for reads from the file system, in bytes
-	cut     bool  // a limit stopped the replay before the end of the log
+	pending int64           // total size of the open transactions, in bytes
+	left    int64           // remaining budget for reads from the file system, in bytes
+	cut     bool            // a limit stopped the replay before the end of the log
+	damaged bool            // a committed change is invalid and was not replayed
+	intents map[uint64]bool // unfinished changes of a file's block map, by intent ID
 }
 
 // openMax limits the number of uncommitted transactions.
 const openMax = 1 << 12
 
 func newReplay(f *FileSystem) *replay {
-	return &replay{f: f, over: newOverlay(f.r), open: map[uint32]*transaction{}, left: readBytes}
+	return &replay{f: f, over: newOverlay(f.r), open: map[uint32]*transaction{}, left: readBytes, intents: map[uint64]bool{}}
 }
 
-func (p *replay) truncationReason() string {
-	if !p.cut {
-		return ""
+// logDamaged is the value of fs.Replay.Cut for a log with invalid records.
+const logDamaged = "its log is damaged"
+
+// incomplete explains why the overlay may differ from what a mount would show. It returns "" if it does not.
+func (p *replay) incomplete() string {
+	switch {
+	case p.damaged:
+		return logDamaged
+	case p.cut:
+		return "its log holds more changes than Weir replays"
+	case len(p.intents) > 0:
+		return "its log holds an unfinished remapping of a file's blocks"
 	}
-	return "its log holds more than is read"
+	return ""
 }
 
 // record processes the operations of a log record. It returns false if damage or a limit ends the replay.
@@ -36,11 +47,13 @@ func (p *replay) record(r *record) (bool, error) {
 	b := r.payload
 	for range r.ops {
 		if len(b) < opHeader {
-			return true, nil
+			p.damaged = true
+			return false, nil
 		}
 		id, n, client, flags := be32(b, 0), int64(be32(b, 4)), b[8], b[9]
 		b = b[opHeader:]
 		if n > int64(len(b)) || client != opClient && flags&opUnmount == 0 {
+			p.damaged = true
 			return false, nil
 		}
 		more, err := p.operation(id, r.lsn, b[:n:n], flags)
@@ -71,6 +84,7 @@ func (p *replay) operation(id uint32, lsn uint64, b []byte, flags byte) (bool, e
 	case flags&opCommit != 0:
 		p.drop(id)
 		if t.damaged {
+			p.damaged = true
 			return false, nil
 		}
 		return p.commit(t)
@@ -114,7 +128,7 @@ func (p *replay) cost(i *item) (memory, read int64) {
 			}
 		}
 	case kind == itemCreate:
-		n = chunkInodes * p.f.inodeSize / logSector
+		n = int64(p.f.inodesPerAllocation()) * p.f.inodeSize / logSector
 	case kind == itemInode:
 		n = max(1, p.f.inodeSize/logSector)
 		read = n * logSector
@@ -136,6 +150,7 @@ func (p *replay) commit(t *transaction) (bool, error) {
 	for i := range t.items {
 		x := &t.items[i]
 		if !x.whole() {
+			p.damaged = true
 			continue
 		}
 		var err error
@@ -146,6 +161,8 @@ func (p *replay) commit(t *transaction) (bool, error) {
 			err = p.create(x)
 		case itemInode:
 			err = p.inode(x, t.lsn)
+		case itemRemap, itemRemapDone, itemExchange, itemExchangeDone:
+			p.intent(x)
 		}
 		if err != nil {
 			return false, err
@@ -154,10 +171,22 @@ func (p *replay) commit(t *transaction) (bool, error) {
 	return true, nil
 }
 
-// within reports whether n sectors starting at sector are inside the file system and outside its log.
+// intent tracks the operations that change a file's block map in several transactions. Between them, the map is wrong.
+func (p *replay) intent(x *item) {
+	switch h := x.regions[0]; {
+	case len(h) < 16:
+		p.damaged = true
+	case x.kind() == itemRemap || x.kind() == itemExchange:
+		p.intents[le64(h, 8)] = true
+	default:
+		delete(p.intents, le64(h, 8))
+	}
+}
+
+// within reports whether n sectors starting at sector are inside the device and outside the log.
 func (p *replay) within(sector, n int64) bool {
 	log := p.f.fsSpan(p.f.logStart, p.f.logBlocks)
-	end := p.f.Size() / logSector
+	end := p.f.size / logSector // not that of the file system, which the log may have grown
 	return sector >= 0 && n > 0 && n <= end && sector <= end-n &&
 		((sector+n)*logSector <= log.Off || sector*logSector >= log.Off+log.Len)
 }
