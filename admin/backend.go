@@ -25,6 +25,7 @@ type Backend struct {
 	Snapshots      Snapshots
 	PointNames     PointNames
 	Moments        Moments
+	Schedules      Schedules
 	Retention      Retention
 	Quotas         Quotas
 	Locks          Locks

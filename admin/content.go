@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"mime"
 	"net/http"
@@ -36,7 +37,10 @@ type PointFiles interface {
 	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
 	// PointFile opens a file. It returns api.ErrUnsupported for a file that cannot be read from the blocks alone, because it is
 	// encrypted or damaged. Reads fail once ctx ends.
-	PointFile(ctx context.Context, group, point, volume, path string) (FileContent, error)
+	PointFile(ctx context.Context, in calls.ReadPointFileIn) (FileContent, error)
+	// PointArchive writes a file or a directory tree as a tar archive. It calls begin once, with the name of the archive's top entry,
+	// when it has found the path. The point is pinned meanwhile.
+	PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, begin func(name string) io.Writer) error
 }
 
 // FileContent is the content of a file at a recovery point. It is not safe for concurrent use.
@@ -78,11 +82,14 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return b.PointFiles.PointFiles(ctx, in.Group, in.Point, in.Volume, in.Path, in.Limit)
 		}),
 		bytesRoute(calls.ReadPointFile, func(ctx context.Context, in calls.ReadPointFileIn, w http.ResponseWriter) error {
-			c, err := b.PointFiles.PointFile(ctx, in.Group, in.Point, in.Volume, in.Path)
+			c, err := b.PointFiles.PointFile(ctx, in)
 			if err != nil {
 				return err
 			}
 			return sendContent(ctx, w, c, in.Part, in.Path, log)
+		}),
+		bytesRoute(calls.ReadPointArchive, func(ctx context.Context, in calls.ReadPointArchiveIn, w http.ResponseWriter) error {
+			return sendArchive(ctx, w, b.PointFiles, in, log)
 		}),
 		jsonRoute(calls.PlaceFile, func(ctx context.Context, in calls.PlaceFileIn) (api.FilePlace, error) {
 			return b.Places.FilePlace(ctx, in.Volume, in.Path)
@@ -117,7 +124,7 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 		return err
 	}
 	if file != "" {
-		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(file)}))
+		setAttachment(w, path.Base(file))
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
@@ -135,6 +142,28 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 		off += int64(len(p))
 	}
 	return nil
+}
+
+func setAttachment(w http.ResponseWriter, name string) {
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+}
+
+// sendArchive streams a tar archive, whose size is not known in advance.
+func sendArchive(ctx context.Context, w http.ResponseWriter, files PointFiles, in calls.ReadPointArchiveIn, log *slog.Logger) error {
+	begun := false
+	err := files.PointArchive(ctx, in, func(name string) io.Writer {
+		begun = true
+		setAttachment(w, api.EscapePath(name)+".tar")
+		w.Header().Set("Content-Type", "application/octet-stream")
+		w.WriteHeader(http.StatusOK)
+		_ = http.NewResponseController(w).Flush() // if it fails, so does the next write
+		return w
+	})
+	if err != nil && begun {
+		log.Warn("the archive of a point's files is incomplete", "point", in.Point, "path", in.Path, "err", err)
+		panic(http.ErrAbortHandler) // the response has started, so aborting it is the only way to signal the error
+	}
+	return err
 }
 
 // dataRanges says which parts of a volume are not zero.

@@ -3,8 +3,11 @@ package admin
 import (
 	"context"
 	"fmt"
+	"io"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 func (f *fake) PointFiles(_ context.Context, _, point, volume, path string, limit int) (api.PointFiles, error) {
@@ -25,13 +28,28 @@ func (t textFile) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-func (f *fake) PointFile(_ context.Context, _, _, _, path string) (FileContent, error) {
-	if path == "/sealed" {
+func (f *fake) PointFile(_ context.Context, in calls.ReadPointFileIn) (FileContent, error) {
+	if in.Path == "/sealed" {
 		return nil, fmt.Errorf("%w: it is encrypted", api.ErrUnsupported)
 	}
-	return textFile(path), nil
+	return textFile(in.Path), nil
 }
 
-func (f *fake) NameSnapshot(_ context.Context, group, point, name string) (api.Snapshot, error) {
-	return api.Snapshot{Group: group, Name: name, KeptBy: "name", Volumes: []api.SnapshotVolume{}}, nil
+func (f *fake) PointArchive(_ context.Context, in calls.ReadPointArchiveIn, begin func(string) io.Writer) error {
+	if in.Path == "/gone" {
+		return fmt.Errorf("%w: file %q", api.ErrNotFound, in.Path)
+	}
+	_, err := io.WriteString(begin("top"), in.Path)
+	if in.Path == "/failing" {
+		err = io.ErrClosedPipe
+	}
+	return err
+}
+
+func (f *fake) SnapshotAt(_ context.Context, group string, t time.Time) (api.Snapshot, error) {
+	return api.Snapshot{Group: group, Time: t, KeptBy: "rule"}, nil
+}
+
+func (f *fake) NameSnapshot(_ context.Context, group, _ string, in api.SnapshotName) (api.Snapshot, error) {
+	return api.Snapshot{Group: group, Name: in.Name, KeptBy: "name", Volumes: []api.SnapshotVolume{}}, nil
 }

@@ -27,6 +27,7 @@ type allTopics interface {
 	Snapshots
 	PointNames
 	Moments
+	Schedules
 	Retention
 	Quotas
 	Locks
@@ -59,7 +60,7 @@ func backendOf(f allTopics) Backend {
 	return Backend{
 		Overview: f, Keeper: f, Supporter: f, Alerter: f, Access: f, Groups: f, GroupSettings: f,
 		LagExplainer: f, Volumes: f, Importer: f, Answers: f, Packaging: f, Snapshots: f, PointNames: f,
-		Moments: f, Retention: f, Quotas: f, Locks: f, PointReader: f, PointFiles: f, Exporter: f,
+		Moments: f, Schedules: f, Retention: f, Quotas: f, Locks: f, PointReader: f, PointFiles: f, Exporter: f,
 		Explainer: f, Differ: f, Places: f, TopFiler: f, Worker: f, Disks: f, DiskRepairer: f,
 		Scrubber: f, IndexRebuilder: f, Clones: f, Pins: f, Cluster: f, Membership: f, Rights: f.Rights(),
 		Mover: f, Migrations: f, Failbacks: f, Failovers: f, Reverter: f,
@@ -203,14 +204,10 @@ func (f *fake) Snapshot(_ context.Context, _, point string) (api.Snapshot, error
 	return api.Snapshot{}, fmt.Errorf("%w: point %q", api.ErrNotFound, point)
 }
 
-func (f *fake) ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
-	return f.CreateSnapshot(ctx, group, name)
-}
-
-func (f *fake) CreateSnapshot(_ context.Context, group, name string) (api.Snapshot, error) {
+func (f *fake) TakeSnapshot(_ context.Context, group string, in api.SnapshotCreate) (api.Snapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := api.Snapshot{Group: group, Name: name, KeptBy: "name"}
+	s := api.Snapshot{Group: group, Name: in.Name, KeptBy: "name"}
 	f.snaps = append(f.snaps, s)
 	return s, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
 )
 
 func TestPointFiles(t *testing.T) {
@@ -61,6 +62,23 @@ func TestPointFileAnswer(t *testing.T) {
 		if string(b) != want || resp.Header.Get("Content-Type") != "application/octet-stream" ||
 			!strings.HasPrefix(resp.Header.Get("Content-Disposition"), "attachment; filename=") {
 			t.Errorf("%q: %q, %v", query, b, resp.Header)
+		}
+	}
+}
+
+// A client can tell a refused archive and an interrupted one from a complete one.
+func TestPointArchive(t *testing.T) {
+	_, h := start(t, newFake(), true)
+	c := connect(t, h, testToken)
+	for path, want := range map[string]error{"/home": nil, "/gone": api.ErrNotFound, "/failing": io.ErrUnexpectedEOF} {
+		var b []byte
+		r, _, err := client.Open(t.Context(), c, calls.ReadPointArchive, calls.ReadPointArchiveIn{Group: "main", Point: "before", Path: path})
+		if err == nil {
+			b, err = io.ReadAll(r)
+			r.Close()
+		}
+		if !errors.Is(err, want) || want == nil && string(b) != path {
+			t.Errorf("%s: got %q and %v, want %v", path, b, err, want)
 		}
 	}
 }

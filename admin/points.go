@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -19,19 +20,18 @@ type Snapshots interface {
 	PointOutline(ctx context.Context, group string) (api.PointOutline, error)
 	// Snapshot describes one point, with what its epoch did to each volume.
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
-	// CreateSnapshot returns when the point is committed.
-	CreateSnapshot(ctx context.Context, group, name string) (api.Snapshot, error)
-	// ConsistentSnapshot is like CreateSnapshot, between the freeze and thaw hooks. It returns api.ErrConflict if there is no freeze
-	// hook.
-	ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error)
+	// SnapshotAt returns the newest point that is not after t.
+	SnapshotAt(ctx context.Context, group string, t time.Time) (api.Snapshot, error)
+	// TakeSnapshot returns when the point is committed. It returns api.ErrConflict for a consistent snapshot if there is no freeze hook.
+	TakeSnapshot(ctx context.Context, group string, in api.SnapshotCreate) (api.Snapshot, error)
 	DeleteSnapshot(ctx context.Context, group, point string) error
 }
 
 // PointNames names points that exist.
 type PointNames interface {
 	// NameSnapshot sets or replaces the name of a point, which exempts the point from retention. An empty name makes it subject to
-	// retention again.
-	NameSnapshot(ctx context.Context, group, point, name string) (api.Snapshot, error)
+	// retention again. The expiry is replaced too.
+	NameSnapshot(ctx context.Context, group, point string, in api.SnapshotName) (api.Snapshot, error)
 }
 
 // Exporter writes points into images.
@@ -82,16 +82,16 @@ func pointRoutes(b Backend) []*route {
 			return out, err
 		}),
 		jsonRoute(calls.CreateSnapshot, func(ctx context.Context, in calls.ToGroup[api.SnapshotCreate]) (api.Snapshot, error) {
-			if in.Body.Consistent {
-				return b.Snapshots.ConsistentSnapshot(ctx, in.Group, in.Body.Name)
-			}
-			return b.Snapshots.CreateSnapshot(ctx, in.Group, in.Body.Name)
+			return b.Snapshots.TakeSnapshot(ctx, in.Group, in.Body)
 		}),
 		jsonRoute(calls.GetSnapshot, func(ctx context.Context, in calls.OfPoint) (api.Snapshot, error) {
 			return b.Snapshots.Snapshot(ctx, in.Group, in.Point)
 		}),
+		jsonRoute(calls.GetSnapshotAt, func(ctx context.Context, in calls.GetSnapshotAtIn) (api.Snapshot, error) {
+			return b.Snapshots.SnapshotAt(ctx, in.Group, in.Time)
+		}),
 		jsonRoute(calls.NameSnapshot, func(ctx context.Context, in calls.ToPoint[api.SnapshotName]) (api.Snapshot, error) {
-			return b.PointNames.NameSnapshot(ctx, in.Group, in.Point, in.Body.Name)
+			return b.PointNames.NameSnapshot(ctx, in.Group, in.Point, in.Body)
 		}),
 		emptyRoute(calls.DeleteSnapshot, func(ctx context.Context, in calls.OfPoint) error {
 			return b.Snapshots.DeleteSnapshot(ctx, in.Group, in.Point)

@@ -35,7 +35,7 @@ func (s *System) API() admin.Backend {
 		Groups:        s.gateway,
 		GroupSettings: s.groupControl, LagExplainer: s.groupControl,
 		Volumes: s.volumes, Importer: s.volumes, Answers: s.volumes, Packaging: s.volumes,
-		Snapshots: s.points, PointNames: s.points, Moments: s.points,
+		Snapshots: s.points, PointNames: s.points, Moments: s.points, Schedules: s.scheduler,
 		Retention: s.policies, Quotas: s.policies, Locks: s.policies,
 		PointReader: s.pointReader, PointFiles: s.pointReader, Exporter: s.pointReader,
 		Explainer: s.inspector, Differ: s.inspector, Places: s.inspector, TopFiler: s.inspector,
@@ -76,6 +76,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 
 	s.pointReader = points.NewReader(p, c, groups, s.pins)
 	s.points = points.NewCatalog(p, c, groups, s.pins, s.pointReader)
+	s.scheduler = points.NewScheduler(s.points, groups)
 	s.policies = points.NewPolicies(p, c, groups)
 	s.inspector = inspect.New(p, c, groups, s.pins)
 	s.standbyDisks = standby.New(p, c, groups)

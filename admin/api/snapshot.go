@@ -16,6 +16,7 @@ type Snapshot struct {
 
 	LockedUntil time.Time `json:"locked_until,omitzero" doc:"it can not be deleted before about then; absent: it is not locked"`
 	GroupID     string    `json:"group_id,omitempty"`
+	Expires     time.Time `json:"expires,omitzero" doc:"when the gateway deletes the snapshot; absent if it never does, and at a provider node"`
 }
 
 // SnapshotVolume is a volume within a point.
@@ -25,17 +26,21 @@ type SnapshotVolume struct {
 	Size   int64        `json:"size"`
 	State  string       `json:"state_hash"`
 	Chunks []ChunkCount `json:"chunks,omitempty" doc:"what the epoch of the point did to the volume; left out in lists"`
+
+	Earlier bool `json:"earlier,omitempty" doc:"set by weir snapshot list: another volume has this name now"`
 }
 
 // SnapshotCreate is the request to snapshot the current state of a group.
 type SnapshotCreate struct {
-	Name       string `json:"name" doc:"1 to 64 characters of a-z, 0-9, dot, dash, underscore; begins with a letter"`
-	Consistent bool   `json:"consistent,omitempty" doc:"let the hooks freeze and thaw of the gateway bring the applications of the source to rest meanwhile"`
+	Name          string `json:"name" doc:"1 to 64 characters of a-z, 0-9, dot, dash, underscore; begins with a letter"`
+	Consistent    bool   `json:"consistent,omitempty" doc:"let the hooks freeze and thaw of the gateway bring the applications of the source to rest meanwhile"`
+	ExpireSeconds int64  `json:"expire_seconds,omitempty" doc:"the gateway deletes the snapshot after this time; absent: never"`
 }
 
 // SnapshotName is the request to name an existing recovery point.
 type SnapshotName struct {
-	Name string `json:"name" doc:"as for a new one; empty: the point has no name any more"`
+	Name          string `json:"name" doc:"as for a new one; empty: the point has no name any more"`
+	ExpireSeconds int64  `json:"expire_seconds,omitempty" doc:"the gateway deletes the snapshot after this time; absent: never"`
 }
 
 // PointRanges lists ranges of a volume at a recovery point, in address order. The bytes between them are zero.

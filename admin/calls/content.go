@@ -18,6 +18,10 @@ var (
 	ReadPointFile = declare[ReadPointFileIn, Bytes]("readPointFile", "GET /groups/{group}/snapshots/{point}/file", Spec{
 		Summary: "The content of a file at a point", Role: Operator})
 
+	ReadPointArchive = declare[ReadPointArchiveIn, Bytes]("readPointArchive", "GET /groups/{group}/snapshots/{point}/archive", Spec{
+		Summary: "A file or a directory tree at a point, with its metadata, as a tar archive; weir-skipped-files.txt in it lists the files that could not be read",
+		Role:    Operator})
+
 	PlaceFile = declare[PlaceFileIn, api.FilePlace]("placeFile", "GET /volumes/{volume}/file", Spec{
 		Summary: "Where a file lies on a volume, or on VOLUME@POINT", Role: Operator})
 
@@ -57,6 +61,16 @@ type ReadPointFileIn struct {
 	Volume string `query:"volume" doc:"volume of the group; may be left out when there is one"`
 	Path   string `query:"path" doc:"from the root of its file system; the root when absent"`
 	Part
+	IgnoreJournal bool `query:"ignore_journal" doc:"read although the file system's journal was not replayed; content may be outdated or wrong"`
+}
+
+// ReadPointArchiveIn is the input of ReadPointArchive.
+type ReadPointArchiveIn struct {
+	Group         string `path:"group"`
+	Point         string `path:"point"`
+	Volume        string `query:"volume" doc:"volume of the group; may be left out when there is one"`
+	Path          string `query:"path" doc:"from the root of its file system; the root when absent"`
+	IgnoreJournal bool   `query:"ignore_journal" doc:"read although the file system's journal was not replayed; content may be outdated or wrong"`
 }
 
 // PlaceFileIn is the input of PlaceFile.

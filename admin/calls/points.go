@@ -2,6 +2,7 @@ package calls
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -16,6 +17,9 @@ var (
 
 	GetSnapshot = declare[OfPoint, api.Snapshot]("getSnapshot", "GET /groups/{group}/snapshots/{point}", Spec{
 		Summary: "One point, by name or end sequence, with what its epoch did to each volume"})
+
+	GetSnapshotAt = declare[GetSnapshotAtIn, api.Snapshot]("getSnapshotAt", "GET /groups/{group}/snapshot-at", Spec{
+		Summary: "The newest point that is not after a time"})
 
 	NameSnapshot = declare[ToPoint[api.SnapshotName], api.Snapshot]("nameSnapshot", "PATCH /groups/{group}/snapshots/{point}", Spec{
 		Summary: "Name a point that exists, so that it is kept; with an empty name the retention rule has it again", State: pointState})
@@ -39,6 +43,12 @@ var pointState = part(GetSnapshot, func(p api.Snapshot) any {
 type ListSnapshotsIn struct {
 	Group string `path:"group"`
 	Page
+}
+
+// GetSnapshotAtIn is the input of GetSnapshotAt.
+type GetSnapshotAtIn struct {
+	Group string    `path:"group"`
+	Time  time.Time `query:"time" required:"true" doc:"RFC 3339; not in the future"`
 }
 
 // RevertIn is the input of Revert.

@@ -4,12 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
-// ErrUnreadable is wrapped by the error for a file whose content cannot be reconstructed from its blocks alone.
-var ErrUnreadable = errors.New("the content of the file can not be read")
+var (
+	// ErrUnreadable is wrapped by the error for a file that cannot be reconstructed from the blocks of its volume.
+	ErrUnreadable = errors.New("cannot be read")
+	// ErrJournal is wrapped, in addition, if Files.IgnoreJournal would allow the read.
+	ErrJournal = errors.New("the file system may have newer changes")
+)
 
 // Content reads one file of a volume that does not change. It is safe for concurrent use only if the View is.
 type Content struct {
@@ -18,17 +24,55 @@ type Content struct {
 	runs []fs.Run
 }
 
-// Content returns a reader for the file. The error wraps ErrUnreadable if the file is encrypted, compressed, damaged or
-// too fragmented, if it is neither a regular file nor a symbolic link, or if journal entries that were not replayed may
-// have changed it.
-func (f *FileAt) Content() (*Content, error) {
-	if why := unreadable(f.Inode); why != "" {
-		return nil, fmt.Errorf("%w: %s", ErrUnreadable, why)
+// Check returns an error that wraps ErrUnreadable if the file is encrypted, compressed, damaged or too fragmented, or if journal
+// entries that were not replayed may have changed it. A damaged directory passes, because its other entries can be read.
+func (f *FileAt) Check() error {
+	if why := unreadable(f.Inode); why != "" && (f.Inode.Type != fs.Dir || f.Inode.Opaque != "") {
+		return fmt.Errorf("%w: %s", ErrUnreadable, why)
 	}
-	if why := f.on.Replayed.Cut; why != "" {
-		return nil, fmt.Errorf("%w: it may have been changed since: %s; a clone that is mounted shows it", ErrUnreadable, why)
+	if why := f.on.Replayed.Cut; why != "" && !f.ignoreJournal {
+		return fmt.Errorf("%w: %w: %s", ErrUnreadable, ErrJournal, why)
+	}
+	return nil
+}
+
+// Content returns a reader for a regular file that passes Check. Otherwise the error wraps ErrUnreadable.
+func (f *FileAt) Content() (*Content, error) {
+	if f.Inode.Type != fs.File {
+		return nil, fmt.Errorf("%w: it is of type %s", ErrUnreadable, f.Inode.Type)
+	}
+	if err := f.Check(); err != nil {
+		return nil, err
 	}
 	return newContent(f.Inode, f.on.View), nil
+}
+
+// Readlink returns the target of a symbolic link. The error wraps ErrUnreadable if the link is encrypted or damaged.
+func (f *FileAt) Readlink() (string, error) {
+	if why := unreadable(f.Inode); why != "" {
+		return "", fmt.Errorf("%w: %s", ErrUnreadable, why)
+	}
+	target, err := f.on.Readlink(f.Inode)
+	if err == nil && strings.Contains(target, "\x00") {
+		err = fs.ErrDamaged
+	}
+	return target, unreadableIfDamaged(err)
+}
+
+// Xattrs returns the file's extended attributes. The error wraps ErrUnreadable if they are damaged.
+func (f *FileAt) Xattrs() ([]fs.Xattr, error) {
+	list, err := f.on.Xattrs(f.Inode)
+	if err == nil && slices.ContainsFunc(list, func(a fs.Xattr) bool { return strings.Contains(a.Name, "\x00") }) {
+		list, err = nil, fs.ErrDamaged
+	}
+	return list, unreadableIfDamaged(err)
+}
+
+func unreadableIfDamaged(err error) error {
+	if errors.Is(err, fs.ErrDamaged) {
+		return fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	return err
 }
 
 func newContent(ino *fs.Inode, view fs.View) *Content {
@@ -40,18 +84,28 @@ func newContent(ino *fs.Inode, view fs.View) *Content {
 // unreadable explains why an inode's content cannot be read from its blocks. It returns "" if it can.
 func unreadable(ino *fs.Inode) string {
 	switch {
-	case ino.Type != fs.File && ino.Type != fs.Symlink:
-		return "it is of type " + ino.Type.String()
 	case ino.Opaque != "":
 		return "it is " + ino.Opaque
 	case ino.Partial:
-		return "its blocks are not all known: it is damaged, or in too many pieces"
+		return "it is damaged, or has too many extents"
 	}
 	return ""
 }
 
 // Size returns the file's size in bytes.
 func (c *Content) Size() int64 { return c.ino.Size }
+
+// DataRanges returns the ranges of the file that are not holes.
+func (c *Content) DataRanges() fs.Ranges {
+	if c.ino.Inline != nil {
+		return fs.Union([]target.Range{{Len: c.ino.Size}})
+	}
+	var ranges []target.Range
+	for _, r := range c.runs {
+		ranges = append(ranges, target.Range{Off: r.File, Len: r.Len})
+	}
+	return fs.Union(ranges).Within(0, c.ino.Size-c.ino.Unwritten)
+}
 
 // ReadAt fills p from offset off of the file. The range must lie within the file. Holes read as zeroes.
 func (c *Content) ReadAt(p []byte, off int64) error {
@@ -65,22 +119,7 @@ func (c *Content) ReadAt(p []byte, off int64) error {
 		}
 		return nil
 	}
-	end := min(off+int64(len(p)), c.ino.Size-c.ino.Unwritten)
-	i, _ := slices.BinarySearchFunc(c.runs, off, func(r fs.Run, off int64) int {
-		if r.File+r.Len <= off {
-			return -1
-		}
-		return 1
-	})
-	for ; i < len(c.runs) && c.runs[i].File < end; i++ {
-		r := c.runs[i]
-		from, to := max(r.File, off), min(r.File+r.Len, end)
-		if from >= to {
-			continue
-		}
-		if err := c.view.ReadAt(p[from-off:to-off], r.Off+from-r.File); err != nil {
-			return err
-		}
-	}
-	return nil
+	written := min(int64(len(p)), max(c.ino.Size-c.ino.Unwritten-off, 0))
+	_, err := fs.ReadRuns(c.view, c.runs, p[:written], off)
+	return err
 }

@@ -49,23 +49,23 @@ func checkLists(t *testing.T, files *Files, want map[string]fstest.Entry) {
 		}
 	}
 	for dir, n := range in {
-		got, ok, err := files.List(t.Context(), dir)
-		if err != nil {
-			t.Fatal(err)
+		got, err := files.List(t.Context(), dir)
+		if got == nil || err != nil {
+			t.Fatal(dir, err)
 		}
 		found := 0
-		for _, e := range got {
+		for _, e := range got.Entries {
 			if w, there := want[e.Path]; there && (e.Inode.Type == fs.Dir) == w.Mode.IsDir() {
 				found++
 			} else if dir != "/" {
 				t.Errorf("%s lists %s, which is not there", dir, e.Path)
 			}
 		}
-		if !ok || found != n {
+		if got.Partial || found != n {
 			t.Errorf("%s lists %d of %d entries", dir, found, n)
 		}
 	}
-	if _, ok, err := files.List(t.Context(), "/no/such"); ok || err != nil {
+	if l, err := files.List(t.Context(), "/no/such"); l != nil || err != nil {
 		t.Errorf("a directory that is not there is listed, %v", err)
 	}
 }

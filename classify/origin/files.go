@@ -3,7 +3,9 @@ package origin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -15,6 +17,9 @@ import (
 // Files looks up the files of a volume by path. It reads only the directories along the path, however many files there
 // are. The volume must not change while Files is in use. It is safe for concurrent use only if the View is.
 type Files struct {
+	// IgnoreJournal allows reading from a file system whose journal was not replayed completely. Content may then be outdated or wrong.
+	IgnoreJournal bool
+
 	name      string
 	systems   []layout.Found
 	locations []location
@@ -35,11 +40,6 @@ func OpenFiles(ctx context.Context, r fs.View, size int64) (*Files, error) {
 
 // FileSystem summarizes the volume's layout for the user. It returns "" if nothing was recognized.
 func (f *Files) FileSystem() string { return f.name }
-
-// Unreplayed reports whether a file system is read without replaying its log, so that recent changes may be missing.
-func (f *Files) Unreplayed() bool {
-	return slices.ContainsFunc(f.systems, func(s layout.Found) bool { return s.Kind() == "ntfs" })
-}
 
 // ReplayWarning explains to the user why a file system's journal was not replayed completely. It returns "" if none has this
 // problem.
@@ -78,59 +78,63 @@ func (f *Files) PathWarning(p string) string {
 
 // Entry is a name in a directory.
 type Entry struct {
-	Name  string
-	Path  string // path by which Find and List reach the entry
-	Inode *fs.Inode
+	Name   string
+	Path   string // path by which Find and List reach the entry
+	Inode  *fs.Inode
+	Target string // of a symbolic link; "" if it cannot be read
 }
 
-// List returns the entries of a directory, sorted by name with directories first. there is false if the directory does
-// not exist. The listing of "/" also includes the file systems whose mount points are unknown.
-func (f *Files) List(ctx context.Context, dir string) (out []Entry, there bool, err error) {
-	if dir == "" {
-		dir = "/"
-	}
-	if dir, err = f.follow(ctx, dir); err != nil {
-		return nil, false, err
-	}
-	if path.Clean(dir) == "/" {
-		if out, err = f.unmounted(); err != nil {
-			return nil, false, err
-		}
-	}
-	i, rest := inside(f.locations, dir)
-	if i < 0 {
-		return out, path.Clean(dir) == "/", nil
-	}
-	s := f.systems[i]
-	d, err := lookUp(ctx, s, rest)
-	if err != nil || d == nil || d.Type != fs.Dir {
-		return nil, false, err
-	}
-	names, err := namesIn(s, d)
+// Listing is the content of a directory.
+type Listing struct {
+	Entries []Entry // sorted by name, with directories first
+	Partial bool    // entries are missing, because the directory is damaged or too large
+	// Unreplayed explains why the journal of the directory's file system was not replayed completely. It is "" if it was.
+	Unreplayed string
+}
+
+// List returns the content of a directory, or nil if it does not exist. The listing of "/" also includes the file systems whose
+// mount points are unknown.
+func (f *Files) List(ctx context.Context, dir string) (*Listing, error) {
+	dir, err := f.follow(ctx, cmp.Or(dir, "/"))
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
-	for name, number := range names {
-		if err := ctx.Err(); err != nil {
-			return nil, false, err
-		}
-		at := f.locations[i].outside(path.Join(rest, name))
-		ino, err := f.mountedOr(at, s, number)
-		if err != nil {
-			return nil, false, err
-		}
-		if ino != nil {
-			ino.Runs, ino.Nodes, ino.Inline = nil, nil, nil // save memory, because a directory can have many entries
-			out = append(out, Entry{name, at, ino})
-		}
+	d, err := f.at(ctx, dir)
+	isRoot, out := path.Clean(dir) == "/", &Listing{}
+	switch {
+	case err != nil:
+		return nil, err
+	case d != nil && d.Inode.Type == fs.Dir:
+		err = f.children(ctx, d, out.add)
+		out.Partial, out.Unreplayed = out.Partial || d.Inode.Partial, d.on.Replayed.Cut
+	case !isRoot:
+		return nil, nil
 	}
-	slices.SortFunc(out, func(a, b Entry) int {
-		if (a.Inode.Type == fs.Dir) != (b.Inode.Type == fs.Dir) {
-			return cmp.Compare(b2i(b.Inode.Type == fs.Dir), b2i(a.Inode.Type == fs.Dir))
-		}
-		return cmp.Compare(a.Name, b.Name)
+	if isRoot && err == nil {
+		var others []Entry
+		others, err = f.unmounted()
+		out.Entries = append(out.Entries, others...)
+	}
+	slices.SortFunc(out.Entries, func(a, b Entry) int {
+		return cmp.Or(cmp.Compare(b2i(b.Inode.Type == fs.Dir), b2i(a.Inode.Type == fs.Dir)), cmp.Compare(a.Name, b.Name))
 	})
-	return out, true, nil
+	return out, err
+}
+
+func (l *Listing) add(name string, file *FileAt) (err error) {
+	if file.Inode == nil {
+		l.Partial = true
+		return nil
+	}
+	e := Entry{Name: name, Path: file.Path, Inode: file.Inode}
+	if file.Inode.Type == fs.Symlink {
+		if e.Target, err = file.Readlink(); err != nil && !errors.Is(err, ErrUnreadable) {
+			return err
+		}
+	}
+	e.Inode.Runs, e.Inode.Nodes, e.Inode.Inline = nil, nil, nil // save memory, because a directory can have many entries
+	l.Entries = append(l.Entries, e)
+	return nil
 }
 
 func b2i(b bool) int {
@@ -140,25 +144,44 @@ func b2i(b bool) int {
 	return 0
 }
 
-// namesIn maps the names in a directory to inode numbers. It omits reserved inodes.
-func namesIn(s layout.Found, d *fs.Inode) (map[string]uint64, error) {
+// children calls visit for each entry of a directory, in order of name. A mount point stands for the root of the mounted file
+// system. An entry whose inode is not in use has no Inode. If entries are missing or have invalid names, dir.Inode.Partial is set.
+func (f *Files) children(ctx context.Context, dir *FileAt, visit func(name string, file *FileAt) error) error {
 	names := map[string]uint64{}
-	err := s.ReadDir(d, func(name []byte, child uint64) bool {
-		if !s.Reserved(child) {
+	err := dir.on.ReadDir(dir.Inode, func(name []byte, child uint64) bool {
+		switch _, twice := names[string(name)]; {
+		case dir.on.Reserved(child):
+		case twice || len(names) == maxFiles || !validName(string(name)):
+			dir.Inode.Partial = true
+		default:
 			names[string(name)] = child
 		}
-		return len(names) < maxFiles
+		return true
 	})
-	return names, err
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		file, number := f.fileIn(dir.system, path.Join(dir.inner, name), nil), names[name]
+		if i := slices.IndexFunc(f.locations, func(l location) bool { return l.mount == file.Path }); i >= 0 {
+			file, number = f.fileIn(i, "/", nil), f.systems[i].Root()
+		}
+		if file.Inode, err = file.on.Inode(number); err == nil {
+			err = visit(name, file)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// mountedOr returns the root of the file system mounted at the path at, or the given inode of s if that is not a mount
-// point.
-func (f *Files) mountedOr(at string, s layout.Found, number uint64) (*fs.Inode, error) {
-	if i := slices.IndexFunc(f.locations, func(p location) bool { return p.mount == at }); i >= 0 {
-		return f.systems[i].Inode(f.systems[i].Root())
-	}
-	return s.Inode(number)
+// validName reports whether a name is one component of a path.
+func validName(name string) bool {
+	return name != "" && name != "." && name != ".." && !strings.ContainsAny(name, "/\x00")
 }
 
 // unmounted returns an entry for each file system whose mount point is unknown.
@@ -173,7 +196,7 @@ func (f *Files) unmounted() ([]Entry, error) {
 			return nil, err
 		}
 		if root != nil {
-			out = append(out, Entry{f.locations[i].label, f.locations[i].outside("/"), root})
+			out = append(out, Entry{Name: f.locations[i].label, Path: f.locations[i].outside("/"), Inode: root})
 		}
 	}
 	return out, nil
@@ -184,17 +207,31 @@ type FileAt struct {
 	Path  string // path as the machine sees it
 	Inode *fs.Inode
 
-	on layout.Found
+	on            layout.Found
+	system        int    // index of on in Files.systems
+	inner         string // path within the file system
+	ignoreJournal bool
 }
 
-// Find returns the file at path p, or nil if there is none. It follows symbolic links in all but the last component.
+func (f *Files) fileIn(system int, inner string, ino *fs.Inode) *FileAt {
+	return &FileAt{Path: f.locations[system].outside(inner), Inode: ino, on: f.systems[system], system: system, inner: inner, ignoreJournal: f.IgnoreJournal}
+}
+
+// FileID identifies a file on its volume. Hard links have the same FileID.
+type FileID struct {
+	system int
+	inode  uint64
+}
+
+// ID returns the file's identity.
+func (f *FileAt) ID() FileID { return FileID{f.system, f.Inode.Number} }
+
+// Find returns the file at path p, or nil if there is none. It follows symbolic links in all but the last component,
+// and in the last one too if p ends with a slash.
 func (f *Files) Find(ctx context.Context, p string) (*FileAt, error) {
 	dir, name := path.Split(p)
-	if found, err := f.at(ctx, p); found != nil || err != nil || dir == "" {
-		return found, err
-	}
 	dir, err := f.follow(ctx, dir)
-	if err != nil {
+	if err != nil || dir == "" {
 		return nil, err
 	}
 	return f.at(ctx, dir+"/"+name)
@@ -209,7 +246,7 @@ func (f *Files) at(ctx context.Context, p string) (*FileAt, error) {
 	if err != nil || ino == nil {
 		return nil, err
 	}
-	return &FileAt{Path: f.locations[i].outside(rest), Inode: ino, on: f.systems[i]}, nil
+	return f.fileIn(i, rest, ino), nil
 }
 
 // Runs are the locations of the file's content on the volume, in address order.

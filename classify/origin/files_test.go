@@ -35,7 +35,7 @@ func TestFilesReadTheWayOnly(t *testing.T) {
 		if f, err := files.Find(t.Context(), "/etc/nginx/nginx.conf"); err != nil || f == nil || f.Inode.Size != 1 {
 			t.Fatalf("found %+v, %v", f, err)
 		}
-		if l, ok, err := files.List(t.Context(), "/etc"); err != nil || !ok || len(l) != 1 {
+		if l, err := files.List(t.Context(), "/etc"); err != nil || l == nil || len(l.Entries) != 1 {
 			t.Fatalf("listed %+v, %v", l, err)
 		}
 		find, view.bytes = view.bytes, 0

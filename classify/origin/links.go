@@ -2,6 +2,7 @@ package origin
 
 import (
 	"context"
+	"errors"
 	"path"
 	"strings"
 
@@ -12,8 +13,7 @@ import (
 const linksMax = 40
 
 // follow resolves the symbolic links in a path, such as /lib to /usr/lib. Targets are resolved in the machine's directory
-// tree or, if the mount point of the link's file system is unknown, within that file system. Only links whose target is
-// stored in the inode are followed.
+// tree or, if the mount point of the link's file system is unknown, within that file system.
 func (f *Files) follow(ctx context.Context, p string) (string, error) {
 	label, rest := "", p
 	if !path.IsAbs(p) {
@@ -31,13 +31,20 @@ func (f *Files) follow(ctx context.Context, p string) (string, error) {
 		switch {
 		case err != nil || next == nil || links > linksMax:
 			return p, err
-		case next.Inode.Type != fs.Symlink || len(next.Inode.Inline) == 0 || unreadable(next.Inode) != "":
+		case next.Inode.Type != fs.Symlink:
 			at = path.Join(at, name)
 			continue
-		case next.Inode.Inline[0] == '/':
+		}
+		target, err := next.Readlink()
+		switch {
+		case errors.Is(err, ErrUnreadable):
+			return p, nil
+		case err != nil:
+			return p, err
+		case path.IsAbs(target):
 			at = "/"
 		}
-		rest = string(next.Inode.Inline) + "/" + rest
+		rest = target + "/" + rest
 		links++
 	}
 	return label + at, nil

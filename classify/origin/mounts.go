@@ -131,7 +131,7 @@ type fstabEntry struct{ device, dir, kind string }
 // readFstab parses /etc/fstab. It returns no entries if the file is missing or unreadable.
 func readFstab(ctx context.Context, s layout.Found) ([]fstabEntry, error) {
 	ino, err := lookUp(ctx, s, "/etc/fstab")
-	if err != nil || ino == nil || ino.Size > fstabMax || unreadable(ino) != "" {
+	if err != nil || ino == nil || ino.Type != fs.File || ino.Size > fstabMax || unreadable(ino) != "" {
 		return nil, err
 	}
 	text := make([]byte, ino.Size)

@@ -64,12 +64,12 @@ func partitioned(t *testing.T, images ...string) (fs.View, int64) {
 
 func listed(t *testing.T, files *Files, dir string) map[string]string {
 	t.Helper()
-	l, ok, err := files.List(t.Context(), dir)
-	if !ok || err != nil {
-		t.Errorf("%s is not there, %v", dir, err)
+	l, err := files.List(t.Context(), dir)
+	if l == nil || err != nil {
+		t.Fatalf("%s does not exist: %v", dir, err)
 	}
 	out := map[string]string{}
-	for _, e := range l {
+	for _, e := range l.Entries {
 		out[e.Name] = e.Path
 		if f, err := files.Find(t.Context(), e.Path); err != nil || f == nil || f.Inode.Number != e.Inode.Number {
 			t.Errorf("%s is %+v by its path, %v", e.Path, f, err)

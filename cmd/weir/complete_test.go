@@ -38,7 +38,7 @@ func TestCompletionsAreWhole(t *testing.T) {
 }
 
 // withoutCommand are the calls that only pages and programs make.
-var withoutCommand = []string{"getMe", "changePassword", "getUser", "nameSnapshot", "listDecisions", "listGroups"}
+var withoutCommand = []string{"getMe", "changePassword", "getUser", "listDecisions", "listGroups"}
 
 // Every call is made by a command, itself or through a method of the client.
 func TestEveryCallHasACommand(t *testing.T) {

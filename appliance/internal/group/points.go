@@ -70,7 +70,9 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 		return api.Snapshot{}, api.Advise(err, "weir events says whether point %s is made all the same", name)
 	}
 	g.Event("info", "snapshot.created", fmt.Sprintf("point %s at %d was made", name, p.GetPoint().GetEnd()))
-	return describe.Snapshot(g.Name, p, false), nil
+	out := describe.Snapshot(g.Name, p, false)
+	out.Expires = g.Expires(name, end)
+	return out, nil
 }
 
 // ReservePointName prevents another point with the same name until release is called. The cluster learns a name only when its point

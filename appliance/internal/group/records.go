@@ -50,6 +50,9 @@ type Record struct {
 	Limit     *storedLimit   `json:"limit,omitempty"`     // bandwidth limit; nil for the configured one
 	Objective *time.Duration `json:"objective,omitempty"` // recovery point objective in ns; nil for the configured one
 	Weight    int            `json:"weight,omitempty"`    // 0 for the configured one
+
+	Schedules []Schedule `json:"schedules,omitempty"` // sorted by name
+	Expiries  []Expiry   `json:"expiries,omitempty"`
 }
 
 // RecordsDir is the subdirectory of the data directory that holds the groups' records.

@@ -171,7 +171,7 @@ func (d *differ) describe(out *api.SnapshotDiff, found *origin.Difference, limit
 			out.Omitted = len(found.Files) - limit
 			break
 		}
-		out.Files = append(out.Files, api.FileChange{Change: string(c.Change), Path: c.Path, OldPath: c.OldPath, Type: c.Type.String(),
+		out.Files = append(out.Files, api.FileChange{Change: string(c.Change), Path: api.EscapePath(c.Path), OldPath: api.EscapePath(c.OldPath), Type: c.Type.String(),
 			Inode: c.Number, Size: c.Size, OldSize: c.OldSize, Bytes: c.Sum(), Classes: classBytes(c.Bytes)})
 	}
 	for kind, n := range found.Elsewhere {

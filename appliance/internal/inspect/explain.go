@@ -187,7 +187,7 @@ func explainRegions(t *origin.Tree, off, n int64) []api.ExplainPart {
 		}
 		part := api.ExplainPart{Range: api.Range{Off: at, Len: end - at}, Region: o.Kind.String()}
 		if o.File != nil {
-			part.Path, part.Inode, part.At = o.File.Path(), o.File.Number, max(o.Off, 0)
+			part.Path, part.Inode, part.At = api.EscapePath(o.File.Path()), o.File.Number, max(o.Off, 0)
 		}
 		out = append(out, part)
 		at = end

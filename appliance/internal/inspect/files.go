@@ -92,7 +92,7 @@ func sumOf[K comparable](m map[K]*topSum, k K) *topSum {
 
 func (t *topCount) describe(out *api.TopFiles, limit int) {
 	for f, s := range t.files {
-		out.Files = append(out.Files, api.TopFile{Path: f.Path(), Inode: f.Number, Type: f.Type.String(), Size: f.Size,
+		out.Files = append(out.Files, api.TopFile{Path: api.EscapePath(f.Path()), Inode: f.Number, Type: f.Type.String(), Size: f.Size,
 			Wire: s.wire, Changed: s.changed, Classes: classBytes(s.classes)})
 	}
 	slices.SortFunc(out.Files, func(a, b api.TopFile) int {
@@ -120,6 +120,9 @@ func (s *Inspector) FilePlace(ctx context.Context, volume, path string) (api.Fil
 	if err != nil {
 		return api.FilePlace{}, err
 	}
+	if path, err = pointdev.GuestPath(ctx, files, path); err != nil {
+		return api.FilePlace{}, err
+	}
 	f, err := files.Find(ctx, path)
 	if err != nil {
 		return api.FilePlace{}, err
@@ -127,7 +130,7 @@ func (s *Inspector) FilePlace(ctx context.Context, volume, path string) (api.Fil
 	if f == nil {
 		return api.FilePlace{}, fmt.Errorf("%w: file %q on %s (%s)", api.ErrNotFound, path, volume, orNothing(files.FileSystem()))
 	}
-	out := api.FilePlace{Volume: name, Path: f.Path, Inode: f.Inode.Number, Type: f.Inode.Type.String(), Size: f.Inode.Size}
+	out := api.FilePlace{Volume: name, Path: api.EscapePath(f.Path), Inode: f.Inode.Number, Type: f.Inode.Type.String(), Size: f.Inode.Size}
 	for _, r := range f.Runs() {
 		out.Runs = append(out.Runs, api.FileRun{FileOffset: r.File, Range: api.Range{Off: r.Off, Len: r.Len}})
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target"
@@ -27,6 +28,9 @@ func NewReadAhead(d target.Device) *readAhead { return &readAhead{d: d, blocks: 
 
 // ReadAt fills p. Bytes beyond the end of the volume are zero.
 func (r *readAhead) ReadAt(p []byte, off int64) error {
+	if len(p) >= aheadBytes && off >= 0 && int64(len(p)) <= r.d.Size()-off {
+		return inspect(r.d, p, off) // the content of a large file would only displace the metadata
+	}
 	for len(p) > 0 {
 		if off >= r.d.Size() || off < 0 {
 			clear(p)
@@ -79,4 +83,15 @@ func OpenFiles(ctx context.Context, d target.Device) (*origin.Files, error) {
 		return nil, fmt.Errorf("file system: %w", err)
 	}
 	return f, nil
+}
+
+// GuestPath returns the path in files that a user means: the one that p stands for in a listing (see api.EscapePath) if it exists,
+// and otherwise p itself.
+func GuestPath(ctx context.Context, files *origin.Files, p string) (string, error) {
+	if unescaped := api.UnescapePath(p); unescaped != p {
+		if f, err := files.Find(ctx, unescaped); f != nil || err != nil {
+			return unescaped, err
+		}
+	}
+	return p, nil
 }

@@ -183,18 +183,22 @@ func (x *readings) close() error {
 
 // volumeAt finds a volume at a point of a group. All three are given by the names that users use.
 func (s *Reader) volumeAt(ctx context.Context, group, point, volume string) (*pointdev.Device, *rpc.PointInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
-	defer cancel()
-	id, _, err := s.groups.ID(ctx, group)
-	if err != nil {
-		return nil, nil, err
-	}
-	info, err := cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], point)
+	info, err := s.findPoint(ctx, group, point)
 	if err != nil {
 		return nil, nil, err
 	}
 	d, err := pointdev.At(s.cluster.Calls, info, volume, point)
 	return d, info, err
+}
+
+func (s *Reader) findPoint(ctx context.Context, group, point string) (*rpc.PointInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	id, _, err := s.groups.ID(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	return cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], point)
 }
 
 // rangeGap is the largest run of zeroes that is merged into the surrounding data range.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
@@ -60,24 +60,20 @@ func (r *fileSystemCache) forget() {
 
 // volumeInPoint finds the volume of a group at a point. The name of the volume may be left out when the point has one.
 func (s *Reader) volumeInPoint(ctx context.Context, group, point, volume string) (*pointdev.Device, error) {
-	g, err := s.groups.Find(group)
+	if _, err := s.cluster.Up(); err != nil {
+		return nil, err
+	}
+	p, err := s.findPoint(ctx, group, point)
 	if err != nil {
 		return nil, err
 	}
 	if volume == "" {
-		ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
-		defer cancel()
-		id := g.Path.ID()
-		p, err := cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], point)
-		if err != nil {
-			return nil, err
-		}
 		if len(p.Volumes) != 1 {
-			return nil, fmt.Errorf("%w: the point has %d volumes: say which", api.ErrInvalid, len(p.Volumes))
+			return nil, fmt.Errorf("%w: the point has %d volumes, so the request must name one", api.ErrInvalid, len(p.Volumes))
 		}
 		volume = p.Volumes[0].Name
 	}
-	return g.PointDevice(volume, point)
+	return pointdev.At(s.cluster.Calls, p, volume, point)
 }
 
 // PointFiles implements admin.PointFiles.
@@ -96,74 +92,98 @@ func (s *Reader) PointFiles(ctx context.Context, group, point, volume, path stri
 
 func listPoint(ctx context.Context, d *pointdev.Device, files *origin.Files, path string, limit int) (api.PointFiles, error) {
 	volume, _, _ := strings.Cut(d.Name, "@")
-	out := api.PointFiles{Volume: volume, Path: path, FileSystem: files.FileSystem(), Complete: files.ReplayWarning() == "", Items: []api.PointFile{}}
+	out := api.PointFiles{Volume: volume, FileSystem: files.FileSystem(), Complete: files.ReplayWarning() == "", Items: []api.PointFile{}}
+	path, err := pointdev.GuestPath(ctx, files, path)
+	if out.Path = api.EscapePath(path); err != nil {
+		return out, err
+	}
 	if out.FileSystem == "" {
-		out.Notes = append(out.Notes, "no file system is known on the volume: open the point as a clone to look at it")
+		out.Notes = append(out.Notes, "The volume has no file system that Weir knows. Mount a clone of the point to see its files.")
 		return out, nil
 	}
-	if files.Unreplayed() {
-		out.Notes = append(out.Notes, "NTFS is read without its log: what was changed in the last seconds before the point may be missing or old; a clone that is mounted shows all of it")
-	}
 	if why := files.ReplayWarning(); why != "" {
-		out.Notes = append(out.Notes, "what was changed last may be missing or old: "+why+"; a clone that is mounted shows all of it")
+		out.Notes = append(out.Notes, "The latest changes to a file system may be missing: "+why+". A mounted clone shows them.")
 	}
 	if path == "/" {
 		out.Notes = append(out.Notes, files.Unreadable()...)
 	} else if why := files.PathWarning(path); why != "" {
 		out.Notes = append(out.Notes, why)
 	}
-	list, ok, err := files.List(ctx, path)
-	if err == nil && !ok {
+	list, err := files.List(ctx, path)
+	if err == nil && list == nil {
 		err = notInPoint("directory", path, d, files)
 	}
 	if err != nil {
 		return out, err
 	}
-	if len(list) > limit {
-		out.Omitted = len(list) - limit
-		list = list[:limit]
-	}
-	for _, e := range list {
-		out.Items = append(out.Items, api.PointFile{Name: e.Name, Path: e.Path, Type: e.Inode.Type.String(), Size: e.Inode.Size,
-			Modified: e.Inode.Modified, Inode: e.Inode.Number})
+	out.Complete, out.Unreplayed, out.Omitted = out.Complete && !list.Partial, list.Unreplayed, max(len(list.Entries)-limit, 0)
+	for _, e := range list.Entries[:len(list.Entries)-out.Omitted] {
+		out.Items = append(out.Items, describeEntry(e))
 	}
 	return out, nil
 }
+
+func describeEntry(e origin.Entry) api.PointFile {
+	f := api.PointFile{Name: api.EscapePath(e.Name), Path: api.EscapePath(e.Path), Target: api.EscapePath(e.Target),
+		Type: e.Inode.Type.String(), Size: e.Inode.Size, Inode: e.Inode.Number}
+	if year := e.Inode.Modified.Year(); year >= 0 && year <= 9999 { // JSON has no other years
+		f.Modified = e.Inode.Modified
+	}
+	if u := e.Inode.Unix; u.Mode != 0 {
+		f.Mode, f.ModeText, f.UID, f.GID, f.Links = fmt.Sprintf("%04o", u.Mode&^fs.ModeType), u.ModeText(), &u.UID, &u.GID, e.Inode.Links
+	}
+	return f
+}
+
+// mountAdvice is the advice for files that only a kernel can read.
+const mountAdvice = "mount a clone of the point, and look there"
 
 // notInPoint returns the error for a missing path, with the reason why the path may exist on the machine nevertheless.
 func notInPoint(what, path string, d *pointdev.Device, files *origin.Files) error {
 	err := fmt.Errorf("%w: %s %q in %s", api.ErrNotFound, what, path, d.Name)
 	if why := cmp.Or(files.PathWarning(path), files.ReplayWarning()); why != "" {
-		return api.Advise(fmt.Errorf("%w: %s", err, why), "open the point as a clone, mount it, and look there")
+		return api.Advise(fmt.Errorf("%w: %s", err, why), mountAdvice)
 	}
 	return err
 }
 
-// PointFile implements admin.PointFiles.
-func (s *Reader) PointFile(ctx context.Context, group, point, volume, path string) (admin.FileContent, error) {
-	d, err := s.volumeInPoint(ctx, group, point, volume)
+// openFile finds a file that can be read. It does not use the cache, because the content is read while others browse.
+func openFile(ctx context.Context, d *pointdev.Device, path string, ignoreJournal bool) (*origin.Files, *origin.FileAt, error) {
+	files, err := pointdev.OpenFiles(ctx, d)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	files, err := pointdev.OpenFiles(ctx, d) // not from the cache, because the content is read while others browse
-	if err != nil {
-		return nil, err
+	files.IgnoreJournal = ignoreJournal
+	if path, err = pointdev.GuestPath(ctx, files, cmp.Or(path, "/")); err != nil {
+		return nil, nil, err
 	}
 	f, err := files.Find(ctx, path)
-	switch {
-	case err != nil:
-		return nil, err
-	case f == nil:
-		return nil, notInPoint("file", path, d, files)
-	case f.Inode.Type != fs.File:
-		return nil, fmt.Errorf("%w: %s is of type %s, and only files have content", api.ErrInvalid, path, f.Inode.Type)
+	if f == nil {
+		return nil, nil, cmp.Or(err, notInPoint("file", path, d, files))
 	}
-	c, err := f.Content()
-	if errors.Is(err, origin.ErrUnreadable) {
-		return nil, api.Advise(fmt.Errorf("%w: %s: %w", api.ErrUnsupported, path, err), "open the point as a clone, mount it, and read the file there")
+	if err = f.Check(); err == nil {
+		return files, f, nil
 	}
+	advice := mountAdvice
+	if errors.Is(err, origin.ErrJournal) {
+		advice += "; or add --ignore-journal, and check the files that were changed shortly before the point"
+	}
+	return nil, nil, api.Advise(fmt.Errorf("%w: %q %w", api.ErrUnsupported, path, err), "%s", advice)
+}
+
+// PointFile implements admin.PointFiles.
+func (s *Reader) PointFile(ctx context.Context, in calls.ReadPointFileIn) (admin.FileContent, error) {
+	d, err := s.volumeInPoint(ctx, in.Group, in.Point, in.Volume)
 	if err != nil {
 		return nil, err
 	}
-	return c, nil
+	_, f, err := openFile(ctx, d, in.Path, in.IgnoreJournal)
+	if err != nil {
+		return nil, err
+	}
+	if f.Inode.Type != fs.File {
+		return nil, api.Advise(fmt.Errorf("%w: %q is of type %s, and only files have content", api.ErrInvalid, f.Path, f.Inode.Type),
+			"add --tar to get it as an archive")
+	}
+	return f.Content()
 }

@@ -30,6 +30,10 @@ import (
 // CreateMoment implements admin.Moments.
 func (s *Catalog) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Moment, error) {
 	out := api.Moment{Name: in.Name}
+	life, err := lifetimeOf(in.ExpireSeconds)
+	if err != nil {
+		return out, err
+	}
 	groups, err := s.momentGroups(in)
 	if err != nil {
 		return out, err
@@ -62,6 +66,9 @@ func (s *Catalog) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Mo
 	sealErr := seal()
 	out.Held, out.Points = held.Seconds(), make([]api.Snapshot, n)
 	daemon.InParallel(n, func(i int) {
+		if ends[i] != 0 {
+			groups[i].RecordLifetime(in.Name, ends[i], life)
+		}
 		out.Points[i], errs[i] = groups[i].AwaitPoint(ctx, in.Name, ends[i], sealErr, releases[i])
 	})
 	if sealErr != nil {
@@ -175,7 +182,7 @@ func (s *Catalog) Moment(ctx context.Context, group, point string) (out api.Mome
 	defer cancel()
 	all, err := s.momentOf(ctx, group, point)
 	for _, p := range all {
-		out.Name, out.Points = p.GetName(), append(out.Points, describe.Snapshot(p.group, p.PointInfo, false))
+		out.Name, out.Points = p.GetName(), append(out.Points, s.describe(p.group, p.PointInfo, false))
 	}
 	slices.SortFunc(out.Points, func(a, b api.Snapshot) int { return strings.Compare(a.Group, b.Group) })
 	return out, err

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -17,13 +19,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Catalog lists, creates, names and deletes the points of any group. The cluster holds all of its state.
+// Catalog lists, creates, names and deletes the points of any group. The cluster holds the points, and a group's record
+// at its gateway holds their expiry times.
 type Catalog struct {
 	proc     *daemon.Process
 	cluster  *cluster.Client
 	groups   Groups
 	pins     Pinner
 	readings *readings
+	expiring sync.Mutex // keeps a snapshot from expiring while its name or lifetime changes
 }
 
 // Groups is the part of group.Set that this package uses.
@@ -81,7 +85,7 @@ func (s *Catalog) SnapshotsBefore(ctx context.Context, group string, before uint
 	}
 	list = make([]api.Snapshot, 0, len(r.Points))
 	for _, p := range r.Points {
-		list = append(list, describe.Snapshot(name, p, p.GetNumber() == r.Newest))
+		list = append(list, s.describe(name, p, p.GetNumber() == r.Newest))
 	}
 	return list, r.More && len(list) > 0, nil
 }
@@ -102,20 +106,69 @@ func (s *Catalog) Snapshot(ctx context.Context, group, point string) (api.Snapsh
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	out := describe.Snapshot(name, p, head)
+	out := s.describe(name, p, head)
 	for i, v := range p.GetVolumes() {
 		out.Volumes[i].Chunks = describe.Counts(describe.ClassCounts(v))
 	}
 	return out, nil
 }
 
-// CreateSnapshot implements admin.Snapshots.
-func (s *Catalog) CreateSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
-	g, err := s.groups.Find(group)
+// SnapshotAt implements admin.Snapshots.
+func (s *Catalog) SnapshotAt(ctx context.Context, group string, t time.Time) (api.Snapshot, error) {
+	c, err := s.cluster.Up()
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	return g.MakePoint(ctx, name, g.Path.Seal)
+	lookupCtx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	id, name, err := s.groups.ID(lookupCtx, group)
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	p, err := cluster.PointAt(ctx, c.Calls, id, t, s.proc.Clock.Now())
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	return s.describe(name, p, false), nil
+}
+
+// describe converts a point of the named group, and adds its expiry if this is the group's gateway.
+func (s *Catalog) describe(group string, p *rpc.PointInfo, head bool) api.Snapshot {
+	out := describe.Snapshot(group, p, head)
+	if out.Name != "" && s.proc.HasGateway() {
+		if g, err := s.groups.Find(group); err == nil {
+			out.Expires = g.Expires(out.Name, ident.Seq(out.Point.End))
+		}
+	}
+	return out
+}
+
+// TakeSnapshot implements admin.Snapshots.
+func (s *Catalog) TakeSnapshot(ctx context.Context, groupName string, in api.SnapshotCreate) (api.Snapshot, error) {
+	life, err := lifetimeOf(in.ExpireSeconds)
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	g, err := s.groups.Find(groupName)
+	if err == nil && in.Consistent {
+		err = g.CanFreeze()
+	}
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	return g.MakePoint(ctx, in.Name, func(ctx context.Context, name string) (ident.Seq, error) {
+		return g.Seal(ctx, name, in.Consistent, life)
+	})
+}
+
+// CreateSnapshot takes a crash-consistent snapshot that does not expire.
+func (s *Catalog) CreateSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
+	return s.TakeSnapshot(ctx, group, api.SnapshotCreate{Name: name})
+}
+
+// ConsistentSnapshot is CreateSnapshot between the freeze and thaw hooks.
+func (s *Catalog) ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
+	return s.TakeSnapshot(ctx, group, api.SnapshotCreate{Name: name, Consistent: true})
 }
 
 // DeleteSnapshot implements admin.Snapshots.
@@ -159,6 +212,9 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint, point string) error {
 	if err := dropPoint(ctx, s.cluster.Calls, p.PointInfo); err != nil {
 		return apierr.FromCluster(err)
 	}
+	if g, err := s.groups.Find(p.group); err == nil {
+		_ = g.SetLifetime(p.GetName(), 0, group.Lifetime{}) // an expiry without a snapshot has no effect, and is removed when it is due
+	}
 	s.proc.Publish(api.Event{Level: "info", Kind: "snapshot.deleted", Group: p.group, Text: fmt.Sprintf("point %s at %d was deleted", point, p.GetPoint().GetEnd())})
 	return nil
 }
@@ -176,24 +232,6 @@ func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo) 
 		return nil
 	}
 	return err
-}
-
-// ConsistentSnapshot implements admin.Snapshots.
-func (s *Catalog) ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
-	g, err := s.groups.Find(group)
-	if err == nil {
-		err = g.CanFreeze()
-	}
-	if err != nil {
-		return api.Snapshot{}, err
-	}
-	return g.MakePoint(ctx, name, func(ctx context.Context, name string) (end ident.Seq, err error) {
-		err = g.WhileFrozen(ctx, name, func() (err error) {
-			end, err = g.Path.Seal(ctx, name)
-			return err
-		})
-		return end, err
-	})
 }
 
 // PointOutline implements admin.Snapshots.
@@ -216,7 +254,7 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 		return out, apierr.FromCluster(err)
 	}
 	for _, p := range slices.Backward(r.GetPoints()) {
-		out.Points = append(out.Points, describe.Snapshot(name, p, len(out.Points) == 0))
+		out.Points = append(out.Points, s.describe(name, p, len(out.Points) == 0))
 		if p.GetName() != "" {
 			out.Named++
 		}
@@ -227,42 +265,61 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 }
 
 // NameSnapshot implements admin.PointNames.
-func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point, name string) (api.Snapshot, error) {
+func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point string, in api.SnapshotName) (api.Snapshot, error) {
 	g, err := s.groups.Find(groupName)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+	life, err := lifetimeOf(in.ExpireSeconds)
+	if err == nil && (in.Name != "" || life.Keep > 0) {
+		err = group.CheckPointName(in.Name)
+	}
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	s.expiring.Lock()
+	defer s.expiring.Unlock()
 	id := g.Path.ID()
-	if err := group.CheckPointName(name); name != "" && err != nil {
-		return api.Snapshot{}, err
-	}
-	if name != "" && g.Shared.Cloned(g.Path, name) {
-		return api.Snapshot{}, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
-	}
-	release, err := g.ReservePointName(name)
-	if err != nil {
-		return api.Snapshot{}, err
-	}
-	defer release()
-	p, err := cluster.FindPoint(ctx, s.cluster.Calls, id.UUID[:], point)
-	if err == nil && name != p.GetName() {
-		err = s.checkNotInMoment(ctx, g.Name, p)
+	lookupCtx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	p, err := cluster.FindPoint(lookupCtx, s.cluster.Calls, id.UUID[:], point)
+	switch {
+	case err != nil:
+	case in.Name == p.GetName():
+		err = s.setMomentLifetime(lookupCtx, groupPoint{g.Name, p}, life)
+	default:
+		err = s.rename(lookupCtx, g, p, in.Name, life)
 	}
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	if name != "" && name != p.GetName() {
-		if err := g.CheckPointNameFree(ctx, id, name); err != nil {
-			return api.Snapshot{}, err
-		}
-	}
-	if _, err := s.cluster.Calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint(), Name: name}); err != nil {
-		return api.Snapshot{}, apierr.FromCluster(err)
-	}
-	g.Event("info", "snapshot.named", fmt.Sprintf("point at %d is called %q, before %q", p.GetPoint().GetEnd(), name, p.GetName()))
 	end, err := cluster.ByEnd(ctx, s.cluster.Calls, p.GetPoint())
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	return s.Snapshot(ctx, groupName, end)
+	return s.Snapshot(ctx, groupName, cmp.Or(in.Name, end))
+}
+
+// rename gives a point another name, or none.
+func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, name string, life group.Lifetime) error {
+	if name != "" && g.Shared.Cloned(g.Path, name) {
+		return api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "choose another name")
+	}
+	release, err := g.ReservePointName(name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if err = s.checkNotInMoment(ctx, g.Name, p); err == nil && name != "" {
+		err = g.CheckPointNameFree(ctx, g.Path.ID(), name)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := s.cluster.Calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint(), Name: name}); err != nil {
+		return apierr.FromCluster(err)
+	}
+	end := ident.Seq(p.GetPoint().GetEnd())
+	g.Event("info", "snapshot.named", fmt.Sprintf("point at %d is called %q, before %q", end, name, p.GetName()))
+	return cmp.Or(g.SetLifetime(name, end, life), g.SetLifetime(p.GetName(), end, group.Lifetime{}))
 }

@@ -34,7 +34,7 @@ func dumpEpoch() *cobra.Command {
 	return cli.WithRemoteFlags(r, &cobra.Command{
 		Use: "epoch VOLUME@POINT", Short: "What the epoch of a point did to each volume of the group, by class", Args: cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
-			at, err := lookup.PointToRead(c.Context(), d, args[0])
+			at, err := lookup.Read(c, d, args[0])
 			if err != nil {
 				return api.Snapshot{}, err
 			}

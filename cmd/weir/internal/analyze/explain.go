@@ -48,6 +48,13 @@ func explainRange(r *cli.Remote, part, file *string) func(*cobra.Command, []stri
 		if err != nil {
 			return api.Explanation{}, err
 		}
+		if name, _, hasPoint := strings.Cut(volume, "@"); hasPoint {
+			at, err := lookup.Read(c, d, args[0])
+			if err != nil {
+				return api.Explanation{}, err
+			}
+			volume = name + "@" + at.Point
+		}
 		if *file != "" {
 			return workflow.ExplainFile(c.Context(), d, volume, *file)
 		}

@@ -167,11 +167,15 @@ func VolumeID(ctx context.Context, d *client.Client, s string) (string, error) {
 // DefaultBudget is the default budget of a list, in points times volumes.
 const DefaultBudget = 250_000
 
+// pageMin is the smallest number of points that is requested, because a filter may drop most of them.
+const pageMin = 100
+
 // PointQuery says which points of a group are listed.
 type PointQuery struct {
 	Limit  uint32 // maximum number of points; 0 means that Budget applies
 	Budget int    // maximum of points times volumes
 	Before uint64 // list the points before this number; 0 starts at the newest
+	Volume string // if set, only the points that contain a volume with this name or UUID
 }
 
 // Fetch returns the points of a group, and whether there are older ones.
@@ -179,11 +183,17 @@ func (l PointQuery) Fetch(ctx context.Context, d *client.Client, group string) (
 	limit := cmp.Or(int(l.Limit), math.MaxInt)
 	for more = true; more && len(all) < limit && (l.Limit > 0 || l.Budget > 0); {
 		var page []api.Snapshot
-		if page, more, err = d.SnapshotsBefore(ctx, group, l.Before, limit-len(all)); err != nil || len(page) == 0 {
+		if page, more, err = d.SnapshotsBefore(ctx, group, l.Before, max(limit-len(all), pageMin)); err != nil || len(page) == 0 {
 			return all, false, err
 		}
 		for _, p := range page {
-			all, l.Before, l.Budget = append(all, p), p.Number, l.Budget-max(1, len(p.Volumes))
+			if l.Before = p.Number; l.Volume != "" && VolumeIn(p, l.Volume) == nil {
+				continue
+			}
+			if len(all) == limit {
+				return all, true, nil
+			}
+			all, l.Budget = append(all, p), l.Budget-max(1, len(p.Volumes))
 		}
 	}
 	return all, more, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/pointtime"
 )
 
 // Print prints v as JSON if asJSON is set, and otherwise runs show.
@@ -73,7 +74,7 @@ func Time(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return t.Local().Format(time.DateTime)
+	return pointtime.Format(t.Local())
 }
 
 // OrDash returns s, or "-" if s is empty.

@@ -24,11 +24,11 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 	var places []string
 	c := &cobra.Command{
 		Use: "serve VOLUME@POINT", Short: "Serve a point over NBD and iSCSI, read-only or as a writable clone", Args: cobra.ExactArgs(1),
-		Long: "Serves a point, by name or end, under VOLUME@NAME: at once, without a copy, and until weir clone delete. The point is\n" +
+		Long: "Serves a point under VOLUME@NAME: at once, without a copy, and until weir clone delete. The point is\n" +
 			"kept meanwhile. With --writable, what is written stays with the clone; the point does not change.\n" +
-			"With --all-volumes, all volumes of the group are served as they were together.\n\n" + uuidWarning,
+			"With --all-volumes, all volumes of the group are served as they were together.\n\n" + lookup.PointHelp + "\n\n" + uuidWarning,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Clone, error) {
-			at, err := lookup.PointToRead(c.Context(), d, args[0])
+			at, err := lookup.Read(c, d, args[0])
 			if err != nil {
 				return api.Clone{}, err
 			}

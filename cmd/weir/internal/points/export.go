@@ -1,7 +1,6 @@
 package points
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -27,7 +26,7 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 			"standard output, raw. The content is compared with the state hash of the point while it goes: if it differs, the\n" +
 			"command fails and leaves no file. The point is kept meanwhile.\n\n" +
 			"With --job it goes on by itself: the daemon writes the image at its own machine, where FILE is an absolute path, and the\n" +
-			"command prints the job, for weir job wait, show and cancel.",
+			"command prints the job, for weir job wait, show and cancel.\n\n" + lookup.PointHelp,
 		RunE: func(c *cobra.Command, args []string) error {
 			d, err := r.Connect()
 			if err != nil {
@@ -43,7 +42,7 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 			}
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
-			return errors.Join(exportPoint(c.Context(), d, args[0], sink, b), sink.Close())
+			return errors.Join(exportPoint(c, d, args[0], sink, b), sink.Close())
 		},
 	}
 	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`")
@@ -53,7 +52,7 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 
 // exportJob starts a job in which the daemon writes the image.
 func exportJob(c *cobra.Command, r *cli.Remote, d *client.Client, args []string, format string) error {
-	at, err := lookup.PointToRead(c.Context(), d, args[0])
+	at, err := lookup.Read(c, d, args[0])
 	if err != nil {
 		return err
 	}
@@ -92,10 +91,10 @@ func existsError(err error) error {
 }
 
 // exportPoint copies VOLUME@POINT to a sink. The daemon pins the point during the copy.
-func exportPoint(ctx context.Context, d *client.Client, what string, to export.Sink, b *output.Bar) error {
-	at, err := lookup.PointToRead(ctx, d, what)
+func exportPoint(c *cobra.Command, d *client.Client, what string, to export.Sink, b *output.Bar) error {
+	at, err := lookup.Read(c, d, what)
 	if err != nil {
 		return err
 	}
-	return export.Point(ctx, d, at.Group, at.Point, at.Volume, to, b.Report)
+	return export.Point(c.Context(), d, at.Group, at.Point, at.Volume, to, b.Report)
 }

@@ -18,7 +18,7 @@ func TestNamesOfHostsSteerNothing(t *testing.T) {
 	c.SetOut(&out)
 	list := api.PointFiles{FileSystem: "ext4", Complete: true, Items: []api.PointFile{
 		{Name: "\x1b[2Ja\nfile  1 B  today\tb\v\f", Type: "file", Modified: time.Unix(0, 0)}}}
-	if err := output.Print(c, false, list, func(p *output.Printer) { showPointFiles(p, list) }); err != nil {
+	if err := output.Print(c, false, list, func(p *output.Printer) { showPointFiles(p, list, false) }); err != nil {
 		t.Fatal(err)
 	}
 	if bytes.ContainsAny(out.Bytes(), "\x1b\t\v\f") || bytes.Count(out.Bytes(), []byte("\n")) != 2 {

@@ -44,7 +44,7 @@ func momentGroups(c *cobra.Command) []string {
 func createMoment(r *cli.Remote, consistent *bool) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Moment, error) {
 		return client.Do(c.Context(), d, calls.CreateMoment, calls.With[api.MomentCreate]{
-			Body: api.MomentCreate{Name: args[0], Groups: momentGroups(c), Consistent: *consistent}})
+			Body: api.MomentCreate{Name: args[0], Groups: momentGroups(c), Consistent: *consistent, ExpireSeconds: expireSeconds(c)}})
 	}, func(p *output.Printer, m api.Moment) {
 		showSnapshots(p, m.Points)
 		p.Line("writes waited %.1f ms", m.Held*1000)

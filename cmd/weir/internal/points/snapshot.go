@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -19,7 +20,7 @@ import (
 func SnapshotCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{
-		Use: "snapshot", Short: "Points of a volume's group: create, list, serve, export, delete, retention",
+		Use: "snapshot", Short: "Points of a volume's group: create, list, name, schedule, get, serve, export, delete, retention",
 		Long: "A snapshot is a named point of the whole consistency group that the volume belongs to. It is served,\n" +
 			"read-only, as the NBD export and iSCSI target VOLUME@NAME; unnamed points as VOLUME@END.\n\n" +
 			"Where several gateways have a volume of one name, write GATEWAY/VOLUME; for a point of a group that the volume has left, GROUP/VOLUME.",
@@ -31,16 +32,9 @@ func SnapshotCommand() *cobra.Command {
 		serveCommand(r),
 		exportCommand(r),
 		retentionCommand(r),
-		withMomentForm(&cobra.Command{Use: "delete VOLUME@POINT", Short: "Drop a point, by name or end", Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error {
-				return r.Do(func(d *client.Client) error {
-					at, err := lookup.Point(c.Context(), d, args[0])
-					if err != nil {
-						return err
-					}
-					return d.DeleteSnapshot(c.Context(), at.Group, at.Point)
-				})
-			}}, "with a NAME for VOLUME@POINT: drop the moment of these `GROUPS`, such as shop,billing", deleteMoment(r)),
+		nameSnapshotCommand(r),
+		scheduleCommand(r),
+		deleteSnapshotCommand(r),
 	)
 	return c
 }
@@ -58,12 +52,11 @@ func createSnapshotCommand(r *cli.Remote) *cobra.Command {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
 			defer showCommitProgress(c.Context(), d, at.Group, b)()
-			if consistent {
-				return d.ConsistentSnapshot(c.Context(), at.Group, at.Point)
-			}
-			return d.CreateSnapshot(c.Context(), at.Group, at.Point)
+			return client.Do(c.Context(), d, calls.CreateSnapshot, calls.ToGroup[api.SnapshotCreate]{Group: at.Group,
+				Body: api.SnapshotCreate{Name: at.Point, Consistent: consistent, ExpireSeconds: expireSeconds(c)}})
 		}, func(p *output.Printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) })}
 	c.Flags().BoolVar(&consistent, "consistent", false, "let the hooks freeze and thaw bring the source's applications to rest meanwhile")
+	addExpireFlag(c, "delete the snapshot after this time, such as 30d (default: never)")
 	c.Example = "  weir snapshot create web@noon\n  weir snapshot create --group shop,billing noon"
 	return withMomentForm(c, "with a NAME for VOLUME@NAME: one moment of these `GROUPS`, such as shop,billing", createMoment(r, &consistent))
 }
@@ -81,6 +74,9 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 		}
 		var volumes []string
 		for _, v := range s.Volumes {
+			if v.Earlier {
+				v.Name += " (earlier volume)"
+			}
 			volumes = append(volumes, v.Name)
 		}
 		p.Row(s.Group, name, s.Point.End, output.Time(s.Time), keptBy(s), strings.Join(volumes, ", "))
@@ -89,22 +85,28 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 
 // keptBy returns the reason why a point is retained.
 func keptBy(s api.Snapshot) string {
-	if s.LockedUntil.IsZero() {
+	const layout = "2006-01-02 15:04"
+	switch {
+	case s.Expires.After(s.LockedUntil):
+		return s.KeptBy + ", until " + s.Expires.Local().Format(layout)
+	case s.LockedUntil.IsZero():
 		return s.KeptBy
 	}
-	return "lock, until about " + s.LockedUntil.Local().Format("2006-01-02 15:04")
+	return "lock, until about " + s.LockedUntil.Local().Format(layout)
 }
 
 // listFlags holds the flags of weir snapshot list.
 type listFlags struct {
 	limit  uint32
 	before uint64
+	volume string
 }
 
 func listSnapshotsCommand(r *cli.Remote) *cobra.Command {
 	l := &listFlags{}
 	c := &cobra.Command{Use: "list [VOLUME]", Short: "List points, newest first", Args: cobra.MaximumNArgs(1), RunE: cli.Call(r, l.run, showSnapshots),
-		Long: "Without --limit the list of a group ends at about 250,000 points times volumes. The standard error then says how to go on."}
+		Long: "With VOLUME, lists only the points that contain a volume with this name. Without --limit, the list of a group ends at about\n" +
+			"250,000 points times volumes. The standard error then says how to continue."}
 	c.Flags().Uint32Var(&l.limit, "limit", 0, "at most `N` points of a group")
 	c.Flags().Uint64Var(&l.before, "before", 0, "go on with the points before the one with this `NUMBER`")
 	return withMomentForm(c, "points of these `GROUPS`; with a NAME for VOLUME, all points of that moment", listMoment(r, l))
@@ -112,7 +114,15 @@ func listSnapshotsCommand(r *cli.Remote) *cobra.Command {
 
 // run lists the points of a volume's group, or of all groups.
 func (l *listFlags) run(c *cobra.Command, d *client.Client, args []string) (all []api.Snapshot, err error) {
-	groups, err := groupsToList(c, d, args)
+	if len(args) == 1 {
+		group, err := lookup.GroupByVolume(c, d, args)
+		if err != nil {
+			return nil, err
+		}
+		_, l.volume = lookup.SplitVolume(args[0])
+		return l.ofGroups(c, d, []string{group})
+	}
+	groups, err := allGroups(c, d)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +131,7 @@ func (l *listFlags) run(c *cobra.Command, d *client.Client, args []string) (all 
 
 func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string) (all []api.Snapshot, err error) {
 	for _, group := range groups {
-		list, more, err := lookup.PointQuery{Limit: l.limit, Before: l.before, Budget: lookup.DefaultBudget}.Fetch(c.Context(), d, group)
+		list, more, err := lookup.PointQuery{Limit: l.limit, Before: l.before, Budget: lookup.DefaultBudget, Volume: l.volume}.Fetch(c.Context(), d, group)
 		if err != nil {
 			return nil, err
 		}
@@ -130,14 +140,16 @@ func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string
 			fmt.Fprintf(c.ErrOrStderr(), "group %s has older points: go on with --before %d\n", last.Group, last.Number)
 		}
 	}
-	return all, nil
+	st, err := d.Status(c.Context())
+	for _, p := range all {
+		for i, v := range p.Volumes {
+			p.Volumes[i].Earlier = lookup.IsEarlier(st, p, v)
+		}
+	}
+	return all, err
 }
 
-func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []string, err error) {
-	if len(args) == 1 {
-		group, err := lookup.GroupByVolume(c, d, args)
-		return []string{group}, err
-	}
+func allGroups(c *cobra.Command, d *client.Client) (groups []string, err error) {
 	st, err := d.Status(c.Context())
 	for _, g := range st.Groups {
 		groups = append(groups, g.ID)

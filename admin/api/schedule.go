@@ -1,0 +1,28 @@
+package api
+
+import "time"
+
+// ScheduleSet says when a gateway creates snapshots of a group, and how long it keeps them.
+type ScheduleSet struct {
+	EverySeconds  int64    `json:"every_seconds,omitempty" doc:"whole minutes that divide a day; a day when absent"`
+	At            string   `json:"at,omitempty" doc:"the time of day of one of the snapshots, as HH:MM; 00:00 when absent"`
+	Days          []string `json:"days,omitempty" doc:"the weekdays with snapshots, from mon to sun; all when absent"`
+	Zone          string   `json:"zone,omitempty" doc:"IANA time zone; the gateway's when absent"`
+	ExpireSeconds int64    `json:"expire_seconds" doc:"how long each snapshot is kept; the newest one stays beyond that"`
+	Consistent    bool     `json:"consistent,omitempty" doc:"run the freeze and thaw hooks around each snapshot"`
+}
+
+// Schedule is a snapshot schedule of a group.
+type Schedule struct {
+	Group string `json:"group"`
+	Name  string `json:"name" doc:"the snapshots are called NAME-DATE-TIME, in UTC"`
+	ScheduleSet
+	Next  time.Time `json:"next,omitzero" doc:"when the next snapshot is due; in the past while it is overdue"`
+	Last  string    `json:"last,omitempty" doc:"name of the latest snapshot"`
+	Error string    `json:"error,omitempty" doc:"why the latest attempt failed"`
+}
+
+// ScheduleList lists the snapshot schedules of a group, by name.
+type ScheduleList struct {
+	Items []Schedule `json:"items"`
+}

@@ -1,0 +1,117 @@
+package points
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"strings"
+
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/appliance/filetree"
+	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/classify/origin"
+)
+
+// PointArchive implements admin.PointFiles.
+func (s *Reader) PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, begin func(name string) io.Writer) error {
+	d, err := s.volumeInPoint(ctx, in.Group, in.Point, in.Volume)
+	if err != nil {
+		return err
+	}
+	release, err := s.pins.Pin(ctx, "files of "+d.Name, d.Point)
+	if err != nil {
+		return err
+	}
+	defer release()
+	files, top, err := openFile(ctx, d, in.Path, in.IgnoreJournal)
+	if err != nil {
+		return err
+	}
+	name := path.Base(top.Path)
+	if strings.HasSuffix(top.Path, "/") { // the root of a file system has no name
+		name, _, _ = strings.Cut(d.Name, "@")
+	}
+	return writeArchive(ctx, begin(name), files, top, name)
+}
+
+// writeArchive writes the tree at top to out, under the given name.
+func writeArchive(ctx context.Context, out io.Writer, files *origin.Files, top *origin.FileAt, name string) error {
+	a := &archiver{out: filetree.NewWriter(out), top: name, linked: map[origin.FileID]string{}}
+	if err := files.Walk(ctx, top, a); err != nil {
+		return err
+	}
+	return a.out.Close()
+}
+
+// archiver converts the files of a guest into the entries of an archive.
+type archiver struct {
+	out    *filetree.Writer
+	top    string
+	linked map[origin.FileID]string // the first entry of each file that has several names
+}
+
+// Skip implements origin.Visitor.
+func (a *archiver) Skip(p string, why error) { a.out.Skip(fmt.Sprintf("%q: %v", p, why)) }
+
+// Visit implements origin.Visitor.
+func (a *archiver) Visit(name string, file *origin.FileAt) error {
+	if file.Inode.Unix.Mode&fs.ModeType == fs.ModeSocket {
+		return nil // tar has no type for sockets, and only the program that listens on one can create it
+	}
+	e := entryOf(file.Inode)
+	e.Path = path.Join(a.top, name)
+	if first, ok := a.linked[file.ID()]; ok {
+		e.Type, e.Link = filetree.HardLink, first
+		return a.out.Add(e, nil)
+	}
+	content, err := addContent(&e, file)
+	if err != nil {
+		return err
+	}
+	if e.Xattrs, err = file.Xattrs(); errors.Is(err, origin.ErrUnreadable) {
+		a.Skip(file.Path, fmt.Errorf("its extended attributes %w", err))
+	} else if err != nil {
+		return err
+	}
+	if e.Type != filetree.Dir && file.Inode.Links > 1 {
+		a.linked[file.ID()] = e.Path
+	}
+	return a.out.Add(e, content)
+}
+
+// entryOf returns an inode's metadata. Files from NTFS have no owner and no mode, and so are private to root.
+func entryOf(ino *fs.Inode) filetree.Entry {
+	u := ino.Unix
+	e := filetree.Entry{Mode: uint32(u.Mode &^ fs.ModeType), UID: u.UID, GID: u.GID, Major: u.Major, Minor: u.Minor,
+		Modified: ino.Modified, Accessed: ino.Accessed}
+	if u.Mode == 0 {
+		if e.Mode = 0o600; ino.Type == fs.Dir {
+			e.Mode = 0o700
+		}
+	}
+	return e
+}
+
+var specialTypes = map[uint16]filetree.Type{fs.ModeChar: filetree.CharDevice, fs.ModeBlock: filetree.BlockDevice, fs.ModeFIFO: filetree.FIFO}
+
+// addContent sets the type of e and the fields that depend on it, and returns the content of a regular file.
+func addContent(e *filetree.Entry, file *origin.FileAt) (content *origin.Content, err error) {
+	switch file.Inode.Type {
+	case fs.Dir:
+		e.Type = filetree.Dir
+	case fs.Symlink:
+		e.Type = filetree.Symlink
+		e.Link, err = file.Readlink()
+	case fs.File:
+		if content, err = file.Content(); err == nil {
+			e.Type, e.Size, e.Data = filetree.File, content.Size(), content.DataRanges()
+		}
+	default:
+		if e.Type = specialTypes[file.Inode.Unix.Mode&fs.ModeType]; e.Type == 0 {
+			err = fmt.Errorf("%w: its type is unknown", origin.ErrUnreadable)
+		}
+	}
+	return content, err
+}

@@ -1,0 +1,197 @@
+package lookup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/pointtime"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// PointHelp explains the POINT in VOLUME@POINT.
+const PointHelp = "POINT is a snapshot's name, a point's END, or a time in this machine's zone, which selects the newest point that is not after it:\n" +
+	pointtime.Forms + "."
+
+// Found is the recovery point that VOLUME@POINT stands for. Its Point is never a time.
+type Found struct {
+	VolumePoint
+	Snapshot api.Snapshot
+	Asked    time.Time // the time by which the point was chosen, or zero
+	Earlier  bool      // the point contains an earlier volume with the name, not the present one
+}
+
+// Label returns the point's name, or its end if it has none.
+func (f Found) Label() string {
+	return cmp.Or(f.Snapshot.Name, strconv.FormatUint(f.Snapshot.Point.End, 10))
+}
+
+// Read resolves VOLUME@POINT for a command that only reads the point. It also searches the groups that the volume has left. It says
+// on the standard error which point a time has selected, and warns if the point contains an earlier volume with the name.
+func Read(c *cobra.Command, d *client.Client, s string) (Found, error) {
+	f, err := resolve(c.Context(), d, s, true)
+	if err != nil {
+		return f, err
+	}
+	f.ReportChoice(c)
+	if f.Earlier {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: point %s contains an earlier volume that was also called %s, not the present one\n", f.Label(), f.Volume)
+	}
+	return f, nil
+}
+
+// Change resolves VOLUME@POINT for a command that changes or deletes the point. The point must be in the volume's present group, and
+// must contain the volume. The caller must deal with Earlier.
+func Change(ctx context.Context, d *client.Client, s string) (Found, error) {
+	f, err := resolve(ctx, d, s, false)
+	if err == nil && VolumeIn(f.Snapshot, f.Volume) == nil {
+		err = api.Advise(fmt.Errorf("%w: point %s of group %s does not contain volume %s, and was not changed", api.ErrNotFound, f.Label(), f.Snapshot.Group, f.Volume),
+			"name one of the volumes that weir snapshot list shows for it")
+	}
+	return f, err
+}
+
+// ReportChoice says on the standard error which point a time has selected.
+func (f Found) ReportChoice(c *cobra.Command) {
+	if !f.Asked.IsZero() {
+		fmt.Fprintf(c.ErrOrStderr(), "using point %s of %s, %s\n", f.Label(), output.Time(f.Snapshot.Time), pointtime.Gap(f.Snapshot.Time, f.Asked))
+	}
+}
+
+// Time reads a POINT as a time in this machine's zone. Relative times count from the daemon's clock.
+func Time(st api.Status, point string) (time.Time, error) {
+	return pointtime.Parse(point, st.Now.Local())
+}
+
+// resolve tries POINT as a name or an end, and then as a time.
+func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool) (f Found, err error) {
+	byLabel := Point
+	if formerGroups {
+		byLabel = PointToRead
+	}
+	if f.VolumePoint, err = byLabel(ctx, d, s); err == nil {
+		f.Snapshot, err = d.Snapshot(ctx, f.Group, f.Point)
+	}
+	if err != nil && !errors.Is(err, api.ErrNotFound) {
+		return f, err
+	}
+	notFound := err
+	st, err := d.Status(ctx)
+	if err != nil {
+		return f, err
+	}
+	if notFound != nil {
+		volume, point, _ := strings.Cut(s, "@")
+		if f.Asked, err = Time(st, point); errors.Is(err, pointtime.ErrNoTime) {
+			return f, api.Advise(notFound, "give a name or an END from weir snapshot list, or a time: %s", pointtime.Forms)
+		}
+		if err == nil {
+			err = f.chooseByTime(ctx, d, st, volume, formerGroups)
+		}
+	}
+	if v := VolumeIn(f.Snapshot, f.Volume); v != nil && v.Name == f.Volume {
+		f.Earlier = IsEarlier(st, f.Snapshot, *v)
+	}
+	return f, err
+}
+
+// chooseByTime sets f to the newest point that is not after f.Asked.
+func (f *Found) chooseByTime(ctx context.Context, d *client.Client, st api.Status, volume string, formerGroups bool) (err error) {
+	_, f.Volume = SplitVolume(volume)
+	if f.Group, err = GroupOfVolume(ctx, d, volume, ""); err != nil {
+		return err
+	}
+	f.Snapshot, err = client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: f.Group, Time: f.Asked})
+	if err == nil && VolumeIn(f.Snapshot, f.Volume) == nil {
+		err = fmt.Errorf("%w: point %s of %s, the last one before that time, does not contain volume %s", api.ErrNotFound, f.Label(), output.Time(f.Snapshot.Time), f.Volume)
+	}
+	if errors.Is(err, api.ErrNotFound) && formerGroups && volume == f.Volume {
+		if p, failed := newestElsewhere(ctx, d, st, *f); p != nil {
+			f.Group, f.Snapshot, err = p.GroupID, *p, nil
+		} else {
+			err = cmp.Or(failed, err)
+		}
+	}
+	if err == nil {
+		f.Point, err = exactLabel(ctx, d, f.Group, f.Snapshot)
+	}
+	return err
+}
+
+// newestElsewhere searches the gateway's other groups for the point that f asks for. It returns nil if none contains the volume.
+func newestElsewhere(ctx context.Context, d *client.Client, st api.Status, f Found) (newest *api.Snapshot, err error) {
+	present, err := st.Group(f.Group)
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range st.Groups {
+		if g.ID == present.ID || gatewayOf(g) != gatewayOf(present) {
+			continue
+		}
+		p, err := client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: g.ID, Time: f.Asked})
+		if err != nil && !errors.Is(err, api.ErrNotFound) {
+			return nil, err
+		}
+		if VolumeIn(p, f.Volume) != nil && (newest == nil || p.Time.After(newest.Time)) {
+			newest = &p
+		}
+	}
+	return newest, nil
+}
+
+// exactLabel returns the text under which the API finds exactly p. Points of different timelines can have the same end.
+func exactLabel(ctx context.Context, d *client.Client, group string, p api.Snapshot) (string, error) {
+	end := strconv.FormatUint(p.Point.End, 10)
+	for _, label := range []string{end, "0" + end, cmp.Or(p.Name, end)} {
+		if found, err := d.Snapshot(ctx, group, label); err != nil || found.Point == p.Point {
+			return label, err
+		}
+	}
+	return "", api.Advise(fmt.Errorf("%w: the point of %s has no name, and another point also ends at %s", api.ErrConflict, output.Time(p.Time), end),
+		"choose a neighbouring point from weir snapshot list")
+}
+
+// VolumeIn returns the volume of a point that has the given name or UUID, or nil.
+func VolumeIn(p api.Snapshot, volume string) *api.SnapshotVolume {
+	if i := slices.IndexFunc(p.Volumes, func(v api.SnapshotVolume) bool { return v.Name == volume || v.ID == volume }); i >= 0 {
+		return &p.Volumes[i]
+	}
+	return nil
+}
+
+// IsEarlier reports whether the name of v, a volume in p, now belongs to another volume of the same gateway.
+func IsEarlier(st api.Status, p api.Snapshot, v api.SnapshotVolume) (earlier bool) {
+	own, err := st.Group(p.GroupID)
+	if err != nil {
+		return false
+	}
+	for _, present := range st.Volumes {
+		if present.Name != v.Name || !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Has(present) && gatewayOf(g) == gatewayOf(own) }) {
+			continue
+		}
+		if sameVolume(present.ID, v.ID) {
+			return false
+		}
+		earlier = true
+	}
+	return earlier
+}
+
+func sameVolume(a, b string) bool { return a == b }
+
+func gatewayOf(g api.Group) string {
+	if g.Gateway == nil {
+		return ""
+	}
+	return g.Gateway.Name
+}

@@ -1,0 +1,92 @@
+package points
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/mattn/go-isatty"
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+)
+
+func deleteSnapshotCommand(r *cli.Remote) *cobra.Command {
+	var yes bool
+	c := &cobra.Command{Use: "delete VOLUME@POINT", Short: "Delete a point, by name or end", Args: cobra.ExactArgs(1),
+		Long: "A point belongs to the whole group, so it is deleted for all volumes in it. The command names the others, and at a\n" +
+			"terminal it asks first. It refuses a point that does not contain VOLUME.",
+		RunE: func(c *cobra.Command, args []string) error {
+			return r.Do(func(d *client.Client) error { return deleteSnapshot(c, d, args[0], yes) })
+		}}
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask, and also delete the point of an earlier volume with this name")
+	return withMomentForm(c, "with a NAME for VOLUME@POINT: delete the moment of these `GROUPS`, such as shop,billing", deleteMoment(r))
+}
+
+func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) error {
+	at, err := lookup.Change(c.Context(), d, what)
+	if err != nil {
+		return err
+	}
+	if !at.Asked.IsZero() { // run twice, the command would delete two points
+		volume, _, _ := strings.Cut(what, "@")
+		return api.Advise(fmt.Errorf("%w: a point is not deleted by its time", exit.ErrUsage),
+			"to delete the last point before that time, run: weir snapshot delete %s", shell.Word(volume+"@"+at.Point))
+	}
+	if err := refuseEarlier(at, yes); err != nil {
+		return err
+	}
+	var others []string
+	for _, v := range at.Snapshot.Volumes {
+		if v.Name != at.Volume && v.ID != at.Volume {
+			others = append(others, v.Name)
+		}
+	}
+	list := api.ShortList(others, 20)
+	if len(others) > 0 && !yes && !confirmed(c, fmt.Sprintf("Point %s also contains %s. Delete it for all volumes?", at.Label(), list)) {
+		return fmt.Errorf("%w: the point was not deleted", api.ErrConflict)
+	}
+	if err := d.DeleteSnapshot(c.Context(), at.Group, at.Point); err != nil {
+		return err
+	}
+	if len(others) > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "deleted point %s of group %s, which also contained %s\n", at.Label(), at.Snapshot.Group, list)
+	}
+	return nil
+}
+
+// refuseEarlier refuses to change the point of an earlier volume with the same name, unless the user has confirmed it.
+func refuseEarlier(at lookup.Found, yes bool) error {
+	if !at.Earlier || yes {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: point %s contains an earlier volume that was also called %s, not the present one; nothing was changed",
+		api.ErrConflict, at.Label(), at.Volume), "if you mean that volume, add --yes")
+}
+
+// confirmed asks a question at a terminal. Without a terminal it reports true, because scripts cannot answer.
+func confirmed(c *cobra.Command, question string) bool {
+	in, isFile := c.InOrStdin().(*os.File)
+	out, isFileToo := c.ErrOrStderr().(*os.File)
+	if !isFile || !isFileToo || !isatty.IsTerminal(in.Fd()) || !isatty.IsTerminal(out.Fd()) {
+		return true
+	}
+	fmt.Fprintf(out, "%s [y/N] ", question)
+	answers := make(chan string, 1)
+	go func() { // a read from a terminal cannot be cancelled, and ends with the process
+		line, _ := bufio.NewReader(in).ReadString('\n')
+		answers <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case answer := <-answers:
+		return answer == "y" || answer == "yes"
+	case <-c.Context().Done():
+		return false
+	}
+}
