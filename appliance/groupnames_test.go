@@ -76,7 +76,7 @@ func TestCloneHidesNoPointOfAMovedVolume(t *testing.T) {
 	for what, err := range map[string]error{
 		"a point made":  second(s.points.CreateSnapshot(ctx, "mail", "test")),
 		"a clone made":  second(s.clones.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "night"})),
-		"a point named": second(s.points.NameSnapshot(ctx, "mail", "night", "test")),
+		"a point named": second(s.points.NameSnapshot(ctx, "mail", "night", api.SnapshotName{Name: "test"})),
 	} {
 		t.Run(what, func(t *testing.T) { ending(t, api.ErrConflict)(nil, err) })
 	}

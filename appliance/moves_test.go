@@ -243,7 +243,7 @@ func TestMoment(t *testing.T) {
 	}
 
 	m.refused(nil, m.points.DeleteSnapshot(ctx, "shop", "noon"))
-	m.refused(m.points.NameSnapshot(ctx, "shop", "noon", ""))
+	m.refused(m.points.NameSnapshot(ctx, "shop", "noon", api.SnapshotName{}))
 	m.ok(m.clones.CreateClone(ctx, api.CloneCreate{Group: "main", Point: "noon", Name: "drill"}))
 	m.refused(nil, m.points.DeleteMoment(ctx, "main", "noon"))
 	if points("noon") != 2 || points("apart") != 1 {

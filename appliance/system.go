@@ -59,6 +59,7 @@ type System struct {
 	groupControl    *gateway.Settings
 	volumes         *volumes.Service
 	points          *points.Catalog
+	scheduler       *points.Scheduler
 	policies        *points.Policies
 	pointReader     *points.Reader
 	inspector       *inspect.Inspector
@@ -175,6 +176,7 @@ func (s *System) start(ctx context.Context) error {
 			return err
 		}
 		s.scrubber.Start()
+		s.proc.Closers.Run("snapshot schedules", s.scheduler.Run)
 	}
 	if err := s.alerting.Start(); err != nil {
 		return err

@@ -51,6 +51,7 @@ func (n *Node) newServices() (s services) {
 	s.points = points.NewPointService(n.raft, m.Reports, m.Levels, st)
 	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, n.log)
 	s.locks = points.NewLockService(n.raft, m.Reports, m.Levels, s.reads, st.HasBucket())
+	s.points.Now = o.Now
 	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, n.log)
 	s.scrubs = scrub.New(n.ctx, n.raft, n.peers, st.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)
 	s.clones = clones.New(n.raft, n.peers, o.Clones)

@@ -64,6 +64,7 @@ func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 			return nil, err
 		}
 	}
+	p.reply.Now = s.Now().UnixNano()
 	return p.reply, nil
 }
 

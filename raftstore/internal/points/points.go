@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
@@ -22,6 +23,8 @@ type Verifier interface {
 
 // PointService lists, names, pins and deletes points, and sets retention rules. All of these are kept in the State.
 type PointService struct {
+	Now func() time.Time // the node's wall clock; may be replaced before the first call
+
 	raft    *consensus.Server
 	reports *members.Reports
 	levels  *members.Levels
@@ -30,7 +33,7 @@ type PointService struct {
 
 // NewPointService returns a new PointService.
 func NewPointService(raft *consensus.Server, reports *members.Reports, levels *members.Levels, local Verifier) *PointService {
-	return &PointService{raft: raft, reports: reports, levels: levels, local: local}
+	return &PointService{Now: time.Now, raft: raft, reports: reports, levels: levels, local: local}
 }
 
 // NamePoint implements rpc.ProviderServer.
