@@ -1064,6 +1064,7 @@ type PointsReply struct {
 	Newest        uint64                 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"` // number of the group's newest point; 0: the node is of a build that answers by all points
 	Kept          uint64                 `protobuf:"varint,20,opt,name=kept,proto3" json:"kept,omitempty"`    // of an outline: points of the group
 	Named         uint64                 `protobuf:"varint,21,opt,name=named,proto3" json:"named,omitempty"`  // and those with a name
+	Now           int64                  `protobuf:"fixed64,22,opt,name=now,proto3" json:"now,omitempty"`     // the node's clock, Unix nanoseconds; 0 from an older build
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1129,6 +1130,13 @@ func (x *PointsReply) GetKept() uint64 {
 func (x *PointsReply) GetNamed() uint64 {
 	if x != nil {
 		return x.Named
+	}
+	return 0
+}
+
+func (x *PointsReply) GetNow() int64 {
+	if x != nil {
+		return x.Now
 	}
 	return 0
 }
@@ -4219,13 +4227,14 @@ const file_provider_proto_rawDesc = "" +
 	"\x06before\x18\x04 \x01(\x04R\x06before\x12\x16\n" +
 	"\x06called\x18\x05 \x01(\tR\x06called\x12\x14\n" +
 	"\x05brief\x18\x06 \x01(\bR\x05brief\x12\x18\n" +
-	"\aoutline\x18\x14 \x01(\bR\aoutline\"\x8f\x01\n" +
+	"\aoutline\x18\x14 \x01(\bR\aoutline\"\xa1\x01\n" +
 	"\vPointsReply\x12*\n" +
 	"\x06points\x18\x01 \x03(\v2\x12.weir.v1.PointInfoR\x06points\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x16\n" +
 	"\x06newest\x18\x03 \x01(\x04R\x06newest\x12\x12\n" +
 	"\x04kept\x18\x14 \x01(\x04R\x04kept\x12\x14\n" +
-	"\x05named\x18\x15 \x01(\x04R\x05named\"L\n" +
+	"\x05named\x18\x15 \x01(\x04R\x05named\x12\x10\n" +
+	"\x03now\x18\x16 \x01(\x10R\x03now\"L\n" +
 	"\x10NamePointRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x10\n" +

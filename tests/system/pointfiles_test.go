@@ -2,8 +2,10 @@ package system
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +17,7 @@ import (
 // A file of an ext4 that a host has written is listed and copied out of a point, byte by byte, after it was overwritten on
 // the volume.
 func TestPointFiles(t *testing.T) {
-	testenv.Need(t, "mkfs.ext4")
+	testenv.Need(t, "mkfs.ext4", "tar")
 	ctx := testContext(t, 3*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--epoch", "200ms"))
 	dir := t.TempDir()
@@ -25,6 +27,10 @@ func TestPointFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(tree, "home", "with space", "report.pdf"), want, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	latin1 := filepath.Join(tree, "home", "caf\xe9")
+	if err := errors.Join(os.WriteFile(latin1, []byte("coffee"), 0o600), os.Chmod(latin1, 0o754), os.Symlink("with space", filepath.Join(tree, "home", "link"))); err != nil {
 		t.Fatal(err)
 	}
 	image := filepath.Join(dir, "image")
@@ -47,6 +53,22 @@ func TestPointFiles(t *testing.T) {
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the file has %d bytes, want the %d that were written: %v", len(got), len(want), err)
 	}
+
+	if out := weir(t, ctx, d, "snapshot", "ls", "-l", "v@before", "/home"); !regexp.MustCompile(`(?s)-rwxr-xr-- .* caf\\xe9\n.*link -> with space`).MatchString(out) {
+		t.Errorf("the long list is:\n%s", out)
+	}
+	if out := weir(t, ctx, d, "snapshot", "get", "v@before", `/home/caf\xe9`, "--out", "-"); out != "coffee" {
+		t.Errorf("the listed name leads to %q", out)
+	}
+	home, archive := filepath.Join(dir, "home"), filepath.Join(dir, "home.tar")
+	weir(t, ctx, d, "snapshot", "get", "v@before", "/home", "--out", home)
+	got, err = os.ReadFile(filepath.Join(home, "link", "report.pdf"))
+	if info, statErr := os.Stat(filepath.Join(home, "caf\xe9")); err != nil || statErr != nil || !bytes.Equal(got, want) || info.Mode() != 0o754 {
+		t.Errorf("the restored directory has %d bytes and %+v: %v, %v", len(got), info, err, statErr)
+	}
+	weir(t, ctx, d, "snapshot", "get", "v@before", "/home", "--tar", "--out", archive)
+	run(t, ctx, "tar", "--compare", "-f", archive, "-C", dir)
+	weir(t, ctx, d, "snapshot", "delete", "v@before") // no pin is left
 }
 
 // writeAll writes what is too large for one request.
