@@ -110,6 +110,8 @@ type filesView struct {
 	Group string
 	Way   []breadcrumb // from the root to the directory
 	File  string       // URL prefix for downloads, to which the file's path is appended
+	Tar   string       // the same for a directory
+	Verb  string       // text of the download links
 }
 
 // breadcrumb is one directory in the breadcrumb trail.
@@ -122,8 +124,12 @@ func openFiles(ctx context.Context, v *visit) error {
 		return err
 	}
 	v.title = "Files of " + f.Volume + " at " + point
-	v.model = filesView{PointFiles: f, Group: group, Way: breadcrumbs(f.Path),
-		File: "/api/v1/groups/" + url.PathEscape(group) + "/snapshots/" + url.PathEscape(point) + "/file?volume=" + url.QueryEscape(f.Volume) + "&path="}
+	base, query, verb := "/api/v1/groups/"+url.PathEscape(group)+"/snapshots/"+url.PathEscape(point), "?volume="+url.QueryEscape(f.Volume), "Download"
+	if f.Unreplayed != "" {
+		query, verb = query+"&ignore_journal=true", "Download anyway"
+	}
+	v.model = filesView{PointFiles: f, Group: group, Way: breadcrumbs(f.Path), Verb: verb,
+		File: base + "/file" + query + "&path=", Tar: base + "/archive" + query + "&path="}
 	return nil
 }
 
