@@ -87,7 +87,7 @@ func addUnixCases(t *testing.T, dir string, largeValues bool) {
 	must(t, os.Symlink("../outside", at("relative")), os.Symlink("/etc/hostname", at("absolute")), os.Symlink(strings.Repeat("long/", 200), at("far")),
 		os.Lchown(at("relative"), 5, 6), unix.Lsetxattr(at("relative"), "trusted.on-link", []byte("yes"), 0), os.Link(at("relative"), at("relative2")))
 	must(t, unix.Mkfifo(at("fifo"), 0o620), unix.Mknod(at("char"), unix.S_IFCHR|0o600, int(unix.Mkdev(1, 3))),
-		unix.Mknod(at("block"), unix.S_IFBLK|0o660, int(unix.Mkdev(4000, 70000))))
+		unix.Mknod(at("block"), unix.S_IFBLK|0o660, int(unix.Mkdev(500, 70000))))
 	acl := fs.EncodeACL([]fs.ACLEntry{{Tag: 1, Permissions: 6}, {Tag: 2, Permissions: 4, ID: 1234}, {Tag: 4}, {Tag: 8, Permissions: 6, ID: 99},
 		{Tag: 0x10, Permissions: 6}, {Tag: 0x20}})
 	capability := append([]byte{1, 0, 0, 2, 0, 0x20}, make([]byte, 14)...)
@@ -244,7 +244,7 @@ func TestUnreadableFilesAreListed(t *testing.T) {
 	tree, image := t.TempDir(), fstest.Empty(t, 8<<20)
 	for _, name := range []string{"good", "encrypted", "cleared", "broken/lost", "loop/file", "names/..Xescape", "names/kept", "etc/fstab", "data/.keep"} {
 		path := filepath.Join(tree, name)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("/dev/sdb1 /data xfs defaults\ntmpfs /loop tmpfs defaults\n"), 0o644))
+		must(t, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("/dev/sda / ext4 defaults\n/dev/sdb1 /data xfs defaults\ntmpfs /loop tmpfs defaults\n"), 0o644))
 	}
 	fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", "-O", "^metadata_csum", "-d", tree, image)
 	for _, command := range []string{"sif /encrypted flags 0x80800", "clri /cleared", "ln /loop /loop/again", "zap_block -f /broken 0"} {

@@ -87,7 +87,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 		}
 		for _, g := range s.groups.Serving() {
 			r := g.Record.Get()
-			if len(r.Schedules) > 0 {
+			if len(r.Schedules) > 0 && !g.Moved() {
 				start(worker{g.Name, false}, func() { s.runSchedules(ctx, g) })
 			}
 			if len(r.Expiries) > 0 {

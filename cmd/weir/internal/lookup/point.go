@@ -92,15 +92,18 @@ func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool)
 	}
 	if notFound != nil {
 		volume, point, _ := strings.Cut(s, "@")
-		if f.Asked, err = Time(st, point); errors.Is(err, pointtime.ErrNoTime) {
-			return f, api.Advise(notFound, "give a name or an END from weir snapshot list, or a time: %s", pointtime.Forms)
-		}
-		if err == nil {
+		switch f.Asked, err = Time(st, point); {
+		case err == nil:
 			err = f.chooseByTime(ctx, d, st, volume, formerGroups)
+		case !errors.Is(err, pointtime.ErrNoTime):
+		case f.Group == "": // the volume was not found
+			err = notFound
+		default:
+			err = api.Advise(notFound, "give a name or an END from weir snapshot list, or a time: %s", pointtime.Forms)
 		}
 	}
 	if v := VolumeIn(f.Snapshot, f.Volume); v != nil && v.Name == f.Volume {
-		f.Earlier = IsEarlier(st, f.Snapshot, *v)
+		f.Earlier = isEarlier(st, f.Snapshot, *v)
 	}
 	return f, err
 }
@@ -169,8 +172,22 @@ func VolumeIn(p api.Snapshot, volume string) *api.SnapshotVolume {
 	return nil
 }
 
-// IsEarlier reports whether the name of v, a volume in p, now belongs to another volume of the same gateway.
-func IsEarlier(st api.Status, p api.Snapshot, v api.SnapshotVolume) (earlier bool) {
+// MarkEarlier sets Earlier in the volumes of the points.
+func MarkEarlier(st api.Status, points []api.Snapshot) {
+	known := map[[3]string]bool{}
+	for _, p := range points {
+		for i, v := range p.Volumes {
+			key := [3]string{p.GroupID, v.ID, v.Name}
+			if _, ok := known[key]; !ok {
+				known[key] = isEarlier(st, p, v)
+			}
+			p.Volumes[i].Earlier = known[key]
+		}
+	}
+}
+
+// isEarlier reports whether the name of v, a volume in p, now belongs to another volume of the same gateway.
+func isEarlier(st api.Status, p api.Snapshot, v api.SnapshotVolume) (earlier bool) {
 	own, err := st.Group(p.GroupID)
 	if err != nil {
 		return false

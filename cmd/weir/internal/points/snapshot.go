@@ -141,11 +141,7 @@ func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string
 		}
 	}
 	st, err := d.Status(c.Context())
-	for _, p := range all {
-		for i, v := range p.Volumes {
-			p.Volumes[i].Earlier = lookup.IsEarlier(st, p, v)
-		}
-	}
+	lookup.MarkEarlier(st, all)
 	return all, err
 }
 
