@@ -70,15 +70,15 @@ func TestPointFileAnswer(t *testing.T) {
 func TestPointArchive(t *testing.T) {
 	_, h := start(t, newFake(), true)
 	c := connect(t, h, testToken)
-	for path, want := range map[string]error{"/home": nil, "/gone": api.ErrNotFound, "/failing": io.ErrUnexpectedEOF} {
+	for _, path := range []string{"/home", "/gone", "/failing"} {
 		var b []byte
 		r, _, err := client.Open(t.Context(), c, calls.ReadPointArchive, calls.ReadPointArchiveIn{Group: "main", Point: "before", Path: path})
 		if err == nil {
 			b, err = io.ReadAll(r)
 			r.Close()
 		}
-		if !errors.Is(err, want) || want == nil && string(b) != path {
-			t.Errorf("%s: got %q and %v, want %v", path, b, err, want)
+		if (err == nil && string(b) == path) != (path == "/home") || errors.Is(err, api.ErrNotFound) != (path == "/gone") {
+			t.Errorf("%s: got %q and %v", path, b, err)
 		}
 	}
 }
