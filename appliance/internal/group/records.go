@@ -35,6 +35,9 @@ type Record struct {
 	Granted *grantedTerm     `json:"session,omitempty"` // the latest term
 	Volumes []RecordedVolume `json:"volumes,omitempty"`
 
+	Schedules []Schedule `json:"schedules,omitempty"` // sorted by name
+	Expiries  []Expiry   `json:"expiries,omitempty"`
+
 	Act      Act               `json:"act,omitempty"`
 	From     ident.GroupID     `json:"from,omitzero"`       // the cluster's group to restore from
 	Disks    map[string]string `json:"disks,omitempty"`     // by volume: the disk from which a restore takes the content
@@ -50,9 +53,6 @@ type Record struct {
 	Limit     *storedLimit   `json:"limit,omitempty"`     // bandwidth limit; nil for the configured one
 	Objective *time.Duration `json:"objective,omitempty"` // recovery point objective in ns; nil for the configured one
 	Weight    int            `json:"weight,omitempty"`    // 0 for the configured one
-
-	Schedules []Schedule `json:"schedules,omitempty"` // sorted by name
-	Expiries  []Expiry   `json:"expiries,omitempty"`
 }
 
 // RecordsDir is the subdirectory of the data directory that holds the groups' records.

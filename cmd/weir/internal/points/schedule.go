@@ -72,7 +72,7 @@ func listSchedules(c *cobra.Command, d *client.Client, args []string) (all []api
 	name, err := lookup.NamedGroup(c, args)
 	groups := []string{name}
 	if err == nil && name == "" {
-		groups, err = allGroups(c, d)
+		groups, err = groupsToList(c, d, nil)
 	}
 	for i := 0; i < len(groups) && err == nil; i++ {
 		var list api.ScheduleList

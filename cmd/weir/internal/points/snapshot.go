@@ -114,17 +114,12 @@ func listSnapshotsCommand(r *cli.Remote) *cobra.Command {
 
 // run lists the points of a volume's group, or of all groups.
 func (l *listFlags) run(c *cobra.Command, d *client.Client, args []string) (all []api.Snapshot, err error) {
-	if len(args) == 1 {
-		group, err := lookup.GroupByVolume(c, d, args)
-		if err != nil {
-			return nil, err
-		}
-		_, l.volume = lookup.SplitVolume(args[0])
-		return l.ofGroups(c, d, []string{group})
-	}
-	groups, err := allGroups(c, d)
+	groups, err := groupsToList(c, d, args)
 	if err != nil {
 		return nil, err
+	}
+	if len(args) == 1 {
+		_, l.volume = lookup.SplitVolume(args[0])
 	}
 	return l.ofGroups(c, d, groups)
 }
@@ -145,7 +140,11 @@ func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string
 	return all, err
 }
 
-func allGroups(c *cobra.Command, d *client.Client) (groups []string, err error) {
+func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []string, err error) {
+	if len(args) == 1 {
+		group, err := lookup.GroupByVolume(c, d, args)
+		return []string{group}, err
+	}
 	st, err := d.Status(c.Context())
 	for _, g := range st.Groups {
 		groups = append(groups, g.ID)
