@@ -37,6 +37,9 @@ type Record struct {
 	Granted *grantedTerm     `json:"session,omitempty"` // the latest term
 	Volumes []RecordedVolume `json:"volumes,omitempty"`
 
+	Schedules []Schedule `json:"schedules,omitempty"` // sorted by name
+	Expiries  []Expiry   `json:"expiries,omitempty"`
+
 	Act      Act               `json:"act,omitempty"`
 	From     ident.GroupID     `json:"from,omitzero"`       // the cluster's group to restore from
 	Disks    map[string]string `json:"disks,omitempty"`     // by volume: the disk from which a restore takes the content
