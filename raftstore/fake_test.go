@@ -181,6 +181,10 @@ func (fakeReader) Leaves(_ ident.VolumeID, _ uint64, count int) ([]leaf.Leaf, er
 	return make([]leaf.Leaf, count), nil
 }
 
+func (r fakeReader) ReadableLeaves(_ context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	return r.Leaves(v, first, count)
+}
+
 func (fakeReader) Explain(context.Context, ident.VolumeID, int64, int64, int) (replica.Explanation, error) {
 	return replica.Explanation{}, nil
 }
@@ -214,6 +218,7 @@ func (f *fakeCopies) ScrubLocal(context.Context, int64) (replica.ScrubReport, er
 func (*fakeCopies) SetObjects([]replica.BucketObject)                 {}
 func (*fakeCopies) ChangeObjects([]replica.BucketObject, []uint32)    {}
 func (*fakeCopies) Groups() []ident.GroupID                           { return nil }
+func (*fakeCopies) TakeDamage() bool                                  { return false }
 func (*fakeCopies) Empty() bool                                       { return true }
 func (*fakeCopies) MissingPoints(ident.GroupID) replica.MissingPoints { return replica.MissingPoints{} }
 func (*fakeCopies) StoredBytes(ident.GroupID) (int64, bool)           { return 0, false }

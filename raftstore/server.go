@@ -38,21 +38,19 @@ type services struct {
 	reads    *points.ReadService
 	locks    *points.LockService
 	disks    *standby.DiskService
-	scrubs   *scrub.Service
 	clones   *clones.Service
 	status   *status.Service
 }
 
 func (n *Node) newServices() (s services) {
 	o, m, st := &n.opt, n.members, n.store
-	s.packs = commit.NewPackService(n.ctx, &n.wg, n.raft, n.peers, st, o.fault, n.log)
+	s.packs = commit.NewPackService(n.ctx, &n.wg, n.raft, n.peers, st, m.Reports, o.fault, n.log)
 	s.sessions = commit.NewSessionService(n.raft, m.Reports, m.Levels, s.packs, o.Now, o.fault, n.log)
 	s.lending = dedup.New(n.raft, st.Copies, s.packs, o.Lending, st.Keys != nil)
 	s.points = points.NewPointService(n.raft, m.Reports, m.Levels, st)
-	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, n.log)
+	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, m.Reports, n.log)
 	s.locks = points.NewLockService(n.raft, m.Reports, m.Levels, s.reads, st.HasBucket())
 	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, n.log)
-	s.scrubs = scrub.New(n.ctx, n.raft, n.peers, st.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)
 	s.clones = clones.New(n.raft, n.peers, o.Clones)
 	s.status = status.New(n.raft, m.Reports, st.Copies, n.contacts)
 	return s
@@ -85,7 +83,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		*points.LockService
 		*standby.DiskService
 		*scrub.Service
-	}{nil, s.points, s.locks, s.disks, s.scrubs})
+	}{nil, s.points, s.locks, s.disks, n.scrubs})
 	rpc.RegisterClusterServer(n.server, struct {
 		rpc.UnsafeClusterServer
 		*members.Membership

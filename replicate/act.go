@@ -85,13 +85,18 @@ func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 			return fmt.Errorf("volume %s: comparing with %s: %w", volumes[i].Name, s.overwriting.head, err)
 		}
 	}
+	s.pack(ctx, s.current, s.separatePackager(remoteCrew{2}), term, volumes, s.overwriting.head, states)
+	return nil
+}
+
+// separatePackager returns a packager for one epoch that does not build on the gateway's previous point. It has no index of
+// earlier content, so it reads only the blocks that differ.
+func (s *Shipper) separatePackager(crew codec.WorkerPool) *packager {
 	opt := s.opt.Codec
-	opt.IndexBytes = -1 // no index: the old content is remote, so only the blocks that differ are read
-	opt.Crew = remoteCrew{2}
+	opt.IndexBytes, opt.Crew = -1, crew
 	p := *s.packager
 	p.encoder = codec.NewEncoder(opt)
-	s.pack(ctx, s.current, &p, term, volumes, s.overwriting.head, states)
-	return nil
+	return &p
 }
 
 // remoteCrew is the codec.WorkerPool for an epoch whose old content is read from the provider. It mostly waits for replies, so it
@@ -112,7 +117,7 @@ func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was cha
 	v.Created = was.Size == 0
 	v.Old = &PointView{ctx: ctx, content: s.opt.Content, point: s.overwriting.head, volume: v.ID, size: was.Size}
 	return inBackground(func() (err error) {
-		v.Extents, err = differences(ctx, s.opt.Content, s.overwriting.head, v, was.Size)
+		v.Extents, _, err = differences(ctx, s.opt.Content, s.overwriting.head, v, was.Size)
 		return err
 	})
 }

@@ -36,7 +36,11 @@ var _ Content = (*Remote)(nil)
 
 // Leaves implements Content.
 func (r *Remote) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	reply, err := r.calls.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count)})
+	return r.leaves(ctx, p, v, first, count, false)
+}
+
+func (r *Remote) leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int, readable bool) ([]leaf.Leaf, error) {
+	reply, err := r.calls.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count), Readable: readable})
 	if err != nil {
 		return nil, fmt.Errorf("leaves of volume %s at block %d: %w", v, first, err)
 	}
@@ -114,15 +118,20 @@ func (v *PointView) Leaves() blockdiff.Source {
 }
 
 // differences compares the leaves of v with those of the same volume at point p, where it has size bytes, and returns the
-// ranges that differ. Apart from the result, its memory use does not depend on the size of the volume.
-func differences(ctx context.Context, c Content, p ident.Point, v *intercept.EpochVolume, size int64) ([]intercept.Extent, error) {
-	var out []intercept.Extent
+// ranges that differ, and the state hash of the blocks that do not. Apart from the result, its memory use does not depend on
+// the size of the volume.
+func differences(ctx context.Context, c Content, p ident.Point, v *intercept.EpochVolume, size int64) (out []intercept.Extent, same leaf.State, err error) {
 	remote := &PointView{ctx, c, p, v.ID, size}
 	comparison := blockdiff.Comparison{
 		Point:       remote.Leaves(),
 		Other:       blockdiff.Hashed(v.New.ReadAt, v.Size, make([]byte, readBytesMax)),
 		BatchBlocks: leavesAtOnce,
 		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
+			for i, l := range ours {
+				if l == theirs[i] {
+					same = same.Replace(v.ID, uint64(first)+uint64(i), 0, l)
+				}
+			}
 			for at, run := range blockdiff.Runs(ours, theirs) {
 				off := (first + at) * leaf.BlockSize
 				x := intercept.Extent{Off: off, Len: min(int64(len(run))*leaf.BlockSize, v.Size-off), Zero: run[0] == 0, Tag: unknownTag}
@@ -138,10 +147,8 @@ func differences(ctx context.Context, c Content, p ident.Point, v *intercept.Epo
 	if local, ok := v.New.(interface{ DataFrom(off, end int64) int64 }); ok {
 		comparison.Skip = func(off, end int64) int64 { return remote.holeBlocks(off, local.DataFrom(off, end)) }
 	}
-	if err := comparison.Run(ctx, 0, v.Size); err != nil {
-		return nil, err
-	}
-	return out, nil
+	err = comparison.Run(ctx, 0, v.Size)
+	return out, same, err
 }
 
 // unknownTag is the neutral tag for a difference found by comparison, where the original write is unknown.

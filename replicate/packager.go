@@ -23,6 +23,7 @@ type packager struct {
 	learn    func(ident.VolumeID, *classify.Map) // passes a new map to the write path's tagger
 	settings *liveSettings
 	dedup    *epochDedup // for the current epoch; nil: no deduplication
+	resync   bool        // the epoch becomes a resync commit
 
 	encodings map[ident.VolumeID]codec.EncodingCounts // statistics of the last packaged epoch
 	scrambled map[ident.VolumeID]uint64               // bytes, also for the last epoch
@@ -54,6 +55,9 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 		Group: group, Timeline: timeline, Previous: previous,
 		First: e.First(), End: e.End(), Time: e.SealedAt().UnixNano(), Name: e.Name(),
 		Packs: sum.Packs,
+	}
+	if p.resync {
+		c.MarkResync()
 	}
 	p.encodings = make(map[ident.VolumeID]codec.EncodingCounts)
 	p.scrambled = make(map[ident.VolumeID]uint64)
@@ -95,6 +99,9 @@ func (p *packager) encode(ctx context.Context, changes []codec.VolumeChange, tra
 
 func (p *packager) change(v intercept.EpochVolume, state leaf.State) codec.VolumeChange {
 	ch := codec.VolumeChange{Volume: v.ID, Size: v.Size, Old: v.Old, New: v.New, State: state}
+	if p.resync {
+		ch.Old, ch.Whole = nil, true
+	}
 	ch.Extents = make([]codec.Extent, len(v.Extents))
 	for i, x := range v.Extents {
 		ch.Extents[i] = codec.Extent{Off: x.Off, Len: x.Len, Zero: x.Zero, Tag: x.Tag}

@@ -3,6 +3,7 @@ package replicate
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -75,6 +76,7 @@ type Remote struct {
 	calls  rpc.ProviderClient
 
 	commits commitSender
+	stuck   sync.Map // maps ident.GroupID to the *rpc.Stuck of the latest reply, which may be nil
 }
 
 // NewRemote returns a Provider that uses c. The caller remains responsible for closing c.
@@ -98,6 +100,7 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 	if err != nil {
 		return Session{}, err
 	}
+	r.stuck.Store(q.Group, reply.GetStuck())
 	r.learnNodes(ctx)
 	s := Session{Term: reply.GetTerm(), FormatMax: reply.GetFormatMax(), States: make(map[ident.VolumeID]leaf.State)}
 	if s.Cluster.UUID, err = rpc.ToUUID(reply.GetCluster()); err != nil {
@@ -165,7 +168,8 @@ func (r *Remote) HasPack(ctx context.Context, group ident.GroupID, term uint64, 
 }
 
 func (r *Remote) CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error {
-	_, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term, KnownHead: rpc.FromPoint(head)})
+	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term, KnownHead: rpc.FromPoint(head)})
+	r.stuck.Store(group, reply.GetStuck())
 	return err
 }
 
@@ -181,5 +185,6 @@ func (r *Remote) Commit(ctx context.Context, term uint64, c *chain.Commit, inlin
 	if err != nil {
 		return 0, err
 	}
+	r.stuck.Store(c.Group, reply.GetStuck())
 	return reply.GetNumber(), nil
 }

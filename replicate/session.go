@@ -35,7 +35,7 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("opening a session: %w", err)
 	}
-	s.format, s.dedup.off = session.FormatMax, false
+	s.format, s.dedup.off, s.resync.number = session.FormatMax, false, 0
 	before := s.term
 	if err := s.adopt(session); err != nil {
 		return 0, err

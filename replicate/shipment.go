@@ -99,14 +99,18 @@ func (s *Shipper) drop() {
 // prepare starts packaging the current epoch, unless that has already begun, and waits until its packs are uploaded.
 func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	h := s.current
-	switch ledger := s.opt.Group.Ledger(); {
+	switch ledger, stuck := s.opt.Group.Ledger(), s.resync.due(); {
 	case h.packing != nil:
-	case s.overwriting == nil:
-		s.pack(ctx, h, s.packager, term, h.epoch.Volumes(), ledger.Committed, ledger.States)
-	default:
+	case s.overwriting != nil:
 		if err := s.packOverwrite(ctx, term); err != nil {
 			return err
 		}
+	case stuck != nil:
+		if err := s.packResync(ctx, term, stuck, ledger.Committed); err != nil {
+			return err
+		}
+	default:
+		s.pack(ctx, h, s.packager, term, h.epoch.Volumes(), ledger.Committed, ledger.States)
 	}
 	if err := s.lookAhead(ctx, term); err != nil {
 		return err
@@ -212,6 +216,9 @@ func (s *Shipper) committed(number uint64) error {
 		end = s.stages.EndEarlier
 	}
 	s.pacer.committed(h.effort, h.commit.PackBytes(), end(hostBytes(h.epoch), h.commit.PackBytes()))
+	if h.commit.IsResync() {
+		s.resynced(h.commit, number)
+	}
 	h.epoch.Release()
 	s.overwriting, s.resuming, s.returned = nil, false, false
 	err := s.advanceShipment()

@@ -31,6 +31,7 @@ type Options struct {
 	Term        uint64                            // last session term of an earlier process; 0: unknown
 	OnTerm      func(uint64) error                // persists a session's term; may be nil
 	OnWentBack  func(head, committed ident.Point) // called when the cluster was rolled back to an earlier state; may be nil
+	OnResync    func(Resync)                      // called when a resync commit is committed; may be nil
 	Act         Act                               // the operator's decision, applied to the next session
 	Holder      ident.UUID                        // the Act takes the group only from this gateway; zero: from any owner
 	OnAct       func() error                      // persists that the Act has been carried out; may be nil
@@ -56,6 +57,7 @@ type Shipper struct {
 	stages   *stages.Meter
 	dedup    dedupPolicy
 	pacer    pacer
+	resync   resyncPolicy
 	indexer  *indexer
 	retry    chan struct{} // signalled by Retry to leave the Blocked state
 	began    time.Time
@@ -101,6 +103,8 @@ func NewShipper(opt Options) *Shipper {
 	if !opt.SendAll {
 		s.dedup.lender, _ = opt.Provider.(Deduplicator)
 	}
+	s.resync.group = opt.Group.ID()
+	s.resync.provider, _ = opt.Provider.(Resyncer)
 	s.opt.Codec.Crew = s.share
 	s.packager = &packager{
 		encoder:  codec.NewEncoder(s.opt.Codec),
@@ -304,9 +308,14 @@ func (s *Shipper) session(ctx context.Context) error {
 }
 
 // next waits for the next epoch. Meanwhile it checks the session periodically, so that an idle gateway notices a takeover
-// before hosts write, and sends lost points again after a rollback of the cluster.
+// before hosts write, and sends data again after a rollback of the cluster or when the nodes are stuck.
 func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, error) {
 	for {
+		if s.overwriting == nil && s.resync.due() != nil { // a resync commit needs an epoch, even if no host writes
+			if err := s.opt.Group.SealEmpty(ctx); err != nil {
+				return nil, fmt.Errorf("sealing an epoch for a resync: %w", err)
+			}
+		}
 		wait, cancel := context.WithTimeout(ctx, cmp.Or(s.opt.CheckEvery, s.opt.Pool.nextCheck()))
 		e, err := s.opt.Group.Next(wait)
 		cancel()

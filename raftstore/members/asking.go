@@ -110,7 +110,7 @@ func readReport(r *peer.ReportReply) Report {
 		verified: make(map[ident.GroupID]uint64), shown: make(map[ident.GroupID][]uint64), gaps: make(map[ident.GroupID]gaps),
 		level: r.GetLevel(), format: max(r.GetWireFormat(), 1), objects: readObjects(r),
 		Stored: MostStored([]*peer.ReportReply{r}), DiskBytes: r.GetDiskBytes(), FreeBytes: r.GetFreeBytes(), PackBytes: r.GetPackBytes(),
-		keepLastSet: r.GetKeepLastSet(),
+		keepLastSet: r.GetKeepLastSet(), groups: byGroup(r),
 	}
 	for _, g := range r.GetGroups() {
 		u, err := rpc.ToUUID(g.GetGroup())

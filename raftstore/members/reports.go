@@ -43,6 +43,7 @@ type Report struct {
 	verified map[ident.GroupID]uint64
 	shown    map[ident.GroupID][]uint64
 	gaps     map[ident.GroupID]gaps
+	groups   map[ident.GroupID]*peer.GroupReport
 	orphans  []pack.ID
 	level    uint32
 	format   uint32

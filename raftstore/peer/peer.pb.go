@@ -654,8 +654,11 @@ type GroupReport struct {
 	Pinned        []uint64               `protobuf:"varint,3,rep,packed,name=pinned,proto3" json:"pinned,omitempty"` // numbers of points that disks of the node show, or that it needs to catch up
 	Held          uint64                 `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"`            // bytes of store packs that the group's points take there; 0: not known yet
 	Gaps          []*Gap                 `protobuf:"bytes,5,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	Behind        uint64                 `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"` // kept points that wait while the node copies from other replicas, or keeps failing
-	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`    // why it keeps failing
+	Behind        uint64                 `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`                        // kept points that wait while the node copies from other replicas, or keeps failing
+	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`                           // why it keeps failing
+	Stuck         []byte                 `protobuf:"bytes,8,opt,name=stuck,proto3" json:"stuck,omitempty"`                           // an encoded Stuck that describes this node alone; empty: it is not stuck
+	WaitingMs     int64                  `protobuf:"varint,9,opt,name=waiting_ms,json=waitingMs,proto3" json:"waiting_ms,omitempty"` // how long the next point has waited to be ingested
+	Damaged       []*Gap                 `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`                      // ranges of ends, not numbers: points in which the last scrub could not repair a range
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -737,6 +740,27 @@ func (x *GroupReport) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *GroupReport) GetStuck() []byte {
+	if x != nil {
+		return x.Stuck
+	}
+	return nil
+}
+
+func (x *GroupReport) GetWaitingMs() int64 {
+	if x != nil {
+		return x.WaitingMs
+	}
+	return 0
+}
+
+func (x *GroupReport) GetDamaged() []*Gap {
+	if x != nil {
+		return x.Damaged
+	}
+	return nil
 }
 
 type Gap struct {
@@ -1215,7 +1239,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x04full\x18( \x01(\bR\x04full\x12!\n" +
 	"\fbucket_error\x18) \x01(\tR\vbucketError\x12#\n" +
 	"\rbucket_advice\x18* \x01(\tR\fbucketAdviceB\x0e\n" +
-	"\f_listened_ms\"\xbb\x01\n" +
+	"\f_listened_ms\"\x98\x02\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\x04R\bverified\x12\x16\n" +
@@ -1223,7 +1247,12 @@ const file_peer_proto_rawDesc = "" +
 	"\x04held\x18\x04 \x01(\x04R\x04held\x12 \n" +
 	"\x04gaps\x18\x05 \x03(\v2\f.weir.v1.GapR\x04gaps\x12\x16\n" +
 	"\x06behind\x18\x06 \x01(\x04R\x06behind\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\"/\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x12\x14\n" +
+	"\x05stuck\x18\b \x01(\fR\x05stuck\x12\x1d\n" +
+	"\n" +
+	"waiting_ms\x18\t \x01(\x03R\twaitingMs\x12&\n" +
+	"\adamaged\x18\n" +
+	" \x03(\v2\f.weir.v1.GapR\adamaged\"/\n" +
 	"\x03Gap\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\"a\n" +
@@ -1297,23 +1326,24 @@ var file_peer_proto_depIdxs = []int32{
 	8,  // 2: weir.v1.ReportReply.groups:type_name -> weir.v1.GroupReport
 	4,  // 3: weir.v1.ReportReply.calls:type_name -> weir.v1.GatewayCall
 	9,  // 4: weir.v1.GroupReport.gaps:type_name -> weir.v1.Gap
-	2,  // 5: weir.v1.Peer.Has:input_type -> weir.v1.HasRequest
-	6,  // 6: weir.v1.Peer.Report:input_type -> weir.v1.ReportRequest
-	10, // 7: weir.v1.Peer.Enroll:input_type -> weir.v1.EnrollRequest
-	12, // 8: weir.v1.Peer.Sign:input_type -> weir.v1.SignRequest
-	14, // 9: weir.v1.Peer.Here:input_type -> weir.v1.HereRequest
-	0,  // 10: weir.v1.Peer.Share:input_type -> weir.v1.ShareRequest
-	3,  // 11: weir.v1.Peer.Has:output_type -> weir.v1.HasReply
-	7,  // 12: weir.v1.Peer.Report:output_type -> weir.v1.ReportReply
-	11, // 13: weir.v1.Peer.Enroll:output_type -> weir.v1.EnrollReply
-	13, // 14: weir.v1.Peer.Sign:output_type -> weir.v1.SignReply
-	15, // 15: weir.v1.Peer.Here:output_type -> weir.v1.HereReply
-	1,  // 16: weir.v1.Peer.Share:output_type -> weir.v1.ShareReply
-	11, // [11:17] is the sub-list for method output_type
-	5,  // [5:11] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	9,  // 5: weir.v1.GroupReport.damaged:type_name -> weir.v1.Gap
+	2,  // 6: weir.v1.Peer.Has:input_type -> weir.v1.HasRequest
+	6,  // 7: weir.v1.Peer.Report:input_type -> weir.v1.ReportRequest
+	10, // 8: weir.v1.Peer.Enroll:input_type -> weir.v1.EnrollRequest
+	12, // 9: weir.v1.Peer.Sign:input_type -> weir.v1.SignRequest
+	14, // 10: weir.v1.Peer.Here:input_type -> weir.v1.HereRequest
+	0,  // 11: weir.v1.Peer.Share:input_type -> weir.v1.ShareRequest
+	3,  // 12: weir.v1.Peer.Has:output_type -> weir.v1.HasReply
+	7,  // 13: weir.v1.Peer.Report:output_type -> weir.v1.ReportReply
+	11, // 14: weir.v1.Peer.Enroll:output_type -> weir.v1.EnrollReply
+	13, // 15: weir.v1.Peer.Sign:output_type -> weir.v1.SignReply
+	15, // 16: weir.v1.Peer.Here:output_type -> weir.v1.HereReply
+	1,  // 17: weir.v1.Peer.Share:output_type -> weir.v1.ShareReply
+	12, // [12:18] is the sub-list for method output_type
+	6,  // [6:12] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }

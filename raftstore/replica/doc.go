@@ -24,5 +24,6 @@
 //   - Set.Scrub reads everything that is stored, and repairs damage from another replica.
 //   - Set.Repair repairs damage from content that the caller supplies.
 //   - A point that cannot be decoded is copied from another replica. Set.MissingPoints reports any that were skipped.
+//   - If no replica can decode it, Set.MissingPoints reports the group as stuck, and the gateway sends a resync commit.
 //   - RebuildIndex rebuilds a lost index from the store packs and the bucket.
 package replica

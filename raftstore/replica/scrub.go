@@ -37,6 +37,9 @@ func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport
 	return s.scrubber.Scrub(ctx, bytesPerSecond, true)
 }
 
+// TakeDamage reports whether a read has found damage since the previous call.
+func (s *Set) TakeDamage() bool { return s.store.TakeDamage() }
+
 // Repair repairs a range of a volume from content that the caller has, for example from a gateway. It stores a block again if the
 // node cannot read it at some point and the content matches the leaf in the index. Nothing else changes. off must be a multiple
 // of leaf.BlockSize, and the last block may be short. One call takes at most 4 MiB.

@@ -32,6 +32,7 @@ type (
 	Entry         = group.Entry
 	MissingPoints = group.MissingPoints
 	Gap           = group.Gap
+	Stuck         = group.Stuck
 	DecodeFunc    = ingest.DecodeFunc
 	FetchFunc     = ingest.FetchFunc
 	Peer          = ingest.Peer

@@ -20,7 +20,7 @@ func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 	case *rpc.StatusReply:
 		for _, g := range r.Groups {
 			if hidden(g) {
-				g.Volumes, g.IngestError = nil, ""
+				g.Volumes, g.IngestError, g.Stuck = nil, "", nil
 			}
 		}
 		for _, n := range r.Nodes {

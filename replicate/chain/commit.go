@@ -18,7 +18,7 @@ type Commit struct {
 	Group    ident.GroupID
 	Timeline ident.Timeline
 	Previous ident.Point // the head that the packs build on; zero: the empty group
-	First    ident.Seq   // first sequence number of the epoch
+	First    ident.Seq   // first sequence number of the epoch; End + 1 in a resync commit
 	End      ident.Seq   // last sequence number; > Previous.End on the same timeline
 	Time     int64       // when the epoch was sealed by the gateway's clock, Unix nanoseconds
 	Name     string      // name of the point, "" for an unnamed one
@@ -49,6 +49,14 @@ var ErrBadCommit = errors.New("not a valid commit")
 
 // ErrPartial is returned by operations that need the full content of a volume that is still Partial.
 var ErrPartial = errors.New("the first sync is not complete")
+
+// IsResync reports whether c restarts a chain that no node could follow. Its packs do not build on Previous. They hold
+// whole blocks, encoded against zeroes, which replace those of the newest point that a node has verified. The state hashes
+// show whether a node has applied them to the right point.
+func (c *Commit) IsResync() bool { return c.First == c.End+1 }
+
+// MarkResync makes c a resync commit.
+func (c *Commit) MarkResync() { c.First = c.End + 1 }
 
 // Digest returns the SHA-256 of the canonical encoding.
 func (c *Commit) Digest() ident.Digest { return sha256.Sum256(c.Encode()) }

@@ -158,7 +158,11 @@ func (j *job) look(c *VolumeChange, w *window, meta bool) error {
 			return err
 		}
 		for k := at; k < end; k += blockSize {
-			j.blocks = append(j.blocks, look(w.old[k:k+blockSize], w.new[k:k+blockSize], meta))
+			if c.Whole {
+				j.blocks = append(j.blocks, wholeBlock(w.new[k:k+blockSize], meta))
+			} else {
+				j.blocks = append(j.blocks, look(w.old[k:k+blockSize], w.new[k:k+blockSize], meta))
+			}
 		}
 	}
 	return nil

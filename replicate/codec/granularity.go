@@ -71,6 +71,18 @@ func look(old, new []byte, meta bool) block {
 	return b
 }
 
+// wholeBlock describes a block that is sent in full, because its old content is unknown.
+func wholeBlock(new []byte, meta bool) block {
+	b := block{class: classify.LargeData, last: len(new), changed: len(new), after: leaf.Of(new)}
+	switch {
+	case b.after == 0:
+		b.class = classify.ZeroBlock
+	case meta:
+		b.class = classify.MetadataOnly
+	}
+	return b
+}
+
 // joinRuns reclassifies contiguous runs that span several blocks. A short run that begins or ends inside a block becomes
 // MediumData as a whole. In any other run, the fully covered blocks become LargeData.
 func joinRuns(blocks []block) {

@@ -18,10 +18,10 @@ func (j *job) holeAt(i int, off, end int64) int64 {
 	if h := &j.hole; h.change == i && h.off <= off && off < h.end {
 		return min(h.end, end)
 	}
-	if end-off < holeMin {
+	c := &j.changes[i]
+	if end-off < holeMin || c.Whole {
 		return off
 	}
-	c := &j.changes[i]
 	stop := min(end, c.Size)
 	to := dataFrom(c.Old, off, stop)
 	if to > off {

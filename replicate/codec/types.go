@@ -31,6 +31,10 @@ type VolumeChange struct {
 	State   leaf.State    // state hash of Old
 	Map     *classify.Map // file-system map; may be nil
 
+	// Whole encodes every block that the extents touch in full, even one that is zero. The decoder then needs no old
+	// content. Old must be nil, and State is the state hash of the blocks outside the extents.
+	Whole bool
+
 	Sensitivity *Sensitivity // nil: use Options.Sensitivity
 	Stored      Stored       // finds blocks of New that the provider already stores; may be nil
 }

@@ -64,7 +64,9 @@ func (g *Gateway) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.stop, g.done = cancel, make(chan error, 1)
 	var provider replicate.Provider = &tapped{Provider: g.provider, gateway: g}
-	if l, ok := g.provider.(replicate.Deduplicator); ok {
+	if r, ok := g.provider.(remote); ok {
+		provider = tappedRemote{provider, r}
+	} else if l, ok := g.provider.(replicate.Deduplicator); ok {
 		provider = tappedLender{provider, l}
 	}
 	g.ship = replicate.NewShipper(replicate.Options{Group: g.group, GroupName: "g", Provider: provider,

@@ -7,3 +7,15 @@ type tappedLender struct {
 	replicate.Provider
 	replicate.Deduplicator
 }
+
+// remote holds the optional interfaces of a replicate.Remote.
+type remote interface {
+	replicate.Deduplicator
+	replicate.Resyncer
+}
+
+// tappedRemote is a tapped provider with all optional interfaces.
+type tappedRemote struct {
+	replicate.Provider
+	remote
+}

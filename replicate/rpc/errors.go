@@ -31,6 +31,7 @@ var (
 	ErrExists            = errkind.Conflict.Errorf("exists already")
 	ErrBadRequest        = errkind.Invalid.Errorf("bad request")
 	ErrDamaged           = errkind.Damaged.Errorf("stored data is damaged")
+	ErrLost              = errkind.Damaged.Errorf("the recovery point is lost")
 	ErrFull              = errkind.Full.Errorf("no space left on the provider")
 	ErrQuota             = errors.New("the group is at its quota")
 	ErrNotIngested       = errkind.NotHere.Errorf("this node does not hold the point yet")
@@ -62,6 +63,7 @@ var reasons = []struct {
 	{ErrInUse, "IN_USE", codes.FailedPrecondition},
 	{ErrExists, "EXISTS", codes.AlreadyExists},
 	{ErrBadRequest, "BAD_REQUEST", codes.InvalidArgument},
+	{ErrLost, "LOST", codes.DataLoss},
 	{ErrDamaged, "DAMAGED", codes.DataLoss},
 	{ErrFull, "FULL", codes.ResourceExhausted},
 	{ErrQuota, "QUOTA", codes.ResourceExhausted},

@@ -443,6 +443,7 @@ type OpenSessionReply struct {
 	Head          *Point                 `protobuf:"bytes,3,opt,name=head,proto3" json:"head,omitempty"`                             // absent: no point yet
 	Volumes       []*VolumeState         `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`                       // at head
 	FormatMax     uint32                 `protobuf:"varint,5,opt,name=format_max,json=formatMax,proto3" json:"format_max,omitempty"` // highest format that all replicas decode
+	Stuck         *Stuck                 `protobuf:"bytes,6,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -512,6 +513,99 @@ func (x *OpenSessionReply) GetFormatMax() uint32 {
 	return 0
 }
 
+func (x *OpenSessionReply) GetStuck() *Stuck {
+	if x != nil {
+		return x.Stuck
+	}
+	return nil
+}
+
+// Stuck says that damage keeps every reachable replica of a group from ingesting the points after base. The gateway answers
+// with a resync commit; see chain.Commit.IsResync.
+type Stuck struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Base          *Point                 `protobuf:"bytes,1,opt,name=base,proto3" json:"base,omitempty"`       // the newest point that a replica has verified; absent: none
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`  // of base
+	Time          int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`      // of base, Unix nanoseconds
+	Volumes       []*VolumeState         `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"` // at base
+	Known         uint64                 `protobuf:"varint,5,opt,name=known,proto3" json:"known,omitempty"`    // number of the newest commit that all of these replicas have taken into account
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stuck) Reset() {
+	*x = Stuck{}
+	mi := &file_provider_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stuck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stuck) ProtoMessage() {}
+
+func (x *Stuck) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
+func (*Stuck) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Stuck) GetBase() *Point {
+	if x != nil {
+		return x.Base
+	}
+	return nil
+}
+
+func (x *Stuck) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Stuck) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Stuck) GetVolumes() []*VolumeState {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Stuck) GetKnown() uint64 {
+	if x != nil {
+		return x.Known
+	}
+	return 0
+}
+
+func (x *Stuck) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type HavePacksRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -524,7 +618,7 @@ type HavePacksRequest struct {
 
 func (x *HavePacksRequest) Reset() {
 	*x = HavePacksRequest{}
-	mi := &file_provider_proto_msgTypes[6]
+	mi := &file_provider_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -536,7 +630,7 @@ func (x *HavePacksRequest) String() string {
 func (*HavePacksRequest) ProtoMessage() {}
 
 func (x *HavePacksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[6]
+	mi := &file_provider_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -549,7 +643,7 @@ func (x *HavePacksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HavePacksRequest.ProtoReflect.Descriptor instead.
 func (*HavePacksRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{6}
+	return file_provider_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HavePacksRequest) GetGroup() []byte {
@@ -583,13 +677,14 @@ func (x *HavePacksRequest) GetKnownHead() *Point {
 type HavePacksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Missing       []uint32               `protobuf:"varint,1,rep,packed,name=missing,proto3" json:"missing,omitempty"` // indexes into packs
+	Stuck         *Stuck                 `protobuf:"bytes,2,opt,name=stuck,proto3" json:"stuck,omitempty"`             // only for a request without packs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HavePacksReply) Reset() {
 	*x = HavePacksReply{}
-	mi := &file_provider_proto_msgTypes[7]
+	mi := &file_provider_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -601,7 +696,7 @@ func (x *HavePacksReply) String() string {
 func (*HavePacksReply) ProtoMessage() {}
 
 func (x *HavePacksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[7]
+	mi := &file_provider_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -614,12 +709,19 @@ func (x *HavePacksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HavePacksReply.ProtoReflect.Descriptor instead.
 func (*HavePacksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{7}
+	return file_provider_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HavePacksReply) GetMissing() []uint32 {
 	if x != nil {
 		return x.Missing
+	}
+	return nil
+}
+
+func (x *HavePacksReply) GetStuck() *Stuck {
+	if x != nil {
+		return x.Stuck
 	}
 	return nil
 }
@@ -637,7 +739,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_provider_proto_msgTypes[8]
+	mi := &file_provider_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +751,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[8]
+	mi := &file_provider_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +764,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{8}
+	return file_provider_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CommitRequest) GetGroup() []byte {
@@ -705,13 +807,14 @@ type CommitReply struct {
 	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
 	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`                              // for display
 	TakesDeltas   bool                   `protobuf:"varint,3,opt,name=takes_deltas,json=takesDeltas,proto3" json:"takes_deltas,omitempty"` // the next commit may be one
+	Stuck         *Stuck                 `protobuf:"bytes,4,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CommitReply) Reset() {
 	*x = CommitReply{}
-	mi := &file_provider_proto_msgTypes[9]
+	mi := &file_provider_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +826,7 @@ func (x *CommitReply) String() string {
 func (*CommitReply) ProtoMessage() {}
 
 func (x *CommitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[9]
+	mi := &file_provider_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +839,7 @@ func (x *CommitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitReply.ProtoReflect.Descriptor instead.
 func (*CommitReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{9}
+	return file_provider_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CommitReply) GetPoint() *Point {
@@ -760,6 +863,13 @@ func (x *CommitReply) GetTakesDeltas() bool {
 	return false
 }
 
+func (x *CommitReply) GetStuck() *Stuck {
+	if x != nil {
+		return x.Stuck
+	}
+	return nil
+}
+
 type DeleteGroupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -770,7 +880,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_provider_proto_msgTypes[10]
+	mi := &file_provider_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +892,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[10]
+	mi := &file_provider_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +905,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{10}
+	return file_provider_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteGroupRequest) GetGroup() []byte {
@@ -822,7 +932,7 @@ type DeleteGroupReply struct {
 
 func (x *DeleteGroupReply) Reset() {
 	*x = DeleteGroupReply{}
-	mi := &file_provider_proto_msgTypes[11]
+	mi := &file_provider_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -834,7 +944,7 @@ func (x *DeleteGroupReply) String() string {
 func (*DeleteGroupReply) ProtoMessage() {}
 
 func (x *DeleteGroupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[11]
+	mi := &file_provider_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -847,7 +957,7 @@ func (x *DeleteGroupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupReply.ProtoReflect.Descriptor instead.
 func (*DeleteGroupReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{11}
+	return file_provider_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteGroupReply) GetPoints() uint64 {
@@ -874,13 +984,15 @@ type PointInfo struct {
 	Volumes       []*VolumeState         `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	PackBytes     uint64                 `protobuf:"varint,7,opt,name=pack_bytes,json=packBytes,proto3" json:"pack_bytes,omitempty"`
 	LockedSeconds uint64                 `protobuf:"varint,8,opt,name=locked_seconds,json=lockedSeconds,proto3" json:"locked_seconds,omitempty"` // for which it stays locked at least; 0: it is not
+	Lost          bool                   `protobuf:"varint,30,opt,name=lost,proto3" json:"lost,omitempty"`                                       // no replica stores the point, and none can ingest it
+	Damaged       bool                   `protobuf:"varint,31,opt,name=damaged,proto3" json:"damaged,omitempty"`                                 // on every replica that stores the point, the last scrub found a range that it could not repair
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PointInfo) Reset() {
 	*x = PointInfo{}
-	mi := &file_provider_proto_msgTypes[12]
+	mi := &file_provider_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +1004,7 @@ func (x *PointInfo) String() string {
 func (*PointInfo) ProtoMessage() {}
 
 func (x *PointInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[12]
+	mi := &file_provider_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +1017,7 @@ func (x *PointInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointInfo.ProtoReflect.Descriptor instead.
 func (*PointInfo) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{12}
+	return file_provider_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PointInfo) GetPoint() *Point {
@@ -964,6 +1076,20 @@ func (x *PointInfo) GetLockedSeconds() uint64 {
 	return 0
 }
 
+func (x *PointInfo) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
+}
+
+func (x *PointInfo) GetDamaged() bool {
+	if x != nil {
+		return x.Damaged
+	}
+	return false
+}
+
 type PointsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Group  []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`    // empty: all groups
@@ -980,7 +1106,7 @@ type PointsRequest struct {
 
 func (x *PointsRequest) Reset() {
 	*x = PointsRequest{}
-	mi := &file_provider_proto_msgTypes[13]
+	mi := &file_provider_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1118,7 @@ func (x *PointsRequest) String() string {
 func (*PointsRequest) ProtoMessage() {}
 
 func (x *PointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[13]
+	mi := &file_provider_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1131,7 @@ func (x *PointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointsRequest.ProtoReflect.Descriptor instead.
 func (*PointsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{13}
+	return file_provider_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PointsRequest) GetGroup() []byte {
@@ -1070,7 +1196,7 @@ type PointsReply struct {
 
 func (x *PointsReply) Reset() {
 	*x = PointsReply{}
-	mi := &file_provider_proto_msgTypes[14]
+	mi := &file_provider_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1082,7 +1208,7 @@ func (x *PointsReply) String() string {
 func (*PointsReply) ProtoMessage() {}
 
 func (x *PointsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[14]
+	mi := &file_provider_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1095,7 +1221,7 @@ func (x *PointsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointsReply.ProtoReflect.Descriptor instead.
 func (*PointsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{14}
+	return file_provider_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PointsReply) GetPoints() []*PointInfo {
@@ -1143,7 +1269,7 @@ type NamePointRequest struct {
 
 func (x *NamePointRequest) Reset() {
 	*x = NamePointRequest{}
-	mi := &file_provider_proto_msgTypes[15]
+	mi := &file_provider_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1281,7 @@ func (x *NamePointRequest) String() string {
 func (*NamePointRequest) ProtoMessage() {}
 
 func (x *NamePointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[15]
+	mi := &file_provider_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1294,7 @@ func (x *NamePointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamePointRequest.ProtoReflect.Descriptor instead.
 func (*NamePointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{15}
+	return file_provider_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NamePointRequest) GetPoint() *Point {
@@ -1193,7 +1319,7 @@ type NamePointReply struct {
 
 func (x *NamePointReply) Reset() {
 	*x = NamePointReply{}
-	mi := &file_provider_proto_msgTypes[16]
+	mi := &file_provider_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1331,7 @@ func (x *NamePointReply) String() string {
 func (*NamePointReply) ProtoMessage() {}
 
 func (x *NamePointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[16]
+	mi := &file_provider_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1344,7 @@ func (x *NamePointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamePointReply.ProtoReflect.Descriptor instead.
 func (*NamePointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{16}
+	return file_provider_proto_rawDescGZIP(), []int{17}
 }
 
 type DeletePointsRequest struct {
@@ -1230,7 +1356,7 @@ type DeletePointsRequest struct {
 
 func (x *DeletePointsRequest) Reset() {
 	*x = DeletePointsRequest{}
-	mi := &file_provider_proto_msgTypes[17]
+	mi := &file_provider_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1368,7 @@ func (x *DeletePointsRequest) String() string {
 func (*DeletePointsRequest) ProtoMessage() {}
 
 func (x *DeletePointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[17]
+	mi := &file_provider_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1381,7 @@ func (x *DeletePointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePointsRequest.ProtoReflect.Descriptor instead.
 func (*DeletePointsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{17}
+	return file_provider_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeletePointsRequest) GetPoints() []*Point {
@@ -1274,7 +1400,7 @@ type DeletePointsReply struct {
 
 func (x *DeletePointsReply) Reset() {
 	*x = DeletePointsReply{}
-	mi := &file_provider_proto_msgTypes[18]
+	mi := &file_provider_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1412,7 @@ func (x *DeletePointsReply) String() string {
 func (*DeletePointsReply) ProtoMessage() {}
 
 func (x *DeletePointsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[18]
+	mi := &file_provider_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1425,7 @@ func (x *DeletePointsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePointsReply.ProtoReflect.Descriptor instead.
 func (*DeletePointsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{18}
+	return file_provider_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeletePointsReply) GetDeleted() uint64 {
@@ -1319,7 +1445,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_provider_proto_msgTypes[19]
+	mi := &file_provider_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1457,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[19]
+	mi := &file_provider_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1470,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{19}
+	return file_provider_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SetRetentionRequest) GetGroup() []byte {
@@ -1369,7 +1495,7 @@ type SetRetentionReply struct {
 
 func (x *SetRetentionReply) Reset() {
 	*x = SetRetentionReply{}
-	mi := &file_provider_proto_msgTypes[20]
+	mi := &file_provider_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1507,7 @@ func (x *SetRetentionReply) String() string {
 func (*SetRetentionReply) ProtoMessage() {}
 
 func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[20]
+	mi := &file_provider_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1520,7 @@ func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionReply.ProtoReflect.Descriptor instead.
 func (*SetRetentionReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{20}
+	return file_provider_proto_rawDescGZIP(), []int{21}
 }
 
 type ReadPointRequest struct {
@@ -1409,7 +1535,7 @@ type ReadPointRequest struct {
 
 func (x *ReadPointRequest) Reset() {
 	*x = ReadPointRequest{}
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1547,7 @@ func (x *ReadPointRequest) String() string {
 func (*ReadPointRequest) ProtoMessage() {}
 
 func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1560,7 @@ func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointRequest.ProtoReflect.Descriptor instead.
 func (*ReadPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{21}
+	return file_provider_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadPointRequest) GetPoint() *Point {
@@ -1474,7 +1600,7 @@ type ReadPointReply struct {
 
 func (x *ReadPointReply) Reset() {
 	*x = ReadPointReply{}
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1612,7 @@ func (x *ReadPointReply) String() string {
 func (*ReadPointReply) ProtoMessage() {}
 
 func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1625,7 @@ func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointReply.ProtoReflect.Descriptor instead.
 func (*ReadPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{22}
+	return file_provider_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadPointReply) GetData() []byte {
@@ -1520,7 +1646,7 @@ type Extent struct {
 
 func (x *Extent) Reset() {
 	*x = Extent{}
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1532,7 +1658,7 @@ func (x *Extent) String() string {
 func (*Extent) ProtoMessage() {}
 
 func (x *Extent) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1545,7 +1671,7 @@ func (x *Extent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extent.ProtoReflect.Descriptor instead.
 func (*Extent) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{23}
+	return file_provider_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Extent) GetOffset() int64 {
@@ -1582,7 +1708,7 @@ type PointExtentsRequest struct {
 
 func (x *PointExtentsRequest) Reset() {
 	*x = PointExtentsRequest{}
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1720,7 @@ func (x *PointExtentsRequest) String() string {
 func (*PointExtentsRequest) ProtoMessage() {}
 
 func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1733,7 @@ func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsRequest.ProtoReflect.Descriptor instead.
 func (*PointExtentsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{24}
+	return file_provider_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PointExtentsRequest) GetPoint() *Point {
@@ -1654,7 +1780,7 @@ type PointExtentsReply struct {
 
 func (x *PointExtentsReply) Reset() {
 	*x = PointExtentsReply{}
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1792,7 @@ func (x *PointExtentsReply) String() string {
 func (*PointExtentsReply) ProtoMessage() {}
 
 func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1805,7 @@ func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsReply.ProtoReflect.Descriptor instead.
 func (*PointExtentsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{25}
+	return file_provider_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PointExtentsReply) GetExtents() []*Extent {
@@ -1693,16 +1819,17 @@ type LeavesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
 	Volume        []byte                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	First         uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"` // block index
-	Count         uint32                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"` // at most 262144
-	Read          bool                   `protobuf:"varint,5,opt,name=read,proto3" json:"read,omitempty"`   // hash the stored bytes instead of answering from the index
+	First         uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`       // block index
+	Count         uint32                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`       // at most 262144
+	Read          bool                   `protobuf:"varint,5,opt,name=read,proto3" json:"read,omitempty"`         // hash the stored bytes instead of answering from the index
+	Readable      bool                   `protobuf:"varint,6,opt,name=readable,proto3" json:"readable,omitempty"` // invert the leaf of each block that the node cannot read, so that it differs from any content
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeavesRequest) Reset() {
 	*x = LeavesRequest{}
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1841,7 @@ func (x *LeavesRequest) String() string {
 func (*LeavesRequest) ProtoMessage() {}
 
 func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1854,7 @@ func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesRequest.ProtoReflect.Descriptor instead.
 func (*LeavesRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{26}
+	return file_provider_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LeavesRequest) GetPoint() *Point {
@@ -1765,6 +1892,13 @@ func (x *LeavesRequest) GetRead() bool {
 	return false
 }
 
+func (x *LeavesRequest) GetReadable() bool {
+	if x != nil {
+		return x.Readable
+	}
+	return false
+}
+
 type LeavesReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Leaves        []byte                 `protobuf:"bytes,1,opt,name=leaves,proto3" json:"leaves,omitempty"` // 8 bytes each, little-endian
@@ -1774,7 +1908,7 @@ type LeavesReply struct {
 
 func (x *LeavesReply) Reset() {
 	*x = LeavesReply{}
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1920,7 @@ func (x *LeavesReply) String() string {
 func (*LeavesReply) ProtoMessage() {}
 
 func (x *LeavesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1933,7 @@ func (x *LeavesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesReply.ProtoReflect.Descriptor instead.
 func (*LeavesReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{27}
+	return file_provider_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LeavesReply) GetLeaves() []byte {
@@ -1814,13 +1948,14 @@ type WaitPointRequest struct {
 	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
 	Disks         bool                   `protobuf:"varint,2,opt,name=disks,proto3" json:"disks,omitempty"`                   // also wait for every disk
 	DiskIds       [][]byte               `protobuf:"bytes,3,rep,name=disk_ids,json=diskIds,proto3" json:"disk_ids,omitempty"` // from node to node: the answering node's disks to wait for, known to it yet or not
+	Verified      bool                   `protobuf:"varint,4,opt,name=verified,proto3" json:"verified,omitempty"`             // also wait until a replica has ingested and verified it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WaitPointRequest) Reset() {
 	*x = WaitPointRequest{}
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +1967,7 @@ func (x *WaitPointRequest) String() string {
 func (*WaitPointRequest) ProtoMessage() {}
 
 func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +1980,7 @@ func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointRequest.ProtoReflect.Descriptor instead.
 func (*WaitPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{28}
+	return file_provider_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WaitPointRequest) GetPoint() *Point {
@@ -1869,6 +2004,13 @@ func (x *WaitPointRequest) GetDiskIds() [][]byte {
 	return nil
 }
 
+func (x *WaitPointRequest) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
+}
+
 type WaitPointReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Head          *Point                 `protobuf:"bytes,1,opt,name=head,proto3" json:"head,omitempty"`
@@ -1878,7 +2020,7 @@ type WaitPointReply struct {
 
 func (x *WaitPointReply) Reset() {
 	*x = WaitPointReply{}
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +2032,7 @@ func (x *WaitPointReply) String() string {
 func (*WaitPointReply) ProtoMessage() {}
 
 func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +2045,7 @@ func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointReply.ProtoReflect.Descriptor instead.
 func (*WaitPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{29}
+	return file_provider_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WaitPointReply) GetHead() *Point {
@@ -1928,7 +2070,7 @@ type ExplainPointRequest struct {
 
 func (x *ExplainPointRequest) Reset() {
 	*x = ExplainPointRequest{}
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2082,7 @@ func (x *ExplainPointRequest) String() string {
 func (*ExplainPointRequest) ProtoMessage() {}
 
 func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2095,7 @@ func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{30}
+	return file_provider_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExplainPointRequest) GetPoint() *Point {
@@ -2019,7 +2161,7 @@ type ExplainedChunk struct {
 
 func (x *ExplainedChunk) Reset() {
 	*x = ExplainedChunk{}
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2031,7 +2173,7 @@ func (x *ExplainedChunk) String() string {
 func (*ExplainedChunk) ProtoMessage() {}
 
 func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2044,7 +2186,7 @@ func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedChunk.ProtoReflect.Descriptor instead.
 func (*ExplainedChunk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{31}
+	return file_provider_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExplainedChunk) GetVolume() []byte {
@@ -2094,7 +2236,7 @@ type ExplainedTotal struct {
 
 func (x *ExplainedTotal) Reset() {
 	*x = ExplainedTotal{}
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2248,7 @@ func (x *ExplainedTotal) String() string {
 func (*ExplainedTotal) ProtoMessage() {}
 
 func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2261,7 @@ func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedTotal.ProtoReflect.Descriptor instead.
 func (*ExplainedTotal) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{32}
+	return file_provider_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainedTotal) GetClass() uint32 {
@@ -2158,7 +2300,7 @@ type ExplainPointReply struct {
 
 func (x *ExplainPointReply) Reset() {
 	*x = ExplainPointReply{}
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2312,7 @@ func (x *ExplainPointReply) String() string {
 func (*ExplainPointReply) ProtoMessage() {}
 
 func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2325,7 @@ func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointReply.ProtoReflect.Descriptor instead.
 func (*ExplainPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{33}
+	return file_provider_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExplainPointReply) GetChunks() []*ExplainedChunk {
@@ -2251,7 +2393,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2405,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2418,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{34}
+	return file_provider_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Disk) GetId() []byte {
@@ -2355,7 +2497,7 @@ type DiskStatus struct {
 
 func (x *DiskStatus) Reset() {
 	*x = DiskStatus{}
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2367,7 +2509,7 @@ func (x *DiskStatus) String() string {
 func (*DiskStatus) ProtoMessage() {}
 
 func (x *DiskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2380,7 +2522,7 @@ func (x *DiskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
 func (*DiskStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{35}
+	return file_provider_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DiskStatus) GetDisk() *Disk {
@@ -2476,7 +2618,7 @@ type AddDiskRequest struct {
 
 func (x *AddDiskRequest) Reset() {
 	*x = AddDiskRequest{}
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2630,7 @@ func (x *AddDiskRequest) String() string {
 func (*AddDiskRequest) ProtoMessage() {}
 
 func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2643,7 @@ func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskRequest.ProtoReflect.Descriptor instead.
 func (*AddDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{36}
+	return file_provider_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AddDiskRequest) GetDisk() *Disk {
@@ -2520,7 +2662,7 @@ type AddDiskReply struct {
 
 func (x *AddDiskReply) Reset() {
 	*x = AddDiskReply{}
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2674,7 @@ func (x *AddDiskReply) String() string {
 func (*AddDiskReply) ProtoMessage() {}
 
 func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2687,7 @@ func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskReply.ProtoReflect.Descriptor instead.
 func (*AddDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{37}
+	return file_provider_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AddDiskReply) GetDisk() *Disk {
@@ -2566,7 +2708,7 @@ type RemoveDiskRequest struct {
 
 func (x *RemoveDiskRequest) Reset() {
 	*x = RemoveDiskRequest{}
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2720,7 @@ func (x *RemoveDiskRequest) String() string {
 func (*RemoveDiskRequest) ProtoMessage() {}
 
 func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2733,7 @@ func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskRequest.ProtoReflect.Descriptor instead.
 func (*RemoveDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{38}
+	return file_provider_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RemoveDiskRequest) GetId() []byte {
@@ -2624,7 +2766,7 @@ type RemoveDiskReply struct {
 
 func (x *RemoveDiskReply) Reset() {
 	*x = RemoveDiskReply{}
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2778,7 @@ func (x *RemoveDiskReply) String() string {
 func (*RemoveDiskReply) ProtoMessage() {}
 
 func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2791,7 @@ func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskReply.ProtoReflect.Descriptor instead.
 func (*RemoveDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{39}
+	return file_provider_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveDiskReply) GetStill() string {
@@ -2670,7 +2812,7 @@ type DisksRequest struct {
 
 func (x *DisksRequest) Reset() {
 	*x = DisksRequest{}
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2824,7 @@ func (x *DisksRequest) String() string {
 func (*DisksRequest) ProtoMessage() {}
 
 func (x *DisksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2837,7 @@ func (x *DisksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksRequest.ProtoReflect.Descriptor instead.
 func (*DisksRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{40}
+	return file_provider_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DisksRequest) GetGroup() []byte {
@@ -2730,7 +2872,7 @@ type DisksReply struct {
 
 func (x *DisksReply) Reset() {
 	*x = DisksReply{}
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2884,7 @@ func (x *DisksReply) String() string {
 func (*DisksReply) ProtoMessage() {}
 
 func (x *DisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2897,7 @@ func (x *DisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksReply.ProtoReflect.Descriptor instead.
 func (*DisksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{41}
+	return file_provider_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DisksReply) GetDisks() []*DiskStatus {
@@ -2789,7 +2931,7 @@ type VerifyDiskRequest struct {
 
 func (x *VerifyDiskRequest) Reset() {
 	*x = VerifyDiskRequest{}
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2943,7 @@ func (x *VerifyDiskRequest) String() string {
 func (*VerifyDiskRequest) ProtoMessage() {}
 
 func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2956,7 @@ func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskRequest.ProtoReflect.Descriptor instead.
 func (*VerifyDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{42}
+	return file_provider_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *VerifyDiskRequest) GetId() []byte {
@@ -2845,7 +2987,7 @@ type VerifyDiskReply struct {
 
 func (x *VerifyDiskReply) Reset() {
 	*x = VerifyDiskReply{}
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +2999,7 @@ func (x *VerifyDiskReply) String() string {
 func (*VerifyDiskReply) ProtoMessage() {}
 
 func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +3012,7 @@ func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskReply.ProtoReflect.Descriptor instead.
 func (*VerifyDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{43}
+	return file_provider_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *VerifyDiskReply) GetPoint() *Point {
@@ -2938,7 +3080,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2950,7 +3092,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2963,7 +3105,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{44}
+	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -3087,7 +3229,7 @@ type Shortfall struct {
 
 func (x *Shortfall) Reset() {
 	*x = Shortfall{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3241,7 @@ func (x *Shortfall) String() string {
 func (*Shortfall) ProtoMessage() {}
 
 func (x *Shortfall) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3254,7 @@ func (x *Shortfall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shortfall.ProtoReflect.Descriptor instead.
 func (*Shortfall) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Shortfall) GetGroup() []byte {
@@ -3179,7 +3321,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3333,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3346,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Kept) GetOldest() int64 {
@@ -3269,13 +3411,15 @@ type GroupStatus struct {
 	Kept          *Kept                  `protobuf:"bytes,30,opt,name=kept,proto3" json:"kept,omitempty"`
 	Contact       *Contact               `protobuf:"bytes,50,opt,name=contact,proto3" json:"contact,omitempty"`                    // with its gateway
 	HeadTime      int64                  `protobuf:"varint,51,opt,name=head_time,json=headTime,proto3" json:"head_time,omitempty"` // Unix nanoseconds; 0: there is no head
+	Stuck         *Stuck                 `protobuf:"bytes,70,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	UnverifiedMs  int64                  `protobuf:"varint,71,opt,name=unverified_ms,json=unverifiedMs,proto3" json:"unverified_ms,omitempty"` // how long the oldest point that no replica has verified has waited; 0: less than 10 s
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3287,7 +3431,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3300,7 +3444,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -3429,6 +3573,20 @@ func (x *GroupStatus) GetHeadTime() int64 {
 	return 0
 }
 
+func (x *GroupStatus) GetStuck() *Stuck {
+	if x != nil {
+		return x.Stuck
+	}
+	return nil
+}
+
+func (x *GroupStatus) GetUnverifiedMs() int64 {
+	if x != nil {
+		return x.UnverifiedMs
+	}
+	return 0
+}
+
 type Contact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                     // unknown, heard, stopped, silent, moved or revoked
@@ -3440,7 +3598,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3610,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3623,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Contact) GetState() string {
@@ -3504,7 +3662,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3516,7 +3674,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3529,7 +3687,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -3588,7 +3746,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +3758,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +3771,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -3669,7 +3827,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +3839,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +3852,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -3735,7 +3893,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3905,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3918,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -3838,7 +3996,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +4008,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +4021,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -3903,7 +4061,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3915,7 +4073,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3928,7 +4086,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -3948,7 +4106,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3960,7 +4118,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3973,7 +4131,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -3998,7 +4156,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4010,7 +4168,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4023,7 +4181,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 // The small halves of the bulk calls of bulk.go.
@@ -4036,7 +4194,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4206,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4219,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -4081,7 +4239,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4093,7 +4251,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4106,7 +4264,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4170,38 +4328,48 @@ const file_provider_proto_rawDesc = "" +
 	"\x05apart\x18\n" +
 	" \x01(\bR\x05apart\x12\x16\n" +
 	"\x06holder\x18\v \x01(\fR\x06holder\x12\x12\n" +
-	"\x04term\x18\f \x01(\x04R\x04term\"\xb3\x01\n" +
+	"\x04term\x18\f \x01(\x04R\x04term\"\xd9\x01\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\"\n" +
 	"\x04head\x18\x03 \x01(\v2\x0e.weir.v1.PointR\x04head\x12.\n" +
 	"\avolumes\x18\x04 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x1d\n" +
 	"\n" +
-	"format_max\x18\x05 \x01(\rR\tformatMax\"\x93\x01\n" +
+	"format_max\x18\x05 \x01(\rR\tformatMax\x12$\n" +
+	"\x05stuck\x18\x06 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"\xb5\x01\n" +
+	"\x05Stuck\x12\"\n" +
+	"\x04base\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x04base\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\x12.\n" +
+	"\avolumes\x18\x04 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x14\n" +
+	"\x05known\x18\x05 \x01(\x04R\x05known\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"\x93\x01\n" +
 	"\x10HavePacksRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12&\n" +
 	"\x05packs\x18\x03 \x03(\v2\x10.weir.v1.PackRefR\x05packs\x12-\n" +
 	"\n" +
-	"known_head\x18\x04 \x01(\v2\x0e.weir.v1.PointR\tknownHead\"*\n" +
+	"known_head\x18\x04 \x01(\v2\x0e.weir.v1.PointR\tknownHead\"P\n" +
 	"\x0eHavePacksReply\x12\x18\n" +
-	"\amissing\x18\x01 \x03(\rR\amissing\"}\n" +
+	"\amissing\x18\x01 \x03(\rR\amissing\x12$\n" +
+	"\x05stuck\x18\x02 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"}\n" +
 	"\rCommitRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06commit\x18\x03 \x01(\fR\x06commit\x12\x14\n" +
 	"\x05packs\x18\x04 \x03(\fR\x05packs\x12\x14\n" +
-	"\x05clock\x18\x05 \x01(\x10R\x05clock\"n\n" +
+	"\x05clock\x18\x05 \x01(\x10R\x05clock\"\x94\x01\n" +
 	"\vCommitReply\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12!\n" +
-	"\ftakes_deltas\x18\x03 \x01(\bR\vtakesDeltas\"C\n" +
+	"\ftakes_deltas\x18\x03 \x01(\bR\vtakesDeltas\x12$\n" +
+	"\x05stuck\x18\x04 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"C\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"@\n" +
 	"\x10DeleteGroupReply\x12\x16\n" +
 	"\x06points\x18\x01 \x01(\x04R\x06points\x12\x14\n" +
-	"\x05named\x18\x02 \x01(\x04R\x05named\"\x83\x02\n" +
+	"\x05named\x18\x02 \x01(\x04R\x05named\"\xb1\x02\n" +
 	"\tPointInfo\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -4211,7 +4379,9 @@ const file_provider_proto_rawDesc = "" +
 	"\avolumes\x18\x06 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x1d\n" +
 	"\n" +
 	"pack_bytes\x18\a \x01(\x04R\tpackBytes\x12%\n" +
-	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\"\xb1\x01\n" +
+	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\x12\x12\n" +
+	"\x04lost\x18\x1e \x01(\bR\x04lost\x12\x18\n" +
+	"\adamaged\x18\x1f \x01(\bR\adamaged\"\xb1\x01\n" +
 	"\rPointsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x14\n" +
@@ -4256,19 +4426,21 @@ const file_provider_proto_rawDesc = "" +
 	"\x06length\x18\x04 \x01(\x03R\x06length\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\rR\x05limit\">\n" +
 	"\x11PointExtentsReply\x12)\n" +
-	"\aextents\x18\x01 \x03(\v2\x0f.weir.v1.ExtentR\aextents\"\x8d\x01\n" +
+	"\aextents\x18\x01 \x03(\v2\x0f.weir.v1.ExtentR\aextents\"\xa9\x01\n" +
 	"\rLeavesRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\rR\x05count\x12\x12\n" +
-	"\x04read\x18\x05 \x01(\bR\x04read\"%\n" +
+	"\x04read\x18\x05 \x01(\bR\x04read\x12\x1a\n" +
+	"\breadable\x18\x06 \x01(\bR\breadable\"%\n" +
 	"\vLeavesReply\x12\x16\n" +
-	"\x06leaves\x18\x01 \x01(\fR\x06leaves\"i\n" +
+	"\x06leaves\x18\x01 \x01(\fR\x06leaves\"\x85\x01\n" +
 	"\x10WaitPointRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x14\n" +
 	"\x05disks\x18\x02 \x01(\bR\x05disks\x12\x19\n" +
-	"\bdisk_ids\x18\x03 \x03(\fR\adiskIds\"4\n" +
+	"\bdisk_ids\x18\x03 \x03(\fR\adiskIds\x12\x1a\n" +
+	"\bverified\x18\x04 \x01(\bR\bverified\"4\n" +
 	"\x0eWaitPointReply\x12\"\n" +
 	"\x04head\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x04head\"\xd9\x01\n" +
 	"\x13ExplainPointRequest\x12$\n" +
@@ -4391,7 +4563,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x06growth\x18\x04 \x01(\x04R\x06growth\x12\x1f\n" +
 	"\vold_default\x18\x05 \x01(\bR\n" +
 	"oldDefault\x12\x18\n" +
-	"\aadopted\x18\x06 \x01(\bR\aadopted\"\xc0\x04\n" +
+	"\aadopted\x18\x06 \x01(\bR\aadopted\"\x8b\x05\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
@@ -4413,7 +4585,9 @@ const file_provider_proto_rawDesc = "" +
 	"\agateway\x18\x0f \x01(\fR\agateway\x12!\n" +
 	"\x04kept\x18\x1e \x01(\v2\r.weir.v1.KeptR\x04kept\x12*\n" +
 	"\acontact\x182 \x01(\v2\x10.weir.v1.ContactR\acontact\x12\x1b\n" +
-	"\thead_time\x183 \x01(\x03R\bheadTime\"m\n" +
+	"\thead_time\x183 \x01(\x03R\bheadTime\x12$\n" +
+	"\x05stuck\x18F \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12#\n" +
+	"\runverified_ms\x18G \x01(\x03R\funverifiedMs\"m\n" +
 	"\aContact\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
 	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x1a\n" +
@@ -4501,7 +4675,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
@@ -4509,59 +4683,60 @@ var file_provider_proto_goTypes = []any{
 	(*VolumeState)(nil),         // 3: weir.v1.VolumeState
 	(*OpenSessionRequest)(nil),  // 4: weir.v1.OpenSessionRequest
 	(*OpenSessionReply)(nil),    // 5: weir.v1.OpenSessionReply
-	(*HavePacksRequest)(nil),    // 6: weir.v1.HavePacksRequest
-	(*HavePacksReply)(nil),      // 7: weir.v1.HavePacksReply
-	(*CommitRequest)(nil),       // 8: weir.v1.CommitRequest
-	(*CommitReply)(nil),         // 9: weir.v1.CommitReply
-	(*DeleteGroupRequest)(nil),  // 10: weir.v1.DeleteGroupRequest
-	(*DeleteGroupReply)(nil),    // 11: weir.v1.DeleteGroupReply
-	(*PointInfo)(nil),           // 12: weir.v1.PointInfo
-	(*PointsRequest)(nil),       // 13: weir.v1.PointsRequest
-	(*PointsReply)(nil),         // 14: weir.v1.PointsReply
-	(*NamePointRequest)(nil),    // 15: weir.v1.NamePointRequest
-	(*NamePointReply)(nil),      // 16: weir.v1.NamePointReply
-	(*DeletePointsRequest)(nil), // 17: weir.v1.DeletePointsRequest
-	(*DeletePointsReply)(nil),   // 18: weir.v1.DeletePointsReply
-	(*SetRetentionRequest)(nil), // 19: weir.v1.SetRetentionRequest
-	(*SetRetentionReply)(nil),   // 20: weir.v1.SetRetentionReply
-	(*ReadPointRequest)(nil),    // 21: weir.v1.ReadPointRequest
-	(*ReadPointReply)(nil),      // 22: weir.v1.ReadPointReply
-	(*Extent)(nil),              // 23: weir.v1.Extent
-	(*PointExtentsRequest)(nil), // 24: weir.v1.PointExtentsRequest
-	(*PointExtentsReply)(nil),   // 25: weir.v1.PointExtentsReply
-	(*LeavesRequest)(nil),       // 26: weir.v1.LeavesRequest
-	(*LeavesReply)(nil),         // 27: weir.v1.LeavesReply
-	(*WaitPointRequest)(nil),    // 28: weir.v1.WaitPointRequest
-	(*WaitPointReply)(nil),      // 29: weir.v1.WaitPointReply
-	(*ExplainPointRequest)(nil), // 30: weir.v1.ExplainPointRequest
-	(*ExplainedChunk)(nil),      // 31: weir.v1.ExplainedChunk
-	(*ExplainedTotal)(nil),      // 32: weir.v1.ExplainedTotal
-	(*ExplainPointReply)(nil),   // 33: weir.v1.ExplainPointReply
-	(*Disk)(nil),                // 34: weir.v1.Disk
-	(*DiskStatus)(nil),          // 35: weir.v1.DiskStatus
-	(*AddDiskRequest)(nil),      // 36: weir.v1.AddDiskRequest
-	(*AddDiskReply)(nil),        // 37: weir.v1.AddDiskReply
-	(*RemoveDiskRequest)(nil),   // 38: weir.v1.RemoveDiskRequest
-	(*RemoveDiskReply)(nil),     // 39: weir.v1.RemoveDiskReply
-	(*DisksRequest)(nil),        // 40: weir.v1.DisksRequest
-	(*DisksReply)(nil),          // 41: weir.v1.DisksReply
-	(*VerifyDiskRequest)(nil),   // 42: weir.v1.VerifyDiskRequest
-	(*VerifyDiskReply)(nil),     // 43: weir.v1.VerifyDiskReply
-	(*NodeStatus)(nil),          // 44: weir.v1.NodeStatus
-	(*Shortfall)(nil),           // 45: weir.v1.Shortfall
-	(*Kept)(nil),                // 46: weir.v1.Kept
-	(*GroupStatus)(nil),         // 47: weir.v1.GroupStatus
-	(*Contact)(nil),             // 48: weir.v1.Contact
-	(*StatusRequest)(nil),       // 49: weir.v1.StatusRequest
-	(*GatewayReport)(nil),       // 50: weir.v1.GatewayReport
-	(*GroupLag)(nil),            // 51: weir.v1.GroupLag
-	(*StatusReply)(nil),         // 52: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 53: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 54: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 55: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 56: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 57: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 58: weir.v1.FetchPackRequest
+	(*Stuck)(nil),               // 6: weir.v1.Stuck
+	(*HavePacksRequest)(nil),    // 7: weir.v1.HavePacksRequest
+	(*HavePacksReply)(nil),      // 8: weir.v1.HavePacksReply
+	(*CommitRequest)(nil),       // 9: weir.v1.CommitRequest
+	(*CommitReply)(nil),         // 10: weir.v1.CommitReply
+	(*DeleteGroupRequest)(nil),  // 11: weir.v1.DeleteGroupRequest
+	(*DeleteGroupReply)(nil),    // 12: weir.v1.DeleteGroupReply
+	(*PointInfo)(nil),           // 13: weir.v1.PointInfo
+	(*PointsRequest)(nil),       // 14: weir.v1.PointsRequest
+	(*PointsReply)(nil),         // 15: weir.v1.PointsReply
+	(*NamePointRequest)(nil),    // 16: weir.v1.NamePointRequest
+	(*NamePointReply)(nil),      // 17: weir.v1.NamePointReply
+	(*DeletePointsRequest)(nil), // 18: weir.v1.DeletePointsRequest
+	(*DeletePointsReply)(nil),   // 19: weir.v1.DeletePointsReply
+	(*SetRetentionRequest)(nil), // 20: weir.v1.SetRetentionRequest
+	(*SetRetentionReply)(nil),   // 21: weir.v1.SetRetentionReply
+	(*ReadPointRequest)(nil),    // 22: weir.v1.ReadPointRequest
+	(*ReadPointReply)(nil),      // 23: weir.v1.ReadPointReply
+	(*Extent)(nil),              // 24: weir.v1.Extent
+	(*PointExtentsRequest)(nil), // 25: weir.v1.PointExtentsRequest
+	(*PointExtentsReply)(nil),   // 26: weir.v1.PointExtentsReply
+	(*LeavesRequest)(nil),       // 27: weir.v1.LeavesRequest
+	(*LeavesReply)(nil),         // 28: weir.v1.LeavesReply
+	(*WaitPointRequest)(nil),    // 29: weir.v1.WaitPointRequest
+	(*WaitPointReply)(nil),      // 30: weir.v1.WaitPointReply
+	(*ExplainPointRequest)(nil), // 31: weir.v1.ExplainPointRequest
+	(*ExplainedChunk)(nil),      // 32: weir.v1.ExplainedChunk
+	(*ExplainedTotal)(nil),      // 33: weir.v1.ExplainedTotal
+	(*ExplainPointReply)(nil),   // 34: weir.v1.ExplainPointReply
+	(*Disk)(nil),                // 35: weir.v1.Disk
+	(*DiskStatus)(nil),          // 36: weir.v1.DiskStatus
+	(*AddDiskRequest)(nil),      // 37: weir.v1.AddDiskRequest
+	(*AddDiskReply)(nil),        // 38: weir.v1.AddDiskReply
+	(*RemoveDiskRequest)(nil),   // 39: weir.v1.RemoveDiskRequest
+	(*RemoveDiskReply)(nil),     // 40: weir.v1.RemoveDiskReply
+	(*DisksRequest)(nil),        // 41: weir.v1.DisksRequest
+	(*DisksReply)(nil),          // 42: weir.v1.DisksReply
+	(*VerifyDiskRequest)(nil),   // 43: weir.v1.VerifyDiskRequest
+	(*VerifyDiskReply)(nil),     // 44: weir.v1.VerifyDiskReply
+	(*NodeStatus)(nil),          // 45: weir.v1.NodeStatus
+	(*Shortfall)(nil),           // 46: weir.v1.Shortfall
+	(*Kept)(nil),                // 47: weir.v1.Kept
+	(*GroupStatus)(nil),         // 48: weir.v1.GroupStatus
+	(*Contact)(nil),             // 49: weir.v1.Contact
+	(*StatusRequest)(nil),       // 50: weir.v1.StatusRequest
+	(*GatewayReport)(nil),       // 51: weir.v1.GatewayReport
+	(*GroupLag)(nil),            // 52: weir.v1.GroupLag
+	(*StatusReply)(nil),         // 53: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 54: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 55: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 56: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 57: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 58: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 59: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -4569,90 +4744,96 @@ var file_provider_proto_depIdxs = []int32{
 	0,  // 2: weir.v1.OpenSessionRequest.sent:type_name -> weir.v1.Point
 	0,  // 3: weir.v1.OpenSessionReply.head:type_name -> weir.v1.Point
 	3,  // 4: weir.v1.OpenSessionReply.volumes:type_name -> weir.v1.VolumeState
-	1,  // 5: weir.v1.HavePacksRequest.packs:type_name -> weir.v1.PackRef
-	0,  // 6: weir.v1.HavePacksRequest.known_head:type_name -> weir.v1.Point
-	0,  // 7: weir.v1.CommitReply.point:type_name -> weir.v1.Point
-	0,  // 8: weir.v1.PointInfo.point:type_name -> weir.v1.Point
-	3,  // 9: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
-	12, // 10: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
-	0,  // 11: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
-	0,  // 12: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
-	0,  // 13: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
-	0,  // 14: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
-	23, // 15: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
-	0,  // 16: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
-	0,  // 17: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
-	0,  // 18: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
-	0,  // 19: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
-	0,  // 20: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
-	31, // 21: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
-	3,  // 22: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
-	32, // 23: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
-	0,  // 24: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
-	34, // 25: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
-	0,  // 26: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
-	23, // 27: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
-	34, // 28: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
-	34, // 29: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
-	34, // 30: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
-	35, // 31: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
-	0,  // 32: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
-	23, // 33: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
-	45, // 34: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
-	0,  // 35: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 36: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 37: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	46, // 38: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	48, // 39: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	50, // 40: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	51, // 41: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	44, // 42: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	47, // 43: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 44: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	6,  // 45: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	8,  // 46: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	10, // 47: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	13, // 48: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	15, // 49: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	17, // 50: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	19, // 51: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	21, // 52: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	24, // 53: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	26, // 54: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	28, // 55: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	30, // 56: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	36, // 57: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	38, // 58: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	40, // 59: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	42, // 60: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	49, // 61: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	53, // 62: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	55, // 63: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 64: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	7,  // 65: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	9,  // 66: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	11, // 67: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	14, // 68: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	16, // 69: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	18, // 70: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	20, // 71: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	22, // 72: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	25, // 73: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	27, // 74: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	29, // 75: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	33, // 76: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	37, // 77: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	39, // 78: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	41, // 79: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	43, // 80: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	52, // 81: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	54, // 82: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	56, // 83: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	64, // [64:84] is the sub-list for method output_type
-	44, // [44:64] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	6,  // 5: weir.v1.OpenSessionReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 6: weir.v1.Stuck.base:type_name -> weir.v1.Point
+	3,  // 7: weir.v1.Stuck.volumes:type_name -> weir.v1.VolumeState
+	1,  // 8: weir.v1.HavePacksRequest.packs:type_name -> weir.v1.PackRef
+	0,  // 9: weir.v1.HavePacksRequest.known_head:type_name -> weir.v1.Point
+	6,  // 10: weir.v1.HavePacksReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 11: weir.v1.CommitReply.point:type_name -> weir.v1.Point
+	6,  // 12: weir.v1.CommitReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 13: weir.v1.PointInfo.point:type_name -> weir.v1.Point
+	3,  // 14: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
+	13, // 15: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
+	0,  // 16: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
+	0,  // 17: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
+	0,  // 18: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
+	0,  // 19: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
+	24, // 20: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
+	0,  // 21: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
+	0,  // 22: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
+	0,  // 23: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
+	0,  // 24: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
+	0,  // 25: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
+	32, // 26: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
+	3,  // 27: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
+	33, // 28: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
+	0,  // 29: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
+	35, // 30: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
+	0,  // 31: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
+	24, // 32: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
+	35, // 33: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
+	35, // 34: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
+	35, // 35: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
+	36, // 36: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
+	0,  // 37: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
+	24, // 38: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
+	46, // 39: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
+	0,  // 40: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 41: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 42: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	47, // 43: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	49, // 44: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	6,  // 45: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
+	51, // 46: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	52, // 47: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	45, // 48: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	48, // 49: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 50: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	7,  // 51: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	9,  // 52: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	11, // 53: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	14, // 54: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	16, // 55: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	18, // 56: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	20, // 57: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	22, // 58: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	25, // 59: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	27, // 60: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	29, // 61: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	31, // 62: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	37, // 63: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	39, // 64: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	41, // 65: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	43, // 66: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	50, // 67: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	54, // 68: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	56, // 69: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	5,  // 70: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	8,  // 71: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	10, // 72: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	12, // 73: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	15, // 74: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	17, // 75: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	19, // 76: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	21, // 77: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	23, // 78: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	26, // 79: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	28, // 80: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	30, // 81: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	34, // 82: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	38, // 83: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	40, // 84: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	42, // 85: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	44, // 86: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	53, // 87: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	55, // 88: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	57, // 89: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	70, // [70:90] is the sub-list for method output_type
+	50, // [50:70] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -4660,14 +4841,14 @@ func file_provider_proto_init() {
 	if File_provider_proto != nil {
 		return
 	}
-	file_provider_proto_msgTypes[48].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

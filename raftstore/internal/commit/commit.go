@@ -70,7 +70,7 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 	if err := s.fault(fault.Committed); err != nil {
 		return nil, err
 	}
-	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true}, nil
+	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true, Stuck: s.packs.stuck(group)}, nil
 }
 
 // CheckCommit validates a commit against the State. See meta.State.Check.

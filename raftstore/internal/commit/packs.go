@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/raftstore/internal/store"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/peer"
@@ -45,6 +46,8 @@ type PackService struct {
 	peers   *port.Peers
 	packs   *packs.Store
 	deleter *store.PackDeleter
+	copies  store.Copies
+	reports *members.Reports
 	fault   fault.Hook
 	log     *slog.Logger
 
@@ -54,11 +57,11 @@ type PackService struct {
 
 // NewPackService returns a PackService for an open Store. Its transfers run in wg and end with ctx.
 func NewPackService(ctx context.Context, wg *sync.WaitGroup, raft *consensus.Server, peers *port.Peers, st *store.Store,
-	hook fault.Hook, log *slog.Logger,
+	reports *members.Reports, hook fault.Hook, log *slog.Logger,
 ) *PackService {
 	return &PackService{
 		ctx: ctx, wg: wg, raft: raft, peers: peers, fault: hook, log: log,
-		packs: st.Packs, deleter: st.Deleter, acks: newAckCache(), limiter: newSendLimiter(),
+		packs: st.Packs, deleter: st.Deleter, copies: st.Copies, reports: reports, acks: newAckCache(), limiter: newSendLimiter(),
 	}
 }
 
@@ -348,11 +351,15 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 		}
 		refs[i].Size = m.GetSize()
 	}
-	if _, err := s.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
+	replicas, err := s.ReplicasFor(ctx, group, r.GetTerm())
+	if err != nil {
 		return nil, err
 	}
 	if len(refs) == 0 {
-		return &rpc.HavePacksReply{}, s.checkHead(ctx, group, r.GetKnownHead())
+		if err := s.checkHead(ctx, group, r.GetKnownHead()); err != nil {
+			return nil, err
+		}
+		return s.idleReply(ctx, group, replicas)
 	}
 	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(group, refs) })
 	if err != nil {
@@ -364,6 +371,23 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 		reply.Missing = append(reply.Missing, uint32(i))
 	}
 	return reply, nil
+}
+
+// idleReply tells an idle gateway whether its group is stuck. Only the leader knows that, so a follower answers only if its
+// own replica shows that the group is not.
+func (s *PackService) idleReply(ctx context.Context, group ident.GroupID, replicas meta.Replicas) (*rpc.HavePacksReply, error) {
+	if replicas.Bit(s.raft.ID()) != 0 && s.copies.MissingPoints(group).Stuck == nil {
+		return &rpc.HavePacksReply{}, nil
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	return &rpc.HavePacksReply{Stuck: s.stuck(group)}, nil
+}
+
+// stuck returns nil unless the group needs a resync commit. It must be called on the leader.
+func (s *PackService) stuck(group ident.GroupID) *rpc.Stuck {
+	return consensus.View(s.raft, func(st *meta.State) *rpc.Stuck { return s.reports.Readability(st, group).Stuck() })
 }
 
 // checkHead returns rpc.ErrUnknown if the gateway of an idle session knows a later point than the cluster. The term does not

@@ -61,6 +61,7 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 	cluster := s.raft.Cluster()
 	reply := &rpc.OpenSessionReply{
 		Cluster: cluster.UUID[:], Term: granted.Term, Head: rpc.FromPoint(head.Point), FormatMax: s.levels.GroupFormat(ctx),
+		Stuck: s.packs.stuck(cmd.Group),
 	}
 	if !head.Point.IsZero() {
 		c, err := head.Commit()

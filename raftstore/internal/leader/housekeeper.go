@@ -90,7 +90,7 @@ func (h *Housekeeper) Run(ctx context.Context) {
 	}
 }
 
-// prune deletes expired points and releases wire packs, in at most prunesPerRound Raft entries.
+// prune deletes expired and lost points and releases wire packs, in at most prunesPerRound Raft entries.
 func (h *Housekeeper) prune(ctx context.Context, walks retentionScans) error {
 	for range prunesPerRound {
 		cmd, more := h.planPrune(walks)
@@ -150,6 +150,10 @@ func (h *Housekeeper) planPrune(walks retentionScans) (cmd *meta.Prune, more boo
 				t.Release = r
 			}
 			t.Delete = walks.excess(s, g, budget, func(number uint64) bool { return h.reports.PointInUse(g.ID, number) })
+			if len(t.Delete) == 0 { // a point that every replica has skipped can never be read
+				skipped := s.Prunable(g.ID, h.reports.Readability(s, g.ID).SkippedPoints(s.PointsOf(g.ID)))
+				t.Delete = skipped[:min(len(skipped), budget)]
+			}
 			budget -= len(t.Delete)
 			if t.Release > 0 || len(t.Delete) > 0 {
 				cmd.Groups = append(cmd.Groups, t)

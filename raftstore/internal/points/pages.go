@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/internal/convert"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -60,7 +61,10 @@ func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 	p := newPage(r)
 	for _, g := range groups {
 		verified := s.local.Verified(g)
-		if _, err := consensus.Try(s.raft, func(st *meta.State) (struct{}, error) { return struct{}{}, p.add(st, g, verified) }); err != nil {
+		if _, err := consensus.Try(s.raft, func(st *meta.State) (struct{}, error) {
+			p.readable = s.reports.Readability(st, g)
+			return struct{}{}, p.add(st, g, verified)
+		}); err != nil {
 			return nil, err
 		}
 	}
@@ -73,6 +77,8 @@ type page struct {
 	limit   int // points of a group; 0: as many as fit
 	left    int // bytes
 	reply   *rpc.PointsReply
+
+	readable members.Readability // of the group that is being added
 }
 
 func newPage(r *rpc.PointsRequest) *page {
@@ -132,7 +138,8 @@ func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, er
 	if err != nil {
 		return false, err
 	}
-	info.Verified = e.Number <= verified
+	info.Lost, info.Damaged = p.readable.Lost(e.Number), p.readable.Damaged(e)
+	info.Verified = e.Number <= verified && !info.Lost
 	info.LockedSeconds = uint64(st.PointsOf(e.Point.Group).LockedFor(e.Number).Seconds())
 	if p.request.GetBrief() {
 		info.Volumes = nil

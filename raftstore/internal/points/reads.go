@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/internal/convert"
 	"github.com/weirstor/weir/raftstore/internal/store"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/replica"
@@ -32,19 +34,21 @@ const (
 // Copies is the part of the node's local copies that opens points for reading.
 type Copies interface {
 	Point(p ident.Point) (store.PointReader, error)
+	MissingPoints(group ident.GroupID) replica.MissingPoints
 }
 
 // ReadService reads points from this node's copies, or else from another replica. It changes nothing.
 type ReadService struct {
-	raft   *consensus.Server
-	copies Copies
-	remote *store.RemoteReplicas
-	log    *slog.Logger
+	raft    *consensus.Server
+	copies  Copies
+	remote  *store.RemoteReplicas
+	reports *members.Reports
+	log     *slog.Logger
 }
 
 // NewReadService returns a new ReadService.
-func NewReadService(raft *consensus.Server, copies Copies, remote *store.RemoteReplicas, log *slog.Logger) *ReadService {
-	return &ReadService{raft: raft, copies: copies, remote: remote, log: log}
+func NewReadService(raft *consensus.Server, copies Copies, remote *store.RemoteReplicas, reports *members.Reports, log *slog.Logger) *ReadService {
+	return &ReadService{raft: raft, copies: copies, remote: remote, reports: reports, log: log}
 }
 
 // ReadPoint implements rpc.ProviderServer.
@@ -119,9 +123,14 @@ func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.Le
 	var failed error // a local read error, which another replica's answer must not hide
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.LeavesReply, error) {
 		leavesOf := rd.Leaves
-		if r.GetRead() {
+		switch {
+		case r.GetRead():
 			leavesOf = func(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
 				return readLeaves(ctx, rd, v, first, count)
+			}
+		case r.GetReadable():
+			leavesOf = func(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+				return rd.ReadableLeaves(ctx, v, first, count)
 			}
 		}
 		l, err := leavesOf(v, r.GetFirst(), int(r.GetCount()))
@@ -191,11 +200,28 @@ func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here fu
 		if port.Forwarded(ctx) || !errors.Is(convert.Translate(err), rpc.ErrDamaged) {
 			return none, err
 		}
-		s.log.Error("copy of a point can not be read, asking another replica", "point", p, "err", err)
+		s.log.Error("copy of a point cannot be read, asking another replica", "point", p, "err", err)
 	} else if port.Forwarded(ctx) {
 		return none, err
 	}
-	return store.AskReplicas(ctx, s.remote, p, err, there)
+	rep, err := store.AskReplicas(ctx, s.remote, p, err, there)
+	if errors.Is(err, replica.ErrNoReplica) && s.isLost(ctx, p) { // the caller would retry for ever
+		return none, fmt.Errorf("%w: point %d was committed, but no node could store it; use an earlier or a later point", rpc.ErrLost, p.End)
+	}
+	return rep, err
+}
+
+// isLost reports whether no replica will store the point p. It asks the other nodes only if this one is not about to ingest p.
+func (s *ReadService) isLost(ctx context.Context, p ident.Point) bool {
+	g, err := consensus.Try(s.raft, func(st *meta.State) (meta.Group, error) { return st.Group(p.Group) })
+	number := consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
+	if err != nil || number == 0 {
+		return false
+	}
+	if own := s.copies.MissingPoints(p.Group); own.Stuck == nil && len(own.Gaps) == 0 && slices.Contains(g.Replicas, s.raft.Name()) {
+		return false
+	}
+	return s.reports.AskReadability(ctx, g).Lost(number)
 }
 
 // explainMax limits the number of chunks in one reply.

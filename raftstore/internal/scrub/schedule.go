@@ -21,7 +21,7 @@ import (
 // Settings of scheduled scrubs.
 const (
 	scrubRate        = 32 << 20 // bytes per second; the hosts' I/O has priority
-	checkIntervalMax = time.Minute
+	checkIntervalMax = 30 * time.Second
 	checkIntervalMin = 100 * time.Millisecond
 )
 
@@ -35,7 +35,7 @@ type schedule struct {
 
 	mu         sync.Mutex
 	due        time.Time
-	lastResult *rpc.NodeScrub // nil: none
+	lastResult *rpc.NodeScrub // nil: none; replaced, never modified
 }
 
 // scrubRecord is the content of the file.

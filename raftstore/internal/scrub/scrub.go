@@ -24,6 +24,7 @@ import (
 type Copies interface {
 	Scrub(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
 	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
+	TakeDamage() bool
 	Repair(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
 }
 
@@ -181,11 +182,14 @@ func nameAt(e meta.Entry, id ident.VolumeID) string {
 	return ""
 }
 
-// RunSchedule scrubs the content on this node's own disk whenever that is due. It returns when the node closes, or at once
-// if scheduled scrubs are off.
+// RunSchedule scrubs the content on this node's own disk whenever that is due, and soon after a read has found damage. It
+// returns when the node closes, or at once if scheduled scrubs are off.
 func (s *Service) RunSchedule() {
 	look := min(max(s.schedule.every/4, checkIntervalMin), checkIntervalMax)
 	for s.schedule.every > 0 && backoff.Sleep(s.ctx, look) == nil {
+		if s.copies.TakeDamage() {
+			s.schedule.hasten()
+		}
 		ctx, yield := context.WithCancel(s.ctx)
 		if !s.schedule.isDue() || !s.slot.acquireScheduled(yield) {
 			yield()
@@ -241,6 +245,9 @@ func (s *Service) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendReply,
 	out := &rpc.MendReply{Mended: n}
 	for _, d := range left {
 		out.Damages = append(out.Damages, s.fromDamage(d))
+	}
+	if n > 0 {
+		s.schedule.repaired(r, out.Damages)
 	}
 	return out, nil
 }

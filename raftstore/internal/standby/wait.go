@@ -2,7 +2,9 @@ package standby
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -35,6 +37,9 @@ func (s *DiskService) WaitPoint(ctx context.Context, r *rpc.WaitPointRequest) (*
 		return nil, err
 	}
 	err = s.raft.Wait(ctx, func(st *meta.State) (bool, error) { return st.Reached(p) })
+	if err == nil && r.GetVerified() {
+		err = s.waitVerified(ctx, p)
+	}
 	if err == nil && r.GetDisks() {
 		err = s.waitDisks(ctx, p)
 	}
@@ -43,6 +48,30 @@ func (s *DiskService) WaitPoint(ctx context.Context, r *rpc.WaitPointRequest) (*
 	}
 	g, err := consensus.Try(s.raft, func(st *meta.State) (meta.Group, error) { return st.Group(p.Group) })
 	return &rpc.WaitPointReply{Head: rpc.FromPoint(g.Head)}, err
+}
+
+// waitVerified returns when any replica has ingested and verified p or a later point.
+func (s *DiskService) waitVerified(ctx context.Context, p ident.Point) error {
+	replicas, err := consensus.Try(s.raft, func(st *meta.State) (meta.Replicas, error) { return st.ReplicasOf(p.Group) })
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	errs := make([]error, len(replicas))
+	var waits sync.WaitGroup
+	for i, node := range replicas {
+		waits.Go(func() {
+			if errs[i] = s.waitDisksAt(ctx, node.Name, nil, p); errs[i] == nil {
+				cancel()
+			}
+		})
+	}
+	waits.Wait()
+	if slices.Contains(errs, nil) {
+		return nil
+	}
+	return errors.Join(errs...)
 }
 
 func (s *DiskService) waitOwnDisks(ctx context.Context, p ident.Point, disks [][]byte) (*rpc.WaitPointReply, error) {
@@ -109,7 +138,7 @@ func (s *DiskService) waitListed(ctx context.Context, p ident.Point, disks []met
 	return gone.Load(), err
 }
 
-// waitDisksAt waits for disks of the node called name.
+// waitDisksAt waits until the node called name has ingested p, and its disks with the given IDs have reached it.
 func (s *DiskService) waitDisksAt(ctx context.Context, name string, ids []ident.UUID, p ident.Point) error {
 	if name == s.raft.Name() {
 		return s.copies.WaitApplied(ctx, p, ids...)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/internal/cloud"
+	"github.com/weirstor/weir/raftstore/internal/convert"
 	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
@@ -22,6 +24,7 @@ import (
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // ReporterOptions configure a Reporter.
@@ -30,6 +33,8 @@ type ReporterOptions struct {
 	ReserveBytes int64         // space of the file system that packs leave free
 	OrphanAge    time.Duration // how long a wire pack must be unreferenced before it is reported; default 1 h
 	KeepLastSet  bool          // the node's configuration sets the number of points to keep
+
+	Damages func() []*rpc.Damage // returns the ranges that the node's last scrub could not repair
 }
 
 // Reporter reports what this node stores, to the leader and to nodes that build a status. It also tracks orphaned wire
@@ -67,8 +72,9 @@ func (rp *Reporter) Local() *peer.ReportReply {
 			pins[d.Spec.Group] = append(pins[d.Spec.Group], d.Number)
 		}
 	}
+	damaged := damagedEnds(rp.opt.Damages())
 	for _, g := range rp.store.LocalGroups() {
-		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g)}
+		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g), Damaged: damaged[g]}
 		addLack(m, rp.store.Copies.MissingPoints(g))
 		r.Groups = append(r.Groups, m)
 	}
@@ -81,11 +87,43 @@ const reportedErrorMax = 500
 func addLack(m *peer.GroupReport, l replica.MissingPoints) {
 	m.Pinned, m.Behind = append(m.Pinned, l.Needs...), uint64(l.Behind)
 	if l.Err != nil {
-		m.Error = fmt.Sprintf("%.*s", reportedErrorMax, strings.ReplaceAll(strings.ToValidUTF8(l.Err.Error(), "?"), "\n", "; "))
+		m.Error = reportedError(l.Err)
+	}
+	if m.WaitingMs = l.Waiting.Milliseconds(); l.Stuck != nil {
+		m.Stuck = encodeStuck(l.Stuck)
 	}
 	for _, gap := range l.Gaps {
 		m.Gaps = append(m.Gaps, &peer.Gap{First: gap.First, Last: gap.Last})
 	}
+}
+
+func reportedError(err error) string {
+	return fmt.Sprintf("%.*s", reportedErrorMax, strings.ReplaceAll(strings.ToValidUTF8(err.Error(), "?"), "\n", "; "))
+}
+
+func encodeStuck(s *replica.Stuck) []byte {
+	m := &rpc.Stuck{Known: s.Known, Reason: reportedError(s.Err)}
+	if p := s.Base; p != nil {
+		m.Base, m.Number, m.Time, m.Volumes = rpc.FromPoint(p.Point.Point), p.Number, p.Decoded.Time, convert.FromAllVolumes(p.Decoded.Volumes)
+	}
+	b, _ := proto.Marshal(m) // fails only for a string that is not UTF-8
+	return b
+}
+
+// damagedEnds returns, for each group, the distinct ranges of ends of the points that contain damage.
+func damagedEnds(damages []*rpc.Damage) map[ident.GroupID][]*peer.Gap {
+	out := map[ident.GroupID][]*peer.Gap{}
+	for _, d := range damages {
+		g, err := rpc.ToGroup(d.GetGroup())
+		if err != nil || len(d.GetEnds()) == 0 {
+			continue
+		}
+		ends := &peer.Gap{First: slices.Min(d.GetEnds()), Last: slices.Max(d.GetEnds())}
+		if !slices.ContainsFunc(out[g], func(o *peer.Gap) bool { return o.First <= ends.First && ends.Last <= o.Last }) {
+			out[g] = append(out[g], ends)
+		}
+	}
+	return out
 }
 
 // Report implements peer.PeerServer.

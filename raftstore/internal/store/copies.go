@@ -107,6 +107,7 @@ type Copies interface {
 	Scrub(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
 	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
 	Repair(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
+	TakeDamage() bool
 	Empty() bool
 	MissingPoints(group ident.GroupID) replica.MissingPoints
 	StoredBytes(group ident.GroupID) (bytes int64, ok bool)
@@ -124,6 +125,7 @@ type PointReader interface {
 	ReadAt(v ident.VolumeID, p []byte, off int64) error
 	Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error)
 	Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
+	ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
 	Explain(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (replica.Explanation, error)
 	ExplainSince(ctx context.Context, v ident.VolumeID, since ident.Point, off, n int64, limit int) (replica.Explanation, error)
 	Content(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (replica.Explanation, error)

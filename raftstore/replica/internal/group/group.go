@@ -39,6 +39,7 @@ type Group struct {
 	queue      []Entry                 // not yet ingested, in ascending order
 	waited     bool                    // queue[0] had to wait for the previous point
 	copying    uint64                  // the point that is being, or was just, copied from a peer; 0 if none
+	resync     uint64                  // the newest resync commit that was queued; 0 if none
 	gaps       []Gap                   // as of the last FindGaps
 	newest     *store.Point            // nil if no point has been ingested
 	err        error                   // why queue[0] cannot be ingested
@@ -83,7 +84,12 @@ func (g *Group) Enqueue(e Entry) {
 		g.mu.Unlock()
 		return
 	}
+	e.queued = time.Now()
 	g.queue, g.left = append(g.queue, e), false
+	if e.Commit != nil && e.Commit.IsResync() { // it may get past the point that fails, so do not wait for the retry
+		g.resync, g.retryDelay = e.Number, 0
+		g.stopTimerLocked()
+	}
 	if g.retained != nil {
 		g.retained[e.Number] = true // the last Reconcile may not have known this point
 	}
@@ -150,7 +156,7 @@ func (g *Group) MarkFailed(e Entry, err error) {
 	if len(g.queue) == 0 { // the node has left the group, so no later point would clear the error
 		return
 	}
-	g.err = fmt.Errorf("group %s: point %d is not taken in: %w", g.id, e.Number, err)
+	g.err = fmt.Errorf("group %s: cannot ingest point %d: %w", g.id, e.Number, err)
 	g.retryDelay = backoff.Policy{First: retryMin, Max: retryMax}.Next(g.retryDelay)
 	if errors.Is(err, storepack.ErrFull) {
 		g.retryDelay = min(g.retryDelay, diskFullRetryMax)
@@ -162,7 +168,7 @@ func (g *Group) MarkFailed(e Entry, err error) {
 		g.Schedule()
 	})
 	g.notifyLocked()
-	g.log.Error("replica: point not taken in", "group", g.id, "number", e.Number, "again_in", g.retryDelay, "err", err)
+	g.log.Error("replica: cannot ingest a point", "group", g.id, "number", e.Number, "again_in", g.retryDelay, "err", err)
 }
 
 // Schedule asks for a worker to process the group soon. It does not block.
@@ -260,6 +266,8 @@ type Entry struct {
 	Number uint64
 	Commit *chain.Commit
 	From   Commits // may replace Commit in Reconcile; consulted when the point is ingested
+
+	queued time.Time
 }
 
 // WithCommit returns e with Commit set, loading it from e.From if necessary.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
@@ -153,6 +154,9 @@ type MissingPoints struct {
 	// Needs lists the points that peers should keep. One is the point being copied, because the copy may take longer than
 	// retention allows. The other is this node's newest point, from which the peers list the changes.
 	Needs []uint64
+
+	Waiting time.Duration // how long the next point has been queued
+	Stuck   *Stuck        // nil unless damage keeps the node from ingesting any queued point
 }
 
 // Gap is a range of point numbers in which a node has none of the retained points, although it has a later point. The index
@@ -187,10 +191,12 @@ func (g *Group) MissingPoints() MissingPoints {
 	if g.retryDelay >= retryMax { // the node has been failing for about a minute
 		l.Err = g.err
 	}
+	l.Waiting, l.Stuck = time.Since(g.queue[0].queued), g.stuckLocked()
 	if g.copying > 0 {
-		if l.Needs = []uint64{g.copying}; g.newest != nil {
-			l.Needs = append(l.Needs, g.newest.Number)
-		}
+		l.Needs = []uint64{g.copying}
+	}
+	if g.newest != nil && (g.copying > 0 || l.Stuck != nil) {
+		l.Needs = append(l.Needs, g.newest.Number)
 	}
 	if g.copying > 0 || l.Err != nil {
 		l.Behind = len(g.pendingLocked())

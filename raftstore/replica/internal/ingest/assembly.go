@@ -140,6 +140,9 @@ func (a *assembly) growTails() error {
 			continue
 		}
 		b, err := a.block(v, uint64(v.oldSize/leaf.BlockSize), false)
+		if store.IsDamage(err) && a.e.Commit.IsResync() { // the commit has the block, or else the state hash will differ
+			b, err = a.block(v, uint64(v.oldSize/leaf.BlockSize), true)
+		}
 		if err != nil {
 			return err
 		}
@@ -150,7 +153,7 @@ func (a *assembly) growTails() error {
 
 // old implements codec.Target.Old.
 func (a *assembly) old(id ident.VolumeID) codec.View {
-	if a.base != nil {
+	if a.base != nil && !a.e.Commit.IsResync() {
 		if old := a.base.Find(id); old != nil { // a deleted volume can still be the source of a copy
 			return &baseView{a: a, view: a.s.View(old, a.base.Number)}
 		}

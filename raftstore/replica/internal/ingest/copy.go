@@ -29,11 +29,7 @@ func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e gr
 		return nil, err
 	}
 	defer book.Release()
-	base := newest
-	if newest != nil && shrunk(newest, e.Commit) {
-		base = nil
-	}
-	a, err := in.newAssembly(t.lane, e, e.Commit.Point(), base, newest)
+	a, err := in.newAssembly(t.lane, e, e.Commit.Point(), usableBase(newest, e.Commit), newest)
 	if err != nil {
 		return nil, err
 	}
@@ -56,13 +52,16 @@ func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e gr
 	return a.commit(t)
 }
 
-// shrunk reports whether a volume is smaller at c than at the older point. That happens after a revert to a time before the
+// usableBase returns the older point, or nil if a volume is smaller at c. That happens after a revert to a time before the
 // volume grew, and the older point then cannot serve as a base.
-func shrunk(older *store.Point, c *chain.Commit) bool {
-	return slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool {
+func usableBase(older *store.Point, c *chain.Commit) *store.Point {
+	if older == nil || slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool {
 		was := older.Find(v.Volume)
 		return was != nil && v.Size < was.Size
-	})
+	}) {
+		return nil
+	}
+	return older
 }
 
 func (a *assembly) copyVolume(ctx context.Context, v *newVolume, sound bool) (err error) {

@@ -5,5 +5,6 @@
 // commit. Only then does the point become visible. After a crash, the previous point is intact and the commit is ingested again.
 //
 // If a point cannot be decoded, it is copied from another replica. If it is no longer retained, or no replica stores it, a later
-// point is copied instead.
+// point is copied instead. If no replica can help, the group is stuck until its gateway sends a resync commit, which is applied
+// to the newest stored point.
 package ingest

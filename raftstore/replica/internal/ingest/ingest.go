@@ -52,7 +52,7 @@ var errLarge = errors.New("the point is large")
 var packBuffers = sync.Pool{New: func() any { return new([pack.MaxBytes]byte) }}
 
 // ErrUndecodable means that a point cannot be decoded, because its base point or its wire packs are no longer available.
-var ErrUndecodable = errors.New("can not be decoded here any more")
+var ErrUndecodable = errors.New("can no longer be decoded on this node")
 
 // ingest stores the point of e, or else a later one, on top of the group's newest point. It returns nil, nil if the point is
 // already stored. It gives up the turn t once the point is written and only waits for the sync.
@@ -64,38 +64,40 @@ func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group
 	if err != nil {
 		return nil, err
 	}
-	p := e.Commit.Point()
-	base, err := in.baseOf(e.Commit, newest)
-	if err == nil {
-		var h *store.Point
-		if h, err = in.decode(ctx, g, t, e, p, base, newest); err == nil {
-			return h, nil
-		}
+	p, err := in.decode(ctx, g, t, e, newest)
+	if err == nil || ctx.Err() != nil || !Repairable(err) {
+		return p, err
 	}
-	if in.opt.Peer == nil || ctx.Err() != nil || !Repairable(err) {
-		return nil, err
+	if store.IsDamage(err) {
+		in.s.NoteDamage()
 	}
 	if t.lane == group.Small {
 		return nil, errLarge // the size of a copy is not known in advance
 	}
-	h, copyErr := in.catchUp(ctx, g, t, newest, err)
-	if copyErr != nil {
-		return nil, errors.Join(err, copyErr)
+	if in.opt.Peer != nil {
+		p, copyErr := in.catchUp(ctx, g, t, newest, err)
+		if copyErr == nil {
+			return p, nil
+		}
+		err = errors.Join(err, copyErr)
 	}
-	return h, nil
+	return in.resync(ctx, g, t, newest, err)
 }
 
-// Repairable reports whether copying the point from a peer would get past err.
+// Repairable reports whether copying the point from a peer, or a resync commit, would get past err.
 func Repairable(err error) bool {
 	if errors.Is(err, keys.ErrKey) {
 		return false
 	}
 	return errors.Is(err, ErrUndecodable) || errors.Is(err, store.ErrMismatch) || errors.Is(err, target.ErrIO) ||
-		errors.As(err, new(*codec.BaseMismatchError))
+		errors.Is(err, codec.ErrBaseMismatch) || errors.Is(err, codec.ErrCorrupt)
 }
 
 // baseOf returns the point that the commit builds on, or nil if it builds on an empty group.
 func (in *ingester) baseOf(c *chain.Commit, newest *store.Point) (*store.Point, error) {
+	if c.IsResync() {
+		return usableBase(newest, c), nil
+	}
 	if c.Previous.IsZero() {
 		return nil, nil
 	}
@@ -113,8 +115,12 @@ func (in *ingester) baseOf(c *chain.Commit, newest *store.Point) (*store.Point, 
 }
 
 // decode ingests a point from its wire packs.
-func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group.Entry, p ident.Point, base, newest *store.Point) (*store.Point, error) {
-	wire := int64(0)
+func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point) (*store.Point, error) {
+	base, err := in.baseOf(e.Commit, newest)
+	if err != nil {
+		return nil, err
+	}
+	p, wire := e.Commit.Point(), int64(0)
 	for _, ref := range e.Commit.Packs {
 		wire += int64(ref.Size)
 	}

@@ -132,7 +132,9 @@ func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block)
 			return k, false, nil
 		}
 		same, err := a.sameContent(now, k.Data)
-		if err != nil {
+		if store.IsDamage(err) { // storing the block again repairs it from this point on
+			a.s.NoteDamage()
+		} else if err != nil {
 			return k, false, store.ReadError(int64(i)*leaf.BlockSize, leaf.BlockSize, err)
 		}
 		if same {

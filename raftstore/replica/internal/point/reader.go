@@ -1,6 +1,7 @@
 package point
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target"
 )
@@ -113,6 +115,37 @@ func (p *Reader) Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf,
 		out[i] = b[i].Leaf
 	}
 	return out, nil
+}
+
+// ReadableLeaves is like Leaves, but also reads the blocks, and inverts the leaf of each block that is damaged.
+func (p *Reader) ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	leaves, err := p.Leaves(v, first, count)
+	if err != nil {
+		return nil, err
+	}
+	w, err := p.view(v)
+	if err != nil {
+		return nil, err
+	}
+	buf := make([]byte, index.SlotBytes)
+	read := func(i, n int) error { return w.ReadAt(buf[:n*leaf.BlockSize], (int64(first)+int64(i))*leaf.BlockSize) }
+	for at := 0; at < count; at += index.SlotBlocks {
+		n := min(index.SlotBlocks, count-at)
+		if blockdiff.AllZero(leaves[at:at+n]) || read(at, n) == nil {
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		for i := at; i < at+n; i++ {
+			if err := read(i, 1); store.IsDamage(err) {
+				leaves[i] = ^leaves[i]
+			} else if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return leaves, p.check()
 }
 
 func (p *Reader) blocks(v ident.VolumeID, first uint64, count int) ([]index.Block, error) {

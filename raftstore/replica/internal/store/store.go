@@ -44,7 +44,14 @@ type Store struct {
 	Written   atomic.Int64 // bytes of frames written for new points since Open
 	Rewritten atomic.Int64 // bytes of frames written by compaction since Open
 	used      sync.Once    // for MarkIndexUsed
+	damaged   atomic.Bool  // see NoteDamage
 }
+
+// NoteDamage records that a read has found damage, so that a scrub runs soon.
+func (s *Store) NoteDamage() { s.damaged.Store(true) }
+
+// TakeDamage reports whether NoteDamage was called since the previous call.
+func (s *Store) TakeDamage() bool { return s.damaged.Swap(false) }
 
 // New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
 func New(ctx context.Context, opt Options) *Store {

@@ -69,6 +69,9 @@ func (w *View) ReadAt(p []byte, off int64) error {
 			try = 0
 		}
 		if try++; !errors.Is(err, storepack.ErrNotFound) || try == lookupsMax {
+			if IsDamage(err) {
+				w.s.NoteDamage()
+			}
 			return err
 		}
 		p, off = p[n:], off+int64(n)

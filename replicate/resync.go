@@ -1,0 +1,166 @@
+package replicate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// Each point is a delta against the previous one, so a point that no node can ingest blocks all later ones. The provider
+// then reports the group as stuck, and names the newest point that it has verified. The Shipper compares the volumes with
+// that point, and sends the next epoch as a resync commit: every block that differs, or that the provider cannot read, in
+// full. The points in between are lost, but their writes are in the resync commit.
+
+// Resyncer is implemented by a Provider that reports stuck groups. It is safe for concurrent use.
+type Resyncer interface {
+	Content
+	SparseContent
+	// Stuck returns the report in the latest reply to OpenSession, Commit or CheckSession, or nil. It does not block.
+	Stuck(group ident.GroupID) *rpc.Stuck
+	// ReadableLeaves is like Leaves, but a block that the provider cannot read has a leaf that matches no content.
+	ReadableLeaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
+}
+
+var _ Resyncer = (*Remote)(nil)
+
+// Stuck implements Resyncer.
+func (r *Remote) Stuck(group ident.GroupID) *rpc.Stuck {
+	if s, ok := r.stuck.Load(group); ok {
+		return s.(*rpc.Stuck)
+	}
+	return nil
+}
+
+// ReadableLeaves implements Resyncer.
+func (r *Remote) ReadableLeaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	return r.leaves(ctx, p, v, first, count, true)
+}
+
+// Resync describes a resync commit.
+type Resync struct {
+	Base   ident.Point // the newest point that the provider could read before; zero: none
+	Point  ident.Point // the new point
+	Bytes  int64       // size of its packs
+	Reason string      // why the provider was stuck
+}
+
+// resyncPause spaces out resync commits that follow each other, because each one reads all volumes on both sides.
+var resyncPause = backoff.Policy{First: time.Second, Max: time.Hour}
+
+// resyncPolicy decides when the next epoch becomes a resync commit. It is owned by Shipper.Run.
+type resyncPolicy struct {
+	provider Resyncer // nil: never
+	group    ident.GroupID
+	number   uint64        // of the session's last resync commit; a report that does not know it is outdated
+	last     time.Time     // when the last resync commit was committed
+	pause    time.Duration // from then until the next one may start
+	pending  Resync        // the resync commit in flight, without Point and Bytes
+}
+
+// stuck returns the provider's report if the group is stuck, and otherwise nil.
+func (p *resyncPolicy) stuck() *rpc.Stuck {
+	if p.provider == nil {
+		return nil
+	}
+	if s := p.provider.Stuck(p.group); s.GetKnown() >= p.number {
+		return s
+	}
+	return nil
+}
+
+// due is like stuck, but returns nil during the pause after a resync commit.
+func (p *resyncPolicy) due() *rpc.Stuck {
+	if time.Since(p.last) < p.pause {
+		return nil
+	}
+	return p.stuck()
+}
+
+// packResync starts packaging the current epoch as a resync commit that follows previous.
+func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck, previous ident.Point) error {
+	base, err := rpc.ToPoint(stuck.GetBase())
+	if err != nil {
+		return fmt.Errorf("base of a resync: %w", err)
+	}
+	s.opt.Logger.Warn("no provider node can ingest the next point; comparing all volumes to resend the affected blocks",
+		"group", s.opt.GroupName, "base", base, "reason", stuck.GetReason())
+	volumes := slices.Clone(s.current.epoch.Volumes())
+	sizes, err := baseSizes(stuck, volumes)
+	if err != nil {
+		return err
+	}
+	states := make(map[ident.VolumeID]leaf.State, len(volumes))
+	for i := range volumes {
+		v := &volumes[i]
+		err := inBackground(func() (err error) {
+			v.Extents, states[v.ID], err = differences(ctx, readableContent{s.resync.provider}, base, v, sizes[v.ID])
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("volume %s: comparing with %s for a resync: %w", v.Name, base, err)
+		}
+	}
+	s.resync.pending = Resync{Base: base, Reason: stuck.GetReason()}
+	p := s.separatePackager(s.share)
+	p.resync = true
+	s.pack(ctx, s.current, p, term, volumes, previous, states)
+	return nil
+}
+
+// baseSizes returns the sizes of the volumes at the base of a resync. If a volume has shrunk since, the nodes start from an
+// empty group, and the result is nil.
+func baseSizes(stuck *rpc.Stuck, now []intercept.EpochVolume) (map[ident.VolumeID]int64, error) {
+	was, err := toVolumes(stuck.GetVolumes())
+	if err != nil {
+		return nil, fmt.Errorf("base of a resync: %w", err)
+	}
+	sizes := make(map[ident.VolumeID]int64, len(was))
+	for _, v := range was {
+		sizes[v.Volume] = v.Size
+	}
+	if slices.ContainsFunc(now, func(v intercept.EpochVolume) bool { return v.Size < sizes[v.ID] }) {
+		return nil, nil
+	}
+	return sizes, nil
+}
+
+// resynced records and reports that the resync commit c became the point with the given number, which is 0 if unknown.
+func (s *Shipper) resynced(c *chain.Commit, number uint64) {
+	p := &s.resync
+	if time.Since(p.last) > 2*resyncPause.Max {
+		p.pause = 0
+	}
+	p.number, p.last, p.pause = number, time.Now(), resyncPause.Next(p.pause)
+	r := p.pending
+	r.Point, r.Bytes = c.Point(), c.PackBytes()
+	s.opt.Logger.Warn("the affected blocks were resent", "group", s.opt.GroupName, "base", r.Base, "point", r.Point, "bytes", r.Bytes)
+	if s.opt.OnResync != nil {
+		s.opt.OnResync(r)
+	}
+}
+
+// readableContent is the provider's content without the blocks that it cannot read. Its calls have a time limit, because the
+// base point may be deleted if the nodes recover in another way, and a call for a missing point is retried.
+type readableContent struct{ Resyncer }
+
+const resyncCallTimeout = 2 * time.Minute
+
+func (c readableContent) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	ctx, cancel := context.WithTimeout(ctx, resyncCallTimeout)
+	defer cancel()
+	return c.ReadableLeaves(ctx, p, v, first, count)
+}
+
+func (c readableContent) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
+	ctx, cancel := context.WithTimeout(ctx, resyncCallTimeout)
+	defer cancel()
+	return c.Resyncer.DataFrom(ctx, p, v, off, end)
+}
