@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -69,12 +70,16 @@ type files struct {
 	fs  vfs.FS
 	dir string
 	id  ident.UUID
+	log *slog.Logger
 }
 
 const (
-	specSuffix = ".json"
-	dataSuffix = ".data"
-	mapSuffix  = ".map"
+	specSuffix    = ".json"
+	dataSuffix    = ".data"
+	mapSuffix     = ".map"
+	sumsSuffix    = ".sums"
+	copySuffix    = ".copy"
+	deletedSuffix = ".deleted"
 )
 
 func (f files) spec() string { return f.dir + "/" + f.id.String() + specSuffix }
@@ -90,17 +95,21 @@ func (f files) maps(v *Volume) string {
 	return f.dir + "/" + f.id.String() + "." + v.ID.String() + mapSuffix
 }
 
+func (f files) sums(v *Volume) string {
+	return f.dir + "/" + f.id.String() + "." + v.ID.String() + sumsSuffix
+}
+
 // create creates the overlay of a volume. Its directory entries become durable when the caller syncs the directory.
 func (f files) create(v *Volume, base Base) (*overlay, error) {
 	data, err := f.createContent(v)
 	if err != nil {
 		return nil, err
 	}
-	m, err := createMap(f.fs, f.maps(v), f.header(v), new(blockSet))
+	o, err := f.startOverlay(v, f.header(v), base, data, new(blockSet), new(blockSet))
 	if err != nil {
 		return nil, errors.Join(err, data.Close())
 	}
-	return newOverlay(base, v.Size, data, m, new(blockSet)), nil
+	return o, nil
 }
 
 func (f files) header(v *Volume) header {
@@ -182,18 +191,9 @@ func (f files) open(v *Volume, base Base) (*overlay, error) {
 	if err != nil {
 		return nil, err
 	}
-	o, err := openOverlay(f.fs, f.maps(v), f.header(v), base, data)
+	o, err := f.openOverlay(v, base, data)
 	if err != nil {
 		return nil, errors.Join(err, data.Close())
 	}
 	return o, nil
-}
-
-// remove removes the files of a volume, except a data file that was given as Place.
-func (f files) remove(v *Volume) error {
-	err := errors.Join(removeFile(f.fs, f.maps(v)), removeFile(f.fs, f.maps(v)+newMapSuffix))
-	if v.Place == "" {
-		err = errors.Join(err, removeFile(f.fs, f.content(v)))
-	}
-	return err
 }

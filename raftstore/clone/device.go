@@ -147,6 +147,12 @@ func (d *Device) close() error {
 		return nil
 	}
 	err := o.flush()
+	if err == nil {
+		err = o.checkpoint(true)
+	}
+	if blocks, _ := o.check.damage(); blocks > 0 && err == nil {
+		err = o.recordScrub(0) // the list of damaged blocks is not stored, so the next start must find them again
+	}
 	o.closed = true
-	return errors.Join(err, o.maps.close(), o.data.Close())
+	return errors.Join(err, o.maps.close(), o.check.sums.f.Close(), o.data.Close())
 }

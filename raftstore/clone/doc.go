@@ -2,9 +2,10 @@
 // without copying them, and stores writes in a copy-on-write overlay on this machine. The point itself is unchanged,
 // and is pinned in the cluster while the clone needs it.
 //
-// The overlay of a volume consists of two files. The data file, or a disk provided for the purpose, stores 4 KiB blocks
+// The overlay of a volume consists of three files. The data file, or a disk provided for the purpose, stores 4 KiB blocks
 // at their addresses in the volume. The map is a journal that records which blocks the data file holds (see
-// docs/format-clone.md). Once every block is in the overlay (see Fill), the data file is a plain disk and the point is
+// docs/format-clone.md). The checksum file has a checksum for each of those blocks, which every read verifies (see
+// integrity). Once every block is in the overlay (see Fill), the data file is a plain disk and the point is
 // no longer needed.
 //
 // # Durability

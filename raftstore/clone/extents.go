@@ -1,9 +1,7 @@
 package clone
 
 import (
-	"errors"
 	"fmt"
-	"io"
 
 	"github.com/weirstor/weir/target"
 )
@@ -28,7 +26,7 @@ func (o *overlay) extents(off, n int64) ([]target.Extent, error) {
 }
 
 // part returns the extents of a range whose blocks all have class c. They come from the base for absent blocks, and
-// otherwise from the data file's allocation.
+// otherwise from the data file's allocation and the checksums.
 func (o *overlay) part(c class, off, end int64) ([]target.Extent, error) {
 	if c == absent {
 		list, err := o.base.Extents(off, end-off)
@@ -37,14 +35,11 @@ func (o *overlay) part(c class, off, end int64) ([]target.Extent, error) {
 		}
 		return list, nil
 	}
-	next, err := o.data.NextData(off)
-	switch {
-	case errors.Is(err, io.EOF):
-		next = end
-	case err != nil:
+	block, err := o.nextContent(uint64(off/BlockBytes), blockCount(end))
+	if err != nil {
 		return nil, fmt.Errorf("%w: extents at %d: %w", target.ErrIO, off, err)
 	}
-	if next = min(next, end); next > off {
+	if next := min(int64(block)*BlockBytes, end); next > off {
 		return []target.Extent{{Off: off, Len: next - off, Kind: target.Hole}, {Off: next, Len: end - next, Kind: target.Data}}, nil
 	}
 	return []target.Extent{{Off: off, Len: end - off, Kind: target.Data}}, nil

@@ -155,7 +155,7 @@ func (o *overlay) eachAbsent(first, count uint64, f func(b, n uint64) error) err
 	defer o.stripes.lock(first, last)()
 	o.gate.RLock()
 	defer o.gate.RUnlock()
-	if err := o.latched(); err != nil {
+	if err := o.beginChange(first, last); err != nil {
 		return err
 	}
 	for b := first; b <= last; {

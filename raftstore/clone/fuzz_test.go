@@ -1,6 +1,7 @@
 package clone
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"strconv"
@@ -109,12 +110,23 @@ func TestSpecification(t *testing.T) {
 		"recordRuns": recordRuns, "recordData": recordData, "recordZero": recordZero, "recordCommit": recordCommit,
 		"recordDurable": recordDurable, "headerBytes": headerBytes, "recordBytes": recordBytes, "recordAlign": recordAlign,
 		"BlockBytes": BlockBytes, "bodyBytesMax": bodyBytesMax, "specVersion": specVersion,
+		"recordDirty": recordDirty, "mapVersion": mapVersion, "regionBlocks": regionBlocks, "sumsHeaderBytes": sumsHeaderBytes,
+		"sumsStart": sumsStart, "sumBytes": sumBytes,
 	} {
 		if row := "| `" + name + "` | " + strconv.Itoa(value) + " |"; !strings.Contains(string(b), row) {
 			t.Errorf("docs/format-clone.md lacks %q", row)
 		}
 	}
-	if mapMagic != "WEIRCLM\x01" {
+	if mapMagic != "WEIRCLM" || sumsMagic != "WEIRCLS\x01" {
 		t.Errorf("magic is %q", mapMagic)
 	}
+}
+
+func FuzzSumsHeader(f *testing.F) {
+	f.Add((&sumsHeader{generation: 3, scrubbed: 7}).encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if h, ok := decodeSumsHeader(b); ok && !bytes.Equal(h.encode(), b) {
+			t.Errorf("%x was accepted as %+v", b, h)
+		}
+	})
 }

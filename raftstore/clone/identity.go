@@ -2,8 +2,8 @@ package clone
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -17,25 +17,24 @@ const identityFile = "folder.id"
 // idPrefixBytes is the length of the prefix that a clone's ID shares with the directory's identity.
 const idPrefixBytes = 8
 
-// loadIdentity reads the directory's identity, or durably creates one.
+// loadIdentity reads the directory's identity. If the file is missing or damaged, it durably writes a new one, which continues
+// the prefix of the newest clone. The clones must be loaded.
 func (s *Set) loadIdentity() error {
 	name := s.opt.Dir + "/" + identityFile
-	f, err := s.opt.FS.Open(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		s.identity = ident.NewUUID()
-		return writeFile(s.opt.FS, name, []byte(s.identity.String()+"\n"))
-	}
-	if err != nil {
+	b, err := readSmall(s.opt.FS, name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrDamaged) {
 		return err
 	}
-	b, err := readAll(f)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
+	if s.identity, err = ident.ParseUUID(strings.TrimSpace(string(b))); err == nil {
+		return nil
 	}
-	if s.identity, err = ident.ParseUUID(strings.TrimSpace(string(b))); err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrDamaged, name, err)
+	s.identity = ident.NewUUID()
+	if len(s.clones) > 0 {
+		newest := slices.MaxFunc(s.clones, func(a, b *Clone) int { return a.spec.Created.Compare(b.spec.Created) })
+		copy(s.identity[:idPrefixBytes], newest.spec.ID[:])
+		s.opt.Logger.Warn("the identity of the clones' directory is missing or damaged; writing it again", "file", name)
 	}
-	return nil
+	return writeFile(s.opt.FS, name, []byte(s.identity.String()+"\n"))
 }
 
 // newID returns a new ID for a clone in this directory.

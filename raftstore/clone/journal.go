@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // ErrDamaged means that the files of a clone are corrupt.
@@ -14,7 +15,8 @@ var ErrDamaged = errors.New("clone is damaged")
 
 // Layout of a map; docs/format-clone.md has the tables.
 const (
-	mapMagic     = "WEIRCLM\x01"
+	mapMagic     = "WEIRCLM"
+	mapVersion   = 2 // version 1 has no checksum file
 	headerBytes  = 80
 	recordBytes  = 24
 	recordAlign  = 8
@@ -25,6 +27,7 @@ const (
 	recordZero    = 3 // blocks that were made zero
 	recordCommit  = 4 // the changes recorded before an offset are durable in the data file
 	recordDurable = 5 // the map is on stable storage up to an offset
+	recordDirty   = 6 // the checksums of these regions may be out of date
 )
 
 // header is the header of a map file.
@@ -33,6 +36,7 @@ type header struct {
 	volume      ident.VolumeID
 	incarnation ident.UUID // unique per file, so that records of another file are invalid
 	size        int64      // size of the volume in bytes
+	generation  uint64     // increases with each rewrite, and ties the map to its checksum file; 0 in version 1
 }
 
 // seed returns the initial value for the checksums of the file's records.
@@ -40,26 +44,30 @@ func (h *header) seed() uint32 { return crc32c.Sum(h.incarnation[:]) }
 
 func (h *header) encode() []byte {
 	b := append(make([]byte, 0, headerBytes), mapMagic...)
+	b = append(b, mapVersion)
 	b = binary.LittleEndian.AppendUint32(b, BlockBytes)
 	b = append(b, h.clone[:]...)
 	b = append(b, h.volume.UUID[:]...)
 	b = append(b, h.incarnation[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(h.size))
-	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0)
+	b = binary.LittleEndian.AppendUint64(b, h.generation)
 	return binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
 }
 
 func decodeHeader(b []byte) (*header, error) {
-	if len(b) < headerBytes || string(b[:8]) != mapMagic {
-		return nil, fmt.Errorf("%w: map begins with %.8q, want %q", ErrDamaged, b, mapMagic)
+	if len(b) < headerBytes || string(b[:7]) != mapMagic {
+		return nil, fmt.Errorf("%w: map begins with %.7q, want %q", ErrDamaged, b, mapMagic)
 	}
 	if got, want := crc32c.Sum(b[:headerBytes-4]), binary.LittleEndian.Uint32(b[headerBytes-4:]); got != want {
 		return nil, fmt.Errorf("%w: header of a map has checksum %08x, want %08x", ErrDamaged, got, want)
 	}
+	if v := b[7]; v < 1 || v > mapVersion {
+		return nil, errkind.Version.Errorf("map has version %d, this build reads 1 to %d", v, mapVersion)
+	}
 	if n := binary.LittleEndian.Uint32(b[8:]); n != BlockBytes {
 		return nil, fmt.Errorf("%w: map has blocks of %d bytes, this build reads %d", ErrDamaged, n, BlockBytes)
 	}
-	h := &header{size: int64(binary.LittleEndian.Uint64(b[60:]))}
+	h := &header{size: int64(binary.LittleEndian.Uint64(b[60:])), generation: binary.LittleEndian.Uint64(b[68:])}
 	copy(h.clone[:], b[12:])
 	copy(h.volume.UUID[:], b[28:])
 	copy(h.incarnation[:], b[44:])
@@ -124,6 +132,10 @@ func dataRecord(first uint64, p []byte) record {
 
 func zeroRecord(first, count uint64) record {
 	return record{kind: recordZero, first: first, body: binary.LittleEndian.AppendUint64(nil, count)}
+}
+
+func dirtyRecord(first, count uint64) record {
+	return record{kind: recordDirty, first: first, body: binary.LittleEndian.AppendUint64(nil, count)}
 }
 
 // runsBytes is the approximate maximum size of the body of a recordRuns record.

@@ -28,6 +28,9 @@ type mapFile struct {
 
 	longBytes int64 // see long
 
+	syncMu  sync.Mutex
+	syncErr error // the first failed sync; the kernel reports a failure to only one caller
+
 	mu        sync.Mutex
 	f         vfs.File
 	at        int64 // where the next record goes
@@ -35,10 +38,11 @@ type mapFile struct {
 	short     int64 // length of the file after the last rewrite
 }
 
-// createMap durably writes a map of the blocks in set, replacing the file name if it exists.
-func createMap(fsys vfs.FS, name string, head header, set *blockSet) (*mapFile, error) {
+// createMap durably writes a map of the blocks in set and of the dirty regions, replacing the file name if it exists. The
+// map has the generation after that of head.
+func createMap(fsys vfs.FS, name string, head header, set, dirty *blockSet) (*mapFile, error) {
 	m := &mapFile{fs: fsys, name: name, head: head, longBytes: longBytes}
-	if err := m.rewrite(set); err != nil {
+	if err := m.rewrite(set, dirty); err != nil {
 		return nil, err
 	}
 	return m, nil
@@ -120,7 +124,7 @@ func (m *mapFile) commit(cut int64) error {
 	if err != nil {
 		return err
 	}
-	if err := f.Datasync(); err != nil {
+	if err := m.sync(f); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -135,6 +139,32 @@ func (m *mapFile) commit(cut int64) error {
 	return nil
 }
 
+// markDirty durably records that the checksums of some regions may become out of date. It must not overlap with rewrite.
+func (m *mapFile) markDirty(first, count uint64) error {
+	m.mu.Lock()
+	f, err := m.f, m.appendLocked(dirtyRecord(first, count))
+	m.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return m.sync(f)
+}
+
+func (m *mapFile) sync(f vfs.File) error {
+	m.syncMu.Lock()
+	defer m.syncMu.Unlock()
+	if m.syncErr == nil {
+		m.syncErr = f.Datasync()
+	}
+	return m.syncErr
+}
+
+func (m *mapFile) generation() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.head.generation
+}
+
 // long reports whether the file has grown enough to be worth rewriting.
 func (m *mapFile) long() bool {
 	m.mu.Lock()
@@ -142,13 +172,15 @@ func (m *mapFile) long() bool {
 	return m.at > m.longBytes+longFactor*m.short
 }
 
-// rewrite durably replaces the file with a checkpoint of set. It blocks appends meanwhile.
-func (m *mapFile) rewrite(set *blockSet) error {
+// rewrite durably replaces the file with a checkpoint of set and of the dirty regions. It blocks appends meanwhile.
+func (m *mapFile) rewrite(set, dirty *blockSet) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	head := m.head
-	head.incarnation = ident.NewUUID()
-	b := appendCheckpoint(head.encode(), head.seed(), set)
+	head.incarnation, head.generation = ident.NewUUID(), head.generation+1
+	b := head.encode()
+	dirty.each(func(first, count uint64) { b = appendRecord(b, head.seed(), int64(len(b)), dirtyRecord(first, count)) })
+	b = appendCheckpoint(b, head.seed(), set)
 	f, err := replace(m.fs, m.name, b)
 	if err != nil {
 		return fmt.Errorf("new map of a clone: %w", err)

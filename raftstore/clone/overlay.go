@@ -31,10 +31,11 @@ type Base interface {
 // Each block is absent (read from the base), open (in the data file, with a record that no commit covers) or committed (in
 // the data file, covered by a commit). A block never becomes absent again.
 type overlay struct {
-	base Base
-	size int64
-	data vfs.File
-	maps *mapFile
+	base  Base
+	size  int64
+	data  vfs.File
+	maps  *mapFile
+	check *integrity
 
 	closeMu sync.RWMutex // read-locked by every call, locked by close
 	gate    sync.RWMutex // read-locked during each change, locked by cut and rewrite
@@ -53,8 +54,8 @@ type overlay struct {
 	closed        bool        // guarded by closeMu
 }
 
-func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, present *blockSet) *overlay {
-	return &overlay{base: base, size: size, data: data, maps: maps, present: present,
+func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, check *integrity, present *blockSet) *overlay {
+	return &overlay{base: base, size: size, data: data, maps: maps, check: check, present: present,
 		open: new(blockSet), flushing: new(blockSet)}
 }
 
@@ -102,7 +103,7 @@ func (o *overlay) read(p []byte, off int64) error {
 		if c == absent {
 			err = await(o.base, part, off, o.closing.Load)
 		} else {
-			_, err = o.data.ReadAt(part, off)
+			err = o.readPresent(part, off)
 		}
 		if err != nil {
 			return ioError("read", off, len(part), err)
@@ -132,7 +133,7 @@ func (o *overlay) fail(err error) error {
 // latched returns the error that has disabled writes, or nil.
 func (o *overlay) latched() error {
 	if p := o.failed.Load(); p != nil {
-		return fmt.Errorf("%w: the clone takes no writes since: %w", target.ErrIO, *p)
+		return fmt.Errorf("%w: the clone accepts no writes after this error: %w", target.ErrIO, *p)
 	}
 	return nil
 }
@@ -208,16 +209,17 @@ func (o *overlay) cut() int64 {
 	return o.maps.end()
 }
 
-// rewrite compacts the map, blocking all changes meanwhile.
+// rewrite compacts the map and clears the dirty marks of idle regions, blocking all changes meanwhile.
 func (o *overlay) rewrite() error {
 	o.gate.Lock()
 	defer o.gate.Unlock()
-	if err := o.data.Datasync(); err != nil {
+	if err := errors.Join(o.data.Datasync(), o.check.sums.sync()); err != nil {
 		return o.fail(err)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if err := o.maps.rewrite(o.present); err != nil {
+	dirty := o.check.stillDirty()
+	if err := o.maps.rewrite(o.present, dirty); err != nil {
 		// After ErrUnsynced, the old map has been replaced but the new map's directory entry may not be durable. A
 		// record appended to either file could vanish on power loss.
 		if vfs.IsNoSpace(err) && !errors.Is(err, durable.ErrUnsynced) {
@@ -226,5 +228,9 @@ func (o *overlay) rewrite() error {
 		return o.fail(err)
 	}
 	o.open, o.flushing = new(blockSet), new(blockSet)
+	o.check.checkpointed(dirty)
+	if err := o.check.sums.update(func(h *sumsHeader) { h.generation = o.maps.generation() }); err != nil {
+		return o.fail(err)
+	}
 	return nil
 }

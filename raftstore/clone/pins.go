@@ -27,7 +27,6 @@ func (s *Set) scheduleReconcile() {
 
 // reconcileLoop reconciles the pins after each scheduleReconcile, and retries after a failure, until ctx is canceled.
 func (s *Set) reconcileLoop(ctx context.Context) {
-	defer close(s.joined)
 	var again <-chan time.Time
 	for {
 		select {

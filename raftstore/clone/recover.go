@@ -14,8 +14,9 @@ import (
 
 // openOverlay recovers an overlay whose data file is already open. It determines which uncommitted blocks reached the
 // data file, and writes a new map of all present blocks.
-func openOverlay(fsys vfs.FS, name string, want header, base Base, data vfs.File) (*overlay, error) {
-	h, r, err := readMap(fsys, name)
+func (f files) openOverlay(v *Volume, base Base, data vfs.File) (*overlay, error) {
+	name, want := f.maps(v), f.header(v)
+	h, r, err := readMap(f.fs, name)
 	if err != nil {
 		return nil, err
 	}
@@ -26,15 +27,66 @@ func openOverlay(fsys vfs.FS, name string, want header, base Base, data vfs.File
 	if err := durable.RereadFile(data); err != nil {
 		return nil, fmt.Errorf("content of a clone: %w", err)
 	}
+	if err := restoreSize(data, h.size, h.generation > 0 && r.dirty.count() == 0); err != nil {
+		return nil, fmt.Errorf("%s: %w", f.content(v), err)
+	}
 	k := recovery{data: data, size: h.size, r: r}
 	if err := k.run(); err != nil {
 		return nil, err
 	}
-	m, err := createMap(fsys, name, *h, r.committed)
+	o, err := f.startOverlay(v, *h, base, data, r.committed, r.dirty)
 	if err != nil {
 		return nil, err
 	}
-	return newOverlay(base, h.size, data, m, r.committed), nil
+	for read, more := int64(0), true; more && read < recomputeAtOpen; {
+		var n int64
+		if n, more, err = o.recompute(); err != nil {
+			break // the maintenance loop tries again, and reports the error
+		}
+		read += max(n, BlockBytes)
+	}
+	return o, nil
+}
+
+// recomputeAtOpen limits the bytes that a start reads to compute stale checksums. The rest follows in the background.
+const recomputeAtOpen = 256 << 20
+
+// restoreSize extends a truncated data file, so that only its missing blocks are lost. That needs checksums which are all valid,
+// because only they tell a lost block from a zero block.
+func restoreSize(data vfs.File, want int64, checksummed bool) error {
+	size, err := data.Size()
+	switch {
+	case err != nil || size >= want:
+		return err
+	case !checksummed:
+		return fmt.Errorf("%w: the file has %d bytes, want %d", ErrDamaged, size, want)
+	}
+	return data.Truncate(want)
+}
+
+// startOverlay opens the checksum file, and writes a new map of the present blocks. The checksums of the dirty regions count as
+// stale, and so do all others if the checksum file is not valid.
+func (f files) startOverlay(v *Volume, h header, base Base, data vfs.File, present, dirty *blockSet) (*overlay, error) {
+	sums, valid, err := openSums(f.fs, f.sums(v), &h)
+	if err != nil {
+		return nil, err
+	}
+	if !valid {
+		present.each(func(first, count uint64) {
+			dirty.add(first/regionBlocks, regionCount(first+count)-first/regionBlocks)
+		})
+		if h.generation > 0 {
+			f.log.Warn("the checksums of a clone are missing or damaged; computing them from its data", "file", f.sums(v))
+		}
+	}
+	m, err := createMap(f.fs, f.maps(v), h, present, dirty)
+	if err != nil {
+		return nil, errors.Join(err, sums.f.Close())
+	}
+	if err := sums.update(func(h *sumsHeader) { h.generation = m.generation() }); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", f.sums(v), err), m.close(), sums.f.Close())
+	}
+	return newOverlay(base, h.size, data, m, newIntegrity(sums, dirty), present), nil
 }
 
 // recovery finds the uncommitted blocks that reached the data file, and adds them to the committed set.

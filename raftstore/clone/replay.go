@@ -12,6 +12,7 @@ type replayed struct {
 	committed *blockSet           // blocks that are certainly in the data file
 	sums      map[uint64][]uint32 // uncommitted writes; a block is present if it matches one of its checksums
 	zeroes    []leaf.Run          // uncommitted runs of zeroes
+	dirty     *blockSet           // regions whose checksums may be out of date
 }
 
 // replay reads the records of the map file b, whose header is h. The part after the last commit may be truncated
@@ -41,7 +42,7 @@ func replay(b []byte, h *header) (*replayed, error) {
 	if commit < 0 || confirmed(b, seed, at) {
 		return nil, fmt.Errorf("%w: bad record at %d of a map of %d bytes", ErrDamaged, at, len(b))
 	}
-	s := &replayed{committed: new(blockSet), sums: make(map[uint64][]uint32)}
+	s := &replayed{committed: new(blockSet), dirty: new(blockSet), sums: make(map[uint64][]uint32)}
 	blocks := blockCount(h.size)
 	for _, e := range list {
 		if err := s.take(e.record, e.at < commit, blocks); err != nil {
@@ -96,6 +97,15 @@ func (s *replayed) take(r record, committed bool, blocks uint64) error {
 		} else {
 			s.zeroes = append(s.zeroes, leaf.Run{First: r.first, Count: n})
 		}
+	case recordDirty:
+		if len(r.body) != 8 {
+			return fmt.Errorf("%w: run of regions in %d bytes", ErrDamaged, len(r.body))
+		}
+		n := binary.LittleEndian.Uint64(r.body)
+		if err := inside(r.first, n, regionCount(blocks)); err != nil {
+			return err
+		}
+		s.dirty.add(r.first, n)
 	case recordCommit, recordDurable:
 	default:
 		return fmt.Errorf("%w: kind %d is not known", ErrDamaged, r.kind)

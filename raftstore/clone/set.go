@@ -41,6 +41,8 @@ type Options struct {
 	Logger *slog.Logger // default: discard
 	Now    func() time.Time
 	Retry  time.Duration // interval between attempts to reconcile the pins; default 5 s
+
+	ScrubEvery time.Duration // interval between checks of all data that a clone holds; 0: never
 }
 
 func (o *Options) fill() {
@@ -62,7 +64,7 @@ func (o *Options) fill() {
 type Set struct {
 	opt    Options
 	cancel context.CancelFunc
-	joined chan struct{}
+	loops  sync.WaitGroup
 	wake   chan struct{} // capacity 1; signals that the pins need reconciling
 
 	changes sync.Mutex // serializes Create, Delete and reconcilePins
@@ -81,20 +83,24 @@ type Set struct {
 func Open(opt Options) (*Set, error) {
 	opt.fill()
 	if opt.Dir == "" || opt.Pins == nil || opt.Base == nil {
-		return nil, errors.New("clones: no folder, pins or base given")
+		return nil, errors.New("clones: no directory, pins or base given")
 	}
-	s := &Set{opt: opt, joined: make(chan struct{}), wake: make(chan struct{}, 1), ended: map[ident.UUID]bool{}}
+	s := &Set{opt: opt, wake: make(chan struct{}, 1), ended: map[ident.UUID]bool{}}
 	if err := s.load(); err != nil {
 		return nil, fmt.Errorf("clones: %w", err)
 	}
 	var ctx context.Context
 	ctx, s.cancel = context.WithCancel(context.Background())
-	go s.reconcileLoop(ctx)
+	s.loops.Go(func() { s.reconcileLoop(ctx) })
+	s.loops.Go(func() { s.checkpointLoop(ctx) })
+	s.loops.Go(func() { s.scrubLoop(ctx) })
 	s.scheduleReconcile()
 	return s, nil
 }
 
-func (s *Set) files(id ident.UUID) files { return files{fs: s.opt.FS, dir: s.opt.Dir, id: id} }
+func (s *Set) files(id ident.UUID) files {
+	return files{fs: s.opt.FS, dir: s.opt.Dir, id: id, log: s.opt.Logger}
+}
 
 func (s *Set) load() error {
 	if err := s.opt.FS.MkdirAll(s.opt.Dir); err != nil {
@@ -103,37 +109,39 @@ func (s *Set) load() error {
 	if err := s.opt.FS.SyncDir(filepath.Dir(s.opt.Dir)); err != nil {
 		return err
 	}
-	if err := s.loadIdentity(); err != nil {
-		return err
-	}
 	names, err := s.opt.FS.List(s.opt.Dir)
 	if err != nil {
 		return err
 	}
-	known := map[string]bool{}
+	byClone := map[ident.UUID][]string{}
 	for _, name := range names {
-		id, err := ident.ParseUUID(strings.TrimSuffix(name, specSuffix))
-		if err != nil || !strings.HasSuffix(name, specSuffix) {
-			continue
+		prefix, _, _ := strings.Cut(name, ".")
+		switch id, err := ident.ParseUUID(prefix); {
+		case err != nil:
+		case strings.HasSuffix(name, newMapSuffix):
+			if err := removeFile(s.opt.FS, s.opt.Dir+"/"+name); err != nil {
+				return err
+			}
+		default:
+			byClone[id] = append(byClone[id], name)
 		}
-		known[id.String()] = true
-		s.insertLocked(s.loadOne(id))
 	}
-	for _, name := range names {
-		id, _, _ := strings.Cut(name, ".")
-		if _, err := ident.ParseUUID(id); err != nil || known[id] && !strings.HasSuffix(name, newMapSuffix) {
-			continue
-		}
-		if err := removeFile(s.opt.FS, s.opt.Dir+"/"+name); err != nil {
+	for id, names := range byClone {
+		if f := s.files(id); !f.abandoned(names) {
+			s.insertLocked(s.loadOne(id))
+		} else if err := f.remove(); err != nil {
 			return err
 		}
+	}
+	if err := s.loadIdentity(); err != nil {
+		return err
 	}
 	return s.opt.FS.SyncDir(s.opt.Dir)
 }
 
 // loadOne opens one clone. A damaged clone is returned with its error, and keeps its pin.
 func (s *Set) loadOne(id ident.UUID) *Clone {
-	spec, err := loadSpec(s.files(id))
+	spec, err := s.files(id).loadSpec()
 	if err != nil {
 		spec = &Spec{ID: id, Name: "damaged-" + id.String()[:8]}
 	}
@@ -142,41 +150,10 @@ func (s *Set) loadOne(id ident.UUID) *Clone {
 		c, err = s.assemble(spec, s.files(id).open)
 	}
 	if err != nil {
-		s.opt.Logger.Error("clone can not be served", "clone", spec.Name, "err", err)
+		s.opt.Logger.Error("clone cannot be served", "clone", spec.Name, "err", err)
 		c = &Clone{spec: spec, err: err}
 	}
 	return c
-}
-
-func loadSpec(f files) (*Spec, error) {
-	b, err := readSpec(f)
-	if err != nil {
-		return nil, fmt.Errorf("description %s: %w", f.spec(), err)
-	}
-	spec, err := decodeSpec(b)
-	if err == nil && spec.ID != f.id {
-		err = fmt.Errorf("%w: it is of clone %s", ErrDamaged, spec.ID)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("description %s: %w", f.spec(), err)
-	}
-	return spec, nil
-}
-
-func readSpec(f files) ([]byte, error) {
-	file, err := f.fs.Open(f.spec())
-	if err != nil {
-		return nil, err
-	}
-	size, err := file.Size()
-	if err == nil && size > specBytesMax {
-		err = fmt.Errorf("%w: %d bytes", ErrDamaged, size)
-	}
-	if err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	b, err := readAll(file)
-	return b, errors.Join(err, file.Close())
 }
 
 // assemble creates the devices of a clone. It calls overlayOf for the overlay of each writable volume.
@@ -268,14 +245,10 @@ func (s *Set) make(spec *Spec) (*Clone, error) {
 	f := s.files(spec.ID)
 	c, err := s.assemble(spec, f.create)
 	if err != nil {
-		return nil, errors.Join(err, s.remove(spec))
+		return nil, errors.Join(err, f.remove())
 	}
-	b, err := spec.encode()
-	if err == nil {
-		err = writeFile(s.opt.FS, f.spec(), b)
-	}
-	if err != nil {
-		return nil, errors.Join(err, c.close(), s.remove(spec))
+	if err := f.writeSpec(spec); err != nil {
+		return nil, errors.Join(err, c.close(), f.remove())
 	}
 	return c, nil
 }
@@ -292,22 +265,6 @@ func writeFile(fsys vfs.FS, name string, b []byte) error {
 	return f.Close()
 }
 
-// remove removes all files of a clone, its description first.
-func (s *Set) remove(spec *Spec) error {
-	f := s.files(spec.ID)
-	err := errors.Join(removeFile(s.opt.FS, f.spec()), removeFile(s.opt.FS, f.spec()+newMapSuffix))
-	if err == nil {
-		err = s.opt.FS.SyncDir(s.opt.Dir)
-	}
-	if err != nil {
-		return err
-	}
-	for i := range spec.Volumes {
-		err = errors.Join(err, f.remove(&spec.Volumes[i]))
-	}
-	return errors.Join(err, s.opt.FS.SyncDir(s.opt.Dir))
-}
-
 // Fill copies the point into every volume of a clone, and then releases the point's pin. It copies the metadata of all
 // volumes first. See Device.FillMetadata and Device.Fill.
 func (s *Set) Fill(ctx context.Context, name string, done func(volume string, bytes, size int64)) error {
@@ -316,7 +273,7 @@ func (s *Set) Fill(ctx context.Context, name string, done func(volume string, by
 		return fmt.Errorf("%w: %s", ErrNotFound, name)
 	}
 	if c.err != nil {
-		return fmt.Errorf("clone %s can not be filled: %w", name, c.err)
+		return fmt.Errorf("clone %s cannot be filled: %w", name, c.err)
 	}
 	for _, fill := range []func(*Device, context.Context, func(bytes, size int64)) error{(*Device).FillMetadata, (*Device).Fill} {
 		for _, d := range c.devices {
@@ -347,7 +304,7 @@ func (s *Set) Delete(name string) error {
 	if err := c.close(); err != nil {
 		s.opt.Logger.Warn("closing a clone that is deleted", "clone", name, "err", err)
 	}
-	if err := s.remove(c.spec); err != nil {
+	if err := s.files(c.spec.ID).remove(); err != nil {
 		return fmt.Errorf("delete clone %s: %w", name, err)
 	}
 	s.mu.Lock()
@@ -380,7 +337,7 @@ func (s *Set) List() []*Clone {
 // Close flushes and closes all clones; they are served again by the next Open.
 func (s *Set) Close() error {
 	s.cancel()
-	<-s.joined
+	s.loops.Wait()
 	s.changes.Lock()
 	defer s.changes.Unlock()
 	s.mu.Lock()

@@ -270,7 +270,7 @@ func TestSetPowerLoss(t *testing.T) {
 			if c.Err() != nil {
 				t.Fatalf("crash at %d: clone %s: %v", k, c.Spec().Name, c.Err())
 			}
-			files += 1 + 2*len(c.Devices())
+			files += 2 + 3*len(c.Devices())
 		}
 		p.await(t, len(s.List()))
 		if names, err := fs.List(dir); err != nil || len(names) != files {
@@ -375,9 +375,9 @@ func TestDamagedClone(t *testing.T) {
 		}
 	}
 	maps := s.files(s.Find("a").Spec().ID).maps(&s.Find("a").Spec().Volumes[0])
-	desc := s.files(s.Find("b").Spec().ID).spec()
+	b := s.files(s.Find("b").Spec().ID)
 	mustClose(t, s)
-	for _, name := range []string{maps, desc} {
+	for _, name := range []string{maps, b.spec(), b.specCopy()} {
 		if err := os.WriteFile(name, []byte("nonsense"), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -58,7 +58,7 @@ func (o *overlay) write(p []byte, off int64) error {
 	defer o.stripes.lock(first, last)()
 	o.gate.RLock()
 	defer o.gate.RUnlock()
-	if err := o.latched(); err != nil {
+	if err := o.beginChange(first, last); err != nil {
 		return err
 	}
 	for b := first; b <= last; {
@@ -77,9 +77,6 @@ func (o *overlay) writeRun(c class, b, n uint64, p []byte, off int64, e edges) e
 	end := min(start+int64(n)*BlockBytes, o.size)
 	from, to := max(off, start), min(off+int64(len(p)), end)
 	part := p[from-off : to-off]
-	if c == committed {
-		return o.store(part, from)
-	}
 	if from != start || to != end {
 		whole := make([]byte, end-start)
 		if err := o.fillEdges(c, whole, start, from, to, e); err != nil {
@@ -87,6 +84,9 @@ func (o *overlay) writeRun(c class, b, n uint64, p []byte, off int64, e edges) e
 		}
 		copy(whole[from-start:], part)
 		part = whole
+	}
+	if c == committed {
+		return o.store(part, start)
 	}
 	return o.install(c, b, part)
 }
@@ -102,9 +102,13 @@ func (o *overlay) fillEdges(c class, whole []byte, start, from, to int64, e edge
 		}
 		return nil
 	}
-	for _, at := range []int64{start, (start + int64(len(whole)) - 1) / BlockBytes * BlockBytes} {
-		part := whole[at-start : min(at-start+BlockBytes, int64(len(whole)))]
-		if _, err := o.data.ReadAt(part, at); err != nil {
+	end := start + int64(len(whole))
+	for _, at := range []int64{start, (end - 1) / BlockBytes * BlockBytes} {
+		part := whole[at-start : min(at+BlockBytes, end)-start]
+		if from <= at && at+int64(len(part)) <= to {
+			continue // the write replaces the block, so its damage does not matter
+		}
+		if err := o.readLocked(uint64(at/BlockBytes), part); err != nil {
 			return ioError("read", at, len(part), err)
 		}
 	}
@@ -131,20 +135,38 @@ func (o *overlay) install(c class, b uint64, p []byte) error {
 	return nil
 }
 
+// store writes whole blocks and their checksums. The checksums come first, so that a full disk cannot leave new data without
+// space for them.
 func (o *overlay) store(p []byte, off int64) error {
-	if _, err := o.data.WriteAt(p, off); err != nil {
-		return ioError("write", off, len(p), err)
+	b, n := uint64(off/BlockBytes), blockCount(int64(len(p)))
+	err := o.check.sums.put(b, p)
+	if err == nil {
+		_, err = o.data.WriteAt(p, off)
 	}
+	return o.changed("write", b, n, err)
+}
+
+// changed ends a change of n blocks that had the result err.
+func (o *overlay) changed(what string, b, n uint64, err error) error {
+	if err != nil {
+		o.resumAfterFailure(b, n)
+		return ioError(what, int64(b)*BlockBytes, int(n)*BlockBytes, err)
+	}
+	o.check.overwritten(b, n)
 	return nil
 }
 
 // appendToMap appends a record to the map.
 func (o *overlay) appendToMap(r record) error {
-	err := o.maps.append(r)
-	if err == nil {
-		return nil
+	if err := o.maps.append(r); err != nil {
+		return o.mapError(r.first, err)
 	}
-	if err = ioError("map", int64(r.first)*BlockBytes, 0, err); !errors.Is(err, target.ErrNoSpace) {
+	return nil
+}
+
+// mapError handles the failure to record a change of block b. Anything but a full disk disables writes.
+func (o *overlay) mapError(b uint64, err error) error {
+	if err = ioError("map", int64(b)*BlockBytes, 0, err); !errors.Is(err, target.ErrNoSpace) {
 		return o.fail(err)
 	}
 	return err
@@ -204,7 +226,7 @@ func (o *overlay) zeroBlocks(first, count uint64, allocated bool) error {
 	defer o.stripes.lock(first, last)()
 	o.gate.RLock()
 	defer o.gate.RUnlock()
-	if err := o.latched(); err != nil {
+	if err := o.beginChange(first, last); err != nil {
 		return err
 	}
 	for b := first; b <= last; {
@@ -242,10 +264,11 @@ func (o *overlay) clear(b, n uint64, allocated bool) error {
 	off := int64(b) * BlockBytes
 	end := min(off+int64(n)*BlockBytes, o.size)
 	if !allocated {
-		if err := o.data.Punch(off, end-off); err != nil {
-			return ioError("zero", off, int(end-off), err)
+		err := o.data.Punch(off, end-off)
+		if err == nil {
+			err = o.check.sums.zero(b, n)
 		}
-		return nil
+		return o.changed("zero", b, n, err)
 	}
 	for off < end {
 		part := min(end-off, int64(len(zeroes)))
