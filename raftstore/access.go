@@ -97,6 +97,9 @@ func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
 	return n.services.status.Describe(ctx, meta.Subject{}, nil)
 }
 
+// IndexErr returns an error with advice if the snapshot index was found to be damaged while the node was running.
+func (n *Node) IndexErr() error { return n.store.Copies.IndexErr() }
+
 // BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is configured.
 func (n *Node) BucketErr() error { return n.store.BucketErr() }
 

@@ -219,6 +219,7 @@ func (*fakeCopies) SetObjects([]replica.BucketObject)                 {}
 func (*fakeCopies) ChangeObjects([]replica.BucketObject, []uint32)    {}
 func (*fakeCopies) Groups() []ident.GroupID                           { return nil }
 func (*fakeCopies) TakeDamage() bool                                  { return false }
+func (*fakeCopies) IndexErr() error                                   { return nil }
 func (*fakeCopies) Empty() bool                                       { return true }
 func (*fakeCopies) MissingPoints(ident.GroupID) replica.MissingPoints { return replica.MissingPoints{} }
 func (*fakeCopies) StoredBytes(ident.GroupID) (int64, bool)           { return 0, false }

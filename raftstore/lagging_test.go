@@ -56,7 +56,7 @@ func startGated(t *testing.T, nodes int) (*testCluster, map[string]*gated) {
 		name := fmt.Sprintf("n%d", i+1)
 		opt := c.options(name)
 		opt.copies = func(n *Node) (store.Copies, error) {
-			real, err := n.store.OpenCopies()
+			real, err := n.store.OpenCopies(n.ctx, store.RebuildHooks{})
 			gates[name] = &gated{Copies: real}
 			return gates[name], err
 		}

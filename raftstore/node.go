@@ -139,8 +139,17 @@ func (n *Node) openPort() (err error) {
 	n.raft = consensus.New(n.ctx, n.folder, n.port, consensus.Options{
 		Identity: self, Address: cmp.Or(o.Advertise, ln.Addr().String()), TLS: o.TLS, Bootstrap: o.Bootstrap, Join: o.Join,
 		SegmentBytes: store.SegmentBytes(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Fault: o.termFault, Logger: n.log,
+		Repaired: n.repaired,
 	})
 	return nil
+}
+
+// repaired reports a repair at startup.
+func (n *Node) repaired(text string) {
+	n.log.Warn("repaired at startup", "what", text)
+	if n.opt.Repaired != nil {
+		n.opt.Repaired(text)
+	}
 }
 
 // keepContacts loads the record of the gateways' last calls, and keeps saving it until the node closes.

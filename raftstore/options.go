@@ -50,6 +50,11 @@ type Options struct {
 
 	Audit port.Audit // records each change and who requested it; may be nil
 
+	// Repaired receives a message for the operator when Open has repaired damaged files. RebuildProgress receives the bytes of
+	// packs read so far, and their total, while Open rebuilds a damaged index. Both may be nil.
+	Repaired        func(text string)
+	RebuildProgress func(done, of int64)
+
 	Bootstrap bool     // create a new cluster if the data directory has none yet
 	Join      []string // HOST:PORT of members, used to join and to find the cluster after all addresses have changed
 
@@ -126,7 +131,9 @@ func (o *Options) complete() error {
 		o.fault = fault.None
 	}
 	if o.copies == nil {
-		o.copies = func(n *Node) (store.Copies, error) { return n.store.OpenCopies() }
+		o.copies = func(n *Node) (store.Copies, error) {
+			return n.store.OpenCopies(n.ctx, store.RebuildHooks{Progress: n.opt.RebuildProgress, Done: n.repaired})
+		}
 	}
 	if o.Audit == nil {
 		o.Audit = noAudit{}

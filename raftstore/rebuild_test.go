@@ -2,18 +2,15 @@ package raftstore
 
 import (
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRebuildIndex loses the index of a node that stands alone: it says what to do, and after that shows all its points as
-// before, and takes in new ones.
+// TestRebuildIndex rebuilds the lost index of a stopped node, which then serves all its points and ingests new ones.
 func TestRebuildIndex(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		c := newTestCluster(t)
@@ -34,17 +31,6 @@ func TestRebuildIndex(t *testing.T) {
 		c.stop("n1")
 		dir := filepath.Join(c.dir, "n1")
 		damageIndex(t, filepath.Join(dir, "replica", "index"))
-		opt := c.options("n1")
-		var err error
-		if opt.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-			t.Fatal(err)
-		}
-		if n, err := Open(opt); err == nil || !strings.Contains(err.Error(), "weir provider index rebuild") {
-			if err == nil {
-				err = n.Close()
-			}
-			t.Fatalf("opened with a damaged index: %v", err)
-		}
 		out, err := RebuildIndex(t.Context(), dir, e, Bucket{}, slog.New(slog.DiscardHandler), func(int64, int64) {})
 		if err != nil || out.Points < 21 || len(out.Damaged) > 0 {
 			t.Fatalf("rebuilt %+v, %v", out, err)

@@ -53,12 +53,12 @@ func Open(dir string) (*Loaded, error) {
 		return nil, missing(dir, err)
 	}
 	if !key.PublicKey.Equal(cert.PublicKey) {
-		return nil, fmt.Errorf("%s: node.key does not belong to node.crt", dir)
+		return nil, fmt.Errorf("%s: node.key does not belong to node.crt; %s", dir, replaceAdvice)
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(ca)
 	if err := cert.CheckSignatureFrom(ca); err != nil {
-		return nil, fmt.Errorf("%s is not signed by the authority beside it: %w", filepath.Join(dir, certFile), err)
+		return nil, fmt.Errorf("%s is not signed by the authority beside it: %w; %s", filepath.Join(dir, certFile), err, replaceAdvice)
 	}
 	id, err := IdentityOf(cert)
 	if err != nil {
@@ -80,8 +80,14 @@ func missing(dir string, err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("certificates in %s: %w (make them with weir cluster init or weir cert issue, or get them with weir cluster join)", dir, err)
 	}
-	return err
+	if errors.Is(err, os.ErrPermission) {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, replaceAdvice)
 }
+
+const replaceAdvice = "the stored data is not affected; restore the file from a backup, or replace the certificates with weir cert issue " +
+	"where the authority's key is"
 
 // Valid returns an error with advice if the certificate is not yet valid at now, or if it or the CA has expired.
 func (l *Loaded) Valid(now time.Time) error {

@@ -2,8 +2,11 @@ package consensus
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
 // termKey is where Raft keeps the current term.
@@ -11,8 +14,7 @@ var termKey = []byte("CurrentTerm")
 
 // ErrLostRaft means that a data directory has lost its Raft state. Starting a new cluster in it would delete its
 // points.
-var ErrLostRaft = errors.New("the folder has lost what its cluster had agreed on, or a part of that: weir provider recover makes a cluster of its points again " +
-	"(with --force where something is left of Raft's folder); if other nodes of the cluster run, start this one with --join HOST:PORT of one of them instead of --bootstrap")
+var ErrLostRaft = errors.New("the cluster's metadata is missing or incomplete; " + raftdisk.Advice)
 
 // bootstrap bootstraps a cluster with this node as its only member, unless the directory already has log entries or a
 // snapshot. Raft stores the first term before the entry that lists the members. Power loss between the two leaves a
@@ -23,7 +25,7 @@ func (s *Server) bootstrap(conf *raft.Config, snaps raft.SnapshotStore) error {
 		return err
 	}
 	if !s.hooks.Empty() {
-		return ErrLostRaft
+		return fmt.Errorf("%s: %w", s.dataDir.Path("raft"), ErrLostRaft)
 	}
 	if err := s.wal.SetUint64(termKey, 0); err != nil {
 		return err

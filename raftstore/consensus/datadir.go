@@ -26,10 +26,11 @@ var errIdentityDamaged = errors.New("the file that says who the node is is damag
 type DataDir struct {
 	Identity DirIdentity // gets a new ID before Raft starts if the votes were lost
 
-	dir   string
-	fresh bool // the identity was created during this start
-	lock  *os.File
-	log   *slog.Logger
+	dir         string
+	fresh       bool // the identity was created during this start
+	raftDamaged bool // Raft's files could not be opened
+	lock        *os.File
+	log         *slog.Logger
 }
 
 // OpenDataDir locks a data directory for the node self, and creates the identity if the directory has none. It returns
@@ -109,8 +110,8 @@ func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (
 		}
 	}
 	if f.Name != name || f.Cluster != cluster {
-		return DirIdentity{}, false, fmt.Errorf("%w: %s is the folder of node %q of cluster %s, this is %q of %s",
-			port.ErrOptions, dir, f.Name, f.Cluster, name, cluster)
+		return DirIdentity{}, false, fmt.Errorf("%w: %s belongs to node %q of cluster %s, but the certificate is that of %q of %s; "+
+			"use the right data directory, or remove this file if it is damaged", port.ErrOptions, path, f.Name, f.Cluster, name, cluster)
 	}
 	if lost == nil {
 		return f, false, nil

@@ -21,7 +21,7 @@ var identityKey = []byte("WeirIdentity")
 
 // ErrNoIdentity means that a data directory has a cluster's log but does not know which member it is. If it started as a
 // new node, it would wait for a leader forever, or vote twice.
-var ErrNoIdentity = errors.New("the folder does not say any more which node it is; " + raftdisk.Advice)
+var ErrNoIdentity = errors.New("the data directory has lost the node's identity (" + IdentityFile + "); " + raftdisk.Advice)
 
 // storeIdentity stores f in Raft's stable store, or checks that f matches the identity already there.
 func storeIdentity(stable raft.StableStore, f DirIdentity) error {
@@ -37,11 +37,11 @@ func storeIdentity(stable raft.StableStore, f DirIdentity) error {
 	}
 	var kept DirIdentity
 	if err := json.Unmarshal(b, &kept); err != nil {
-		return fmt.Errorf("identity in Raft's log: %w", err)
+		return fmt.Errorf("%w: the identity in %s: %w; %s", raftdisk.ErrDamaged, votesFile, err, raftdisk.Advice)
 	}
 	if kept != f {
-		return fmt.Errorf("%w: Raft's log is of node %s, %s says %s: without the file the node is the one of the log",
-			port.ErrOptions, kept.Server(), IdentityFile, f.Server())
+		return fmt.Errorf("%w: Raft's log belongs to node %s, but %s says %s; remove %s to start as the node of the log",
+			port.ErrOptions, kept.Server(), IdentityFile, f.Server(), IdentityFile)
 	}
 	return nil
 }

@@ -23,6 +23,9 @@ func (d *DataDir) HasRaftState() (bool, error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
+	if d.raftDamaged {
+		return true, nil
+	}
 	log := raftLogger(d.log)
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: d.Path("raft/log"), Logger: log})
 	if err != nil {

@@ -45,6 +45,7 @@ type Options struct {
 	Spare        bool          // reserve disk space for the log
 	Stall        time.Duration // how long a peer may stall in the middle of a request
 	Fault        func() error  // fault injection in raftdisk, for tests
+	Repaired     func(string)  // reports a repair at startup to the operator
 	Logger       *slog.Logger
 }
 

@@ -15,8 +15,8 @@ var ErrDamaged = errors.New("raft log is damaged")
 
 // Advice for the operator on recovering from a lost log.
 const (
-	adviceMember = "in a cluster, remove the node, empty its folder and let it join again; "
-	Advice       = adviceMember + "for a node that stands alone, weir provider recover --force makes its cluster again of the points in its packs"
+	adviceMember = "if other nodes of the cluster are running, start this one with --join HOST:PORT of one of them and without --bootstrap; "
+	Advice       = adviceMember + "if this is the only node, its recovery points are still in its packs, and weir provider recover --force rebuilds the cluster from them"
 )
 
 // sumBytes is the length of the checksum that is appended to an entry's Extensions. Raft-wal has its own checksums, but
@@ -47,7 +47,7 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 		return nil
 	}
 	if n < 0 || l.Index != index || binary.LittleEndian.Uint32(l.Extensions[n:]) != sumOf(l, l.Extensions[:n]) {
-		return fmt.Errorf("%w: entry %d does not have its checksum; %s", ErrDamaged, index, Advice)
+		return damaged(s.opt.Dir, fmt.Errorf("entry %d does not match its checksum", index))
 	}
 	if l.Extensions = l.Extensions[:n]; n == 0 {
 		l.Extensions = nil

@@ -74,7 +74,7 @@ func (s *Store) openMark() error {
 	}
 	if stored > last {
 		return errors.Join(fmt.Errorf("%w: it ends with entry %d, and entries up to %d had been stored; "+adviceMember+
-			"a node that stands alone goes on without them once %s is removed, and its gateway says whether a point is missing",
+			"if this is the only node, remove %s to continue without these entries; its gateway reports whether a point is missing",
 			ErrDamaged, last, stored, path), m.f.Close())
 	}
 	s.mark = m

@@ -17,8 +17,8 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
-	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
+
 	"github.com/weirstor/weir/intercept/durable"
 	disk "github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/raftstore/diskspace"
@@ -72,7 +72,7 @@ const (
 // currentTerm is the key of the term, which Raft must be able to write.
 const currentTerm = "CurrentTerm"
 
-// Open opens the store. It returns ErrDamaged if stored entries are missing.
+// Open opens the store. It returns ErrDamaged if a file is corrupt or stored entries are missing.
 func Open(opt Options) (*Store, error) {
 	if opt.SegmentBytes <= 0 {
 		opt.SegmentBytes = 16 << 20
@@ -90,6 +90,9 @@ func Open(opt Options) (*Store, error) {
 		opt.disk = disk.OS{}
 	}
 	if opt.meta == nil {
+		if err := checkTable(opt.Dir); err != nil {
+			return nil, err
+		}
 		opt.meta = &metadb.BoltMetaDB{}
 	}
 	if err := opt.disk.MkdirAll(opt.Dir); err != nil {
@@ -109,10 +112,8 @@ func Open(opt Options) (*Store, error) {
 	if s.spare, err = diskspace.NewSpare(opt.fs, opt.Dir+".spare", bytes); err != nil {
 		return nil, fmt.Errorf("raft log: %w", err)
 	}
-	s.WAL, err = wal.Open(opt.Dir, wal.WithSegmentSize(opt.SegmentBytes), wal.WithLogger(opt.Logger),
-		wal.WithSegmentFiler(segment.NewFiler(opt.Dir, files{s})), wal.WithMetaStore(&table{opt.meta, s}))
-	if err != nil {
-		return nil, fmt.Errorf("raft log: %w", err)
+	if err := s.openWAL(); err != nil {
+		return nil, err
 	}
 	if err := s.openMark(); err != nil {
 		return nil, errors.Join(fmt.Errorf("raft log: %w", err), s.WAL.Close())

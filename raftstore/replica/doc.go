@@ -25,5 +25,5 @@
 //   - Set.Repair repairs damage from content that the caller supplies.
 //   - A point that cannot be decoded is copied from another replica. Set.MissingPoints reports any that were skipped.
 //   - If no replica can decode it, Set.MissingPoints reports the group as stuck, and the gateway sends a resync commit.
-//   - RebuildIndex rebuilds a lost index from the store packs and the bucket.
+//   - RebuildIndex rebuilds a lost index from the store packs and the bucket. Set.IndexErr reports that one is needed.
 package replica

@@ -2,8 +2,11 @@ package replica
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
@@ -26,16 +29,45 @@ func (s *Set) MissingKey() error { return s.store.MissingKey() }
 
 // Scrub checks every store pack, every referenced object and the whole index of this node. It reads at most bytesPerSecond, or
 // without limit if that is 0. It repairs damage from other replicas where it can, and reports the rest. Data that no point needs
-// any more does not count as damaged.
+// any more does not count as damaged. It then compares the standby disks with their points, and repairs them; see disk.Disk.Scrub.
 func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrubber.Scrub(ctx, bytesPerSecond, false)
+	return s.scrub(ctx, bytesPerSecond, false)
 }
 
 // ScrubLocal is like Scrub, but assumes that the objects in the bucket are intact. Downloads may cost money, and every node would
 // download all objects.
 func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrubber.Scrub(ctx, bytesPerSecond, true)
+	return s.scrub(ctx, bytesPerSecond, true)
 }
+
+func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
+	r, err := s.scrubber.Scrub(ctx, bytesPerSecond, local)
+	if err != nil {
+		s.store.NoteDamage(err)
+		return r, err
+	}
+	for _, st := range s.disks.List() {
+		var found disk.ScrubResult
+		err := s.disks.With(ctx, st.Spec.ID, func(ctx context.Context, d *disk.Disk, v disk.Volume) (err error) {
+			found, err = d.Scrub(ctx, v, bytesPerSecond)
+			return err
+		})
+		if ctx.Err() != nil {
+			return r, fmt.Errorf("scrub: %w", ctx.Err())
+		}
+		if err != nil && !errors.Is(err, ErrNoDisk) && !errors.Is(err, context.Canceled) { // otherwise it is being detached
+			s.store.Opt.Logger.Error("scrub: a standby disk could not be checked", "place", st.Spec.Place, "err", err)
+			r.DisksFailed++
+		} else if found.Differs {
+			r.DisksFailed++
+		}
+		r.DisksRepaired += found.Repaired
+	}
+	return r, nil
+}
+
+// IndexErr returns an error if a read has found damage in the index. RebuildIndex repairs it.
+func (s *Set) IndexErr() error { return s.store.IndexErr() }
 
 // TakeDamage reports whether a read has found damage since the previous call.
 func (s *Set) TakeDamage() bool { return s.store.TakeDamage() }

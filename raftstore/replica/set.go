@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
 	"github.com/weirstor/weir/raftstore/replica/internal/compression"
@@ -56,7 +57,10 @@ func Open(opt Options) (*Set, error) {
 		return nil, fmt.Errorf("replica: %w", err)
 	}
 	if err := s.load(); err != nil {
-		s.cancel()
+		if s.cancel(); !errors.Is(err, index.ErrDamaged) && store.IsIndexDamage(err) {
+			s.store.NoteDamage(err)
+			err = s.store.IndexErr()
+		}
 		return nil, errors.Join(fmt.Errorf("replica: %w", err), s.store.Close())
 	}
 	s.start()

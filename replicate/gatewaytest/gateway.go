@@ -69,7 +69,8 @@ func (g *Gateway) start() {
 	} else if l, ok := g.provider.(replicate.Deduplicator); ok {
 		provider = tappedLender{provider, l}
 	}
-	g.ship = replicate.NewShipper(replicate.Options{Group: g.group, GroupName: "g", Provider: provider,
+	content, _ := g.provider.(replicate.Content)
+	g.ship = replicate.NewShipper(replicate.Options{Group: g.group, GroupName: "g", Provider: provider, Content: content,
 		Gateway: g.id, GatewayName: "gw", Logger: slog.New(slog.DiscardHandler), CheckEvery: 50 * time.Millisecond})
 	go func(s *replicate.Shipper, done chan error) { done <- s.Run(ctx) }(g.ship, g.done)
 }

@@ -69,7 +69,12 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		return err
 	}
 	opt.Audit = log
+	opt.Repaired = func(text string) { s.proc.Event("warning", "provider.repaired", text) }
+	opt.RebuildProgress = func(done, of int64) {
+		s.proc.SetStartProgress("rebuilding the damaged snapshot index", &api.Progress{What: "reading store packs", Done: done, Total: of, Unit: "bytes"})
+	}
 	node, err := raftstore.Open(opt)
+	s.proc.SetStartProgress("", nil)
 	if err != nil {
 		return err
 	}

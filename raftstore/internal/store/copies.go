@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/pack"
@@ -29,8 +31,14 @@ type localCopies struct{ *replica.Set }
 
 var _ Copies = localCopies{}
 
-// OpenCopies opens the copies that package replica keeps in the data directory.
-func (s *Store) OpenCopies() (Copies, error) {
+// RebuildHooks report on the rebuild of a damaged index. Both may be nil.
+type RebuildHooks struct {
+	Progress func(done, of int64) // bytes of packs
+	Done     func(text string)    // a message for the operator
+}
+
+// OpenCopies opens the copies that package replica keeps in the data directory. It rebuilds a damaged index if that is safe.
+func (s *Store) OpenCopies(ctx context.Context, hooks RebuildHooks) (Copies, error) {
 	opt := replica.Options{
 		Dir: s.folder.Path("replica"), Packs: s.Packs, Keys: s.Keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.FetchPack, Peer: s.remote,
 		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: replicaNice, OpenBacking: s.openDisk,
@@ -40,6 +48,9 @@ func (s *Store) OpenCopies() (Copies, error) {
 		opt.Bucket, opt.LiftAfter, opt.LingerBytes = s.bucket, s.bucket.Config().LiftAfter, s.bucket.Config().LocalMax/lingerDivisor
 	}
 	set, err := replica.Open(opt)
+	if errors.Is(err, index.ErrDamaged) || err == nil && set.IndexErr() != nil {
+		set, err = s.rebuildIndex(ctx, opt, hooks, set, err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +58,42 @@ func (s *Store) OpenCopies() (Copies, error) {
 		return nil, errors.Join(err, set.Close())
 	}
 	return localCopies{set}, nil
+}
+
+// rebuildIndex takes the result of replica.Open with a damaged index, and opens the copies with a rebuilt one. It returns the
+// original result if the rebuild fails. It also does with a bucket, where a rebuild can lose the points since the last manifest,
+// and is therefore the operator's decision.
+func (s *Store) rebuildIndex(ctx context.Context, opt replica.Options, hooks RebuildHooks, set *replica.Set, damage error) (*replica.Set, error) {
+	if s.bucket != nil {
+		return set, damage
+	}
+	if set != nil {
+		if damage = set.IndexErr(); set.Close() != nil {
+			return nil, damage
+		}
+	}
+	s.opt.Logger.Error("rebuilding the snapshot index from the store packs", "reason", damage)
+	out, err := replica.RebuildIndex(ctx, opt, nil, false, func(done, of int64) {
+		if hooks.Progress != nil {
+			hooks.Progress(done, of)
+		}
+	})
+	if err != nil {
+		s.opt.Logger.Error("the snapshot index could not be rebuilt", "err", err)
+		if set, openErr := replica.Open(opt); openErr == nil {
+			return set, nil
+		}
+		return nil, errors.Join(damage, err)
+	}
+	text := fmt.Sprintf("The snapshot index was damaged, and was rebuilt with %d recovery points from %d store packs.", out.Points, out.Packs)
+	if out.Kept {
+		text += fmt.Sprintf(" %d deleted or incomplete points were left out, so the packs are also kept in %s. Remove that directory if no point is missing.",
+			len(out.Left), filepath.Join(opt.Dir, replica.OldStoreDir))
+	}
+	if hooks.Done != nil {
+		hooks.Done(text)
+	}
+	return replica.Open(opt)
 }
 
 // openDisk opens a standby disk, unless this machine uses its path for something else or does not allow it. Gateways choose
@@ -108,6 +155,7 @@ type Copies interface {
 	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
 	Repair(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
 	TakeDamage() bool
+	IndexErr() error
 	Empty() bool
 	MissingPoints(group ident.GroupID) replica.MissingPoints
 	StoredBytes(group ident.GroupID) (bytes int64, ok bool)

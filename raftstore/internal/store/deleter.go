@@ -56,7 +56,7 @@ func openPackDeleter(path string, store packStore, log *slog.Logger) (*PackDelet
 	case err != nil:
 		return nil, err
 	case len(b) != 8:
-		return nil, fmt.Errorf("%s: %d bytes, want 8", path, len(b))
+		log.Warn("the record of executed deletions is damaged; they are repeated", "file", path, "bytes", len(b))
 	default:
 		r.done = binary.LittleEndian.Uint64(b)
 	}

@@ -65,11 +65,8 @@ func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group
 		return nil, err
 	}
 	p, err := in.decode(ctx, g, t, e, newest)
-	if err == nil || ctx.Err() != nil || !Repairable(err) {
+	if in.s.NoteDamage(err); err == nil || ctx.Err() != nil || !Repairable(err) {
 		return p, err
-	}
-	if store.IsDamage(err) {
-		in.s.NoteDamage()
 	}
 	if t.lane == group.Small {
 		return nil, errLarge // the size of a copy is not known in advance
@@ -86,7 +83,7 @@ func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group
 
 // Repairable reports whether copying the point from a peer, or a resync commit, would get past err.
 func Repairable(err error) bool {
-	if errors.Is(err, keys.ErrKey) {
+	if errors.Is(err, keys.ErrKey) || store.IsIndexDamage(err) {
 		return false
 	}
 	return errors.Is(err, ErrUndecodable) || errors.Is(err, store.ErrMismatch) || errors.Is(err, target.ErrIO) ||

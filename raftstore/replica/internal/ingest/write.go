@@ -133,7 +133,7 @@ func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block)
 		}
 		same, err := a.sameContent(now, k.Data)
 		if store.IsDamage(err) { // storing the block again repairs it from this point on
-			a.s.NoteDamage()
+			a.s.NoteDamage(err)
 		} else if err != nil {
 			return k, false, store.ReadError(int64(i)*leaf.BlockSize, leaf.BlockSize, err)
 		}

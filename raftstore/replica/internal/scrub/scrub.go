@@ -42,6 +42,9 @@ type Report struct {
 	Omitted  int   // damaged ranges that are not listed
 	Repaired int64 // bytes of volumes that were repaired
 
+	DisksRepaired int64 // bytes of standby disks that were repaired
+	DisksFailed   int   // standby disks that could not be read, or that differ and were not repaired
+
 	// Locked lists errors about missing keys. Data encrypted with these keys was not checked. It does not count as damaged and is
 	// not repaired; the key ring must be restored.
 	Locked []error
@@ -369,7 +372,7 @@ func (k *pass) readObjects() error {
 		case errors.Is(err, bucket.ErrNotFound), errors.Is(err, bucket.ErrDamaged):
 			k.s.Opt.Logger.Error("scrub: an object of the bucket is damaged or missing", "object", o.ID, "err", err)
 		default:
-			return fmt.Errorf("scrub: object %s can not be read: %w", o.ID, err)
+			return fmt.Errorf("scrub: object %s cannot be read: %w", o.ID, err)
 		}
 		k.report.Packs++
 		k.report.Bytes += int64(o.Size)

@@ -73,8 +73,7 @@ func (c *census) point(ref storepack.Ref, p *index.Point) error {
 	if (err != nil || p.Number > newest.Number) && (!more || other == p.Number) {
 		return nil
 	}
-	return fmt.Errorf("%w: it does not know of store pack %d, which contains content of point %v; weir provider index rebuild makes it anew",
-		index.ErrDamaged, ref.Pack, p.Point)
+	return c.s.indexDamage(fmt.Errorf("it lacks store pack %d, which has content of point %v", ref.Pack, p.Point))
 }
 
 // indexUsed names an empty file next to the index, which records that points have been ingested. If the file exists and the index
@@ -99,6 +98,9 @@ func (s *Store) MarkIndexUsed() {
 
 // CheckIndex returns an error if the index was lost. A node that continued with an empty index would delete its store packs.
 func (s *Store) CheckIndex() error {
+	if _, err := s.Opt.FS.Stat(s.Path("index", damageMark)); err == nil {
+		s.indexErr.Store(new(s.indexDamage(errors.New("a read failed before the last restart"))))
+	}
 	if !s.Index.Volumes.IsUnused() {
 		s.MarkIndexUsed()
 		return nil
@@ -106,7 +108,7 @@ func (s *Store) CheckIndex() error {
 	if _, err := s.Opt.FS.Stat(s.Path(indexUsed)); err != nil {
 		return ignoreAbsent(err)
 	}
-	return fmt.Errorf("%w: it is gone; weir provider index rebuild makes it anew", index.ErrDamaged)
+	return s.indexDamage(errors.New("it is missing"))
 }
 
 // keyCheckPacks is the number of newest store packs that MissingKey examines.

@@ -41,17 +41,12 @@ type Store struct {
 	Index     *index.DB
 	PackStore *storepack.Store
 
-	Written   atomic.Int64 // bytes of frames written for new points since Open
-	Rewritten atomic.Int64 // bytes of frames written by compaction since Open
-	used      sync.Once    // for MarkIndexUsed
-	damaged   atomic.Bool  // see NoteDamage
+	Written   atomic.Int64          // bytes of frames written for new points since Open
+	Rewritten atomic.Int64          // bytes of frames written by compaction since Open
+	used      sync.Once             // for MarkIndexUsed
+	damaged   atomic.Bool           // see NoteDamage
+	indexErr  atomic.Pointer[error] // see IndexErr
 }
-
-// NoteDamage records that a read has found damage, so that a scrub runs soon.
-func (s *Store) NoteDamage() { s.damaged.Store(true) }
-
-// TakeDamage reports whether NoteDamage was called since the previous call.
-func (s *Store) TakeDamage() bool { return s.damaged.Swap(false) }
 
 // New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
 func New(ctx context.Context, opt Options) *Store {
@@ -82,8 +77,8 @@ func (s *Store) Open(remote storepack.Remote) error {
 		FS: s.Opt.FS, CacheBytes: s.Opt.IndexCacheBytes, MemTableBytes: s.Opt.MemTableBytes,
 		SpareBytes: spareOf(s.Opt.ReserveBytes), Logger: s.Opt.Logger})
 	if err != nil {
-		if !errors.Is(err, storepack.ErrFull) {
-			err = fmt.Errorf("%w; weir provider index rebuild makes a damaged one anew", err)
+		if durable.MeansDamage(err) && !errors.Is(err, storepack.ErrFull) {
+			err = s.indexDamage(err)
 		}
 		return errors.Join(err, s.PackStore.Close())
 	}
@@ -102,7 +97,7 @@ func (s *Store) checkStore(groups int, usage map[uint32]index.Usage) error {
 	if groups > 0 || len(usage) > 0 || count <= lostIndexPacks {
 		return nil
 	}
-	return fmt.Errorf("%w: it is empty beside %d store packs of %d bytes; weir provider index rebuild makes it anew", index.ErrDamaged, count, bytes)
+	return s.indexDamage(fmt.Errorf("it is empty, although there are %d store packs of %d bytes", count, bytes))
 }
 
 // lostIndexPacks is the number of packs that may exist next to an empty index. The first, unfinished points of a new node can

@@ -69,8 +69,8 @@ func (w *View) ReadAt(p []byte, off int64) error {
 			try = 0
 		}
 		if try++; !errors.Is(err, storepack.ErrNotFound) || try == lookupsMax {
-			if IsDamage(err) {
-				w.s.NoteDamage()
+			if w.s.NoteDamage(err); IsIndexDamage(err) { // another replica may be able to answer
+				err = ReadError(off+int64(n), int64(len(p)-n), err)
 			}
 			return err
 		}

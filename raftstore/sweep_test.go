@@ -1,0 +1,367 @@
+package raftstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// sweepCase is a cluster with two snapshots and a standby disk, whose node n1 is stopped so that a file can be damaged.
+type sweepCase struct {
+	t      *testing.T
+	c      *testCluster
+	g      *borrowingGateway
+	client *rpc.Client
+	dir    string // of n1
+	disk   string
+	points map[ident.Point][]byte
+	older  map[string][]byte // the files of n1 at the first snapshot
+	rng    *rand.Rand
+}
+
+const sweepVolumeBytes = 256 << 10
+
+func newSweepCase(t *testing.T, nodes int, seed uint64) *sweepCase {
+	c := startRealCluster(t, nodes)
+	s := &sweepCase{t: t, c: c, g: c.borrowingGateway("gw", sweepVolumeBytes, nil), client: c.client(), dir: filepath.Join(c.dir, "n1"),
+		disk: filepath.Join(t.TempDir(), "standby"), points: map[ident.Point][]byte{}, rng: rand.New(rand.NewPCG(seed, 0))}
+	s.g.Write(noise(1, 192<<10), 0)
+	s.snapshot("first")
+	group, volume := s.g.Group(), s.g.Volume()
+	_, err := rpc.NewProviderClient(s.client).AddDisk(t.Context(), &rpc.AddDiskRequest{Disk: &rpc.Disk{
+		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: "v", Node: "n1", Kind: "raw", Place: s.disk}})
+	if err := errors.Join(err, c.nodes["n1"].raft.Core().Snapshot().Error()); err != nil {
+		t.Fatal(err)
+	}
+	c.stop("n1")
+	s.older = s.files()
+	c.start("n1")
+	s.g.Write(noise(2, 32<<10), 16<<10)
+	s.snapshot("second")
+	testenv.Eventually(t, "the standby disk is up to date", s.checkDisk)
+	c.stop("n1")
+	return s
+}
+
+func (s *sweepCase) snapshot(name string) {
+	p := s.g.Commit()
+	s.points[p] = s.g.Content()
+	s.g.shows(s.c, s.points[p])
+	if _, err := rpc.NewProviderClient(s.client).NamePoint(s.t.Context(), &rpc.NamePointRequest{Point: rpc.FromPoint(p), Name: name}); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// files returns the files of n1 by their relative paths. Their preallocated ends are cut off.
+func (s *sweepCase) files() map[string][]byte {
+	files := map[string][]byte{}
+	err := fs.WalkDir(os.DirFS(s.dir), ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		f, err := os.Open(filepath.Join(s.dir, path))
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		files[path], err = io.ReadAll(io.LimitReader(f, sweepVolumeBytes*2))
+		return err
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return files
+}
+
+var serialParts = regexp.MustCompile(`[0-9a-f-]{8,}|[0-9]+`)
+
+// kindOf returns the path of a file without the parts that differ from run to run.
+func kindOf(path string) string {
+	return strings.ReplaceAll(serialParts.ReplaceAllString(path, "N"), "/", ":")
+}
+
+var sweepDamages = []string{"flip", "zero", "truncate", "delete", "older"}
+
+// damage damages a random file of the kind, at a random place that is in use. It reports whether that changed anything.
+func (s *sweepCase) damage(kind, how string) bool {
+	files := s.files()
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(path string) bool {
+		older, was := s.older[path]
+		return kindOf(path) != kind || how == "older" && (!was || bytes.Equal(older, files[path]))
+	})
+	if len(paths) == 0 {
+		return false
+	}
+	name := paths[s.rng.IntN(len(paths))]
+	path, b := filepath.Join(s.dir, name), files[name]
+	var used []int64
+	for i, c := range b {
+		if c != 0 {
+			used = append(used, int64(i))
+		}
+	}
+	if len(used) == 0 && how != "delete" {
+		return false
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	at := append(used, 0)[s.rng.IntN(max(len(used), 1))]
+	s.t.Logf("%s %s at %d", how, name, at)
+	switch how {
+	case "flip":
+		_, err = f.WriteAt([]byte{b[at] ^ 1<<s.rng.IntN(8)}, at)
+	case "zero":
+		page := at / 4096 * 4096
+		_, err = f.WriteAt(make([]byte, min(4096, int64(len(b))-page)), page)
+	case "truncate":
+		err = f.Truncate(at)
+	case "delete":
+		err = os.Remove(path)
+	case "older":
+		if err = f.Truncate(0); err == nil {
+			_, err = f.Write(s.older[name])
+		}
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		s.t.Fatal(err)
+	}
+	return true
+}
+
+func (s *sweepCase) open() error {
+	opt := s.c.options("n1")
+	opt.ScrubEvery = 500 * time.Millisecond
+	var err error
+	if opt.Listener, err = net.Listen("tcp", s.c.addrs["n1"]); err != nil {
+		s.t.Fatal(err)
+	}
+	n, err := Open(opt)
+	if err == nil {
+		s.c.nodes["n1"] = n
+	}
+	return err
+}
+
+// start starts n1. If the node refuses, start does what the message says, and returns the name of that step.
+func (s *sweepCase) start() (step string) {
+	err := s.open()
+	if err == nil {
+		return ""
+	}
+	s.t.Log(err)
+	switch text := err.Error(); {
+	case strings.Contains(text, consensus.IdentityFile) && strings.Contains(text, "remove"):
+		step, err = "remove", os.Remove(filepath.Join(s.dir, consensus.IdentityFile))
+	case len(s.c.addrs) > 1:
+		s.t.Fatal("a node with peers needs no operator")
+	case !strings.Contains(text, "raft"):
+		s.t.Fatal("the message does not name the damaged files")
+	case strings.Contains(text, "log.stored to continue"):
+		step, err = "remove", os.Remove(filepath.Join(s.dir, "raft", "log.stored"))
+	case strings.Contains(text, "weir provider recover --force"):
+		step = "recover"
+	default:
+		s.t.Fatal("the message does not say what to do")
+	}
+	if step == "remove" && err == nil {
+		if err = s.open(); err == nil {
+			return step
+		}
+		if s.t.Log(err); len(s.c.addrs) > 1 || !strings.Contains(err.Error(), "weir provider recover --force") {
+			s.t.Fatal("the advice did not help")
+		}
+	}
+	opt := s.c.options("n1")
+	opt.Listen = s.c.addrs["n1"]
+	if _, err = Recover(s.t.Context(), opt, true, func(int64, int64) {}); err == nil {
+		err = s.open()
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return "recover"
+}
+
+// read compares a point with want on n1 alone. Wrong data fails the test, and an error is returned.
+func (s *sweepCase) read(p ident.Point, want []byte) error {
+	d, err := s.c.nodes["n1"].Device(p, s.g.Volume())
+	if err != nil {
+		return err
+	}
+	got := make([]byte, len(want))
+	if err := d.ReadAt(got, 0); err != nil {
+		return err
+	}
+	if !bytes.Equal(got, want) {
+		s.t.Fatalf("wrong data at point %v", p)
+	}
+	return nil
+}
+
+func (s *sweepCase) checkDisk() error {
+	got, err := os.ReadFile(s.disk)
+	if err == nil && !bytes.Equal(got, s.g.Content()) {
+		err = errors.New("the standby disk differs from the volume")
+	}
+	return err
+}
+
+// offerContent does the gateway's part after a scrub: it offers its content for the ranges that no node could repair.
+func (s *sweepCase) offerContent() {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Second)
+	defer cancel()
+	for _, d := range s.c.nodes["n1"].scrubs.Damages() {
+		_, _ = rpc.NewPointsClient(s.client).Mend(ctx, &rpc.MendRequest{Node: "n1", Group: d.GetGroup(), Volume: d.GetVolume(), // the caller tries again
+			Offset: d.GetOffset(), Data: s.g.Content()[d.GetOffset():][:d.GetLength()]})
+	}
+}
+
+// run damages a file, and checks that the cluster becomes healthy again. It returns the outcome.
+func (s *sweepCase) run(kind, how string) string {
+	if !s.damage(kind, how) {
+		return "not applicable"
+	}
+	step := s.start()
+	for p, want := range s.points {
+		_ = s.read(p, want) // an error is allowed here
+	}
+	for off := int64(512); off < 192<<10; off += 64 << 10 {
+		s.g.Write(noise(3, 512), off)
+	}
+	testenv.Eventually(s.t, "n1 has the newest point, and so has its standby disk", func() error {
+		if s.c.nodes["n1"].IndexErr() != nil { // the status asks for a restart
+			s.c.stop("n1")
+			step = "restart" + s.start()
+		}
+		s.offerContent()
+		err := s.read(s.g.Commit(), s.g.Content())
+		if err == nil && step != "recover" { // a recovered cluster has no standby disks
+			err = s.checkDisk()
+		}
+		return err
+	})
+	outcome := "repaired automatically"
+	if step != "" {
+		outcome = "repaired by a command"
+	}
+	for p, want := range s.points {
+		if len(s.c.addrs) > 1 {
+			testenv.Eventually(s.t, "the cluster has the snapshot", func() error { return s.readFromCluster(p, want) })
+		} else if s.read(p, want) != nil {
+			outcome = "replication repaired; a snapshot has lost blocks"
+		}
+	}
+	return outcome
+}
+
+func (s *sweepCase) readFromCluster(p ident.Point, want []byte) error {
+	volume := s.g.Volume()
+	r, err := rpc.NewProviderClient(s.client).ReadPoint(s.t.Context(), &rpc.ReadPointRequest{Point: rpc.FromPoint(p), Volume: volume.UUID[:], Length: sweepVolumeBytes})
+	if err == nil && !bytes.Equal(r.GetData(), want) {
+		s.t.Fatalf("wrong data at point %v", p)
+	}
+	return err
+}
+
+// TestNodeDamageSweep damages each kind of file in a node's directory in each way. Reads must return the right bytes or an error.
+// Replication must continue, and only a node without peers may need a command, which its error message names.
+func TestNodeDamageSweep(t *testing.T) {
+	seed := testenv.Seed(t)
+	kinds := map[string]bool{}
+	t.Run("list", func(t *testing.T) {
+		for path := range newSweepCase(t, 1, seed).files() {
+			kinds[kindOf(path)] = true
+		}
+	})
+	type job struct {
+		nodes     int
+		kind, how string
+	}
+	var jobs []job
+	for _, nodes := range []int{1, 3} {
+		for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+			for _, how := range sweepDamages {
+				jobs = append(jobs, job{nodes, kind, how})
+			}
+		}
+	}
+	if testing.Short() {
+		rand.New(rand.NewPCG(seed, 1)).Shuffle(len(jobs), func(i, j int) { jobs[i], jobs[j] = jobs[j], jobs[i] })
+		jobs = jobs[:4]
+	}
+	var mu sync.Mutex
+	counts := map[string]int{}
+	var running errgroup.Group
+	running.SetLimit(8) // a case mostly waits for elections
+	for i, j := range jobs {
+		running.Go(func() error {
+			t.Run(fmt.Sprintf("%d/%s/%s", j.nodes, j.kind, j.how), func(t *testing.T) {
+				outcome := newSweepCase(t, j.nodes, seed+uint64(i)).run(j.kind, j.how)
+				t.Log(outcome)
+				mu.Lock()
+				defer mu.Unlock()
+				counts[outcome]++
+			})
+			return nil
+		})
+	}
+	_ = running.Wait() // the cases report through t
+	t.Logf("%d kinds of files, %d cases: %v", len(kinds), len(jobs), counts)
+}
+
+// TestScrubRepairsStandbyDisk flips a bit in a standby disk without changing the time of its file.
+func TestScrubRepairsStandbyDisk(t *testing.T) {
+	s := newSweepCase(t, 1, 1)
+	info, err := os.Stat(s.disk)
+	if err != nil {
+		t.Fatal(err)
+	}
+	flipBit(t, s.disk, 5000)
+	if err := os.Chtimes(s.disk, info.ModTime(), info.ModTime()); err != nil {
+		t.Fatal(err)
+	}
+	n := s.c.start("n1")
+	if _, err := rpc.NewProviderClient(s.client).WaitPoint(t.Context(), &rpc.WaitPointRequest{Point: rpc.FromPoint(s.g.Commit()), Disks: true}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := n.store.Copies.ScrubLocal(t.Context(), 0)
+	if err := errors.Join(err, s.checkDisk()); err != nil || r.DisksRepaired != 4096 || r.DisksFailed != 0 {
+		t.Errorf("scrub: %+v, %v; want one repaired block", r, err)
+	}
+}
+
+func TestDamagedIndexIsRebuiltAtStart(t *testing.T) {
+	s := newSweepCase(t, 1, 1)
+	damageIndex(t, filepath.Join(s.dir, "replica", "index"))
+	if step := s.start(); step != "" {
+		t.Fatalf("the node needed the step %q", step)
+	}
+	for p, want := range s.points {
+		if err := s.read(p, want); err != nil {
+			t.Error(err)
+		}
+	}
+}
