@@ -50,6 +50,19 @@ func Moment(ctx context.Context, d Client, m api.Moment, point, dir, ext string,
 
 // Point copies the named volume at a recovery point to a sink. The daemon pins the point during the copy.
 func Point(ctx context.Context, d Client, group, point, name string, to Sink, progress func(api.Progress)) error {
+	return copyPoint(ctx, d, group, point, name, progress, func(src Source, v Volume, done func(int64)) error { return Run(ctx, src, v, to, done) })
+}
+
+// SalvagePoint is like Point, but uses Salvage.
+func SalvagePoint(ctx context.Context, d Client, group, point, name string, to Sink, progress func(api.Progress)) (lost []Range, err error) {
+	err = copyPoint(ctx, d, group, point, name, progress, func(src Source, v Volume, done func(int64)) (err error) {
+		lost, err = Salvage(ctx, src, v, to, done)
+		return err
+	})
+	return lost, err
+}
+
+func copyPoint(ctx context.Context, d Client, group, point, name string, progress func(api.Progress), run func(Source, Volume, func(int64)) error) error {
 	p, err := d.Snapshot(ctx, group, point)
 	if err != nil {
 		return err
@@ -69,7 +82,10 @@ func Point(ctx context.Context, d Client, group, point, name string, to Sink, pr
 	if first, err := d.Snapshot(ctx, group, end); err == nil && first.Number != p.Number {
 		end = "0" + end // a leading 0 skips a locked point with the same end on an earlier timeline
 	}
-	err = Run(ctx, pointSource{d, group, end, name}, v, to, report)
+	err = run(pointSource{d, group, end, name}, v, report)
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return api.Advise(err, "if the point has lost blocks, --salvage exports the rest")
+	}
 	if errors.Is(err, ErrMismatch) {
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir verify compares both sides and names what differs")
 	}
