@@ -116,16 +116,22 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 	if err != nil {
 		return err
 	}
+	buf := make([]byte, min(n, contentStep))
+	if err := c.ReadAt(buf, off); err != nil { // before the response starts, so that the client learns why
+		return err
+	}
 	if file != "" {
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(file)}))
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
 	w.WriteHeader(http.StatusOK)
-	buf := make([]byte, min(n, contentStep))
-	for end := off + n; off < end && ctx.Err() == nil; {
+	for start, end := off, off+n; off < end && ctx.Err() == nil; {
 		p := buf[:min(end-off, contentStep)]
-		if err := c.ReadAt(p, off); err != nil {
+		if off > start {
+			err = c.ReadAt(p, off)
+		}
+		if err != nil {
 			log.Warn("content of a point", "file", file, "offset", off, "err", err)
 			panic(http.ErrAbortHandler) // the response has started, so aborting it is the only way to signal the error
 		}

@@ -72,7 +72,7 @@ func (s *CloneManager) Start() error {
 	set, err := clone.Open(clone.Options{
 		Dir: filepath.Join(s.proc.Config.Data, "clones"), Pins: s.pins.ForClones(), Base: s.basePoint,
 		Cached: s.proc.Config.Writes == config.WritesCached,
-		Now:    s.proc.Clock.Now, Logger: s.proc.Log.With("room", "clones"),
+		Now:    s.proc.Clock.Now, Logger: s.proc.Log.With("room", "clones"), ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
 	})
 	if err != nil {
 		return err
@@ -80,6 +80,7 @@ func (s *CloneManager) Start() error {
 	s.set = set
 	s.proc.Closers.Add("clones", set.Close)
 	s.proc.Closers.Add("filling of clones", s.fills.close)
+	s.watchFaults()
 	return nil
 }
 

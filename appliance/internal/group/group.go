@@ -184,7 +184,7 @@ func (g *Group) startShipper() error {
 			return g.Record.Change(func(f *Record) { f.Cluster = c })
 		},
 		Act: g.act(file), Holder: file.holder(g.Shared.GatewayID), OnAct: g.actDone,
-		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.recordTerm, OnWentBack: g.clusterWentBack,
+		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.recordTerm, OnWentBack: g.clusterWentBack, OnResync: g.resynced,
 		Pool: g.Shared.shippers, Weight: g.Home.weight(), Limited: g.Home.Traffic.Limited,
 		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Delivered,
 		Logger: g.Proc.Log.With("room", "replicate", "group", g.Name),

@@ -19,8 +19,17 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MakePoint creates a named point by calling seal, and waits until the point is committed.
+// MakePoint creates a named point by calling seal, and waits until a node has verified it. If the nodes have to skip the point,
+// MakePoint calls seal once more.
 func (g *Group) MakePoint(ctx context.Context, name string, seal func(context.Context, string) (ident.Seq, error)) (api.Snapshot, error) {
+	s, err := g.makePoint(ctx, name, seal)
+	if errors.Is(err, errSnapshotLost) {
+		return g.makePoint(ctx, name, seal)
+	}
+	return s, err
+}
+
+func (g *Group) makePoint(ctx context.Context, name string, seal func(context.Context, string) (ident.Seq, error)) (api.Snapshot, error) {
 	release, err := g.PreparePoint(ctx, name)
 	if err != nil {
 		return api.Snapshot{}, err
@@ -47,7 +56,7 @@ func (g *Group) PreparePoint(ctx context.Context, name string) (release func(), 
 	return release, nil
 }
 
-// AwaitPoint waits until a sealed point is committed. end and err are the results of the seal. It takes over calling release.
+// AwaitPoint waits until a sealed point is committed and verified. end and err are the results of the seal. It takes over calling release.
 func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err error, release func()) (api.Snapshot, error) {
 	defer func() { release() }()
 	id := g.Path.ID()
@@ -63,6 +72,12 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 	}
 	if err == nil {
 		p, err = cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], name)
+	}
+	if err == nil {
+		err = g.awaitReadable(ctx, p)
+	}
+	if errors.Is(err, errSnapshotLost) {
+		return api.Snapshot{}, err
 	}
 	if err != nil { // the point is sealed, so it will be committed even though the caller stops waiting
 		g.late.follow(g, name, end, release)

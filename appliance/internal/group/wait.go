@@ -115,13 +115,13 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 	}
 }
 
-// confirm returns nil if the cluster confirms within DiskWait that it has point and, if disks is set, that all of the group's disks
+// confirm returns nil if the cluster confirms within DiskWait that a node has verified point and, if disks is set, that all of the group's disks
 // have reached it. The ledger is not enough: an idle group learns only at its next session check that the cluster was restored to an
 // earlier state.
 func (g *Group) confirm(ctx context.Context, point ident.Point, disks bool) error {
 	ctx, cancel := context.WithTimeout(ctx, DiskWait)
 	defer cancel()
-	_, err := g.Cluster.Calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: disks})
+	_, err := g.Cluster.Calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: disks, Verified: true})
 	return err
 }
 

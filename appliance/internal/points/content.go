@@ -2,6 +2,8 @@ package points
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -207,6 +209,9 @@ func (c pointContent) ReadAt(p []byte, off int64) error {
 	}
 	c.reading.touch()
 	err := c.Device.ReadAt(p, off)
+	if errors.Is(err, rpc.ErrDamaged) {
+		err = api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir scrub repairs what it can, and weir snapshot export --salvage exports the rest")
+	}
 	if end := c.reading.dataEnd.Load(); off < end && end <= off+int64(len(p)) {
 		c.reading.ended.Add(1)
 	}

@@ -77,6 +77,11 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 		return r, nil
 	}
 	groups := s.groups(who, q, reports)
+	readability := members.ReadabilityIn(r.Nodes, reports)
+	for _, g := range groups {
+		of := readability(g.id, g.status.GetReplicas())
+		g.status.Stuck, g.status.UnverifiedMs = of.Stuck(), of.Unverified().Milliseconds()
+	}
 	if q.GetWatch() {
 		groups, r.Edition, r.Changes = s.editions.Next(who, q.GetSince(), groups, describedGroup.content)
 	}
