@@ -201,16 +201,17 @@ func (d *Disk) grow(size int64) error {
 }
 
 // redo completes a change that a crash interrupted, by rewriting the listed blocks whatever they contain. If the target
-// point is gone, redo changes to newest instead, and also writes the blocks that newest has changed.
+// point is gone or has lost blocks, redo changes to newest instead, and also writes the blocks that newest has changed.
 func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	d.status.set(func(s *Status) { s.State, s.Target = Applying, d.side.To.Point })
 	d.watch.set(d.backing.b, stamp{}, false) // writes by others since the crash cannot be detected
 	to, err := v.At(d.side.To.Point)
 	if err == nil {
 		d.side.To.State = to.State()
-		return d.finish(to, &plan{})
-	}
-	if !errors.Is(err, ErrPointDeleted) {
+		if err = d.finish(to, &plan{}); !errors.As(err, new(*target.MediumError)) || to.Point() == newest.Point() {
+			return err
+		}
+	} else if !errors.Is(err, ErrPointDeleted) {
 		return err
 	}
 	from, err := d.currentContent(v)
