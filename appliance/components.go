@@ -88,6 +88,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.reverts = revert.New(groups)
 
 	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
+	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health)
 	s.verifier = verify.New(c, groups, s.alerting)
 	s.scrubber = scrub.New(p, c, groups, s.alerting)
 	return s

@@ -10,13 +10,16 @@ const (
 
 // Failover describes the state from which the standby site would run a group, or is running it.
 type Failover struct {
-	Name    string   `json:"name" doc:"GATEWAY/GROUP"`
-	ID      string   `json:"id" doc:"of the group"`
-	Gateway string   `json:"gateway"`
-	Contact string   `json:"contact" doc:"with the gateway" enum:"unknown,heard,stopped,silent,moved,revoked"`
-	State   string   `json:"state" enum:"standby,moved,fenced,done" doc:"moved: it was cut over; fenced: failed over at another node, or not to the end"`
-	Point   Point    `json:"point" doc:"the newest, with its time; what was written after it is not on the disks"`
-	Age     float64  `json:"age_seconds" doc:"of that point"`
+	Name    string  `json:"name" doc:"GATEWAY/GROUP"`
+	ID      string  `json:"id" doc:"of the group"`
+	Gateway string  `json:"gateway"`
+	Contact string  `json:"contact" doc:"with the gateway" enum:"unknown,heard,stopped,silent,moved,revoked"`
+	State   string  `json:"state" enum:"standby,moved,fenced,done" doc:"moved: it was cut over; fenced: failed over at another node, or not to the end"`
+	Point   Point   `json:"point" doc:"the newest, with its time; what was written after it is not on the disks"`
+	Age     float64 `json:"age_seconds" doc:"of that point"`
+
+	Unreadable uint64 `json:"unreadable_points,omitempty" doc:"the number of later points, which no node can read because of damage"`
+
 	Disks   []Disk   `json:"disks" doc:"that the servers start on, one for each volume"`
 	Lacking []string `json:"lacking,omitempty" doc:"volumes without a disk that can be used"`
 }

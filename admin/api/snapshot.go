@@ -13,6 +13,8 @@ type Snapshot struct {
 	Verified  bool             `json:"verified" doc:"the provider that answered has compared its bytes with the state hash"`
 	PackBytes uint64           `json:"pack_bytes" doc:"bytes of the packs that made the point"`
 	Volumes   []SnapshotVolume `json:"volumes"`
+	Lost      bool             `json:"lost,omitempty" doc:"no provider node could store the point, so it cannot be read"`
+	Damaged   bool             `json:"damaged,omitempty" doc:"a scrub found blocks of the point that it could not repair; the others can be read"`
 
 	LockedUntil time.Time `json:"locked_until,omitzero" doc:"it can not be deleted before about then; absent: it is not locked"`
 	GroupID     string    `json:"group_id,omitempty"`

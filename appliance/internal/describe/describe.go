@@ -171,7 +171,7 @@ func Quota(g *rpc.GroupStatus) *api.Quota {
 // Snapshot converts a recovery point of the named group. head says that it is the group's newest.
 func Snapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
 	out := api.Snapshot{Group: group, GroupID: UUID(p.GetPoint().GetGroup()), Name: p.GetName(), Point: RPCPoint(p.GetPoint()), Number: p.GetNumber(),
-		Verified: p.GetVerified(), PackBytes: p.GetPackBytes(), KeptBy: "rule"}
+		Verified: p.GetVerified(), Lost: p.GetLost(), Damaged: p.GetDamaged(), PackBytes: p.GetPackBytes(), KeptBy: "rule"}
 	if p.GetTime() != 0 {
 		out.Time = time.Unix(0, p.GetTime())
 	}

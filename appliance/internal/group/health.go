@@ -61,6 +61,9 @@ func (s *groupStatus) health() api.Health {
 	if h := refusedHealth(cmp.Or(st.Refused, stalled(s.group.client.RetryReason()))); h.State != api.HealthOK {
 		return h
 	}
+	if h := s.group.stuckHealth(); h.State != api.HealthOK {
+		return h
+	}
 	if h := wentBackHealth(st); h.State != api.HealthOK {
 		return h
 	}

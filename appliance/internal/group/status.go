@@ -44,9 +44,7 @@ func (s *groupStatus) describe() api.Group {
 		Rates:   api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: s.group.Path.Throttle(), CatchUp: l.CatchUp},
 		Weight:  s.group.Home.weight(), Health: s.health(), Opened: s.group.Opened,
 	}
-	if oldest := p.Oldest(); !oldest.IsZero() {
-		out.LagSeconds = max(s.now.Sub(oldest).Seconds(), 0)
-	}
+	out.LagSeconds = s.group.lagAt(s.now, p).Seconds()
 	for _, v := range s.group.Path.Volumes() {
 		out.Volumes = append(out.Volumes, v.Name())
 		out.Wire.HostBytes += v.Stats().Writes.Bytes
@@ -120,9 +118,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 		Now: now, Group: s.group.Name, Interval: s.group.Home.epoch(), Objective: s.group.Home.Objective(),
 		Waiting: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
 	}
-	if oldest := p.Oldest(); !oldest.IsZero() {
-		f.Lag = max(now.Sub(oldest), 0)
-	}
+	f.Lag = s.group.lagAt(now, p)
 	if s.group.Shipper == nil {
 		return f
 	}
@@ -201,8 +197,9 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 			l.LagMs = max(time.Since(st.Opened).Milliseconds(), 1)
 		} else {
 			l.Moved = g.Moved()
-			if p := g.Path.Pending(); !p.Oldest().IsZero() {
-				l.LagMs = max(g.Proc.Clock.Now().Sub(p.Oldest()).Milliseconds(), 1)
+			p := g.Path.Pending()
+			if lag := g.lagAt(g.Proc.Clock.Now(), p); lag > 0 || !p.Oldest().IsZero() {
+				l.LagMs = max(lag.Milliseconds(), 1)
 			}
 		}
 		switch {

@@ -28,7 +28,11 @@ type Overview struct {
 	alerts  *Alerter
 	hosts   Hosts
 	version string
+	checks  []func() api.Health
 }
+
+// AddChecks adds the health of further components, which are asked once the process has started. Call it before that.
+func (s *Overview) AddChecks(checks ...func() api.Health) { s.checks = append(s.checks, checks...) }
 
 // Hosts reports on the hosts that are attached to the frontends.
 type Hosts interface {
@@ -68,6 +72,11 @@ func (s *Overview) Health() api.Health {
 	}
 	if s.cluster.LocalNode != nil && s.cluster.LocalNode.Removed() {
 		return nodehealth.Removed(s.proc.Role, s.cluster.LocalNode.Name())
+	}
+	for _, check := range s.checks {
+		if h := check(); h.State != api.HealthOK {
+			return h
+		}
 	}
 	if h := bucketHealth(s.cluster.LocalNode); h.State != api.HealthOK {
 		return h

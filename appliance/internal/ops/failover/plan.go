@@ -60,7 +60,11 @@ func readSite(ctx context.Context, s *daemon.Process, c *cluster.Client) (standb
 		return site, err
 	}
 	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{})
-	site.groups = slices.DeleteFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return len(g.GetVolumes()) == 0 })
+	for _, g := range st.GetGroups() {
+		if g = describe.AtReadablePoint(g); len(g.GetVolumes()) > 0 {
+			site.groups = append(site.groups, g)
+		}
+	}
 	return site, apierr.FromCluster(err)
 }
 
@@ -138,6 +142,7 @@ func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failo
 		out.Point.Time = time.Unix(0, t)
 		out.Age = max(s.now.Sub(out.Point.Time).Seconds(), 0)
 	}
+	out.Unreadable = describe.Unreadable(g)
 	rec, err := s.released(g)
 	switch {
 	case err != nil:

@@ -79,6 +79,12 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 		if name == "" {
 			name = "-"
 		}
+		switch {
+		case s.Lost:
+			name += " (lost)"
+		case s.Damaged:
+			name += " (damaged)"
+		}
 		var volumes []string
 		for _, v := range s.Volumes {
 			volumes = append(volumes, v.Name)
