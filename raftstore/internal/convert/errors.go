@@ -17,7 +17,10 @@ func Translate(err error) error {
 		err = fmt.Errorf("%w: %w", rpc.ErrBucketUnavailable, err)
 	}
 	var medium *target.MediumError // stored data is damaged, even if the cause is an invalid pack
-	if errors.As(err, &medium) && !errors.Is(err, rpc.ErrDamaged) {
+	if errors.As(err, &medium) {
+		if errors.Is(err, rpc.ErrDamaged) { // another replica has answered the same
+			return err
+		}
 		return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
 	}
 	for _, t := range []struct{ from, to error }{

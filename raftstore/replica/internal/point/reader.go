@@ -10,7 +10,6 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
-	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target"
 )
@@ -117,32 +116,28 @@ func (p *Reader) Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf,
 	return out, nil
 }
 
-// ReadableLeaves is like Leaves, but also reads the blocks, and inverts the leaf of each block that is damaged.
+// ReadableLeaves is like Leaves, but also reads the blocks, and inverts the leaf of each block whose frame is damaged or missing.
 func (p *Reader) ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	leaves, err := p.Leaves(v, first, count)
+	blocks, err := p.blocks(v, first, count)
 	if err != nil {
 		return nil, err
 	}
-	w, err := p.view(v)
-	if err != nil {
-		return nil, err
-	}
-	buf := make([]byte, index.SlotBytes)
-	read := func(i, n int) error { return w.ReadAt(buf[:n*leaf.BlockSize], (int64(first)+int64(i))*leaf.BlockSize) }
-	for at := 0; at < count; at += index.SlotBlocks {
-		n := min(index.SlotBlocks, count-at)
-		if blockdiff.AllZero(leaves[at:at+n]) || read(at, n) == nil {
-			if err := ctx.Err(); err != nil {
-				return nil, err
-			}
+	leaves := make([]leaf.Leaf, count)
+	for i := range blocks {
+		b := &blocks[i]
+		if b.IsZero() {
 			continue
 		}
-		for i := at; i < at+n; i++ {
-			if err := read(i, 1); store.IsDamage(err) {
-				leaves[i] = ^leaves[i]
-			} else if err != nil {
-				return nil, err
-			}
+		switch _, err := p.s.BlockData(b); {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case err == nil:
+			leaves[i] = b.Leaf
+		case store.IsDamage(err):
+			p.s.NoteDamage(err)
+			leaves[i] = ^b.Leaf
+		default:
+			return nil, err
 		}
 	}
 	return leaves, p.check()
