@@ -16,7 +16,6 @@ import (
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/internal/cloud"
 	"github.com/weirstor/weir/raftstore/internal/leader"
-	"github.com/weirstor/weir/raftstore/internal/scrub"
 	"github.com/weirstor/weir/raftstore/internal/status"
 	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/members"
@@ -38,7 +37,6 @@ type Node struct {
 	remote   *store.RemoteReplicas
 	bucket   *cloud.Bucket // nil: no bucket is configured
 	store    *store.Store
-	scrubs   *scrub.Service
 	members  *members.Parts
 	services services
 	server   *grpc.Server
@@ -84,7 +82,7 @@ func (n *Node) open() error {
 	})
 	report := status.NewReporter(n.raft, n.store, n.contacts, status.ReporterOptions{
 		DataDir: o.DataDir, ReserveBytes: o.ReserveBytes, OrphanAge: o.orphanAge, KeepLastSet: o.keepLastSet,
-		Damages: func() []*rpc.Damage { return n.scrubs.Damages() },
+		Damages: func() []*rpc.Damage { return n.services.scrubs.Damages() },
 	}, n.log)
 	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
 		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
@@ -102,7 +100,7 @@ func (n *Node) open() error {
 	if err := n.store.Open(n.ctx, n.bucket, func() (store.Copies, error) { return o.copies(n) }, n.log); err != nil {
 		return err
 	}
-	n.scrubs = scrub.New(n.ctx, n.raft, n.peers, n.store.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)
+	n.services = n.newServices()
 	keeper := leader.New(n.raft, m.Membership, m.Reports, objects, n.log)
 	err := n.raft.Start(consensus.Hooks{
 		Observer: store.NewApplyNotifier(o.Name, n.store.Deleter, n.store.Copies, n.log), Admit: m.Admission.Stream, Empty: n.store.Copies.Empty,
@@ -111,11 +109,10 @@ func (n *Node) open() error {
 	if err != nil {
 		return err
 	}
-	n.services = n.newServices()
 	n.serve(report, objects)
 	n.wg.Go(m.Enrolment.Serve)
 	n.wg.Go(m.Membership.JoinOrAnnounce)
-	n.wg.Go(n.scrubs.RunSchedule)
+	n.wg.Go(n.services.scrubs.RunSchedule)
 	return nil
 }
 

@@ -38,6 +38,7 @@ type services struct {
 	reads    *points.ReadService
 	locks    *points.LockService
 	disks    *standby.DiskService
+	scrubs   *scrub.Service
 	clones   *clones.Service
 	status   *status.Service
 }
@@ -51,6 +52,7 @@ func (n *Node) newServices() (s services) {
 	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, m.Reports, n.log)
 	s.locks = points.NewLockService(n.raft, m.Reports, m.Levels, s.reads, st.HasBucket())
 	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, n.log)
+	s.scrubs = scrub.New(n.ctx, n.raft, n.peers, st.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)
 	s.clones = clones.New(n.raft, n.peers, o.Clones)
 	s.status = status.New(n.raft, m.Reports, st.Copies, n.contacts)
 	return s
@@ -83,7 +85,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		*points.LockService
 		*standby.DiskService
 		*scrub.Service
-	}{nil, s.points, s.locks, s.disks, n.scrubs})
+	}{nil, s.points, s.locks, s.disks, s.scrubs})
 	rpc.RegisterClusterServer(n.server, struct {
 		rpc.UnsafeClusterServer
 		*members.Membership

@@ -233,7 +233,7 @@ func (s *sweepCase) checkDisk() error {
 func (s *sweepCase) offerContent() {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Second)
 	defer cancel()
-	for _, d := range s.c.nodes["n1"].scrubs.Damages() {
+	for _, d := range s.c.nodes["n1"].services.scrubs.Damages() {
 		_, _ = rpc.NewPointsClient(s.client).Mend(ctx, &rpc.MendRequest{Node: "n1", Group: d.GetGroup(), Volume: d.GetVolume(), // the caller tries again
 			Offset: d.GetOffset(), Data: s.g.Content()[d.GetOffset():][:d.GetLength()]})
 	}
