@@ -179,8 +179,6 @@ func (s *sweepCase) start() (step string) {
 		s.t.Fatal("a node with peers needs no operator")
 	case !strings.Contains(text, "raft"):
 		s.t.Fatal("the message does not name the damaged files")
-	case strings.Contains(text, "log.stored to continue"):
-		step, err = "remove", os.Remove(filepath.Join(s.dir, "raft", "log.stored"))
 	case strings.Contains(text, "weir provider recover --force"):
 		step = "recover"
 	default:
@@ -320,7 +318,7 @@ func TestNodeDamageSweep(t *testing.T) {
 		running.Go(func() error {
 			t.Run(fmt.Sprintf("%d/%s/%s", j.nodes, j.kind, j.how), func(t *testing.T) {
 				outcome := newSweepCase(t, j.nodes, seed+uint64(i)).run(j.kind, j.how)
-				t.Log(outcome)
+				t.Log(t.Name(), outcome)
 				mu.Lock()
 				defer mu.Unlock()
 				counts[outcome]++

@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -10,7 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/raftdisk"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // checkSnapshots returns the index of the newest intact snapshot, or 0 if there is none. It removes newer, damaged snapshots if
@@ -23,7 +27,7 @@ func (s *Server) checkSnapshots(snaps raft.SnapshotStore) (covered uint64, err e
 	var damage error
 	intact := 0
 	for ; intact < len(kept); intact++ {
-		err := checkSnapshot(snaps, kept[intact])
+		err := s.checkSnapshot(snaps, kept[intact])
 		if err == nil {
 			covered = kept[intact].Index
 			break
@@ -60,15 +64,65 @@ func (s *Server) snapshotPath(m *raft.SnapshotMeta) string {
 	return filepath.Join(s.dataDir.Path("raft/snapshots"), filepath.Base(m.ID))
 }
 
-// checkSnapshot verifies the checksum of a snapshot's state. Its description has no checksum, but the ID repeats the term and
-// the index.
-func checkSnapshot(snaps raft.SnapshotStore, m *raft.SnapshotMeta) error {
-	if !strings.HasPrefix(m.ID, fmt.Sprintf("%d-%d-", m.Term, m.Index)) {
-		return fmt.Errorf("its description has term %d and index %d", m.Term, m.Index)
+// checkSnapshot verifies the checksums of a snapshot's description and state. If the description has no checksum, its ID still
+// repeats the term and the index.
+func (s *Server) checkSnapshot(snaps raft.SnapshotStore, m *raft.SnapshotMeta) error {
+	sum, _ := os.ReadFile(filepath.Join(s.snapshotPath(m), descriptionSumFile)) // only a valid file counts
+	if len(sum) == 8 && bytes.Equal(sum[:4], sum[4:]) && !leaf.IsZero(sum) && !bytes.Equal(sum, descriptionSum(m)) ||
+		!strings.HasPrefix(m.ID, fmt.Sprintf("%d-%d-", m.Term, m.Index)) {
+		return errors.New("meta.json has changed")
 	}
 	_, state, err := snaps.Open(m.ID)
 	if err != nil {
 		return err
 	}
 	return state.Close()
+}
+
+// descriptionSumFile is the file in a snapshot's directory that holds the checksum of meta.json, which lists the members. Raft
+// checks only the state. The file has the checksum twice, so that its own damage can be recognized.
+const descriptionSumFile = "meta.sum"
+
+func descriptionSum(m *raft.SnapshotMeta) []byte {
+	b := fmt.Appendf(nil, "%d %d %d", m.Term, m.Index, m.ConfigurationIndex)
+	for _, s := range m.Configuration.Servers {
+		b = fmt.Appendf(b, " %d %s %s", s.Suffrage, s.ID, s.Address)
+	}
+	sum := crc32c.Sum(b)
+	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(nil, sum), sum)
+}
+
+// summedSnapshots adds a descriptionSumFile to each new snapshot.
+type summedSnapshots struct {
+	raft.SnapshotStore
+	server *Server
+}
+
+// Create implements raft.SnapshotStore.
+func (s summedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
+	transport raft.Transport,
+) (raft.SnapshotSink, error) {
+	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, transport)
+	if err != nil {
+		return nil, err
+	}
+	return summedSink{sink, s.server, &raft.SnapshotMeta{Version: version, ID: sink.ID(), Index: index, Term: term, Configuration: members,
+		ConfigurationIndex: membersIndex}}, nil
+}
+
+type summedSink struct {
+	raft.SnapshotSink
+	server *Server
+	meta   *raft.SnapshotMeta
+}
+
+// Close implements raft.SnapshotSink.
+func (s summedSink) Close() error {
+	if err := s.SnapshotSink.Close(); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(s.server.snapshotPath(s.meta), descriptionSumFile), descriptionSum(s.meta), 0o600); err != nil {
+		s.server.log.Warn("a snapshot of Raft has no checksum of its description", "err", err)
+	}
+	return nil
 }

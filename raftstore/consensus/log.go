@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -52,6 +53,9 @@ func (s *Server) openRaftDisk() (lost bool, err error) {
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.dataDir.Path("raft"), snapshotsKept, log)
 	if err != nil {
 		return false, fmt.Errorf("raft snapshots: %w", err)
+	}
+	if b, err := s.wal.Get(identityKey); err == nil && len(b) > 0 && json.Unmarshal(b, new(DirIdentity)) != nil {
+		return false, fmt.Errorf("%w: %s: the node's identity is invalid; %s", raftdisk.ErrDamaged, s.dataDir.Path(votesFile), raftdisk.Advice)
 	}
 	covered, err := s.checkSnapshots(snaps)
 	if err == nil {

@@ -37,7 +37,7 @@ func storeIdentity(stable raft.StableStore, f DirIdentity) error {
 	}
 	var kept DirIdentity
 	if err := json.Unmarshal(b, &kept); err != nil {
-		return fmt.Errorf("%w: the identity in %s: %w; %s", raftdisk.ErrDamaged, votesFile, err, raftdisk.Advice)
+		return fmt.Errorf("identity in Raft's log: %w", err)
 	}
 	if kept != f {
 		return fmt.Errorf("%w: Raft's log belongs to node %s, but %s says %s; remove %s to start as the node of the log",

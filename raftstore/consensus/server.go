@@ -190,7 +190,7 @@ func (s *Server) openRaft() error {
 			return fmt.Errorf("found a cluster: %w", err)
 		}
 	}
-	if s.core, err = raft.NewRaft(conf, s.fsm, s.wal, s.wal, snaps, s.transport); err != nil {
+	if s.core, err = raft.NewRaft(conf, s.fsm, s.wal, s.wal, summedSnapshots{snaps, s}, s.transport); err != nil {
 		return err
 	}
 	if err := s.checkOwnID(); err != nil {

@@ -73,9 +73,7 @@ func (s *Store) openMark() error {
 		return err
 	}
 	if stored > last {
-		return errors.Join(fmt.Errorf("%w: it ends with entry %d, and entries up to %d had been stored; "+adviceMember+
-			"if this is the only node, remove %s to continue without these entries; its gateway reports whether a point is missing",
-			ErrDamaged, last, stored, path), m.f.Close())
+		return errors.Join(damaged(s.opt.Dir, fmt.Errorf("it ends with entry %d, but %s says that entries up to %d had been stored", last, path, stored)), m.f.Close())
 	}
 	s.mark = m
 	if stored == last && last > 0 {

@@ -116,7 +116,7 @@ func Open(opt Options) (*Store, error) {
 		return nil, err
 	}
 	if err := s.openMark(); err != nil {
-		return nil, errors.Join(fmt.Errorf("raft log: %w", err), s.WAL.Close())
+		return nil, errors.Join(err, s.WAL.Close())
 	}
 	if err := s.openCommitIndex(); err != nil {
 		return nil, errors.Join(fmt.Errorf("raft log: %w", err), s.WAL.Close(), s.mark.close())
