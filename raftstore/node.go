@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // Node is one member of the provider cluster. It opens, connects and closes the parts that the package comment lists. All
@@ -81,6 +82,7 @@ func (n *Node) open() error {
 	})
 	report := status.NewReporter(n.raft, n.store, n.contacts, status.ReporterOptions{
 		DataDir: o.DataDir, ReserveBytes: o.ReserveBytes, OrphanAge: o.orphanAge, KeepLastSet: o.keepLastSet,
+		Damages: func() []*rpc.Damage { return n.services.scrubs.Damages() },
 	}, n.log)
 	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
 		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
@@ -98,6 +100,7 @@ func (n *Node) open() error {
 	if err := n.store.Open(n.ctx, n.bucket, func() (store.Copies, error) { return o.copies(n) }, n.log); err != nil {
 		return err
 	}
+	n.services = n.newServices()
 	keeper := leader.New(n.raft, m.Membership, m.Reports, objects, n.log)
 	err := n.raft.Start(consensus.Hooks{
 		Observer: store.NewApplyNotifier(o.Name, n.store.Deleter, n.store.Copies, n.log), Admit: m.Admission.Stream, Empty: n.store.Copies.Empty,
@@ -106,7 +109,6 @@ func (n *Node) open() error {
 	if err != nil {
 		return err
 	}
-	n.services = n.newServices()
 	n.serve(report, objects)
 	n.wg.Go(m.Enrolment.Serve)
 	n.wg.Go(m.Membership.JoinOrAnnounce)
@@ -134,8 +136,17 @@ func (n *Node) openPort() (err error) {
 	n.raft = consensus.New(n.ctx, n.folder, n.port, consensus.Options{
 		Identity: self, Address: cmp.Or(o.Advertise, ln.Addr().String()), TLS: o.TLS, Bootstrap: o.Bootstrap, Join: o.Join,
 		SegmentBytes: store.SegmentBytes(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Fault: o.termFault, Logger: n.log,
+		Repaired: n.repaired,
 	})
 	return nil
+}
+
+// repaired reports a repair at startup.
+func (n *Node) repaired(text string) {
+	n.log.Warn("repaired at startup", "what", text)
+	if n.opt.Repaired != nil {
+		n.opt.Repaired(text)
+	}
 }
 
 // keepContacts loads the record of the gateways' last calls, and keeps saving it until the node closes.

@@ -45,11 +45,11 @@ type services struct {
 
 func (n *Node) newServices() (s services) {
 	o, m, st := &n.opt, n.members, n.store
-	s.packs = commit.NewPackService(n.ctx, &n.wg, n.raft, n.peers, st, o.fault, n.log)
+	s.packs = commit.NewPackService(n.ctx, &n.wg, n.raft, n.peers, st, m.Reports, o.fault, n.log)
 	s.sessions = commit.NewSessionService(n.raft, m.Reports, m.Levels, s.packs, o.Now, o.fault, n.log)
 	s.lending = dedup.New(n.raft, st.Copies, s.packs, o.Lending, st.Keys != nil)
 	s.points = points.NewPointService(n.raft, m.Reports, m.Levels, st)
-	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, n.log)
+	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, m.Reports, n.log)
 	s.locks = points.NewLockService(n.raft, m.Reports, m.Levels, s.reads, st.HasBucket())
 	s.points.Now = o.Now
 	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, n.log)

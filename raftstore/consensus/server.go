@@ -45,6 +45,7 @@ type Options struct {
 	Spare        bool          // reserve disk space for the log
 	Stall        time.Duration // how long a peer may stall in the middle of a request
 	Fault        func() error  // fault injection in raftdisk, for tests
+	Repaired     func(string)  // reports a repair at startup to the operator
 	Logger       *slog.Logger
 }
 
@@ -189,7 +190,7 @@ func (s *Server) openRaft() error {
 			return fmt.Errorf("found a cluster: %w", err)
 		}
 	}
-	if s.core, err = raft.NewRaft(conf, s.fsm, s.wal, s.wal, snaps, s.transport); err != nil {
+	if s.core, err = raft.NewRaft(conf, s.fsm, s.wal, s.wal, summedSnapshots{snaps, s}, s.transport); err != nil {
 		return err
 	}
 	if err := s.checkOwnID(); err != nil {

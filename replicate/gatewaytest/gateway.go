@@ -64,10 +64,13 @@ func (g *Gateway) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.stop, g.done = cancel, make(chan error, 1)
 	var provider replicate.Provider = &tapped{Provider: g.provider, gateway: g}
-	if l, ok := g.provider.(replicate.Deduplicator); ok {
+	if r, ok := g.provider.(remote); ok {
+		provider = tappedRemote{provider, r}
+	} else if l, ok := g.provider.(replicate.Deduplicator); ok {
 		provider = tappedLender{provider, l}
 	}
-	g.ship = replicate.NewShipper(replicate.Options{Group: g.group, GroupName: "g", Provider: provider,
+	content, _ := g.provider.(replicate.Content)
+	g.ship = replicate.NewShipper(replicate.Options{Group: g.group, GroupName: "g", Provider: provider, Content: content,
 		Gateway: g.id, GatewayName: "gw", Logger: slog.New(slog.DiscardHandler), CheckEvery: 50 * time.Millisecond})
 	go func(s *replicate.Shipper, done chan error) { done <- s.Run(ctx) }(g.ship, g.done)
 }

@@ -1,6 +1,7 @@
 package point
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 
@@ -113,6 +114,33 @@ func (p *Reader) Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf,
 		out[i] = b[i].Leaf
 	}
 	return out, nil
+}
+
+// ReadableLeaves is like Leaves, but also reads the blocks, and inverts the leaf of each block whose frame is damaged or missing.
+func (p *Reader) ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	blocks, err := p.blocks(v, first, count)
+	if err != nil {
+		return nil, err
+	}
+	leaves := make([]leaf.Leaf, count)
+	for i := range blocks {
+		b := &blocks[i]
+		if b.IsZero() {
+			continue
+		}
+		switch _, err := p.s.BlockData(b); {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case err == nil:
+			leaves[i] = b.Leaf
+		case store.IsDamage(err):
+			p.s.NoteDamage(err)
+			leaves[i] = ^b.Leaf
+		default:
+			return nil, err
+		}
+	}
+	return leaves, p.check()
 }
 
 func (p *Reader) blocks(v ident.VolumeID, first uint64, count int) ([]index.Block, error) {

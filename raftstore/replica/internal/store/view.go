@@ -69,6 +69,9 @@ func (w *View) ReadAt(p []byte, off int64) error {
 			try = 0
 		}
 		if try++; !errors.Is(err, storepack.ErrNotFound) || try == lookupsMax {
+			if w.s.NoteDamage(err); IsIndexDamage(err) { // another replica may be able to answer
+				err = ReadError(off+int64(n), int64(len(p)-n), err)
+			}
 			return err
 		}
 		p, off = p[n:], off+int64(n)
