@@ -64,6 +64,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.clusterNode = node.New(p)
 	s.renewals = cluster.NewRenewer(p)
 	s.selfReport = group.NewSelfReport(groups)
+	c.OnPoll(groups.RememberStandbyDisks)
 
 	s.pins = cluster.NewPinner(p, c, func(pin ident.UUID) bool { return s.clones.Needs(pin) })
 	s.clones = clones.New(p, c, groups, s.pins)

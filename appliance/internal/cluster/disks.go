@@ -104,6 +104,7 @@ func (c *Client) Disks(ctx context.Context, group []byte) ([]api.Disk, error) {
 	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group has no disks before its first term
 		return nil, apierr.FromCluster(err)
 	}
+	c.cacheNewDisks(r.GetDisks())
 	return describe.Disks(r.GetDisks(), st), nil
 }
 

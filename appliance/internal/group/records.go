@@ -50,6 +50,7 @@ type Record struct {
 	Limit     *storedLimit   `json:"limit,omitempty"`     // bandwidth limit; nil for the configured one
 	Objective *time.Duration `json:"objective,omitempty"` // recovery point objective in ns; nil for the configured one
 	Weight    int            `json:"weight,omitempty"`    // 0 for the configured one
+	Standby   standbyPolicy  `json:"standby,omitzero"`
 }
 
 // RecordsDir is the subdirectory of the data directory that holds the groups' records.
