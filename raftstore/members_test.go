@@ -76,11 +76,9 @@ func TestReplace(t *testing.T) {
 	testenv.Until(t, "the leader knows who answers", func() bool { return c.nodes[leader].members.Reports.IsReachable(c.nodes[dead].ID()) })
 	_, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
 	wantErr(t, err, rpc.ErrInUse)
-	id := c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
-	testenv.Until(t, "the leader notices", func() bool { n := c.nodes[c.leader()]; return n.Leading() && !n.members.Reports.IsReachable(id) })
-	r, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
+	r, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead}) // before the leader's next periodic report
 	if err != nil || r.GetMoving() != 1 {
 		t.Fatalf("replace: %v, %v", r, err)
 	}

@@ -42,7 +42,8 @@ var groupState = part(GetGroup, func(g api.Group) any {
 	if g.Limit != nil {
 		limit = g.Limit.Schedule + " " + g.Limit.Zone
 	}
-	return fields{"name": g.Name, "id": g.ID, "throttle": g.Rates.Throttle, "limit": limit, "objective": g.ObjectiveSeconds, "weight": g.Weight}
+	return fields{"name": g.Name, "id": g.ID, "throttle": g.Rates.Throttle, "limit": limit, "objective": g.ObjectiveSeconds, "weight": g.Weight,
+		"standby": g.Standby}
 })
 
 var modeState = part(GetGroup, func(g api.Group) any {

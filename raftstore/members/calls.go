@@ -79,7 +79,7 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 	if !ok {
 		return nil, fmt.Errorf("%w: node %q", rpc.ErrUnknown, r.GetName())
 	}
-	ms.reports.collectIfMissing(ctx) // a new leader does not yet know which members are reachable
+	ms.reports.Collect(ctx) // ask now, as the cluster's status does: the node may have died since its last report
 	if !r.GetForce() && (node.ID == ms.raft.ID() || ms.reports.IsReachable(node.ID)) {
 		return nil, fmt.Errorf("%w: node %s answers; stop it first, or remove it with weir cluster remove", rpc.ErrInUse, node.Name)
 	}
