@@ -6,6 +6,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/shell"
 )
 
@@ -47,14 +48,15 @@ func (r Rise) bytes() float64 {
 }
 
 func (r Rise) text(volume string) string {
-	return fmt.Sprintf("volume %s: %s of readable content were overwritten by content that nothing compresses within %v, %s is usual at most; "+
-		"it may be encryption by malware. The last point before it is %s@%d of %s", volume, humanize.IBytes(r.Scrambled), riseWindow,
+	return fmt.Sprintf("volume %s may be under attack by ransomware: %s of compressible data was overwritten with incompressible data within %v, "+
+		"and at most %s is usual. The last recovery point before that is %s@%d, taken %s", volume, humanize.IBytes(r.Scrambled), riseWindow,
 		humanize.IBytes(r.Usual), volume, r.Before.Point, r.Before.At.Local().Format(time.DateTime))
 }
 
 func (r Rise) action(volume string) string {
-	return fmt.Sprintf("look at what writes to it; weir snapshot diff %s@%d %s names the files; weir snapshot serve %s@%d pins the point and shows it",
-		shell.Word(volume), r.Before.Point, shell.Word(volume), shell.Word(volume), r.Before.Point)
+	point := fmt.Sprintf("%s@%d", volume, r.Before.Point)
+	return api.Steps(api.Step("find out what is writing to the volume; to list the changed files", shell.Join("weir", "snapshot", "diff", point, volume)),
+		api.Step("to keep that point and inspect it", "weir snapshot serve "+shell.Word(point)))
 }
 
 // History keeps the samples of one volume. It is not safe for concurrent use.

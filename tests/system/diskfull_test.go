@@ -88,7 +88,7 @@ func (f *filling) fill() {
 	submitted, answered := f.history.Ops()
 	f.t.Logf("full after %.1f s: %d writes submitted, %d acknowledged", time.Since(began).Seconds(), submitted, answered)
 	health, err := f.d.Client.Health(f.ctx)
-	if err != nil || health.State == api.HealthOK || !strings.Contains(health.Reason, "no room") {
+	if err != nil || health.State == api.HealthOK || !strings.Contains(health.Reason, "has no space") {
 		f.t.Errorf("health of a gateway on a full disk: %+v, %v", health, err)
 	}
 }

@@ -174,7 +174,7 @@ func (m *machinePark) fillDisk() {
 	h.fill()
 	m.write()
 	m.AwaitAside("gw$ weir status", 0, "weir gw (gateway): degraded",
-		"the disk of provider node p2 is full (0 B free of 400 GiB): it stores no new points", "do: make room on the disk of p2, …", "…")
+		"the disk of provider node p2 is full (0 B free of 400 GiB): it stores no new points", "do: free space on p2, …", "…")
 	m.prints("gw", "node_full", "alert", "list")
 	h.free()
 	m.prints("gw", "(gateway): ok", "status", "--check")
@@ -185,14 +185,14 @@ func (m *machinePark) loseNode() {
 	m.noteDisk()
 	m.must(m.daemons["p3"].Kill())
 	m.write()
-	m.AwaitAside("gw$ weir cluster status", 0, "…", "provider node p3 does not answer", "do: start it again; …: weir cluster replace p3")
+	m.AwaitAside("gw$ weir cluster status", 0, "…", "provider node p3 is unreachable", "do: start it again; …:", "weir cluster replace p3")
 	m.Await("weir cluster replace p3", 0)
 	m.AwaitAside("gw$ weir disk list", 0, "DISK …", "raw web p3:/srv/standby/web.img failed… 0 DISK_ID",
 		"its node p3 was removed; weir disk detach DISK_ID, then add a disk at another node")
 	m.moveDisk("p2")
 	m.boot("p3", "provider", "--listen", m.listen["p3"])
 	m.AwaitAside("p3$ weir status", 0, "weir p3 (provider): failed", "node p3 was removed from its cluster: …",
-		"do: stop it; to use the machine again, empty its data folder and let it join: …", "…")
+		"do: stop it; to use the machine again, empty its data directory …", "…")
 	m.must(m.daemons["p3"].Stop())
 	m.at("p3").Aside("p3$ rm -r /var/lib/weir/*", 0)
 	m.join("p3", "p1")
@@ -203,7 +203,7 @@ func (m *machinePark) loseMajority() {
 	m.must(m.daemons["p2"].Kill(), m.daemons["p3"].Kill())
 	m.write()
 	m.AwaitAside("p1$ weir cluster replace p2", 3,
-		"weir: not available now: the provider cluster has lost its majority …: node p1 has no answer from p2, p3 (…: weir provider recover --force)")
+		"weir: not available now: the provider cluster has lost its majority …: node p1 cannot reach p2, p3", "start …:", "weir provider recover --force")
 	m.prints("gw", "weir provider recover --force", "status")
 	m.prints("gw", "lost its majority", "alert", "list")
 	m.must(m.daemons["p1"].Stop())
@@ -223,11 +223,11 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 	s3.Stop()
 	m.write()
 	m.Await("weir status", 0)
-	m.prints("gw", "can not use the bucket", "alert", "list")
+	m.prints("gw", "cannot use the bucket", "alert", "list")
 
 	m.must(os.RemoveAll(s3.Folder()))
 	s3.Start()
-	m.AwaitAside("gw$ weir status", 0, "weir gw (gateway): degraded", "provider node p1 can not use the bucket: …",
+	m.AwaitAside("gw$ weir status", 0, "weir gw (gateway): degraded", "provider node p1 cannot use the bucket: …",
 		"do: correct s3.url, or bring the bucket back; …: weir provider recover --force --config FILE", "…")
 	m.must(m.daemons["p1"].Stop(), os.Mkdir(s3.Folder(), 0o755))
 	if _, err := harness.Run(m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"]); err == nil {
@@ -274,7 +274,7 @@ func TestGuideGrowing(t *testing.T) {
 	}
 	m.write()
 	m.AwaitAside("gw$ weir status", 0, "weir gateway (gateway and provider): degraded", "node local was removed from its cluster: …",
-		"do: stop weir up, and start weir gateway on the same data folder", "…")
+		"do: stop weir up, and start weir gateway on the same data directory", "…")
 	m.must(m.daemons["gw"].Stop())
 	m.at("gw").Run("rm -r")
 	m.bootAsShown("gw", "weir gateway")

@@ -174,7 +174,7 @@ func TestTakeover(t *testing.T) {
 
 	p.restart(t, ctx, "gw1")
 	first = p.gateways["gw1"]
-	readOnly(t, ctx, first, []string{api.ActRestore, api.ActOverwrite}, "in an earlier run")
+	readOnly(t, ctx, first, []string{api.ActRestore, api.ActOverwrite}, "not in the gateway's history")
 	weir(t, ctx, first, "group", "restore")
 	sameVolumes(t, h, second, first)
 	st, err := first.Client.Status(ctx)

@@ -144,7 +144,8 @@ func showCluster(p *output.Printer, c api.Cluster) {
 	p.Line("cluster %s, leader %s, %s", c.ID, output.OrDash(c.Leader), english.Plural(len(c.Nodes), "node", ""))
 	render.Nodes(p, c)
 	for _, f := range c.Faults {
-		p.Line("%s\n  do: %s", f.Reason, f.Action)
+		p.Line("%s", f.Reason)
+		render.Advice(p, "  do: ", f.Action)
 	}
 }
 
