@@ -23,10 +23,13 @@ type Migrations interface {
 type Failovers interface {
 	// Failovers lists, for each group with a recovery point, the state that a failover would start from or has started from.
 	Failovers(ctx context.Context) ([]api.Failover, error)
-	// Failover fences the gateway and releases one standby disk for each volume, at the newest recovery point. Calling it again
+	// Failover fences the group and releases one standby disk for each volume, at the newest recovery point. Calling it again
 	// completes an interrupted failover. If the gateway is still online or a volume has no disk, it returns api.ErrConflict before
 	// fencing anything.
 	Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error)
+	// FailoverGroups is Failover for several groups. If one of them is refused, none is fenced. After that, a group that fails does
+	// not stop the others.
+	FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
 }
 
 // Failbacks brings a group back to the gateway that it was cut over from.
@@ -63,6 +66,10 @@ func migrationRoutes(b Backend) []*route {
 				in.Disks = map[string]string{}
 			}
 			return b.Failovers.Failover(ctx, in, report)
+		}),
+		progressRoute(calls.FailoverGroups, func(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) (api.FailoverList, error) {
+			items, err := b.Failovers.FailoverGroups(ctx, in, report)
+			return api.FailoverList{Items: items}, err
 		}),
 		jsonRoute(calls.GetFailback, func(ctx context.Context, in calls.OfGroup) (api.Failback, error) {
 			return b.Failbacks.Failback(ctx, in.Group)

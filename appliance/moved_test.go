@@ -13,11 +13,15 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestMovedIsNoTrouble: a group whose servers were moved as planned is neither ill nor alerted of, also after a restart; it can
-// still be taken back.
+// A group that was cut over is unprotected until it is marked as needing no protection. From then on it is no problem, also after a
+// restart, and it can still be taken back.
 func TestMovedIsNoTrouble(t *testing.T) {
 	s, c := startToMove(t)
 	if _, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the group is unprotected", func() bool { return s.overview.Health().Rule == api.RuleUnprotected })
+	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Standby: &api.StandbyPolicy{Mode: api.StandbyNone}}); err != nil {
 		t.Fatal(err)
 	}
 	quiet := func() {
@@ -109,7 +113,7 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 	if err := cut(s); err != nil {
 		t.Fatal(err)
 	}
-	if st := s.overview.Status(); !st.Groups[0].Moved || st.Health.State != api.HealthOK {
+	if st := s.overview.Status(); !st.Groups[0].Moved || st.Groups[0].Health.State != api.HealthOK {
 		t.Errorf("it was finished: %+v, %+v", st.Groups[0], st.Health)
 	}
 }

@@ -13,19 +13,20 @@ type Alert struct {
 	Rule    string    `json:"rule"`
 	Alias   string    `json:"alias,omitempty" doc:"second name of the rule, under which receivers and metrics also get the alert"`
 	Level   string    `json:"level" enum:"warning,error"`
-	Subject string    `json:"subject" doc:"volume, group, node, disk, folder or file"`
+	Subject string    `json:"subject" doc:"volume, group, node, disk, directory or file"`
 	Group   string    `json:"group,omitempty" doc:"of the subject; absent: it belongs to none"`
 	State   string    `json:"state" enum:"firing,resolved"`
 	Since   time.Time `json:"since"`
-	Fired   time.Time `json:"fired" doc:"when people were told"`
+	Fired   time.Time `json:"fired" doc:"when it fired"`
 	Ended   time.Time `json:"ended,omitzero"`
 	Value   float64   `json:"value"`
 	Limit   float64   `json:"limit"`
 	Unit    string    `json:"unit,omitempty"`
 	Text    string    `json:"text"`
-	Action  string    `json:"action,omitempty" doc:"what to do about it"`
+	Action  string    `json:"action,omitempty" doc:"what to do about it; a line that starts with two spaces is a command"`
+	Runbook string    `json:"runbook,omitempty" doc:"the page of the manual about it, below /manual/"`
 
-	SilencedUntil time.Time `json:"silenced_until,omitzero" doc:"receivers are not told before"`
+	SilencedUntil time.Time `json:"silenced_until,omitzero" doc:"receivers are not notified before this time"`
 }
 
 // Silence suppresses alert notifications for a period.
@@ -55,6 +56,7 @@ type AlertRule struct {
 	Unit       string  `json:"unit,omitempty"`
 	ForSeconds float64 `json:"for_seconds" doc:"it has to last before it fires"`
 	About      string  `json:"about"`
+	Runbook    string  `json:"runbook,omitempty" doc:"the page of the manual about it, below /manual/"`
 }
 
 // LimitText formats the rule's threshold. It returns "–" for a rule without one.

@@ -1,10 +1,6 @@
 package api
 
-import (
-	"fmt"
-
-	"github.com/weirstor/weir/admin/shell"
-)
+import "github.com/weirstor/weir/admin/shell"
 
 // DiskConflict is the State of a standby disk that another writer has changed.
 const DiskConflict = "conflict"
@@ -15,11 +11,12 @@ func (d Disk) WayOut() string {
 	case d.State != DiskConflict:
 		return ""
 	case d.Point == Point{}:
-		return fmt.Sprintf("it had something before anything was written to it: leave it with weir disk detach %s; "+
-			"or write over it, saving what it has, with that and %s", shell.Word(d.ID), d.AddAgain())
+		return Steps(Step("the disk was not empty when it was added; to leave it as it is", "weir disk detach "+shell.Word(d.ID)),
+			Step("to overwrite it and save its old content, detach it and then run", d.AddAgain()))
 	}
-	return fmt.Sprintf("weir disk conflict resolve %s --keep ours writes its point there again and saves what it replaces; "+
-		"--keep theirs leaves the disk as it is, and it follows no more", shell.Word(d.ID))
+	resolve := "weir disk conflict resolve " + shell.Word(d.ID)
+	return Steps(Step("to write the recovery point to the disk again, and save what that replaces", resolve+" --keep ours"),
+		Step("to leave the disk as it is, and detach it", resolve+" --keep theirs"))
 }
 
 // AddAgain returns the command that adds a detached disk again and saves the content that it overwrites.
@@ -29,4 +26,17 @@ func (d Disk) AddAgain() string {
 		args = append(args, "--node", d.Node)
 	}
 	return shell.Join(append(args, "--policy", "overwrite")...)
+}
+
+// Health returns degraded health if the disk has failed or is in conflict.
+func (d Disk) Health() Health {
+	name := "standby disk " + d.Place + " of volume " + d.Volume
+	switch d.State {
+	case DiskConflict:
+		return Health{State: HealthDegraded, Rule: RuleConflict, Reason: name + " was changed by another program, and is no longer updated", Action: d.WayOut()}
+	case "failed":
+		return Health{State: HealthDegraded, Rule: RuleDiskFailed, Reason: name + " cannot be written: " + d.Error,
+			Action: Step("check its path and node "+d.Node+"; Weir retries automatically. To give up the disk", "weir disk detach "+shell.Word(d.ID))}
+	}
+	return Health{State: HealthOK}
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/shell"
@@ -16,6 +17,7 @@ type GatewayContact struct {
 	UnheardSeconds  float64  `json:"unheard_seconds,omitempty" doc:"since that call"`
 	LagSeconds      *float64 `json:"lag_seconds,omitempty" doc:"of the group at that call; absent: the gateway did not say"`
 	PointAgeSeconds float64  `json:"point_age_seconds,omitempty" doc:"of the group's newest point"`
+	Retired         bool     `json:"retired,omitempty" doc:"the gateway no longer has the group, whose recovery points remain"`
 }
 
 // The values of GatewayContact.State.
@@ -44,24 +46,26 @@ func (c GatewayContact) Current() bool {
 func (c GatewayContact) Text() string {
 	who := "gateway " + c.Name
 	switch {
+	case c.Retired:
+		return who + " no longer replicates the group"
 	case c.Current():
-		return who + " is in contact"
+		return who + " is online"
 	case c.State == GatewayHeard:
-		return fmt.Sprintf("%s was last heard %s ago", who, ageText(c.UnheardSeconds))
+		return fmt.Sprintf("%s was last online %s ago", who, Age(c.UnheardSeconds))
 	case c.State == GatewayMoved:
 		return "moved away from " + who
 	case c.State == GatewayRevoked:
 		return who + " was revoked"
 	case c.State == GatewayStopped:
-		return fmt.Sprintf("%s was stopped %s ago", who, ageText(c.UnheardSeconds))
+		return fmt.Sprintf("%s was stopped %s ago", who, Age(c.UnheardSeconds))
 	case c.State == GatewaySilent && c.Heard.IsZero():
-		return who + " is silent"
+		return who + " is unreachable"
 	case c.State == GatewaySilent:
-		return fmt.Sprintf("%s has been silent for %s", who, ageText(c.UnheardSeconds))
+		return fmt.Sprintf("%s has been unreachable for %s", who, Age(c.UnheardSeconds))
 	case c.Heard.IsZero():
-		return "not known whether " + who + " runs"
+		return "it is not known whether " + who + " is running"
 	}
-	return fmt.Sprintf("not known whether %s runs: last heard %s ago", who, ageText(c.UnheardSeconds))
+	return fmt.Sprintf("it is not known whether %s is running: it was last online %s ago", who, Age(c.UnheardSeconds))
 }
 
 // FullName returns GATEWAY/NAME at a provider, which holds the groups of several gateways, and the plain name elsewhere.
@@ -73,10 +77,10 @@ func (g Group) FullName() string {
 }
 
 // Awaited reports whether a provider expects contact from the group's gateway. It does if the group has data to fail over and has
-// not moved, and the gateway has not been revoked.
+// neither moved nor been retired, and the gateway has not been revoked.
 func (g Group) Awaited() bool {
 	c := g.Gateway
-	return c != nil && c.Name != "" && c.State != GatewayMoved && c.State != GatewayRevoked && len(g.Volumes) > 0
+	return c != nil && c.Name != "" && c.State != GatewayMoved && c.State != GatewayRevoked && !c.Retired && len(g.Volumes) > 0
 }
 
 // GatewayMissed reports whether the group's gateway is expected, but is unreachable or has been stopped for more than a day.
@@ -89,22 +93,63 @@ func (g Group) GatewayMissed() bool {
 func (g Group) ContactText() string {
 	c := g.Gateway
 	text := c.Text()
-	if (c.State == GatewaySilent || c.State == GatewayStopped) && c.LagSeconds != nil && *c.LagSeconds > 0 {
-		text += ", " + ageText(max(*c.LagSeconds, 1)) + " of lag then"
-	}
 	if g.Committed.Time.IsZero() {
 		return text
 	}
-	return fmt.Sprintf("%s; newest point %d of %s, %s old", text, g.Committed.End, g.Committed.Time.Local().Format(time.DateTime), ageText(c.PointAgeSeconds))
+	return fmt.Sprintf("%s; newest point %d, taken %s (%s ago)", text, g.Committed.End, g.Committed.Time.Local().Format(time.DateTime), Age(c.PointAgeSeconds))
 }
 
-// FailoverAction returns the advice for a missing gateway.
+// FailoverAction returns the advice for a group's missing gateway. It covers all groups of that gateway.
 func (g Group) FailoverAction() string {
-	return "look at the gateway and at the link; if its site is lost: weir failover " + shell.Word(g.FullName()) +
-		"; if it is retired: weir cluster revoke " + shell.Word(g.Gateway.Name)
+	quoted := shell.Word(g.Gateway.Name)
+	return Steps("check the gateway and the link",
+		Step("if its site is lost, see what each group would lose, then fail over", "weir failover "+quoted+" --dry-run", "weir failover "+quoted),
+		Step("if the gateway is retired", "weir cluster revoke "+quoted))
 }
 
-// ageText formats an age, rounded to seconds.
-func ageText(seconds float64) string {
+// MissedGateway is a gateway that a provider expects but cannot reach, with the groups that depend on it.
+type MissedGateway []Group
+
+// MissedGateways returns the missing gateways of groups, in the order of their first group.
+func MissedGateways(groups []Group) (out []MissedGateway) {
+	index := map[string]int{}
+	for _, g := range groups {
+		if !g.GatewayMissed() {
+			continue
+		}
+		i, known := index[g.Gateway.Name]
+		if !known {
+			i, index[g.Gateway.Name], out = len(out), len(out), append(out, nil)
+		}
+		out[i] = append(out[i], g)
+	}
+	return out
+}
+
+// Text says since when the gateway is missing, and which groups are affected.
+func (m MissedGateway) Text() string {
+	if g := m[0]; len(m) == 1 {
+		return fmt.Sprintf("%s; a failover of group %s would lose %s", g.Gateway.Text(), g.Name, g.Recovery.Loss.Text())
+	}
+	names := make([]string, len(m))
+	for i, g := range m {
+		names[i] = g.Name
+	}
+	return fmt.Sprintf("%s; its %d groups are not being replicated: %s", m[0].Gateway.Text(), len(m), ShortList(slices.Sorted(slices.Values(names)), 8))
+}
+
+// ContactLabel returns the standard term for a value of GatewayContact.State.
+func ContactLabel(state string) string {
+	switch state {
+	case GatewayHeard:
+		return "online"
+	case GatewaySilent:
+		return "unreachable"
+	}
+	return state
+}
+
+// Age formats an age in seconds for a message, for example "1m10s".
+func Age(seconds float64) string {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Second).String()
 }

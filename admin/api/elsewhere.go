@@ -10,7 +10,7 @@ import (
 type Elsewhere struct {
 	From       string `json:"from" doc:"GATEWAY/GROUP, as a restore names it"`
 	FailedOver bool   `json:"failed_over,omitempty"`
-	Holder     string `json:"holder,omitempty" doc:"gateway that has gone on with the group; absent: none, so nothing protects the servers"`
+	Holder     string `json:"holder,omitempty" doc:"gateway that has taken the group since; absent: none, so nothing protects the machines"`
 	Unknown    bool   `json:"unknown,omitempty" doc:"the cluster does not answer, so whether a gateway has is not known"`
 }
 
@@ -18,13 +18,13 @@ type Elsewhere struct {
 func (e Elsewhere) Text() string {
 	switch {
 	case e.Holder != "":
-		return "moved: gateway " + e.Holder + " protects its servers"
+		return "moved: gateway " + e.Holder + " protects its machines"
 	case e.Unknown:
-		return "moved: whether anything protects its servers is not known"
+		return "moved: it is not known whether anything protects its machines"
 	case e.FailedOver:
-		return "failed over: nothing protects its servers"
+		return "failed over: nothing protects its machines"
 	}
-	return "moved: nothing protects its servers"
+	return "moved: nothing protects its machines"
 }
 
 // Action tells the operator how to protect the machines and how to bring them back.
@@ -32,10 +32,10 @@ func (e Elsewhere) Action() string {
 	_, name, _ := strings.Cut(e.From, "/")
 	group := GroupArgument(name)
 	if e.Holder != "" {
-		return "to bring them back: weir migrate failback" + group + " --from ADDRESS, with the address of " + e.Holder
+		return Step("to bring the machines back, run this with the address of "+e.Holder, "weir migrate failback"+group+" --from ADDRESS")
 	}
-	return "protect them at a gateway that reaches the disks: " + e.Command() + "; " +
-		"the way back is then weir migrate failback" + group + " at the old gateway, or, giving up what they wrote, weir group takeover" + group
+	return Steps(Step("to protect the machines again, run this on a gateway that can reach their disks", e.Command()),
+		Step("to undo the move and discard what they have written since, stop them and run this on the old gateway", "weir group takeover"+group))
 }
 
 // Command is like ProtectCommand, for callers that do not know the disks.

@@ -1,10 +1,16 @@
 package api
 
+import (
+	"slices"
+
+	"github.com/weirstor/weir/admin/shell"
+)
+
 // The states of a Failover.
 const (
 	FailoverStandby = "standby" // the group's gateway still serves it
 	FailoverMoved   = "moved"   // the group was cut over, so there is nothing to fail over
-	FailoverFenced  = "fenced"  // the gateway is fenced, but this node has not released the disks
+	FailoverFenced  = "fenced"  // the group is fenced, but this node has not released the disks
 	FailoverDone    = "done"
 )
 
@@ -19,6 +25,9 @@ type Failover struct {
 	Age     float64  `json:"age_seconds" doc:"of that point"`
 	Disks   []Disk   `json:"disks" doc:"that the servers start on, one for each volume"`
 	Lacking []string `json:"lacking,omitempty" doc:"volumes without a disk that can be used"`
+	Exempt  []string `json:"exempt,omitempty" doc:"of those, the volumes that need no standby disk; a failover continues without them"`
+	Loss    Loss     `json:"loss" doc:"the writes that the disks do not contain"`
+	Retired bool     `json:"retired,omitempty" doc:"the gateway no longer has the group"`
 }
 
 // FailoverList is the response of listFailovers.
@@ -33,6 +42,32 @@ type FailoverRequest struct {
 	Without     []string          `query:"without" doc:"a volume that gets no disk; may be repeated"`
 	Force       bool              `query:"force" doc:"although the gateway is not known to be gone"`
 	SkipCompare bool              `query:"skip_compare" doc:"do not read block devices and NBD exports as a whole first"`
+}
+
+// FailoverGroupsRequest is the request for a failover of several groups. All are checked before any is fenced.
+type FailoverGroupsRequest struct {
+	Groups      []string          `query:"group" required:"true" doc:"GATEWAY/GROUP, a group's UUID, or GATEWAY for all groups that it still has; may be repeated"`
+	Disks       map[string]string `query:"disk" doc:"VOLUME=PATH of one of its standby disks, or of a new one at this node; may be repeated"`
+	Without     []string          `query:"without" doc:"a volume that gets no disk; may be repeated"`
+	Force       bool              `query:"force" doc:"although a gateway is not known to be gone"`
+	SkipCompare bool              `query:"skip_compare" doc:"do not read block devices and NBD exports as a whole first"`
+	DryRun      bool              `query:"dry_run" doc:"only check the request, and return the groups as they are"`
+}
+
+// Blocking returns the volumes for which a failover needs a disk, or permission to continue without one.
+func (f Failover) Blocking() []string {
+	return slices.DeleteFunc(slices.Clone(f.Lacking), func(name string) bool { return slices.Contains(f.Exempt, name) })
+}
+
+// NeedsForce reports whether the group's machines may still be running, so that a failover must be forced.
+func (f Failover) NeedsForce() bool {
+	gone := f.Contact == GatewaySilent || f.Contact == GatewayStopped || f.Contact == GatewayRevoked
+	return !gone && f.State != FailoverFenced && f.State != FailoverDone
+}
+
+// StartCommand returns the command that describes a machine with the released disks.
+func (f Failover) StartCommand() string {
+	return "weir migrate domain --failover " + shell.Word(f.Name) + " --name NAME --memory 4G"
 }
 
 // Destination returns the released disks in the form of a migration, because the steps that follow are the same for both.

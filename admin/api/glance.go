@@ -24,6 +24,19 @@ func Standings() []Standing {
 	return []Standing{NeedsPerson, Moving, Lagging, InStep, MovedAway, Unused}
 }
 
+// Label returns the words in which commands and pages show the standing. The values themselves are fixed by the metrics.
+func (s Standing) Label() string {
+	switch s {
+	case NeedsPerson:
+		return "needs attention"
+	case Lagging:
+		return "lagging"
+	case InStep:
+		return "in sync"
+	}
+	return string(s)
+}
+
 // InStepSeconds is the largest lag at which a group counts as up to date, unless its RPO is shorter.
 const InStepSeconds = 5
 
@@ -54,7 +67,7 @@ func (s Status) Glances() []Glance {
 				notes[i].firstSync = "first sync of " + v.Name
 			}
 			if v.MovingTo != "" {
-				notes[i].move = "volume " + v.Name + " goes to group " + v.MovingTo
+				notes[i].move = "volume " + v.Name + " is moving to group " + v.MovingTo
 			}
 		}
 	}
@@ -88,24 +101,30 @@ func (g Group) standing(n groupNotes) (Standing, string) {
 	case g.Failback != "":
 		return Moving, "failback: " + g.Failback
 	case g.Migration == "cutover":
-		return Moving, "it is being cut over"
+		return Moving, "its cutover is running"
 	case g.Health.State == HealthStarting:
 		return Moving, g.Health.Reason
+	case g.Elsewhere != nil && g.Recovery.AtRisk():
+		return NeedsPerson, g.Elsewhere.Text()
 	case g.Elsewhere != nil && (g.Moved || g.Gateway != nil):
 		return MovedAway, strings.TrimPrefix(g.Elsewhere.Text(), "moved: ")
 	case g.Moved, g.Gateway != nil && g.Gateway.State == GatewayMoved:
 		return MovedAway, ""
+	case g.Gateway != nil && g.Gateway.Retired && g.Recovery.AtRisk():
+		return NeedsPerson, g.Recovery.Reason
+	case g.Gateway != nil && g.Gateway.Retired && len(g.Volumes) > 0:
+		return MovedAway, g.Gateway.Text()
 	}
 	lags := cmp.Or(g.lagReason(), n.firstSync)
 	switch fault := cmp.Or(g.fault(), n.alert); {
 	case fault != "":
 		return NeedsPerson, fault
 	case g.Deciding != "":
-		return Moving, "the decision " + g.Deciding + " is being carried out"
+		return Moving, g.Deciding + " in progress"
 	case n.move != "":
 		return Moving, n.move
 	case g.Migration == "following":
-		return Moving, "migration begun: " + cmp.Or(lags, "it waits for its cutover")
+		return Moving, "migration started: " + cmp.Or(lags, "waiting for the cutover")
 	case len(g.Volumes) == 0:
 		return Unused, ""
 	case lags != "":
@@ -122,11 +141,13 @@ func (g Group) fault() string {
 	case len(g.Choices) > 0, g.Replication != "on" && len(g.Volumes) > 0:
 		return cmp.Or(g.Health.Reason, g.Error, "replication is "+g.Replication)
 	case g.StalledDisks > 0:
-		return "a standby disk does not follow"
+		return "a standby disk is not being updated"
 	case g.Quota != nil && g.Quota.Full:
-		return "it is at its quota"
+		return "it has reached its quota"
 	case g.Health.State == HealthDegraded && (!g.CutOff || g.Log.Waiting || g.Log.NoSpace != ""):
 		return g.Health.Reason
+	case g.Recovery.State == RecoveryStandbyMissing:
+		return g.Recovery.Reason
 	case g.Gateway != nil:
 		return g.Error
 	}
@@ -137,15 +158,17 @@ func (g Group) fault() string {
 func (g Group) lagReason() string {
 	switch {
 	case g.CutOff:
-		return "no provider is reached"
+		return "no provider is reachable"
 	case g.Gateway != nil && !g.Gateway.Current():
 		return g.Gateway.Text()
 	case g.LagUnknown:
 		return "its lag is not known"
+	case g.Recovery.AtRisk():
+		return g.Recovery.Reason
 	case g.ObjectiveSeconds > 0 && g.LagSeconds > g.ObjectiveSeconds:
-		return "beyond its objective of " + ageText(g.ObjectiveSeconds)
+		return "behind its RPO of " + Age(g.ObjectiveSeconds)
 	case g.LagSeconds > InStepSeconds:
-		return cmp.Or(g.BottleneckText, g.Error, "writes wait to be sent")
+		return cmp.Or(g.BottleneckText, g.Error, "writes are waiting to be sent")
 	}
 	return cmp.Or(g.Error, g.BottleneckText)
 }

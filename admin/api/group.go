@@ -27,11 +27,14 @@ type Group struct {
 	Migration string `json:"migration,omitempty" enum:"following,cutover,fenced,done,aborted" doc:"state of its latest migration; absent: it has had none"`
 	Failback  string `json:"failback,omitempty" enum:"filling,following,returning,failed" doc:"state of its return to this gateway; absent: none is under way"`
 
+	Recovery Recovery      `json:"recovery,omitzero" doc:"absent while the group is not open"`
+	Standby  StandbyPolicy `json:"standby,omitzero" doc:"at a provider: as its gateway reports it"`
+
 	Opened time.Time `json:"opened,omitzero" doc:"when the gateway began to open it: at its start, or for a decision or a failback"`
 
 	Gateway      *GatewayContact `json:"gateway,omitempty" doc:"only at a provider, which knows nothing of pending, log, rates and wire"`
 	LagUnknown   bool            `json:"lag_unknown,omitempty" doc:"at a provider: the gateway does not tell its lag now"`
-	CutOff       bool            `json:"cut_off,omitempty" doc:"at a gateway: the group is to be replicated, and no provider is reached"`
+	CutOff       bool            `json:"cut_off,omitempty" doc:"at a gateway: the group is to be replicated, and no provider is reachable"`
 	StalledDisks int             `json:"stalled_disks,omitempty" doc:"disks that have failed or are in conflict, and do not follow whatever the lag is"`
 
 	ObjectiveSeconds float64     `json:"objective_seconds,omitempty" doc:"the recovery point objective; absent: none is set"`
@@ -122,10 +125,11 @@ type Rates struct {
 
 // GroupChange changes the settings of a group persistently. Absent fields are left unchanged.
 type GroupChange struct {
-	Throttle  *bool        `json:"throttle,omitempty" doc:"slow hosts down while the group lags"`
-	Limit     *LimitChange `json:"limit,omitempty" doc:"limit of the link, by a schedule; it applies at once"`
-	Objective *float64     `json:"objective_seconds,omitempty" doc:"recovery point objective that the lag is compared with; 0: none"`
-	Weight    *int         `json:"weight,omitempty" doc:"1 to 1000"`
+	Throttle  *bool          `json:"throttle,omitempty" doc:"slow hosts down while the group lags"`
+	Limit     *LimitChange   `json:"limit,omitempty" doc:"limit of the link, by a schedule; it applies at once"`
+	Objective *float64       `json:"objective_seconds,omitempty" doc:"recovery point objective that the lag is compared with; 0: none"`
+	Weight    *int           `json:"weight,omitempty" doc:"1 to 1000"`
+	Standby   *StandbyPolicy `json:"standby,omitempty" doc:"which volumes must have a standby disk"`
 }
 
 // Log is the usage of a group's write log.
@@ -142,10 +146,14 @@ type Wire struct {
 	ReceivedBytes uint64 `json:"received_bytes"`
 	PackBytes     uint64 `json:"pack_bytes" doc:"payload of packs within sent_bytes"`
 	HostBytes     uint64 `json:"host_bytes" doc:"bytes that hosts wrote since the start"`
-	SavedBytes    int64  `json:"saved_bytes" doc:"host_bytes less sent_bytes"`
+	SavedBytes    int64  `json:"saved_bytes" doc:"committed_bytes less sent_bytes"`
 	Epochs        uint64 `json:"epochs" doc:"epochs committed since the start"`
+
+	CommittedBytes uint64 `json:"committed_bytes,omitempty" doc:"bytes that hosts wrote in those epochs, for which pack_bytes were sent"`
 }
 
 // MovedAction is the advice for a group that was cut over.
+//
+// Deprecated: Use Elsewhere.Action, which names the group.
 const MovedAction = "its servers run on their disks, which weir migrate domain describes; back with what they write there: weir group restore --disk VOLUME=PATH; " +
 	"back to how it was at the cutover: weir group takeover; when another gateway has the group: weir migrate failback"

@@ -15,7 +15,12 @@ type Outage struct {
 // DiskUnknown is the state of a standby disk for which the cluster gives no report. Its point is the last known one.
 const DiskUnknown = "unknown"
 
-// OutageAction is the advice for an unreachable provider cluster.
+// ReconnectAction is the advice for an unreachable provider cluster.
+const ReconnectAction = "check the provider nodes and the link; replication resumes automatically when they are back"
+
+// OutageAction is the former wording of ReconnectAction.
+//
+// Deprecated: Use ReconnectAction.
 const OutageAction = "look at the provider nodes and at the link; it catches up by itself when they are back"
 
 // Unreached reports whether the cluster has been tried and is unreachable. o may be nil.
@@ -29,15 +34,15 @@ func (o *Outage) Text() string {
 	case o.Slow:
 		return "the provider cluster does not answer in time"
 	case o.LastSeen.IsZero():
-		return "no provider is reached since the start (" + o.Reason + ")"
+		return "no provider has been reachable since the start (" + o.Reason + ")"
 	}
-	return "no provider is reached since " + o.LastSeen.Local().Format(time.DateTime) + " (" + o.Reason + ")"
+	return "no provider has been reachable since " + o.LastSeen.Local().Format(time.DateTime) + " (" + o.Reason + ")"
 }
 
 // ExposureText says which writes of a group at a gateway have no second copy.
 func (g Group) ExposureText() string {
 	if g.LagSeconds <= 0 {
-		return "no write waits yet"
+		return "no writes are waiting yet"
 	}
-	return "the writes of the last " + ageText(max(g.LagSeconds, 1)) + " are on this gateway only"
+	return "the writes of the last " + Age(max(g.LagSeconds, 1)) + " are on this gateway only"
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 )
 
 // The errors that a Backend returns, wrapped with details, and that the client returns in turn. Each has a problem code and an HTTP
@@ -92,7 +93,10 @@ func (p *Problem) Error() string {
 	if s == "" {
 		s = p.Title
 	}
-	if p.Action != "" {
+	switch {
+	case strings.Contains(p.Action, "\n"): // a parenthesis would become part of the last command
+		s += "\n" + p.Action
+	case p.Action != "":
 		s += " (" + p.Action + ")"
 	}
 	return s

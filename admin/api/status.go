@@ -23,7 +23,10 @@ func (r Role) Words() string {
 type Health struct {
 	State  string `json:"state" doc:"ok, starting, degraded, failed or stopping" enum:"ok,starting,degraded,failed,stopping"`
 	Reason string `json:"reason,omitempty" doc:"why the state is not ok"`
-	Action string `json:"action,omitempty" doc:"what to do about it"`
+	Action string `json:"action,omitempty" doc:"what to do about it; a line that starts with two spaces is a command"`
+
+	Rule    string `json:"rule,omitempty" doc:"the alert rule that reports the same condition; absent: the rule health"`
+	Runbook string `json:"runbook,omitempty" doc:"the page of the manual about it, below /manual/; only for the whole system"`
 
 	Progress *Progress `json:"progress,omitempty" doc:"of what a start is at, such as a restore"`
 }
@@ -44,7 +47,7 @@ type Status struct {
 	Node      string    `json:"node,omitempty" doc:"name of this process in its certificate"`
 	Started   time.Time `json:"started"`
 	Now       time.Time `json:"now"`
-	Data      string    `json:"data,omitempty" doc:"data folder"`
+	Data      string    `json:"data,omitempty" doc:"data directory"`
 	Health    Health    `json:"health"`
 	Addresses Addresses `json:"addresses"`
 	Groups    []Group   `json:"groups"`

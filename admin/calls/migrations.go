@@ -25,8 +25,11 @@ var (
 		Summary: "What a failover of each group would start, or has; at a provider"})
 
 	Failover = declare[api.FailoverRequest, api.Failover]("failover", "POST /failovers", Spec{
-		Summary: "Fence a gateway that is gone, and make the standby disks of its group ready to start on; at a provider",
+		Summary: "Fence a group whose gateway is gone, and make its standby disks ready to start on; at a provider",
 		Role:    Admin, Long: true})
+
+	FailoverGroups = declare[api.FailoverGroupsRequest, api.FailoverList]("failoverGroups", "POST /failovers/groups", Spec{
+		Summary: "Fail over several groups, or all groups of a gateway; at a provider", Role: Admin, Long: true})
 
 	GetFailback = declare[OfGroup, api.Failback]("getFailback", "GET /groups/{group}/failback", Spec{
 		Summary: "How far the return of a group to this gateway is"})

@@ -9,6 +9,8 @@ import (
 // Metrics for comparing groups.
 var (
 	standingMetric = gauge("group_standing", "1 for how a group stands (needs_you, moving, lags, in_step, moved, empty), 0 for the others.", "group", "standing")
+	atRiskMetric   = gauge("group_at_risk", "1 while a group is unprotected, behind its RPO, or lacks a required standby disk; NaN while that is not known.", "group")
+	lackingMetric  = gauge("group_volumes_without_standby", "Volumes of a group that have no usable standby disk and are not exempt; NaN while that is not known.", "group")
 	weightMetric   = gauge("group_weight", "Share of a group in what busy groups compete for.", "group")
 	memberMetric   = gauge("volume_info", "Always 1; joins the metrics of a volume with its group.", "volume", "group")
 )
@@ -18,4 +20,11 @@ func (s samples) standing(name string, is api.Standing) {
 	for _, x := range api.Standings() {
 		s.gauge(standingMetric, boolValue(x == is), name, strings.ReplaceAll(string(x), " ", "_"))
 	}
+}
+
+// recovery adds whether a group can be recovered.
+func (s samples) recovery(name string, r api.Recovery) {
+	closed := r.State == ""
+	s.gauge(atRiskMetric, unlessUnknown(boolValue(r.AtRisk()), closed || r.State == api.RecoveryUnknown), name)
+	s.gauge(lackingMetric, unlessUnknown(float64(len(r.Lacking)), closed || r.StandbyUnknown), name)
 }

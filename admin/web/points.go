@@ -34,7 +34,7 @@ func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 	view := pointsView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
 	points, err := cachedCall(v, "points", pointsEvery, func() (p pointsView, err error) {
 		if o := view.Outage; o.Unreached() { // a query would delay the page
-			return p, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.OutageAction)
+			return p, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.ReconnectAction)
 		}
 		if p.Rows, p.Older, err = v.site.pageOf(ctx, g, 0); err != nil {
 			return p, err

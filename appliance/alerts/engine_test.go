@@ -121,8 +121,21 @@ func TestEachRule(t *testing.T) {
 			Certificates: map[string]time.Time{"node.crt": start.AddDate(0, 1, 0)}}
 	}
 	for want, spoil := range map[string]func(f *Facts){
-		"":              func(f *Facts) { f.Status.Groups[0].Replication, f.Status.Groups[0].Moved = "fenced", true }, // as it is to be
-		RuleLag:         func(f *Facts) { f.Lag["main"] = api.Lag{LagSeconds: 301, Bottleneck: api.LagLink} },
+		"":      func(f *Facts) { f.Status.Groups[0].Replication, f.Status.Groups[0].Moved = "fenced", true }, // as it is to be
+		RuleLag: func(f *Facts) { f.Lag["main"] = api.Lag{LagSeconds: 301, Bottleneck: api.LagLink} },
+		RuleStandbyMissing: func(f *Facts) {
+			f.Status.Groups[0].Recovery = api.Recovery{State: api.RecoveryStandbyMissing, Rule: RuleStandbyMissing, Reason: "no disk", Action: "add one"}
+			f.Status.Health = api.Health{State: api.HealthDegraded, Rule: RuleStandbyMissing}
+		},
+		RuleUnprotected: func(f *Facts) {
+			f.Status.Groups[0].Recovery = api.Recovery{State: api.RecoveryUnprotected, Rule: RuleUnprotected, Reason: "cut over", Action: "restore it"}
+			f.Status.Health = api.Health{State: api.HealthDegraded, Rule: RuleUnprotected}
+		},
+		RuleProviders: func(f *Facts) { // an expired certificate does not make the group read-only
+			g := &f.Status.Groups[0]
+			g.Replication, g.CutOff, g.Error, g.Health.Action = "stopped", true, "the certificate has expired", "renew it"
+			f.Status.Outage = &api.Outage{Reason: "bad certificate"}
+		},
 		RuleLogBudget:   func(f *Facts) { f.Status.Groups[0].Log.UsedBytes = 81 },
 		RuleReadOnly:    func(f *Facts) { f.Status.Groups[0].Replication = "blocked" },
 		RuleMismatch:    func(f *Facts) { f.Mismatch = map[string]string{"volume v": "differs"} },

@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // Facts is the state of the system at one moment, as input for Evaluate.
@@ -33,12 +34,11 @@ func Evaluate(f *Facts) (out []Observation) {
 	}
 	for _, g := range f.Status.Groups {
 		observeGroup(f, g, see)
-		out = append(out, observeLock(g)...)
+		out = append(append(out, observeLock(g)...), observeRecovery(g)...)
 	}
 	for _, d := range f.Status.Disks {
-		if rule, bad := diskRules[d.State]; bad {
-			see(rule, d.Place, 1, cmp.Or(d.WayOut(), "look at its place and at the node that writes it"),
-				"disk %s of volume %s: %s %s", d.Place, d.Volume, d.State, d.Error)
+		if h := d.Health(); h.State != api.HealthOK {
+			see(h.Rule, d.Place, 1, h.Action, "%s", h.Reason)
 		} else if d.State == api.DiskUnknown {
 			out = append(out, unknownValue(RuleConflict, d.Place), unknownValue(RuleDiskFailed, d.Place))
 		}
@@ -46,21 +46,25 @@ func Evaluate(f *Facts) (out []Observation) {
 	if c := f.Status.Cluster; c != nil {
 		out = append(out, observeNodes(c)...)
 	}
-	for folder, s := range f.Space {
+	for dir, s := range f.Space {
 		if s.Size > 0 {
-			see(RuleCapacity, folder, float64(s.Used)/float64(s.Size), "make room there, or forget points: weir snapshot retention",
-				"the file system of %s has %s left of %s", folder, humanize.IBytes(s.Size-s.Used), humanize.IBytes(s.Size))
+			see(RuleCapacity, dir, float64(s.Used)/float64(s.Size), api.Step("free space on it, or keep fewer recovery points", "weir snapshot retention VOLUME"),
+				"the file system of %s has %s free of %s", dir, humanize.IBytes(s.Size-s.Used), humanize.IBytes(s.Size))
 		}
 	}
 	for file, end := range f.Certificates {
-		see(RuleCertificate, file, f.Now.Sub(end).Hours()/24, "weir cert renew makes a new one", "certificate %s ends at %s", file,
+		verb := "expires"
+		if end.Before(f.Now) {
+			verb = "expired"
+		}
+		see(RuleCertificate, file, f.Now.Sub(end).Hours()/24, api.Step("to renew it", "weir cert renew"), "certificate %s %s at %s", file, verb,
 			end.Local().Format(time.DateTime))
 	}
 	for what, text := range f.Mismatch {
-		see(RuleMismatch, what, 1, "weir verify names the ranges; weir scrub repairs from other replicas", "%s", text)
+		see(RuleMismatch, what, 1, api.Steps(api.Step("to list the ranges that differ", "weir verify"), api.Step("to repair the provider's copies", "weir scrub")), "%s", text)
 	}
 	for what, text := range f.Twins {
-		see(RuleDuplicateInitiator, what, 1, "give each machine an initiator name of its own, then log in again; on Linux it is in /etc/iscsi/initiatorname.iscsi", "%s", text)
+		see(RuleDuplicateInitiator, what, 1, "give each host its own initiator name, then log in again; on Linux the name is in /etc/iscsi/initiatorname.iscsi", "%s", text)
 	}
 	for volume, r := range f.Scrambled {
 		see(RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
@@ -72,24 +76,45 @@ func Evaluate(f *Facts) (out []Observation) {
 	return append(out, observeHealth(&f.Status, out))
 }
 
-// diskRules maps the state of a standby disk to the rule that reports it.
-var diskRules = map[string]string{"conflict": RuleConflict, "failed": RuleDiskFailed}
-
 func observeGroup(f *Facts, g api.Group, see func(rule, subject string, value float64, action, format string, args ...any)) {
 	if l, ok := f.Lag[g.Name]; ok && l.Bottleneck != api.LagOff {
-		see(RuleLag, g.Name, l.LagSeconds, l.Action, "group %s is %.0f s behind: %s", g.Name, l.LagSeconds, l.Reason)
+		see(RuleLag, g.Name, l.LagSeconds, l.Action, "group %s is %s behind: %s", g.Name, api.Age(l.LagSeconds), l.Reason)
 	}
 	if b := g.Log.BudgetBytes; b > 0 {
-		see(RuleLogBudget, g.Name, float64(g.Log.UsedBytes)/float64(b), "weir group lag says what holds it up; a larger --log-budget gives more time",
+		see(RuleLogBudget, g.Name, float64(g.Log.UsedBytes)/float64(b),
+			api.Step("a larger --log-budget gives more time; to see what slows replication down", "weir group lag "+shell.Word(g.Name)),
 			"the write log of group %s holds %s of %s", g.Name, humanize.IBytes(uint64(g.Log.UsedBytes)), humanize.IBytes(uint64(b)))
 	}
 	if q := g.Quota; q != nil && q.Bytes > 0 {
-		see(RuleQuota, g.Name, float64(q.Held)/float64(q.Bytes), "weir group quota raises it, weir snapshot retention keeps fewer points; at the quota replication waits",
-			"the points of group %s take %s of a quota of %s", g.Name, humanize.IBytes(uint64(q.Held)), humanize.IBytes(uint64(q.Bytes)))
+		see(RuleQuota, g.Name, float64(q.Held)/float64(q.Bytes), api.QuotaAction(g.FullName()),
+			"group %s uses %s of its quota of %s", g.Name, humanize.IBytes(uint64(q.Held)), humanize.IBytes(uint64(q.Bytes)))
 	}
-	stands := g.Replication == "blocked" || g.Replication == "fenced" || g.Replication == "stopped"
-	see(RuleReadOnly, g.Name, boolValue((stands || len(g.Choices) > 0) && !g.Moved), "weir group show lists what can be decided", "group %s: replication %s: %s",
-		g.Name, g.Replication, g.Error)
+	// A group whose certificate is invalid is stopped and cut off, but accepts writes. RuleProviders reports it.
+	stopped := g.Replication == "blocked" || g.Replication == "fenced" || g.Replication == "stopped" && !g.CutOff
+	see(RuleReadOnly, g.Name, boolValue((stopped || len(g.Choices) > 0) && !g.Moved),
+		cmp.Or(g.Health.Action, api.Step("to see what you can decide", "weir group show "+shell.Word(g.Name))),
+		"group %s: %s", g.Name, cmp.Or(g.Health.Reason, g.Error, "replication is "+g.Replication))
+}
+
+// observeRecovery observes the gaps in a group's protection that no other rule reports.
+func observeRecovery(g api.Group) (out []Observation) {
+	r, subject := g.Recovery, g.FullName()
+	switch {
+	case r.Rule == RuleUnprotected && g.Replication == "fenced" && !g.Moved: // RuleReadOnly reports the failover
+	case r.Rule == RuleUnprotected, r.Rule == RuleStandbyMissing:
+		out = append(out, Observation{r.Rule, subject, 1, r.Reason, r.Action})
+	case r.AtRisk(), r.State == api.RecoveryUnknown, r.State == "": // another problem may hide these two
+		out = append(out, unknownValue(RuleUnprotected, subject), unknownValue(RuleStandbyMissing, subject))
+	}
+	switch {
+	case !g.Awaited():
+	case g.LagUnknown:
+		out = append(out, unknownValue(RuleLag, subject))
+	default:
+		out = append(out, Observation{RuleLag, subject, g.LagSeconds, fmt.Sprintf("group %s is %s behind", subject, api.Age(g.LagSeconds)),
+			api.Step("to see what slows it down, run on gateway "+g.Gateway.Name, "weir group lag "+shell.Word(g.Name))})
+	}
+	return out
 }
 
 func boolValue(b bool) float64 {

@@ -16,7 +16,8 @@ func GroupsOf(st *api.Status) func(*Alert) string {
 	}
 	return func(a *Alert) string {
 		switch a.Rule.Name {
-		case RuleLag, RuleLogBudget, RuleReadOnly, RuleQuota, RuleLockedQuota, RuleProviders, RuleGatewaySilent, RuleHealth:
+		case RuleLag, RuleLogBudget, RuleReadOnly, RuleQuota, RuleLockedQuota, RuleProviders, RuleGatewaySilent, RuleUnprotected,
+			RuleStandbyMissing, RuleHealth:
 			return groups[a.Subject]
 		case RuleScrambled, RuleMismatch:
 			return volumes[a.Subject]

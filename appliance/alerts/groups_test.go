@@ -22,7 +22,7 @@ func TestAlertsOfSeveralGroups(t *testing.T) {
 			[]string{RuleProviders + " " + allGroups}},
 		"one gateway": {api.Status{Groups: []api.Group{
 			{Name: "a", Gateway: silent, Volumes: []string{"v"}}, {Name: "b", Gateway: silent, Volumes: []string{"w"}}}},
-			[]string{RuleGatewaySilent + " gw/a"}},
+			[]string{RuleGatewaySilent + " gw"}},
 	} {
 		var got []string
 		for _, o := range Evaluate(&Facts{Status: c.status}) {

@@ -16,10 +16,10 @@ func observeLock(g api.Group) []Observation {
 	if g.Kept == nil || g.Kept.LockDays == 0 || q == nil || q.Bytes == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("the points of the locked group %s take %s of a quota of %s", g.Name, humanize.IBytes(uint64(q.Held)), humanize.IBytes(uint64(q.Bytes)))
+	text := fmt.Sprintf("the locked group %s uses %s of its quota of %s", g.Name, humanize.IBytes(uint64(q.Held)), humanize.IBytes(uint64(q.Bytes)))
 	if growth := g.Kept.GrowthBytes; growth > 0 && !q.Full {
-		text += fmt.Sprintf("; at %s a day it is full in %.1f days", humanize.IBytes(uint64(growth)), float64(q.Bytes-q.Held)/float64(growth))
+		text += fmt.Sprintf("; at %s a day it will be full in %.1f days", humanize.IBytes(uint64(growth)), float64(q.Bytes-q.Held)/float64(growth))
 	}
 	return []Observation{{RuleLockedQuota, g.ID, float64(q.Held) / float64(q.Bytes), text,
-		fmt.Sprintf("at a provider node: weir group quota %s BYTES; at the quota replication waits, and no locked point is given up", shell.Word(g.ID))}}
+		api.Step("replication pauses at the quota, and locked points cannot be deleted; raise it on a provider node", "weir group quota "+shell.Word(g.ID)+" BYTES")}}
 }

@@ -3,6 +3,8 @@ package alerts
 import (
 	"fmt"
 	"time"
+
+	"github.com/weirstor/weir/admin/api"
 )
 
 // Message is the notification that receivers get. Webhooks get it as JSON.
@@ -20,6 +22,7 @@ type Message struct {
 	Unit    string    `json:"unit,omitempty"`
 	Text    string    `json:"text"`
 	Action  string    `json:"action,omitempty"`
+	Runbook string    `json:"runbook,omitempty"` // the page of the manual; see api.RunbookOf
 
 	// AliasOf is set in the copy of a message that is sent under a rule's alias. It is the name of that rule.
 	AliasOf string `json:"alias_of,omitempty"`
@@ -37,6 +40,7 @@ func MessageOf(system string, now time.Time, c Change) Message {
 	return Message{
 		Version: messageVersion, Status: c.Status, System: system, Rule: a.Rule.Name, Level: a.Rule.Level, Subject: a.Subject,
 		Since: a.Since, At: now, Value: a.Value, Limit: a.Rule.Limit, Unit: a.Rule.Unit, Text: a.Text, Action: a.Action,
+		Runbook: api.RunbookOf(a.Rule.Name),
 	}
 }
 
@@ -56,12 +60,22 @@ func (m *Message) subject() string {
 
 // body returns the text of the mail for m.
 func (m *Message) body() string {
+	if m.Status == StatusResolved {
+		return fmt.Sprintf("This problem is resolved: %s\n\n%s", m.Text, m.footer())
+	}
 	s := m.Text + "\n"
 	if m.Action != "" {
 		s += "\ndo: " + m.Action + "\n"
 	}
-	if m.AliasOf != "" {
-		s += fmt.Sprintf("\nThis repeats the alert %s under its older name. To stop these copies, name %[1]s under alerts.rules in the configuration.\n", m.AliasOf)
+	if m.Runbook != "" {
+		s += "\nrunbook: " + m.Runbook + "\n(" + api.ManualHint + ")\n"
 	}
-	return s + fmt.Sprintf("\nsystem %s, rule %s (%s), since %s\n", m.System, m.Rule, m.Level, m.Since.Format(time.RFC3339))
+	return s + "\n" + m.footer()
+}
+
+func (m *Message) footer() (s string) {
+	if m.AliasOf != "" {
+		s = fmt.Sprintf("This repeats the alert %s under its older name. To stop these copies, name %[1]s under alerts.rules in the configuration.\n\n", m.AliasOf)
+	}
+	return s + fmt.Sprintf("system %s, rule %s (%s), since %s\n", m.System, m.Rule, m.Level, m.Since.Format(time.RFC3339))
 }

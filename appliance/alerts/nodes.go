@@ -16,7 +16,7 @@ func observeNodes(c *api.Cluster) (out []Observation) {
 			action = c.Faults[i].Action
 		}
 		out = append(out, Observation{RuleNodeDown, n.Name, boolValue(!n.Reachable),
-			"provider node " + n.Name + " at " + n.Address + " does not answer: " + n.Error, action})
+			"provider node " + n.Name + " at " + n.Address + " is unreachable: " + n.Error, action})
 	}
 	for _, f := range c.Faults {
 		switch f.Kind {

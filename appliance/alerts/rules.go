@@ -23,26 +23,28 @@ type Rule struct {
 
 // The names of the rules.
 const (
-	RuleLag                = "lag"
-	RuleLogBudget          = "log_budget"
-	RuleReadOnly           = "read_only"
-	RuleMismatch           = "verify_mismatch"
-	RuleConflict           = "disk_conflict"
+	RuleLag                = api.RuleLag
+	RuleLogBudget          = api.RuleLogBudget
+	RuleReadOnly           = api.RuleReadOnly
+	RuleMismatch           = api.RuleMismatch
+	RuleConflict           = api.RuleConflict
 	RuleNodeDown           = api.FaultNodeDown
 	RuleMajority           = api.FaultMajority
 	RuleNodeFull           = api.FaultNodeFull
 	RuleBucket             = api.FaultBucket
 	RuleNodeLacks          = api.FaultNodeLacks
-	RuleCapacity           = "capacity"
-	RuleQuota              = "quota"
-	RuleLockedQuota        = "lock_room"
-	RuleCertificate        = "certificate"
-	RuleScrambled          = "scrambled"
-	RuleDuplicateInitiator = "initiator_name"
-	RuleDiskFailed         = "disk_failed"
-	RuleProviders          = "provider_unreachable"
-	RuleGatewaySilent      = "gateway_silent"
-	RuleHealth             = "health"
+	RuleCapacity           = api.RuleCapacity
+	RuleQuota              = api.RuleQuota
+	RuleLockedQuota        = api.RuleLockedQuota
+	RuleCertificate        = api.RuleCertificate
+	RuleScrambled          = api.RuleScrambled
+	RuleDuplicateInitiator = api.RuleDuplicateInitiator
+	RuleDiskFailed         = api.RuleDiskFailed
+	RuleProviders          = api.RuleProviders
+	RuleGatewaySilent      = api.RuleGatewaySilent
+	RuleUnprotected        = api.RuleUnprotected
+	RuleStandbyMissing     = api.RuleStandbyMissing
+	RuleHealth             = api.RuleHealth
 )
 
 // clearFraction is the fraction of its limit to which a value must fall to resolve an alert. The gap prevents flapping.
@@ -51,26 +53,29 @@ const clearFraction = 0.9
 // defaults are the rules before configuration. Rules with a limit of 0 watch a condition: any positive value is a
 // fault.
 var defaults = []Rule{
-	{RuleLag, "warning", 300, 0, "seconds", 30 * time.Second, "age of the oldest write that is not committed, against the recovery point objective (rpo) if one is set", ""},
+	{RuleLag, "warning", api.DefaultLagLimit.Seconds(), 0, "seconds", 30 * time.Second, "the age of the oldest uncommitted write; the limit is the group's RPO, if it has one", ""},
 	{RuleLogBudget, "warning", 0.8, 0, "of the log", 30 * time.Second, "how full the write log is", ""},
-	{RuleReadOnly, "error", 0, 0, "", 0, "the group refuses writes, or its replication stands still", ""},
-	{RuleMismatch, "error", 0, 0, "", 0, "gateway and provider differ in the content of a point, or a replica is damaged", ""},
-	{RuleConflict, "error", 0, 0, "", 0, "a disk was changed by somebody else", ""},
-	{RuleNodeDown, "warning", 0, 0, "", 30 * time.Second, "a provider node does not answer", ""},
-	{RuleMajority, "error", 0, 0, "", 30 * time.Second, "too few provider nodes answer to commit points", ""},
-	{RuleNodeFull, "error", 0, 0, "", 30 * time.Second, "the disk of a provider node is full: new points have a copy less", ""},
-	{RuleBucket, "warning", 0, 0, "", time.Minute, "a provider node can not use the bucket", ""},
-	{RuleNodeLacks, "warning", 0, 0, "", time.Minute, "a provider node lacks points that it should store", ""},
-	{RuleCapacity, "warning", 0.9, 0, "of the file system", time.Minute, "how full the file system of the data folder is", ""},
-	{RuleQuota, "warning", 0.9, 0, "of the quota", 30 * time.Second, "how much of its quota at the provider a group's points take", ""},
-	{RuleLockedQuota, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group takes, which deleting can not relieve", ""},
-	{RuleCertificate, "warning", -14, 0, "days", 0, "a certificate ends: days from its end on, so -14 is two weeks before it", ""},
+	{RuleReadOnly, "error", 0, 0, "", 0, "a group refuses writes, or its replication is waiting for an operator", ""},
+	{RuleMismatch, "error", 0, 0, "", 0, "the gateway and the provider differ at a recovery point, or a replica is damaged", ""},
+	{RuleConflict, "error", 0, 0, "", 0, "a standby disk was changed by another program", ""},
+	{RuleNodeDown, "warning", 0, 0, "", 30 * time.Second, "a provider node is unreachable", ""},
+	{RuleMajority, "error", 0, 0, "", 30 * time.Second, "too few provider nodes are online to commit recovery points", ""},
+	{RuleNodeFull, "error", 0, 0, "", 30 * time.Second, "a provider node's disk is full, so new recovery points have one copy fewer", ""},
+	{RuleBucket, "warning", 0, 0, "", time.Minute, "a provider node cannot use the bucket", ""},
+	{RuleNodeLacks, "warning", 0, 0, "", time.Minute, "a provider node lacks recovery points that it should store", ""},
+	{RuleCapacity, "warning", 0.9, 0, "of the file system", time.Minute, "how full the file system of the data directory is", ""},
+	{RuleQuota, "warning", 0.9, 0, "of the quota", 30 * time.Second, "how much of its quota a group uses", ""},
+	{RuleLockedQuota, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group uses; it cannot free space by deleting points", ""},
+	{RuleCertificate, "warning", -14, 0, "days", 0, "days since a certificate expired; -14 is two weeks before it expires", ""},
 	{RuleScrambled, "error", 64 << 20, 0, "bytes in 5 minutes", 0,
-		"content that could be compressed was overwritten by content that can not: what malware that encrypts does", ""},
-	{RuleDuplicateInitiator, "error", 0, 0, "", 0, "two machines with one initiator name use a volume, and the gateway takes them for one", ""},
-	{RuleDiskFailed, "error", 0, 0, "", 0, "a disk can not be written", ""},
-	{RuleProviders, "error", 0, 0, "", 20 * time.Second, "no provider node answers: new writes have no second copy", ""},
-	{RuleGatewaySilent, "error", 0, 0, "", 25 * time.Second, "a gateway is not heard by the cluster, or has been stopped for a day", ""},
+		"compressible data was overwritten with incompressible data, as ransomware does", ""},
+	{RuleDuplicateInitiator, "error", 0, 0, "", 0, "two hosts use a volume under one initiator name, so the gateway cannot tell them apart", ""},
+	// A disk that cannot be opened when it is added is removed within seconds, and its command reports that.
+	{RuleDiskFailed, "error", 0, 0, "", 10 * time.Second, "a standby disk cannot be written", ""},
+	{RuleProviders, "error", 0, 0, "", 20 * time.Second, "no provider node is reachable, so new writes have no second copy", ""},
+	{RuleGatewaySilent, "error", 0, 0, "", 25 * time.Second, "a gateway is unreachable, or has been stopped for a day", ""},
+	{RuleUnprotected, "warning", 0, 0, "", 5 * time.Minute, "a group was cut over or failed over and is not protected again, is not replicated, or is in a first sync", ""},
+	{RuleStandbyMissing, "warning", 0, 0, "", 5 * time.Minute, "a volume that should have a standby disk has none", ""},
 	{RuleHealth, "warning", 0, 0, "", time.Minute, "the state is not ok, and no other rule says why", ""},
 }
 

@@ -18,6 +18,7 @@ func unknownValue(rule, subject string) Observation {
 // needCluster lists the rules that cannot be evaluated without a response from the cluster.
 var needCluster = []string{
 	RuleConflict, RuleDiskFailed, RuleNodeDown, RuleMajority, RuleNodeFull, RuleNodeLacks, RuleBucket, RuleQuota, RuleLockedQuota, RuleGatewaySilent,
+	RuleStandbyMissing,
 }
 
 // observeProviders returns the observations for an outage in which no provider node is reachable.
@@ -28,47 +29,62 @@ func observeProviders(st *api.Status) (out []Observation) {
 	for _, rule := range needCluster {
 		out = append(out, unknownValue(rule, ""))
 	}
-	for _, g := range st.Groups {
-		if g.CutOff {
-			out = append(out, Observation{RuleProviders, g.Name, 1, st.Outage.Text() + "; " + g.ExposureText(), api.OutageAction})
-		}
+	if st.Role == api.RoleProvider { // it learns about the groups from the cluster
+		out = append(out, unknownValue(RuleLag, ""), unknownValue(RuleUnprotected, ""))
 	}
-	if n := len(out) - len(needCluster); n > 1 { // the groups share one link, so raise one alert
-		return append(out[:len(needCluster)], Observation{RuleProviders, allGroups, 1,
-			fmt.Sprintf("%s; %d groups send nothing", st.Outage.Text(), n), api.OutageAction})
+	cut := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return !g.CutOff })
+	if len(cut) == 0 {
+		return out
 	}
-	return out
+	g, cause, action := cut[0], st.Outage.Text(), api.ReconnectAction
+	if g.Replication == "stopped" { // the cluster does not accept the gateway's certificate
+		cause, action = g.Error, g.Health.Action
+	}
+	if len(cut) > 1 { // the groups share one link, so raise one alert
+		return append(out, Observation{RuleProviders, allGroups, 1, fmt.Sprintf("%s; %d groups are not being replicated", cause, len(cut)), action})
+	}
+	return append(out, Observation{RuleProviders, g.Name, 1, cause + "; " + g.ExposureText(), action})
 }
 
 // observeGateways observes, at a provider, whether the gateways are in contact. If there are several and all are
 // unreachable, it raises a single alert, because the fault is then probably at the provider's site.
 func observeGateways(groups []api.Group) (out []Observation) {
-	var texts []string
-	missed := make(map[string]bool)
+	count := make(map[string]int) // of the groups with volumes, by gateway
+	for _, g := range groups {
+		if g.Gateway != nil && len(g.Volumes) > 0 {
+			count[g.Gateway.Name]++
+		}
+	}
+	// The subject must not change when one of the gateway's groups is failed over.
+	subject := func(g api.Group) string {
+		if count[g.Gateway.Name] > 1 {
+			return g.Gateway.Name
+		}
+		return g.FullName()
+	}
 	gateways, allSilent := make(map[string]bool), true
 	for _, g := range groups {
 		if !g.Awaited() {
 			continue
 		}
 		gateways[g.Gateway.Name], allSilent = true, allSilent && g.Gateway.State == api.GatewaySilent
-		if g.GatewayMissed() && missed[g.Gateway.Name] {
-			continue // one alert per gateway
-		} else if g.GatewayMissed() {
-			missed[g.Gateway.Name] = true
-			texts = append(texts, g.ContactText())
-			out = append(out, Observation{RuleGatewaySilent, g.FullName(), 1, g.ContactText(), g.FailoverAction()})
-		} else if g.Gateway.State == api.GatewayUnknown {
-			out = append(out, unknownValue(RuleGatewaySilent, g.FullName()), unknownValue(RuleGatewaySilent, allGateways))
+		if g.Gateway.State == api.GatewayUnknown {
+			out = append(out, unknownValue(RuleGatewaySilent, subject(g)), unknownValue(RuleGatewaySilent, allGateways))
 		}
+	}
+	var texts []string
+	for _, m := range api.MissedGateways(groups) {
+		texts = append(texts, m[0].Gateway.Text())
+		out = append(out, Observation{RuleGatewaySilent, subject(m[0]), 1, m.Text(), m[0].FailoverAction()})
 	}
 	if len(gateways) < 2 || !allSilent {
 		return out
 	}
 	if len(texts) > gatewayNamesMax {
-		texts = append(texts[:gatewayNamesMax], "weir status lists the others")
+		texts = append(texts[:gatewayNamesMax], fmt.Sprintf("and %d more", len(texts)-gatewayNamesMax))
 	}
-	return []Observation{unknownValue(RuleGatewaySilent, ""), {RuleGatewaySilent, allGateways, 1, "no gateway is heard: " + strings.Join(texts, "; "),
-		"look at this side's link first; for each site that is lost: weir failover GATEWAY/GROUP"}}
+	return []Observation{unknownValue(RuleGatewaySilent, ""), {RuleGatewaySilent, allGateways, 1, "no gateway is online: " + strings.Join(texts, "; "),
+		api.Step("check this site's link first; then, for each site that is lost", "weir failover GATEWAY")}}
 }
 
 const (
@@ -96,6 +112,9 @@ func observeHealth(st *api.Status, others []Observation) Observation {
 func isExplained(h api.Health, others []Observation) bool {
 	return h.State == api.HealthDegraded && slices.ContainsFunc(defaults, func(r Rule) bool {
 		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }
+		if r.Name == RuleLag || r.Name == RuleUnprotected || r.Name == RuleStandbyMissing { // these must not hide a fault of a component
+			return h.Rule == r.Name
+		}
 		return (r.Limit == 0 || r.Name == RuleQuota) && slices.ContainsFunc(others, wrong)
 	})
 }

@@ -26,16 +26,27 @@ func TestSites(t *testing.T) {
 	outage := func(g api.Group) api.Status {
 		return api.Status{Health: degraded, Outage: &api.Outage{Reason: "refused"}, Groups: []api.Group{g}}
 	}
+	twoGroups := func(first string) api.Status {
+		st := gateways(0, first, "silent")
+		st.Groups[1].Name, st.Groups[1].Gateway.Name = "shop", "a"
+		return st
+	}
+	behind, noDisk := gateways(0, "heard"), gateways(0, "heard")
+	behind.Groups[0].LagSeconds = 301
+	noDisk.Groups[0].Recovery = api.Recovery{State: api.RecoveryStandbyMissing, Rule: RuleStandbyMissing}
 	for name, steps := range map[string][]step{
 		"silent over a restart of the cluster": {
 			{gateways(0, "unknown"), ""}, {gateways(0, "silent"), "firing gateway_silent a/main"},
 			{gateways(0, "unknown"), ""}, {gateways(0, "moved"), "resolved gateway_silent a/main"}},
+		"a failover of one group starts no second alert": {{twoGroups("silent"), "firing gateway_silent a"}, {twoGroups("moved"), ""}},
+		"the standby site sees lag":                      {{behind, "firing lag a/main"}, {gateways(0, "heard"), "resolved lag a/main"}},
+		"an outage does not resolve a missing disk":      {{noDisk, ""}, {noDisk, "firing standby_missing a/main"}, {api.Status{Outage: &api.Outage{}}, ""}},
 		"stopped": {{gateways(time.Hour, "stopped"), ""}, {gateways(25*time.Hour, "stopped"), "firing gateway_silent a/main"}},
 		"one, then all": {
 			{gateways(0, "heard", "silent", "heard"), "firing gateway_silent b/main"},
 			{gateways(0, "silent", "silent", "silent"), "firing gateway_silent all"}},
 		"a standby gateway without volumes": {{api.Status{Groups: []api.Group{{Gateway: &api.GatewayContact{Name: "a", State: "silent"}}}}, ""}},
-		"an outage mends no disk": {
+		"an outage repairs no disk": {
 			{api.Status{Health: degraded, Disks: []api.Disk{{Place: "/d", State: "failed"}}}, "firing disk_failed /d"},
 			{outage(api.Group{Name: "main", CutOff: true}), "firing provider_unreachable main"},
 			{api.Status{}, "resolved disk_failed /d, resolved provider_unreachable main"}},

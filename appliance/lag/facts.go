@@ -32,6 +32,9 @@ type Facts struct {
 	Trouble rpc.RetryReason // why calls are being retried
 	Queued  int64           // bytes in the kernel's send queue
 
+	Limit       *api.Limit // the bandwidth limit, if it has recently delayed the group's traffic
+	SharedLimit bool       // that limit is the gateway's, which all groups without their own share
+
 	Nodes, Reachable int // total and reachable provider nodes; both 0: unknown
 
 	Refused error              // why the provider refuses recovery points; nil if it accepts them

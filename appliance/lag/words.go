@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
@@ -24,24 +25,24 @@ func (f *Facts) describeBottleneck(bottleneck string, t stages.Times) (reason, a
 		return "replication is off: nothing is sent", "start the gateway with --replication on"
 	case api.LagOperator:
 		if f.Damage != nil {
-			return "replication stands still: " + f.Damage.Error(), replicate.DamageAdvice
+			return "replication has stalled: " + f.Damage.Error(), replicate.DamageAdvice
 		}
-		return "replication stands still: " + f.Reason, "weir group show lists what can be decided"
+		return "replication has stalled: " + f.Reason, api.Step("to see what you can decide", "weir group show "+shell.Word(f.Group))
 	case api.LagSource:
 		return f.describeCaughtUp(t), ""
 	case api.LagPackaging:
 		return f.packaging(t)
 	case api.LagGatewayDisk:
-		return fmt.Sprintf("the gateway's own disk: recording what is sent and what came of it took %s of the time", percentOf(t, stages.Log)) + f.rates(),
-			"look for what else writes to the disk of the data folder, or put it on a faster one"
+		return fmt.Sprintf("the gateway's own disk: recording commits took %s of the time", percentOf(t, stages.Log)) + f.rates(),
+			"find out what else uses the disk of the data directory, or move the directory to a faster disk"
 	case api.LagLink:
 		return f.link(t)
 	case api.LagProviderDisk:
 		if f.outOfSpace() {
 			return f.describeSpace()
 		}
-		return fmt.Sprintf("the provider's disk: waiting until what was sent is on stable storage took %s of the time", percentOf(t, stages.ProviderDisk)) + f.rates(),
-			"weir doctor on the provider measures its disk; look for what else writes there, or move the data folder to a faster one"
+		return fmt.Sprintf("the provider's disk: syncing the data that was sent took %s of the time", percentOf(t, stages.ProviderDisk)) + f.rates(),
+			api.Step("find out what else uses that disk, or replace it with a faster one; to measure it, run on the provider node", "weir doctor")
 	}
 	return f.quorum(t)
 }
@@ -61,40 +62,55 @@ func (f *Facts) packaging(t stages.Times) (reason, action string) {
 	}
 	reason = fmt.Sprintf("packaging on the gateway: it took %s of the time", percentOf(t, stages.Packaging))
 	if cpu < lowUtilization {
-		return reason + fmt.Sprintf(" and got %.0f %% of a processor; the rest it waited, for old content from the disk or for a processor", 100*cpu) + f.rates(),
-			"look for other work on the gateway (packaging gives way to everything), and at the disk of the data folder"
+		return reason + fmt.Sprintf(" and got %.0f %% of a processor; otherwise it waited for the disk or for a processor", 100*cpu) + f.rates(),
+			"look for other load on the gateway and its disk, because packaging has the lowest priority"
 	}
 	return reason + fmt.Sprintf(", at %.0f %% of a processor", 100*cpu) + f.rates(),
-		"weir volume sensitivity NAME fast makes it look less hard; a faster processor helps, and for new content up to five cores do"
+		api.Step("a faster processor helps, and up to five cores for new data; to spend less time on packaging", "weir volume sensitivity VOLUME fast")
 }
 
 func (f *Facts) link(t stages.Times) (reason, action string) {
 	if f.unreachable() {
-		reason = "no provider is reached"
+		reason = "no provider is reachable"
 		if err := f.Trouble.Err; err != nil {
-			reason = fmt.Sprintf("no provider is reached: %s", rpc.Cause(err))
+			reason = fmt.Sprintf("no provider is reachable: %s", rpc.Cause(err))
 		} else if f.Reason != "" {
 			reason += ": " + f.Reason
 		}
-		return reason, "look at the network and at the providers; it is tried again by itself, and in mode async hosts go on writing; " +
-			"if all providers have moved, start the gateway with --providers HOST:PORT of one that runs"
+		return reason, api.Steps(api.ReconnectAction, "if all nodes have moved, start the gateway with --providers HOST:PORT of one that is running")
 	}
-	reason = fmt.Sprintf("the link to the provider: bytes on their way took %s of the time", percentOf(t, stages.Link))
+	if f.Limit != nil {
+		return f.limited()
+	}
+	reason = fmt.Sprintf("the link to the provider: sending took %s of the time", percentOf(t, stages.Link))
 	if d := t[stages.Link].Seconds(); d > 0 && f.Stages.Recent.PackBytes > 0 {
 		reason += fmt.Sprintf(", it carried %s/s", size(float64(f.Stages.Recent.PackBytes)/d))
 	}
 	if host := f.Stages.Recent.HostBytes; host > 0 && f.Dirtying > 0 {
-		reason += fmt.Sprintf("; what hosts write now needs %s/s after packaging", size(f.Dirtying*float64(f.Stages.Recent.PackBytes)/float64(host)))
+		reason += fmt.Sprintf("; the hosts' current writes need %s/s after packaging", size(f.Dirtying*float64(f.Stages.Recent.PackBytes)/float64(host)))
 	}
-	return reason + f.rates(), "weir volume sensitivity NAME thorough sends fewer bytes; weir plan says what a faster link would bring"
+	return reason + f.rates(), api.Steps(api.Step("to send fewer bytes", "weir volume sensitivity VOLUME thorough"),
+		api.Step("to estimate the effect of a faster link", "weir plan"))
+}
+
+// limited describes a group that its bandwidth limit holds back.
+func (f *Facts) limited() (reason, action string) {
+	reason = "it is held back by its own bandwidth limit of " + f.Limit.InForce
+	if f.SharedLimit {
+		reason = "it is held back by the gateway's bandwidth limit of " + f.Limit.InForce + ", which it shares with the other groups"
+	}
+	if !f.Limit.Until.IsZero() {
+		reason += ", until " + f.Limit.Until.Local().Format(time.DateTime)
+	}
+	return reason + f.rates(), api.Step("to raise or remove the limit for this group", "weir group limit unlimited "+shell.Word(f.Group))
 }
 
 func (f *Facts) describeSpace() (reason, action string) {
 	if errors.Is(f.Refused, rpc.ErrQuota) {
-		return "the group is at its quota: " + f.Refused.Error(), "weir group quota raises it, weir snapshot retention keeps fewer points"
+		return "the provider accepts no new points: " + f.Refused.Error(), api.QuotaAction(f.Group)
 	}
 	var reasons []string
-	action = "make room on the disks of the provider nodes, delete snapshots, or shorten retention; it goes on by itself"
+	action = "free space on the provider nodes, delete snapshots, or shorten retention; replication resumes automatically"
 	for _, x := range f.faults(api.FaultNodeFull) {
 		reasons = append(reasons, x.Reason)
 	}
@@ -102,20 +118,20 @@ func (f *Facts) describeSpace() (reason, action string) {
 		return strings.Join(reasons, "; "), action
 	}
 	if away := f.faults(api.FaultBucket); len(away) > 0 {
-		return "as much waits for the bucket as may: " + away[0].Reason, away[0].Action
+		return "the queue for the bucket is full: " + away[0].Reason, away[0].Action
 	}
-	return fmt.Sprintf("the provider has no room: %v", f.Refused), action
+	return fmt.Sprintf("the provider has no free space: %v", f.Refused), action
 }
 
 func (f *Facts) quorum(t stages.Times) (reason, action string) {
-	action = "start the nodes that do not answer, or look at the network between the nodes: weir cluster status names them"
+	action = api.Step("start any unreachable nodes, or check the network between the nodes; to list them", "weir cluster status")
 	if lost := f.faults(api.FaultMajority); len(lost) > 0 {
 		action = lost[0].Action
 	}
 	if f.quorumLost() {
 		reason = "the provider cluster has no quorum"
 		if f.Nodes > 0 {
-			reason += fmt.Sprintf(": %d of %d nodes answer", f.Reachable, f.Nodes)
+			reason += fmt.Sprintf(": %d of %d nodes are online", f.Reachable, f.Nodes)
 		}
 		if err := f.Trouble.Err; err != nil {
 			reason += fmt.Sprintf(", since %s: %v", f.Trouble.Since.Format(time.TimeOnly), err)
@@ -124,7 +140,7 @@ func (f *Facts) quorum(t stages.Times) (reason, action string) {
 	}
 	reason = fmt.Sprintf("the provider cluster's quorum: waiting for other nodes took %s of the time", percentOf(t, stages.Quorum)) + f.rates()
 	if f.Nodes > 0 && f.Reachable < f.Nodes {
-		reason += fmt.Sprintf("; %d of %d nodes answer", f.Reachable, f.Nodes)
+		reason += fmt.Sprintf("; %d of %d nodes are online", f.Reachable, f.Nodes)
 	}
 	return reason, action
 }

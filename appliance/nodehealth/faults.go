@@ -22,11 +22,11 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 			full = append(full, api.ClusterFault{Kind: api.FaultNodeFull, Node: name,
 				Reason: fmt.Sprintf("the disk of provider node %s is full (%s free of %s): it stores no new points", name,
 					humanize.IBytes(n.GetFreeBytes()), humanize.IBytes(n.GetDiskBytes())),
-				Action: "make room on the disk of " + name + ", delete snapshots, or shorten retention; it catches up by itself"})
+				Action: "free space on " + name + ", delete snapshots, or shorten retention; the node catches up automatically"})
 		}
 		if text := n.GetBucketError(); text != "" {
 			buckets = append(buckets, api.ClusterFault{Kind: api.FaultBucket, Node: name,
-				Reason: fmt.Sprintf("provider node %s can not use the bucket: %s", name, text), Action: n.GetBucketAdvice()})
+				Reason: fmt.Sprintf("provider node %s cannot use the bucket: %s", name, text), Action: n.GetBucketAdvice()})
 		}
 		for _, s := range n.GetShortfalls() {
 			f := shortfall(name, s)
@@ -35,8 +35,8 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 			}
 		}
 		if !n.GetReachable() && !lost {
-			down = append(down, api.ClusterFault{Kind: api.FaultNodeDown, Node: name, Reason: "provider node " + name + " does not answer",
-				Action: "start it again; if its machine is lost, at a provider node: weir cluster replace " + shell.Word(name)})
+			down = append(down, api.ClusterFault{Kind: api.FaultNodeDown, Node: name, Reason: "provider node " + name + " is unreachable",
+				Action: api.Step("start it again; if its machine is lost, run on a provider node", "weir cluster replace "+shell.Word(name))})
 		}
 	}
 	if lost {
@@ -48,35 +48,35 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 // Majority reports whether the cluster has lost its quorum, and describes that fault. Without a quorum, the cluster
 // cannot even remove the unreachable nodes.
 func Majority(st *rpc.StatusReply) (fault api.ClusterFault, lost bool) {
-	var silent []string
+	var unreachable []string
 	voters := 0
 	for _, n := range st.GetNodes() {
 		if n.GetVoter() {
 			voters++
 			if !n.GetReachable() {
-				silent = append(silent, n.GetName())
+				unreachable = append(unreachable, n.GetName())
 			}
 		}
 	}
-	if len(silent) == 0 || voters-len(silent) > voters/2 || st.GetLeader() != "" {
+	if len(unreachable) == 0 || voters-len(unreachable) > voters/2 || st.GetLeader() != "" {
 		return fault, false
 	}
-	reason := fmt.Sprintf("the provider cluster has lost its majority and takes in no points: node %s has no answer from %s",
-		st.GetNode(), strings.Join(silent, ", "))
+	reason := fmt.Sprintf("the provider cluster has lost its majority and accepts no new points: node %s cannot reach %s",
+		st.GetNode(), strings.Join(unreachable, ", "))
 	if slices.ContainsFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return g.GetVerified().GetEnd() != g.GetHead().GetEnd() }) {
 		reason += "; it has not stored all committed points yet, and a recovery now would leave those out"
 	}
 	return api.ClusterFault{Kind: api.FaultMajority, Node: st.GetNode(), Reason: reason,
-		Action: fmt.Sprintf("start the provider nodes that do not answer; only if they are lost for good, stop %s and run there: weir provider recover --force",
-			st.GetNode())}, true
+		Action: api.Step("start the unreachable nodes; only if they are permanently lost, stop "+st.GetNode()+" and run there", "weir provider recover --force")}, true
 }
 
 // Removed returns the health of a process whose node was removed from its cluster.
 func Removed(role api.Role, node string) api.Health {
-	reason := "node " + node + " was removed from its cluster: it gets no points, and what it holds is out of date"
+	reason := "node " + node + " was removed from its cluster: it receives no new points, and its data is out of date"
 	if role == api.RoleAll {
-		return api.Health{State: api.HealthDegraded, Reason: reason, Action: "stop weir up, and start weir gateway on the same data folder"}
+		return api.Health{State: api.HealthDegraded, Reason: reason, Action: "stop weir up, and start weir gateway on the same data directory"}
 	}
 	return api.Health{State: api.HealthFailed, Reason: reason,
-		Action: "stop it; to use the machine again, empty its data folder and let it join: weir cluster token at a member, weir cluster join here"}
+		Action: api.Steps(api.Step("stop it; to use the machine again, empty its data directory and create a token on a member", "weir cluster token"),
+			api.Step("then join from this machine", "weir cluster join TOKEN"))}
 }

@@ -40,11 +40,11 @@ func TestFaults(t *testing.T) {
 
 func TestShortfalls(t *testing.T) {
 	for want, s := range map[string]*rpc.Shortfall{
-		"provider node p1 can not take in 3 points of group g: why; provider node p2 can not take in 3 points of group g: why": {Behind: 3, Error: "why"},
+		"provider node p1 cannot ingest 3 points of group g: why; provider node p2 cannot ingest 3 points of group g: why": {Behind: 3, Error: "why"},
 		"provider node p1 still has to copy 1 point of group g from other nodes; provider node p2 still has to copy 1 point of group g from other nodes": {
 			Behind: 1, Passed: 2},
-		"provider node p1 lacks 2 points of group g, so there is a copy less; provider node p2 lacks 2 points of group g, so there is a copy less": {Passed: 2},
-		"no provider node stores 2 points of group g; the oldest is monday":                                                                        {Passed: 1, Lost: 2, OldestLost: "monday"},
+		"provider node p1 lacks 2 points of group g, which therefore have one copy fewer; provider node p2 lacks 2 points of group g, which therefore have one copy fewer": {Passed: 2},
+		"no provider node stores 2 points of group g; the oldest is monday":                                                                                                {Passed: 1, Lost: 2, OldestLost: "monday"},
 	} {
 		s.GroupName = "g"
 		st := &rpc.StatusReply{}

@@ -18,17 +18,17 @@ func shortfall(node string, s *rpc.Shortfall) api.ClusterFault {
 	}
 	switch {
 	case s.GetError() != "":
-		f.Reason = fmt.Sprintf("provider node %s can not take in %s: %s", node, of(s.GetBehind()), s.GetError())
-		f.Action = "start nodes that do not answer; if something is damaged, run weir scrub; it is tried again by itself"
+		f.Reason = fmt.Sprintf("provider node %s cannot ingest %s: %s", node, of(s.GetBehind()), s.GetError())
+		f.Action = api.Step("the node retries automatically; start any unreachable nodes, and to repair damage", "weir scrub")
 	case s.GetBehind() > 0:
 		f.Reason = fmt.Sprintf("provider node %s still has to copy %s from other nodes", node, of(s.GetBehind()))
-		f.Action = "keep the other nodes running; it catches up by itself"
+		f.Action = "keep the other nodes running; the node catches up automatically"
 	case s.GetLost() > 0:
 		f.Reason = fmt.Sprintf("no provider node stores %s; the oldest is %s", of(s.GetLost()), s.GetOldestLost())
-		f.Action = "such a point can not be read: delete it with weir snapshot delete, or leave it to retention if it has no name"
+		f.Action = api.Step("these points cannot be read; retention removes those without a name, and to delete a snapshot", "weir snapshot delete VOLUME@NAME")
 	default:
-		f.Reason = fmt.Sprintf("provider node %s lacks %s, so there is a copy less", node, of(s.GetPassed()))
-		f.Action = "let a new node join, which copies all points; then: weir cluster remove " + shell.Word(node)
+		f.Reason = fmt.Sprintf("provider node %s lacks %s, which therefore have one copy fewer", node, of(s.GetPassed()))
+		f.Action = api.Step("add a new node, which copies all points, and then remove this one", "weir cluster remove "+shell.Word(node))
 	}
 	return f
 }

@@ -30,6 +30,33 @@ type Report struct {
 
 	More     []GroupReport `json:"more,omitempty"`     // the gateway's other groups that lag or were cut over
 	Complete bool          `json:"complete,omitempty"` // unlisted groups have no lag and were not cut over
+
+	Policies []Policy `json:"policies,omitempty"` // the gateway's default, and the groups that differ from it
+}
+
+// Policy is the protection that a gateway expects for a group. The cluster only stores and relays it.
+type Policy struct {
+	Group    ident.UUID    `json:"group"` // zero for the gateway's default
+	LagLimit time.Duration `json:"lag_limit"`
+	Standby  string        `json:"standby,omitempty"`
+	Exempt   []ident.UUID  `json:"exempt,omitempty"`  // volumes that need no standby disk
+	Retired  bool          `json:"retired,omitempty"` // the gateway no longer has the group
+}
+
+// PolicyOf returns the policy for one of the gateway's groups, and whether r has one. r may be nil.
+func (r *Report) PolicyOf(group ident.UUID) (p Policy, found bool) {
+	if r == nil {
+		return p, false
+	}
+	for _, x := range r.Policies {
+		if x.Group == group {
+			return x, true
+		}
+		if x.Group.IsZero() {
+			p, found = x, true
+		}
+	}
+	return p, found
 }
 
 // GroupReport is the part of a Report that describes one group.

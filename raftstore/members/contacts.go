@@ -48,6 +48,13 @@ type (
 		GetLeaving() bool
 		GetComplete() bool
 	}
+	groupPolicy interface {
+		GetGroup() []byte
+		GetLagLimitMs() int64
+		GetStandby() string
+		GetExempt() [][]byte
+		GetRetired() bool
+	}
 )
 
 func toGroupReport(m groupReport) contact.GroupReport {
@@ -55,12 +62,41 @@ func toGroupReport(m groupReport) contact.GroupReport {
 	return contact.GroupReport{Group: group, Lag: max(time.Duration(m.GetLagMs())*time.Millisecond, 0), Moved: m.GetMoved()}
 }
 
+func toPolicy(m groupPolicy) contact.Policy {
+	group, _ := rpc.ToUUID(m.GetGroup()) // zero for the default
+	p := contact.Policy{Group: group, LagLimit: max(time.Duration(m.GetLagLimitMs())*time.Millisecond, 0), Retired: m.GetRetired()}
+	if s := m.GetStandby(); len(s) <= standbyBytesMax {
+		p.Standby = s
+	}
+	for _, b := range m.GetExempt() {
+		if volume, err := rpc.ToUUID(b); err == nil {
+			p.Exempt = append(p.Exempt, volume)
+		}
+	}
+	return p
+}
+
+// standbyBytesMax bounds a text that a gateway chooses and every node stores.
+const standbyBytesMax = 16
+
+// FromPolicy converts a policy to its protobuf form, without the group's ID.
+func FromPolicy(p contact.Policy) *rpc.GroupPolicy {
+	m := &rpc.GroupPolicy{LagLimitMs: p.LagLimit.Milliseconds(), Standby: p.Standby, Retired: p.Retired}
+	for _, volume := range p.Exempt {
+		m.Exempt = append(m.Exempt, volume[:])
+	}
+	return m
+}
+
 // ToGatewayReport converts a gateway's status report from its protobuf form.
-func ToGatewayReport[G groupReport](m gatewayReport, more []G) *contact.Report {
+func ToGatewayReport[G groupReport, P groupPolicy](m gatewayReport, more []G, policies []P) *contact.Report {
 	first := toGroupReport(m)
 	r := &contact.Report{Group: first.Group, Lag: first.Lag, Moved: first.Moved, Leaving: m.GetLeaving(), Complete: m.GetComplete()}
 	for _, g := range more {
 		r.More = append(r.More, toGroupReport(g))
+	}
+	for _, p := range policies {
+		r.Policies = append(r.Policies, toPolicy(p))
 	}
 	return r
 }
@@ -76,6 +112,10 @@ func FromCalls(calls []contact.Call) []*peer.GatewayCall {
 			for _, g := range r.More {
 				m.More = append(m.More, &peer.CallGroup{Group: g.Group[:], LagMs: g.Lag.Milliseconds(), Moved: g.Moved})
 			}
+			for _, p := range r.Policies {
+				x := FromPolicy(p)
+				m.Policies = append(m.Policies, &peer.CallPolicy{Group: p.Group[:], LagLimitMs: x.LagLimitMs, Standby: x.Standby, Exempt: x.Exempt, Retired: x.Retired})
+			}
 		}
 		out[i] = m
 	}
@@ -88,7 +128,7 @@ func ToCalls(calls []*peer.GatewayCall) []contact.Call {
 	for i, m := range calls {
 		out[i] = contact.Call{Gateway: m.GetGateway(), Stamp: m.GetStamp(), Age: time.Duration(m.GetAgeMs()) * time.Millisecond}
 		if len(m.GetGroup()) > 0 {
-			out[i].Report = ToGatewayReport(m, m.GetMore())
+			out[i].Report = ToGatewayReport(m, m.GetMore(), m.GetPolicies())
 		}
 	}
 	return out

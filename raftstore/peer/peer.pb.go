@@ -266,6 +266,7 @@ type GatewayCall struct {
 	Leaving       bool                   `protobuf:"varint,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	More          []*CallGroup           `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`
 	Complete      bool                   `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
+	Policies      []*CallPolicy          `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -363,6 +364,89 @@ func (x *GatewayCall) GetComplete() bool {
 	return false
 }
 
+func (x *GatewayCall) GetPolicies() []*CallPolicy {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
+type CallPolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	LagLimitMs    int64                  `protobuf:"varint,2,opt,name=lag_limit_ms,json=lagLimitMs,proto3" json:"lag_limit_ms,omitempty"`
+	Standby       string                 `protobuf:"bytes,3,opt,name=standby,proto3" json:"standby,omitempty"`
+	Exempt        [][]byte               `protobuf:"bytes,4,rep,name=exempt,proto3" json:"exempt,omitempty"`
+	Retired       bool                   `protobuf:"varint,5,opt,name=retired,proto3" json:"retired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CallPolicy) Reset() {
+	*x = CallPolicy{}
+	mi := &file_peer_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallPolicy) ProtoMessage() {}
+
+func (x *CallPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallPolicy.ProtoReflect.Descriptor instead.
+func (*CallPolicy) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CallPolicy) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *CallPolicy) GetLagLimitMs() int64 {
+	if x != nil {
+		return x.LagLimitMs
+	}
+	return 0
+}
+
+func (x *CallPolicy) GetStandby() string {
+	if x != nil {
+		return x.Standby
+	}
+	return ""
+}
+
+func (x *CallPolicy) GetExempt() [][]byte {
+	if x != nil {
+		return x.Exempt
+	}
+	return nil
+}
+
+func (x *CallPolicy) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
 type CallGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -374,7 +458,7 @@ type CallGroup struct {
 
 func (x *CallGroup) Reset() {
 	*x = CallGroup{}
-	mi := &file_peer_proto_msgTypes[5]
+	mi := &file_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +470,7 @@ func (x *CallGroup) String() string {
 func (*CallGroup) ProtoMessage() {}
 
 func (x *CallGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[5]
+	mi := &file_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +483,7 @@ func (x *CallGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallGroup.ProtoReflect.Descriptor instead.
 func (*CallGroup) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{5}
+	return file_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CallGroup) GetGroup() []byte {
@@ -432,7 +516,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_peer_proto_msgTypes[6]
+	mi := &file_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +528,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[6]
+	mi := &file_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +541,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{6}
+	return file_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReportRequest) GetCalls() []*GatewayCall {
@@ -493,7 +577,7 @@ type ReportReply struct {
 
 func (x *ReportReply) Reset() {
 	*x = ReportReply{}
-	mi := &file_peer_proto_msgTypes[7]
+	mi := &file_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -505,7 +589,7 @@ func (x *ReportReply) String() string {
 func (*ReportReply) ProtoMessage() {}
 
 func (x *ReportReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[7]
+	mi := &file_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -518,7 +602,7 @@ func (x *ReportReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportReply.ProtoReflect.Descriptor instead.
 func (*ReportReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{7}
+	return file_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReportReply) GetAppliedIndex() uint64 {
@@ -662,7 +746,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_peer_proto_msgTypes[8]
+	mi := &file_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +758,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[8]
+	mi := &file_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +771,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{8}
+	return file_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupReport) GetGroup() []byte {
@@ -749,7 +833,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_peer_proto_msgTypes[9]
+	mi := &file_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +845,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[9]
+	mi := &file_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +858,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{9}
+	return file_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Gap) GetFirst() uint64 {
@@ -803,7 +887,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_peer_proto_msgTypes[10]
+	mi := &file_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +899,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[10]
+	mi := &file_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +912,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{10}
+	return file_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EnrollRequest) GetSecret() []byte {
@@ -870,7 +954,7 @@ type EnrollReply struct {
 
 func (x *EnrollReply) Reset() {
 	*x = EnrollReply{}
-	mi := &file_peer_proto_msgTypes[11]
+	mi := &file_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -882,7 +966,7 @@ func (x *EnrollReply) String() string {
 func (*EnrollReply) ProtoMessage() {}
 
 func (x *EnrollReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[11]
+	mi := &file_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -895,7 +979,7 @@ func (x *EnrollReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollReply.ProtoReflect.Descriptor instead.
 func (*EnrollReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EnrollReply) GetCertificate() []byte {
@@ -929,7 +1013,7 @@ type SignRequest struct {
 
 func (x *SignRequest) Reset() {
 	*x = SignRequest{}
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1025,7 @@ func (x *SignRequest) String() string {
 func (*SignRequest) ProtoMessage() {}
 
 func (x *SignRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1038,7 @@ func (x *SignRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignRequest.ProtoReflect.Descriptor instead.
 func (*SignRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SignRequest) GetHash() []byte {
@@ -981,7 +1065,7 @@ type SignReply struct {
 
 func (x *SignReply) Reset() {
 	*x = SignReply{}
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1077,7 @@ func (x *SignReply) String() string {
 func (*SignReply) ProtoMessage() {}
 
 func (x *SignReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1090,7 @@ func (x *SignReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignReply.ProtoReflect.Descriptor instead.
 func (*SignReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SignReply) GetCertificate() []byte {
@@ -1033,7 +1117,7 @@ type HereRequest struct {
 
 func (x *HereRequest) Reset() {
 	*x = HereRequest{}
-	mi := &file_peer_proto_msgTypes[14]
+	mi := &file_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1129,7 @@ func (x *HereRequest) String() string {
 func (*HereRequest) ProtoMessage() {}
 
 func (x *HereRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[14]
+	mi := &file_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1142,7 @@ func (x *HereRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HereRequest.ProtoReflect.Descriptor instead.
 func (*HereRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HereRequest) GetId() string {
@@ -1088,7 +1172,7 @@ type HereReply struct {
 
 func (x *HereReply) Reset() {
 	*x = HereReply{}
-	mi := &file_peer_proto_msgTypes[15]
+	mi := &file_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1184,7 @@ func (x *HereReply) String() string {
 func (*HereReply) ProtoMessage() {}
 
 func (x *HereReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[15]
+	mi := &file_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1197,7 @@ func (x *HereReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HereReply.ProtoReflect.Descriptor instead.
 func (*HereReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HereReply) GetId() string {
@@ -1173,7 +1257,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x05freed\x18\x02 \x01(\x04R\x05freed\"4\n" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
-	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xf5\x01\n" +
+	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xa6\x02\n" +
 	"\vGatewayCall\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x15\n" +
@@ -1183,7 +1267,16 @@ const file_peer_proto_rawDesc = "" +
 	"\x05moved\x18\x06 \x01(\bR\x05moved\x12\x18\n" +
 	"\aleaving\x18\a \x01(\bR\aleaving\x12&\n" +
 	"\x04more\x18\b \x03(\v2\x12.weir.v1.CallGroupR\x04more\x12\x1a\n" +
-	"\bcomplete\x18\t \x01(\bR\bcomplete\"N\n" +
+	"\bcomplete\x18\t \x01(\bR\bcomplete\x12/\n" +
+	"\bpolicies\x18\x14 \x03(\v2\x13.weir.v1.CallPolicyR\bpolicies\"\x90\x01\n" +
+	"\n" +
+	"CallPolicy\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12 \n" +
+	"\flag_limit_ms\x18\x02 \x01(\x03R\n" +
+	"lagLimitMs\x12\x18\n" +
+	"\astandby\x18\x03 \x01(\tR\astandby\x12\x16\n" +
+	"\x06exempt\x18\x04 \x03(\fR\x06exempt\x12\x18\n" +
+	"\aretired\x18\x05 \x01(\bR\aretired\"N\n" +
 	"\tCallGroup\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
@@ -1272,48 +1365,50 @@ func file_peer_proto_rawDescGZIP() []byte {
 	return file_peer_proto_rawDescData
 }
 
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_peer_proto_goTypes = []any{
 	(*ShareRequest)(nil),  // 0: weir.v1.ShareRequest
 	(*ShareReply)(nil),    // 1: weir.v1.ShareReply
 	(*HasRequest)(nil),    // 2: weir.v1.HasRequest
 	(*HasReply)(nil),      // 3: weir.v1.HasReply
 	(*GatewayCall)(nil),   // 4: weir.v1.GatewayCall
-	(*CallGroup)(nil),     // 5: weir.v1.CallGroup
-	(*ReportRequest)(nil), // 6: weir.v1.ReportRequest
-	(*ReportReply)(nil),   // 7: weir.v1.ReportReply
-	(*GroupReport)(nil),   // 8: weir.v1.GroupReport
-	(*Gap)(nil),           // 9: weir.v1.Gap
-	(*EnrollRequest)(nil), // 10: weir.v1.EnrollRequest
-	(*EnrollReply)(nil),   // 11: weir.v1.EnrollReply
-	(*SignRequest)(nil),   // 12: weir.v1.SignRequest
-	(*SignReply)(nil),     // 13: weir.v1.SignReply
-	(*HereRequest)(nil),   // 14: weir.v1.HereRequest
-	(*HereReply)(nil),     // 15: weir.v1.HereReply
+	(*CallPolicy)(nil),    // 5: weir.v1.CallPolicy
+	(*CallGroup)(nil),     // 6: weir.v1.CallGroup
+	(*ReportRequest)(nil), // 7: weir.v1.ReportRequest
+	(*ReportReply)(nil),   // 8: weir.v1.ReportReply
+	(*GroupReport)(nil),   // 9: weir.v1.GroupReport
+	(*Gap)(nil),           // 10: weir.v1.Gap
+	(*EnrollRequest)(nil), // 11: weir.v1.EnrollRequest
+	(*EnrollReply)(nil),   // 12: weir.v1.EnrollReply
+	(*SignRequest)(nil),   // 13: weir.v1.SignRequest
+	(*SignReply)(nil),     // 14: weir.v1.SignReply
+	(*HereRequest)(nil),   // 15: weir.v1.HereRequest
+	(*HereReply)(nil),     // 16: weir.v1.HereReply
 }
 var file_peer_proto_depIdxs = []int32{
-	5,  // 0: weir.v1.GatewayCall.more:type_name -> weir.v1.CallGroup
-	4,  // 1: weir.v1.ReportRequest.calls:type_name -> weir.v1.GatewayCall
-	8,  // 2: weir.v1.ReportReply.groups:type_name -> weir.v1.GroupReport
-	4,  // 3: weir.v1.ReportReply.calls:type_name -> weir.v1.GatewayCall
-	9,  // 4: weir.v1.GroupReport.gaps:type_name -> weir.v1.Gap
-	2,  // 5: weir.v1.Peer.Has:input_type -> weir.v1.HasRequest
-	6,  // 6: weir.v1.Peer.Report:input_type -> weir.v1.ReportRequest
-	10, // 7: weir.v1.Peer.Enroll:input_type -> weir.v1.EnrollRequest
-	12, // 8: weir.v1.Peer.Sign:input_type -> weir.v1.SignRequest
-	14, // 9: weir.v1.Peer.Here:input_type -> weir.v1.HereRequest
-	0,  // 10: weir.v1.Peer.Share:input_type -> weir.v1.ShareRequest
-	3,  // 11: weir.v1.Peer.Has:output_type -> weir.v1.HasReply
-	7,  // 12: weir.v1.Peer.Report:output_type -> weir.v1.ReportReply
-	11, // 13: weir.v1.Peer.Enroll:output_type -> weir.v1.EnrollReply
-	13, // 14: weir.v1.Peer.Sign:output_type -> weir.v1.SignReply
-	15, // 15: weir.v1.Peer.Here:output_type -> weir.v1.HereReply
-	1,  // 16: weir.v1.Peer.Share:output_type -> weir.v1.ShareReply
-	11, // [11:17] is the sub-list for method output_type
-	5,  // [5:11] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	6,  // 0: weir.v1.GatewayCall.more:type_name -> weir.v1.CallGroup
+	5,  // 1: weir.v1.GatewayCall.policies:type_name -> weir.v1.CallPolicy
+	4,  // 2: weir.v1.ReportRequest.calls:type_name -> weir.v1.GatewayCall
+	9,  // 3: weir.v1.ReportReply.groups:type_name -> weir.v1.GroupReport
+	4,  // 4: weir.v1.ReportReply.calls:type_name -> weir.v1.GatewayCall
+	10, // 5: weir.v1.GroupReport.gaps:type_name -> weir.v1.Gap
+	2,  // 6: weir.v1.Peer.Has:input_type -> weir.v1.HasRequest
+	7,  // 7: weir.v1.Peer.Report:input_type -> weir.v1.ReportRequest
+	11, // 8: weir.v1.Peer.Enroll:input_type -> weir.v1.EnrollRequest
+	13, // 9: weir.v1.Peer.Sign:input_type -> weir.v1.SignRequest
+	15, // 10: weir.v1.Peer.Here:input_type -> weir.v1.HereRequest
+	0,  // 11: weir.v1.Peer.Share:input_type -> weir.v1.ShareRequest
+	3,  // 12: weir.v1.Peer.Has:output_type -> weir.v1.HasReply
+	8,  // 13: weir.v1.Peer.Report:output_type -> weir.v1.ReportReply
+	12, // 14: weir.v1.Peer.Enroll:output_type -> weir.v1.EnrollReply
+	14, // 15: weir.v1.Peer.Sign:output_type -> weir.v1.SignReply
+	16, // 16: weir.v1.Peer.Here:output_type -> weir.v1.HereReply
+	1,  // 17: weir.v1.Peer.Share:output_type -> weir.v1.ShareReply
+	12, // [12:18] is the sub-list for method output_type
+	6,  // [6:12] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -1321,14 +1416,14 @@ func file_peer_proto_init() {
 	if File_peer_proto != nil {
 		return
 	}
-	file_peer_proto_msgTypes[7].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

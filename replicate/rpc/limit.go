@@ -16,11 +16,12 @@ const (
 // Limit is a token bucket that caps the combined send rate of connections, in bytes as Traffic counts them. The zero
 // value is unlimited. It is safe for concurrent use.
 type Limit struct {
-	mu      sync.Mutex
-	rate    float64 // bytes per second; 0: no limit
-	left    float64 // bytes that may be sent now; negative after a write that exceeded them
-	at      time.Time
-	changed chan struct{} // closed when the rate changes, to wake waiters
+	mu        sync.Mutex
+	rate      float64 // bytes per second; 0: no limit
+	left      float64 // bytes that may be sent now; negative after a write that exceeded them
+	at        time.Time
+	heldUntil time.Time     // when the latest wait for the limit ends
+	changed   chan struct{} // closed when the rate changes, to wake waiters
 }
 
 // Set changes the limit, including for writes that are already waiting. 0 removes the limit.
@@ -54,7 +55,20 @@ func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan s
 	if l.changed == nil {
 		l.changed = make(chan struct{})
 	}
-	return time.Duration(-l.left / l.rate * float64(time.Second)), l.changed
+	wait = time.Duration(-l.left / l.rate * float64(time.Second))
+	l.heldUntil = now.Add(wait)
+	return wait, l.changed
+}
+
+// limitMemory is how long a limit still counts as throttling after it last delayed a write. It spans the pause between two epochs.
+const limitMemory = 3 * time.Second
+
+// Throttled reports whether the limit that applies to t has recently delayed a write. If it has not, the link is slower than the limit.
+func (t *Traffic) Throttled() bool {
+	l := t.limit()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.rate > 0 && time.Since(l.heldUntil) < limitMemory
 }
 
 // wait blocks until n bytes may be sent. It returns false if ended is closed first.

@@ -3434,6 +3434,7 @@ type Contact struct {
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                     // unknown, heard, stopped, silent, moved or revoked
 	AgeMs         *int64                 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"` // of the gateway's latest call; absent: none is known
 	LagMs         *int64                 `protobuf:"varint,3,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"` // of the group at that call; absent: the gateway did not say
+	Policy        *GroupPolicy           `protobuf:"bytes,20,opt,name=policy,proto3" json:"policy,omitempty"`                  // as of that call, without the group's ID; absent: the gateway did not report one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3487,6 +3488,13 @@ func (x *Contact) GetLagMs() int64 {
 		return *x.LagMs
 	}
 	return 0
+}
+
+func (x *Contact) GetPolicy() *GroupPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
 }
 
 type StatusRequest struct {
@@ -3582,6 +3590,7 @@ type GatewayReport struct {
 	Leaving       bool                   `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`          // the last call of a gateway that was stopped
 	More          []*GroupLag            `protobuf:"bytes,5,rep,name=more,proto3" json:"more,omitempty"`                 // its further groups that lag or were cut over
 	Complete      bool                   `protobuf:"varint,6,opt,name=complete,proto3" json:"complete,omitempty"`        // its groups that are not named do neither
+	Policies      []*GroupPolicy         `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`        // the gateway's default, and the groups that differ from it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3658,6 +3667,89 @@ func (x *GatewayReport) GetComplete() bool {
 	return false
 }
 
+func (x *GatewayReport) GetPolicies() []*GroupPolicy {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
+type GroupPolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`                                // empty: the default for groups that are not listed
+	LagLimitMs    int64                  `protobuf:"varint,2,opt,name=lag_limit_ms,json=lagLimitMs,proto3" json:"lag_limit_ms,omitempty"` // the RPO, or the limit that applies without one
+	Standby       string                 `protobuf:"bytes,3,opt,name=standby,proto3" json:"standby,omitempty"`                            // required or none; empty: required if any group of the gateway has a standby disk
+	Exempt        [][]byte               `protobuf:"bytes,4,rep,name=exempt,proto3" json:"exempt,omitempty"`                              // volumes that need no standby disk
+	Retired       bool                   `protobuf:"varint,5,opt,name=retired,proto3" json:"retired,omitempty"`                           // the gateway no longer has the group
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupPolicy) Reset() {
+	*x = GroupPolicy{}
+	mi := &file_provider_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupPolicy) ProtoMessage() {}
+
+func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
+func (*GroupPolicy) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *GroupPolicy) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GroupPolicy) GetLagLimitMs() int64 {
+	if x != nil {
+		return x.LagLimitMs
+	}
+	return 0
+}
+
+func (x *GroupPolicy) GetStandby() string {
+	if x != nil {
+		return x.Standby
+	}
+	return ""
+}
+
+func (x *GroupPolicy) GetExempt() [][]byte {
+	if x != nil {
+		return x.Exempt
+	}
+	return nil
+}
+
+func (x *GroupPolicy) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
 type GroupLag struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -3669,7 +3761,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +3773,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +3786,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -3735,7 +3827,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3839,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3852,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -3838,7 +3930,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +3942,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +3955,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -3903,7 +3995,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3915,7 +4007,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3928,7 +4020,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -3948,7 +4040,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3960,7 +4052,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3973,7 +4065,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -3998,7 +4090,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4010,7 +4102,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4023,7 +4115,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 // The small halves of the bulk calls of bulk.go.
@@ -4036,7 +4128,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4140,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4153,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -4081,7 +4173,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4093,7 +4185,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4106,7 +4198,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4413,11 +4505,12 @@ const file_provider_proto_rawDesc = "" +
 	"\agateway\x18\x0f \x01(\fR\agateway\x12!\n" +
 	"\x04kept\x18\x1e \x01(\v2\r.weir.v1.KeptR\x04kept\x12*\n" +
 	"\acontact\x182 \x01(\v2\x10.weir.v1.ContactR\acontact\x12\x1b\n" +
-	"\thead_time\x183 \x01(\x03R\bheadTime\"m\n" +
+	"\thead_time\x183 \x01(\x03R\bheadTime\"\x9b\x01\n" +
 	"\aContact\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
 	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x1a\n" +
-	"\x06lag_ms\x18\x03 \x01(\x03H\x01R\x05lagMs\x88\x01\x01B\t\n" +
+	"\x06lag_ms\x18\x03 \x01(\x03H\x01R\x05lagMs\x88\x01\x01\x12,\n" +
+	"\x06policy\x18\x14 \x01(\v2\x14.weir.v1.GroupPolicyR\x06policyB\t\n" +
 	"\a_age_msB\t\n" +
 	"\a_lag_ms\"\xb0\x01\n" +
 	"\rStatusRequest\x120\n" +
@@ -4426,14 +4519,22 @@ const file_provider_proto_rawDesc = "" +
 	"\tno_groups\x18\x03 \x01(\bR\bnoGroups\x12\x10\n" +
 	"\x03own\x18\x04 \x01(\bR\x03own\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\x06R\x05since\x12\x14\n" +
-	"\x05watch\x18\x06 \x01(\bR\x05watch\"\xaf\x01\n" +
+	"\x05watch\x18\x06 \x01(\bR\x05watch\"\xe1\x01\n" +
 	"\rGatewayReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
 	"\x05moved\x18\x03 \x01(\bR\x05moved\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12%\n" +
 	"\x04more\x18\x05 \x03(\v2\x11.weir.v1.GroupLagR\x04more\x12\x1a\n" +
-	"\bcomplete\x18\x06 \x01(\bR\bcomplete\"M\n" +
+	"\bcomplete\x18\x06 \x01(\bR\bcomplete\x120\n" +
+	"\bpolicies\x18\x14 \x03(\v2\x14.weir.v1.GroupPolicyR\bpolicies\"\x91\x01\n" +
+	"\vGroupPolicy\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12 \n" +
+	"\flag_limit_ms\x18\x02 \x01(\x03R\n" +
+	"lagLimitMs\x12\x18\n" +
+	"\astandby\x18\x03 \x01(\tR\astandby\x12\x16\n" +
+	"\x06exempt\x18\x04 \x03(\fR\x06exempt\x12\x18\n" +
+	"\aretired\x18\x05 \x01(\bR\aretired\"M\n" +
 	"\bGroupLag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
@@ -4501,7 +4602,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
@@ -4554,14 +4655,15 @@ var file_provider_proto_goTypes = []any{
 	(*Contact)(nil),             // 48: weir.v1.Contact
 	(*StatusRequest)(nil),       // 49: weir.v1.StatusRequest
 	(*GatewayReport)(nil),       // 50: weir.v1.GatewayReport
-	(*GroupLag)(nil),            // 51: weir.v1.GroupLag
-	(*StatusReply)(nil),         // 52: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 53: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 54: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 55: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 56: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 57: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 58: weir.v1.FetchPackRequest
+	(*GroupPolicy)(nil),         // 51: weir.v1.GroupPolicy
+	(*GroupLag)(nil),            // 52: weir.v1.GroupLag
+	(*StatusReply)(nil),         // 53: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 54: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 55: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 56: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 57: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 58: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 59: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -4604,55 +4706,57 @@ var file_provider_proto_depIdxs = []int32{
 	0,  // 37: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
 	46, // 38: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
 	48, // 39: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	50, // 40: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	51, // 41: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	44, // 42: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	47, // 43: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 44: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	6,  // 45: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	8,  // 46: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	10, // 47: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	13, // 48: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	15, // 49: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	17, // 50: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	19, // 51: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	21, // 52: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	24, // 53: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	26, // 54: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	28, // 55: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	30, // 56: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	36, // 57: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	38, // 58: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	40, // 59: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	42, // 60: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	49, // 61: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	53, // 62: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	55, // 63: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 64: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	7,  // 65: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	9,  // 66: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	11, // 67: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	14, // 68: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	16, // 69: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	18, // 70: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	20, // 71: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	22, // 72: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	25, // 73: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	27, // 74: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	29, // 75: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	33, // 76: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	37, // 77: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	39, // 78: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	41, // 79: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	43, // 80: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	52, // 81: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	54, // 82: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	56, // 83: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	64, // [64:84] is the sub-list for method output_type
-	44, // [44:64] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	51, // 40: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	50, // 41: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	52, // 42: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	51, // 43: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	44, // 44: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	47, // 45: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 46: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	6,  // 47: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	8,  // 48: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	10, // 49: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	13, // 50: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	15, // 51: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	17, // 52: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	19, // 53: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	21, // 54: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	24, // 55: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	26, // 56: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	28, // 57: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	30, // 58: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	36, // 59: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	38, // 60: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	40, // 61: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	42, // 62: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	49, // 63: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	54, // 64: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	56, // 65: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	5,  // 66: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	7,  // 67: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	9,  // 68: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	11, // 69: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	14, // 70: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	16, // 71: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	18, // 72: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	20, // 73: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	22, // 74: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	25, // 75: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	27, // 76: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	29, // 77: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	33, // 78: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	37, // 79: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	39, // 80: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	41, // 81: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	43, // 82: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	53, // 83: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	55, // 84: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	57, // 85: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	66, // [66:86] is the sub-list for method output_type
+	46, // [46:66] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -4667,7 +4771,7 @@ func file_provider_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

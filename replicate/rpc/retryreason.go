@@ -14,12 +14,17 @@ type RetryReason struct {
 
 // trouble holds a Client's current RetryReason.
 type trouble struct {
-	mu  sync.Mutex
-	now RetryReason
+	mu     sync.Mutex
+	now    RetryReason
+	failed time.Time // when the latest failed round ended
 }
 
-// note records the outcome of one round over the addresses.
-func (t *trouble) note(err error, now time.Time) {
+// troubleExpiry is how long a failure counts as current. Retries fail every few seconds while the cause lasts, so an attempt that has
+// run for longer has reached a node. On a slow link it may take minutes to end.
+const troubleExpiry = 5 * retryDelayMax
+
+// note records the outcome of a round over the addresses that has just ended.
+func (t *trouble) note(err error, began time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !retryable(err) {
@@ -27,15 +32,20 @@ func (t *trouble) note(err error, now time.Time) {
 		return
 	}
 	if t.now.Err == nil {
-		t.now.Since = now
+		t.now.Since = began
 	}
-	t.now.Err, t.now.Quorum = err, waitsForQuorum(err)
+	t.now.Err, t.now.Quorum, t.failed = err, waitsForQuorum(err), time.Now()
+}
+
+func (t *trouble) current() RetryReason {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if time.Since(t.failed) > troubleExpiry {
+		return RetryReason{}
+	}
+	return t.now
 }
 
 // RetryReason returns the reason why calls are being retried, or zero if the last round was answered. It is safe for
 // concurrent use.
-func (c *Client) RetryReason() RetryReason {
-	c.trouble.mu.Lock()
-	defer c.trouble.mu.Unlock()
-	return c.trouble.now
-}
+func (c *Client) RetryReason() RetryReason { return c.trouble.current() }

@@ -67,15 +67,16 @@ func TestGuideFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.page.Await("weir status", 0)
-	s.page.AwaitAside("p1$ weir status", 0, "…", "do: …; if its site is lost: weir failover gw1/main; if it is retired: weir cluster revoke gw1", "…")
+	s.page.AwaitAside("p1$ weir status", 0, "…", "weir failover gw1", "if the gateway is retired:", "weir cluster revoke gw1", "…")
 	s.page.Run("weir failover")
-	s.page.Run("weir failover gw1/main")
+	s.page.Run("weir failover gw1 --dry-run")
+	s.page.Run("weir failover gw1")
 	s.page.Aside("p1$ weir migrate domain --failover gw1/main --name web --memory 4G --qemu", 0,
 		"qemu-system-x86_64 …", "…", "-blockdev 'driver=file,filename=/srv/standby/web.img,…", "…")
 	qemuBlock(t, ctx, "write", s.disk, 1, 2)
 
 	s.gateway = start(t, ctx, s.gateway.Spec)
-	s.page.AwaitAside("gw1$ weir status", 0, "…", "failed over: nothing protects its servers", "…")
+	s.page.AwaitAside("gw1$ weir status", 0, "…", "failed over: nothing protects its machines", "…")
 	if _, err := harness.Run(ctx, "qemu-io", "-f", "raw", "-c", "write 0 4k", nbdURI(s.gateway, "web")); err == nil {
 		t.Error("the old gateway takes writes")
 	}
@@ -106,11 +107,11 @@ func TestGuideMoveAndBack(t *testing.T) {
 	s.page.Run("migrate cutover")
 	qemuBlock(t, ctx, "write", s.disk, 1, 2)
 	for _, machine := range []string{"gw1", "p1"} {
-		s.back.AwaitAside(machine+"$ weir status", 0, "…", "moved: nothing protects its servers", "…")
+		s.back.AwaitAside(machine+"$ weir status", 0, "…", "moved: nothing protects its machines", "…")
 	}
 	s.back.Run("group restore")
 	s.back.Aside("gw2$ weir disk add web raw /srv/standby/web-2.img --node p1", 0, "…")
-	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its servers", "…")
+	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its machines", "…")
 	s.comesBack(t, ctx)
 }
 

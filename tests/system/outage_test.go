@@ -38,10 +38,10 @@ func TestGuideOutage(t *testing.T) {
 	write()
 	written := time.Now()
 	g.Await("weir status", 9)
-	g.AwaitAside("gw$ weir status", 0, "…", "do: look at the provider nodes and at the link; …", "…", "group main: replication on, point 1, lag 1s",
+	g.AwaitAside("gw$ weir status", 0, "…", "do: check the provider nodes and the link; …", "…", "group main: replication on, point 1, lag 1s",
 		"…", "raw web p1:/srv/standby/web.img unknown 1 …", "…")
 	g.AwaitAside("gw$ weir alert list", 0, "…", "ERROR provider_unreachable main, since …",
-		"no provider is reached since …; the writes of the last 1s are on this gateway only", "…")
+		"no provider has been reachable since …; the writes of the last 1s are on this gateway only", "…")
 	for _, name := range []string{"weir_provider_reachable", "weir_node_reachable"} {
 		if v, err := gw.Metric(ctx, name, nil); v != 0 || err != nil {
 			t.Errorf("%s: %v, %v", name, v, err)
@@ -53,7 +53,7 @@ func TestGuideOutage(t *testing.T) {
 	wantOldestWrite(t, ctx, gw, before, written)
 	weir(t, ctx, gw, "volume", "resize", "web", "40M")
 	g.Aside("gw$ weir snapshot create web@now", 3, "weir: …no provider is reached (…); point now is not made…", "…")
-	g.Aside("gw$ weir wait web --timeout 1s", 7, "weir: timed out: not done after 1s: no provider is reached since …")
+	g.Aside("gw$ weir wait web --timeout 1s", 7, "weir: timed out: not done after 1s: no provider has been reachable since …")
 
 	if err := gw.Kill(); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestGuideOutage(t *testing.T) {
 	g.Run("weir wait")
 	g.AwaitAside("gw$ weir status --check", 0, "weir gw (gateway): ok", "…", "group main: replication on, point 1, lag none", "…")
 	sameAsVolume(t, gw, "web", disk)
-	g.AwaitAside("p1$ weir status", 0, "…", "group gw/main: replication on, point 1, lag none", "gateway gw is in contact; newest point …", "…")
+	g.AwaitAside("p1$ weir status", 0, "…", "group gw/main: replication on, point 1, lag none", "gateway gw is online; newest point …", "…")
 	if err := gw.Stop(); err != nil {
 		t.Fatal(err)
 	}

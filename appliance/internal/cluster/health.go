@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -61,7 +60,7 @@ func unknownDisks(last []*rpc.DiskStatus) []*rpc.DiskStatus {
 
 // OutageHealth returns the health of a system whose cluster does not answer.
 func OutageHealth(o *api.Outage) api.Health {
-	return api.Health{State: api.HealthDegraded, Reason: o.Text(), Action: api.OutageAction}
+	return api.Health{State: api.HealthDegraded, Reason: o.Text(), Action: api.ReconnectAction, Rule: api.RuleProviders}
 }
 
 // CheckReachable lets an operation with a long timeout fail early if the cluster is known to be unreachable. It tries one more call,
@@ -89,7 +88,7 @@ func (c *Client) FaultHealth(kinds ...string) api.Health {
 	st, _, _ := c.Latest()
 	for _, f := range nodehealth.Faults(st) {
 		if slices.Contains(kinds, f.Kind) {
-			return api.Health{State: api.HealthDegraded, Reason: f.Reason, Action: f.Action}
+			return api.Health{State: api.HealthDegraded, Reason: f.Reason, Action: f.Action, Rule: f.Kind}
 		}
 	}
 	return api.Health{State: api.HealthOK}
@@ -113,12 +112,8 @@ func (c *Client) Health() api.Health {
 // DiskHealth returns degraded health for the first disk that has failed or is in conflict.
 func DiskHealth(disks []*rpc.DiskStatus) api.Health {
 	for _, d := range disks {
-		switch d.GetState() {
-		case "conflict":
-			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("disk %s was changed by somebody else", d.GetDisk().GetPlace()),
-				Action: describe.Disk(d).WayOut()}
-		case "failed":
-			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("disk %s: %s", d.GetDisk().GetPlace(), d.GetError())}
+		if !describe.UsableDisk(d.GetState()) {
+			return describe.Disk(d).Health()
 		}
 	}
 	return api.Health{State: api.HealthOK}

@@ -109,13 +109,14 @@ func (r *Renewer) renewer(l *certs.Loaded, nodes func() []string, after func()) 
 func (r *Renewer) Health(c *Client) api.Health {
 	_, _, refused := c.Latest()
 	if err := r.Invalid(); err != nil && refused != nil {
-		return api.Health{State: api.HealthDegraded, Reason: "replication is off: " + err.Error(),
-			Action: "replication goes on by itself once the certificate is valid; a cluster node that has the authority's key renews it when it is reached"}
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleCertificate, Reason: "replication is off: " + err.Error(),
+			Action: "hosts can still write; replication resumes when the certificate is valid, and a node with the authority's key renews it automatically"}
 	}
 	if errors.Is(refused, rpc.ErrRevoked) && r.proc.Role == api.RoleGateway {
-		return api.Health{State: api.HealthDegraded, Reason: "replication is off: " + refused.Error(),
-			Action: fmt.Sprintf("to let it in again: at a provider, weir cluster token --role gateway --name %s; here, move %s away and start with --name %[1]s --token TOKEN",
-				shell.Word(r.proc.CertName), daemon.CertsDir(r.proc.Config))}
+		quoted := shell.Word(r.proc.CertName)
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleProviders, Reason: "replication is off: " + refused.Error(),
+			Action: api.Steps(api.Step("to readmit this gateway, create a token on a provider node", "weir cluster token --role gateway --name "+quoted),
+				"then move "+daemon.CertsDir(r.proc.Config)+" away, and start the gateway with --name "+quoted+" --token TOKEN")}
 	}
 	return api.Health{State: api.HealthOK}
 }

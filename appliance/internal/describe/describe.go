@@ -215,14 +215,24 @@ func ClassCounts(m *rpc.VolumeState) codec.ClassCounts {
 }
 
 // Groups returns groups and volumes as a provider knows them.
-func Groups(st *rpc.StatusReply, now time.Time) (groups []api.Group, volumes []api.Volume) {
+func Groups(st *rpc.StatusReply, disks []*rpc.DiskStatus, now time.Time) (groups []api.Group, volumes []api.Volume) {
+	disksOf, gatewayDisks := make(map[string][]*rpc.DiskStatus), make(map[string]bool)
+	for _, d := range disks {
+		id := string(d.GetDisk().GetGroup())
+		disksOf[id] = append(disksOf[id], d)
+	}
 	for _, g := range st.GetGroups() {
-		out := api.Group{Name: g.GetName(), ID: UUID(g.GetGroup()), Replication: "on", Committed: RPCPoint(g.GetHead()),
-			Error: g.GetIngestError(), Quota: Quota(g), Kept: Kept(g)}
-		out.Timeline, out.Elsewhere = out.Committed.Timeline, DescribeRelocation(g)
-		describeContact(&out, g, now)
+		if len(disksOf[string(g.GetGroup())]) > 0 {
+			gatewayDisks[g.GetGatewayName()] = true
+		}
+	}
+	for _, g := range st.GetGroups() {
+		out := Group(g, now)
+		if out.Gateway.Retired && len(out.Volumes) == 0 && g.GetPoints() <= 1 {
+			continue // the empty group that a restore has replaced
+		}
+		out.Recovery = Recovery(out, protectionAtProvider(g, disksOf[string(g.GetGroup())], gatewayDisks[g.GetGatewayName()]))
 		for _, v := range g.GetVolumes() {
-			out.Volumes = append(out.Volumes, v.GetName())
 			volumes = append(volumes, api.Volume{
 				Name: v.GetName(), ID: UUID(v.GetVolume()), Group: g.GetName(), GroupID: out.ID, Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
 				State: fmt.Sprintf("%x", v.GetStateHash()), Chunks: Counts(ClassCounts(v)),
@@ -233,11 +243,30 @@ func Groups(st *rpc.StatusReply, now time.Time) (groups []api.Group, volumes []a
 	return groups, volumes
 }
 
+// Group returns a group as a provider knows it, without its Recovery.
+func Group(g *rpc.GroupStatus, now time.Time) api.Group {
+	out := api.Group{Name: g.GetName(), ID: UUID(g.GetGroup()), Replication: "on", Committed: RPCPoint(g.GetHead()),
+		Error: g.GetIngestError(), Quota: Quota(g), Kept: Kept(g)}
+	out.Timeline, out.Elsewhere = out.Committed.Timeline, DescribeRelocation(g)
+	describeContact(&out, g, now)
+	for _, v := range g.GetVolumes() {
+		out.Volumes = append(out.Volumes, v.GetName())
+		if Exempt(g, v) {
+			out.Standby.Except = append(out.Standby.Except, v.GetName())
+		}
+	}
+	out.Standby.Mode = api.StandbyAuto
+	if mode := g.GetContact().GetPolicy().GetStandby(); mode == api.StandbyRequired || mode == api.StandbyNone {
+		out.Standby.Mode = mode
+	}
+	return out
+}
+
 // describeContact adds to a provider's view of a group when its gateway was last online, and the lag that follows from that.
 func describeContact(out *api.Group, g *rpc.GroupStatus, now time.Time) {
 	m := cmp.Or(g.GetContact(), &rpc.Contact{State: api.GatewayUnknown})
 	unheard := time.Duration(m.GetAgeMs()) * time.Millisecond
-	c := &api.GatewayContact{Name: g.GetGatewayName(), State: m.GetState(), UnheardSeconds: unheard.Seconds()}
+	c := &api.GatewayContact{Name: g.GetGatewayName(), State: m.GetState(), UnheardSeconds: unheard.Seconds(), Retired: m.GetPolicy().GetRetired()}
 	out.Gateway = c
 	if m.AgeMs != nil {
 		c.Heard = now.Add(-unheard)

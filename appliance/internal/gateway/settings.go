@@ -25,6 +25,11 @@ func (s *Settings) ChangeGroup(_ context.Context, groupName string, change api.G
 	if err != nil {
 		return api.Group{}, err
 	}
+	if change.Standby != nil {
+		if err := g.ChangeStandby(*change.Standby); err != nil {
+			return api.Group{}, err
+		}
+	}
 	if change.Throttle != nil && g.Path.Throttle() != *change.Throttle {
 		if err := g.Record.Change(func(f *group.Record) { f.Throttle = *change.Throttle }); err != nil {
 			return api.Group{}, err

@@ -19,14 +19,11 @@ func (s *groupStatus) health() api.Health {
 	case s.group.Moved():
 		return api.Health{State: api.HealthOK}
 	case err != nil:
-		if e := s.group.DescribeRelocation(); e != nil {
-			return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: it was failed over", Action: e.Action()}
-		}
-		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: divergenceAdvice(s.group.Name, err)}
+		return s.group.readOnlyHealth(err)
 	}
 	if err := s.group.Path.Err(); err != nil {
-		return api.Health{State: api.HealthFailed, Reason: "writes are refused: " + err.Error(),
-			Action: "look at the disk under the data folder; a restart recovers the log"}
+		return api.Health{State: api.HealthFailed, Rule: api.RuleReadOnly, Reason: "writes are refused: " + err.Error(),
+			Action: "check the disk that holds the data directory, then restart the gateway, which recovers the write log"}
 	}
 	if h := s.group.Reverter.Health(); h.State != api.HealthOK {
 		return h
@@ -42,7 +39,7 @@ func (s *groupStatus) health() api.Health {
 	}
 	st := s.shipped
 	if st.Damage != nil {
-		return api.Health{State: api.HealthDegraded, Reason: "replication stands still: " + st.Damage.Error(), Action: replicate.DamageAdvice}
+		return api.Health{State: api.HealthDegraded, Reason: "replication has stalled: " + st.Damage.Error(), Action: replicate.DamageAdvice}
 	}
 	if h := s.group.Cluster.FaultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h
@@ -55,10 +52,10 @@ func (s *groupStatus) health() api.Health {
 		return h
 	}
 	if h := s.group.Cluster.FaultHealth(api.FaultNodeFull, api.FaultBucket); h.State != api.HealthOK && errors.Is(st.Refused, rpc.ErrFull) {
-		h.Reason = "the provider takes in no points: " + h.Reason
+		h.Reason = "the provider accepts no new points: " + h.Reason
 		return h
 	}
-	if h := refusedHealth(cmp.Or(st.Refused, stalled(s.group.client.RetryReason()))); h.State != api.HealthOK {
+	if h := refusedHealth(s.group.Name, cmp.Or(st.Refused, stalled(s.group.client.RetryReason()))); h.State != api.HealthOK {
 		return h
 	}
 	if h := wentBackHealth(st); h.State != api.HealthOK {
@@ -66,24 +63,24 @@ func (s *groupStatus) health() api.Health {
 	}
 	if s.group.Path.SyncStatus().Degraded {
 		return api.Health{State: api.HealthDegraded, Reason: syncDegraded,
-			Action: "look at the providers and at the network; it waits again when commits keep up"}
+			Action: "check the provider nodes and the link; flushes wait for their commit again when replication keeps up"}
 	}
 	switch st.State {
 	case replicate.Blocked:
-		return api.Health{State: api.HealthDegraded, Reason: "replication waits for an operator: " + st.Reason,
-			Action: "decide which side is right: weir group restore or weir group overwrite"}
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleReadOnly, Reason: "replication is waiting for an operator: " + st.Reason,
+			Action: chooseSide(api.GroupArgument(s.group.Name))}
 	case replicate.Connecting:
 		if st.Reason != "" {
 			return api.Health{State: api.HealthDegraded, Reason: "no session with the provider: " + st.Reason,
-				Action: "it is tried again by itself; look at the providers and at the network"}
+				Action: "check the provider nodes and the link; the gateway retries automatically"}
 		}
 	case replicate.Fenced, replicate.Stopped:
-		return api.Health{State: api.HealthFailed, Reason: "replication has stopped: " + st.Reason}
+		return api.Health{State: api.HealthFailed, Rule: api.RuleReadOnly, Reason: "replication has stopped: " + st.Reason}
 	}
 	return api.Health{State: api.HealthOK}
 }
 
-const syncDegraded = "flushes are answered before they are committed, although the group is in mode sync"
+const syncDegraded = "flushes are acknowledged before they are committed, although the group is in sync mode"
 
 // fullGrace is how long writes may wait for space in the log before the group counts as degraded.
 const fullGrace = 2 * time.Second
@@ -92,17 +89,17 @@ const fullGrace = 2 * time.Second
 func (s *groupStatus) spaceHealth() api.Health {
 	switch p := s.pending; {
 	case p.NoSpace != "":
-		return api.Health{State: api.HealthDegraded, Reason: "the disk of the data folder has no room for what hosts write: " + p.NoSpace,
-			Action: "make room there, have hosts discard what they do not need (fstrim), or keep fewer points if their store is on that disk; it goes on by itself"}
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleCapacity, Reason: "the gateway's disk has no space for new writes: " + p.NoSpace,
+			Action: "free space on it, run fstrim on the hosts, or keep fewer recovery points if they are on that disk; writes resume automatically"}
 	case !p.FullSince.IsZero() && time.Since(p.FullSince) > fullGrace && s.group.Shipper != nil:
-		return api.Health{State: api.HealthDegraded, Reason: "the write log is full: writes wait, and fail when that takes too long",
-			Action: "make room on the disk of the data folder, or have hosts write less; a larger --log-budget gives more time"}
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleLogBudget, Reason: "the write log is full: writes are waiting, and fail if that takes too long",
+			Action: "free space on the gateway's disk, or reduce the hosts' writes; a larger --log-budget gives more time"}
 	}
 	return api.Health{State: api.HealthOK}
 }
 
 // errUnreached says that no provider has answered.
-var errUnreached = errors.New("none is reached")
+var errUnreached = errors.New("no node is reachable")
 
 // stalled returns the reason why calls to the cluster have been failing for longer than an election takes, or nil.
 func stalled(t rpc.RetryReason) error {
@@ -116,26 +113,26 @@ func stalled(t rpc.RetryReason) error {
 }
 
 // refusedHealth explains why the provider accepts no points, and what the operator can do.
-func refusedHealth(refused error) api.Health {
+func refusedHealth(group string, refused error) api.Health {
 	h := api.Health{State: api.HealthDegraded}
 	switch {
 	case errors.Is(refused, rpc.ErrQuota):
-		h.Reason, h.Action = "the provider takes in no more of the group: ", QuotaAdvice
+		h.Rule, h.Action = api.RuleQuota, api.QuotaAction(group)
 	case errors.Is(refused, rpc.ErrFull):
-		h.Reason, h.Action = "the provider takes in no points: ", "make room on the disks of the provider nodes, delete snapshots, or shorten retention; it goes on by itself"
+		h.Rule, h.Action = api.FaultNodeFull, "free space on the provider nodes, delete snapshots, or shorten retention; replication resumes automatically"
 	case errors.Is(refused, rpc.ErrNoQuorum):
-		h.Reason, h.Action = "the provider takes in no points: ", "start the provider nodes that do not answer (weir cluster status); it goes on by itself"
+		h.Rule, h.Action = api.FaultMajority, api.Step("start the provider nodes that are unreachable; to list them", "weir cluster status")
 	case errors.Is(refused, errUnreached):
-		h.Reason, h.Action = "the provider takes in no points: ", "look at the providers and at the network; it is tried again by itself"
+		h.Rule, h.Action = api.RuleProviders, api.ReconnectAction
 	default:
 		return api.Health{State: api.HealthOK}
 	}
-	h.Reason += refused.Error()
+	h.Reason = "the provider accepts no new points: " + refused.Error()
 	return h
 }
 
 // QuotaAdvice is the advice for a group that has reached its quota.
-const QuotaAdvice = "raise it with weir group quota, delete snapshots, or shorten retention; it goes on by itself"
+const QuotaAdvice = "raise it with weir group quota, delete snapshots, or shorten retention; replication resumes automatically"
 
 // grantedTerm is the newest term that the cluster has granted this gateway for a group. A cluster that does not know this term was
 // restored to an earlier state.
@@ -156,16 +153,16 @@ func (g *Group) recordTerm(term uint64) error {
 }
 
 func (g *Group) clusterWentBack(head, committed ident.Point) {
-	g.Event("error", "group.cluster_went_back", fmt.Sprintf("the provider cluster was put back to an earlier state: of group %s it has %s, "+
-		"and had committed %s. Hosts go on, and what it lacks is sent anew; snapshots of the time between are gone there", g.Name, head, committed))
+	g.Event("error", "group.cluster_went_back", fmt.Sprintf("the provider cluster was rolled back to an earlier state: of group %s it has %s, "+
+		"and had committed %s. Hosts are not affected, and the missing data is sent again. Snapshots from that period are lost", g.Name, head, committed))
 }
 
 // wentBackHealth reports a cluster that was restored to an earlier state, until it has committed a point that was sealed after that.
 func wentBackHealth(st replicate.Status) api.Health {
 	if w := st.WentBack; w != nil && !st.HeadSealed.After(w.At) {
 		return api.Health{State: api.HealthDegraded,
-			Reason: fmt.Sprintf("the provider cluster was put back to an earlier state, %s; what it lacks is sent anew, and hosts go on", w.Head),
-			Action: "find out who put it back; snapshots of the time between are gone there (weir events)"}
+			Reason: fmt.Sprintf("the provider cluster was rolled back to %s; the missing data is being sent again, and snapshots from that period are lost", w.Head),
+			Action: api.Step("find out who restored the cluster; for details", "weir events")}
 	}
 	return api.Health{State: api.HealthOK}
 }

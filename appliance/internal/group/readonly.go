@@ -83,7 +83,7 @@ func (g *Group) fenceIfReadOnly() {
 		err := f.ReadOnly.err()
 		g.Diverged.Set(err)
 		g.Path.Fence(err)
-		g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.Name, err, divergenceAdvice(g.Name, err)))
+		g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v", g.Name, err))
 	}
 }
 
@@ -98,28 +98,63 @@ func (g *Group) shipperEnded(err error) {
 		return
 	}
 	g.Diverged.Set(err)
-	g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.Name, err, divergenceAdvice(g.Name, err)))
+	g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v", g.Name, err))
 	why := ReadOnlyOf(err)
 	if why == nil {
 		return
 	}
 	if err := g.Record.Change(func(f *Record) { f.Act, f.ReadOnly = ActNone, why }); err != nil {
-		g.Event("error", "group.read_only", "that the group is read-only could not be recorded: "+err.Error())
+		g.Event("error", "group.read_only", "cannot record that the group is read-only: "+err.Error())
 	}
+}
+
+// readOnlyHealth explains why a group with a diverged history is read-only. The chain of errors stays in the group's Error.
+func (g *Group) readOnlyHealth(err error) api.Health {
+	h := api.Health{State: api.HealthDegraded, Rule: api.RuleReadOnly, Action: divergenceAdvice(g.Name, err)}
+	why := err.Error()
+	for _, kind := range []error{rpc.ErrHistory, rpc.ErrFork, rpc.ErrOtherGroup, rpc.ErrForeign} {
+		if errors.Is(err, kind) {
+			why = kind.Error()
+		}
+	}
+	switch e := g.DescribeRelocation(); {
+	case e != nil:
+		why, h.Action = "it was failed over, and nothing protects its machines", e.Action()
+	case errors.Is(err, ErrMoved):
+		why = "its cutover is not finished"
+	case errors.Is(err, rpc.ErrStaleTerm), errors.Is(err, rpc.ErrOwned):
+		why = "another gateway has taken over the group"
+		if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); seen != nil && seen.GetGatewayName() != g.Proc.CertName {
+			why = "gateway " + seen.GetGatewayName() + " has taken over the group"
+		}
+	}
+	h.Reason = "the group is read-only: " + why
+	return h
 }
 
 // divergenceAdvice lists the operator's options for a group whose history has diverged.
 func divergenceAdvice(group string, err error) string {
-	name := api.GroupArgument(group)
+	quoted := api.GroupArgument(group)
 	switch {
 	case errors.Is(err, ErrMoved):
-		return "if its cutover is not finished: weir migrate cutover; else " + api.MovedAction
+		return api.Steps(api.Step("to finish its cutover, if that was interrupted", "weir migrate cutover"+quoted),
+			api.Step("to bring its machines back with what they have written since", "weir group restore"+quoted+" --disk VOLUME=PATH"),
+			api.Step("to return to the state at the cutover, and discard those writes", "weir group takeover"+quoted),
+			api.Step("if another gateway has the group", "weir migrate failback"+quoted+" --from ADDRESS"))
 	case errors.Is(err, rpc.ErrForeign):
-		return "give the gateway the --providers of its own cluster; or, to move to this one: weir group overwrite" + name
+		return api.Step("start the gateway with the --providers of its own cluster; or, to move it to this cluster", "weir group overwrite"+quoted)
 	case errors.Is(err, rpc.ErrOtherGroup):
-		return "this folder is new and the cluster holds the old content: weir group restore" + name + " fetches it, weir group overwrite" + name + " begins a new group beside it"
+		return api.Steps(api.Step("this data directory is new; to fetch the group's content from the cluster", "weir group restore"+quoted),
+			api.Step("to start a new group beside the old one", "weir group overwrite"+quoted))
 	case errors.Is(err, rpc.ErrHistory), errors.Is(err, rpc.ErrFork):
-		return "decide which side is right: weir group restore" + name + " fills this gateway from the cluster, weir group overwrite" + name + " makes this gateway's content the next point"
+		return chooseSide(quoted)
 	}
-	return "if the other gateway is gone: weir group takeover" + name + " when nothing was written through it, weir group restore" + name + " to go on from its last point"
+	return api.Steps(api.Step("if the other gateway is gone and nothing was written through it", "weir group takeover"+quoted),
+		api.Step("to continue from the other gateway's last recovery point", "weir group restore"+quoted))
+}
+
+// chooseSide returns the advice for a gateway and a cluster whose contents differ. quoted is the result of api.GroupArgument.
+func chooseSide(quoted string) string {
+	return api.Steps(api.Step("if the cluster's content is right", "weir group restore"+quoted),
+		api.Step("if this gateway's content is right", "weir group overwrite"+quoted))
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,12 @@ func (g *Group) status() *groupStatus {
 
 // describe returns the group's status for the API.
 func (s *groupStatus) describe() api.Group {
+	out := s.describeReplication()
+	s.group.describeRecovery(&out)
+	return out
+}
+
+func (s *groupStatus) describeReplication() api.Group {
 	p, l := s.pending, s.lag()
 	out := api.Group{
 		Name: s.group.Name, ID: s.group.Path.ID().String(), Timeline: s.group.Path.Timeline().String(), Replication: "off",
@@ -74,23 +81,31 @@ func (s *groupStatus) describe() api.Group {
 	}
 	st := s.shipped
 	out.Replication = replicationWord(st.State)
-	if out.Error == "" {
-		out.Error = st.Reason
-	}
-	if h := s.group.Shared.renewals.Health(s.group.Cluster); h.State != api.HealthOK && out.Replication == "on" {
-		out.Replication, out.Error = replicationWord(replicate.Stopped), h.Reason
-	}
+	out.Error = cmp.Or(out.Error, shipperError(st))
 	out.CutOff = out.Replication == "on" && !out.Moved && s.group.Cluster.Outage().Unreached()
+	if h := s.group.Shared.renewals.Health(s.group.Cluster); h.State != api.HealthOK && out.Replication == "on" {
+		out.Replication, out.Error, out.CutOff = replicationWord(replicate.Stopped), h.Reason, !out.Moved
+	}
 	out.Committed.Time = st.HeadSealed
 	out.Wire.SentBytes, out.Wire.ReceivedBytes = s.group.Home.Traffic.Sent.Load(), s.group.Home.Traffic.Received.Load()
 	out.Wire.PackBytes, out.Wire.Epochs = st.PackBytes, st.Commits
-	out.Wire.SavedBytes = int64(out.Wire.HostBytes) - int64(out.Wire.SentBytes)
-	out.Stages, out.PackagingCPU = s.describeStages()
+	totals := s.group.Shipper.Stages().Totals
+	out.Wire.CommittedBytes, out.Wire.SavedBytes = uint64(totals.HostBytes), totals.HostBytes-int64(out.Wire.SentBytes)
+	out.Stages, out.PackagingCPU = describeStages(totals), totals.CPU.Seconds()
 	out.ObjectiveSeconds, out.Limit = s.group.Home.Objective().Seconds(), s.group.limiter.describe()
 	if l.Behind {
 		out.Bottleneck, out.BottleneckText, out.BottleneckAction = l.Bottleneck, l.Reason, l.Action
 	}
 	return out
+}
+
+// shipperError returns why the shipper does not commit. A refusal or damage lasts until the next commit, although each retry opens a
+// session successfully.
+func shipperError(st replicate.Status) string {
+	if err := cmp.Or(st.Damage, st.Refused); err != nil && st.Reason == "" {
+		return err.Error()
+	}
+	return st.Reason
 }
 
 func replicationWord(s replicate.State) string {
@@ -134,6 +149,9 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	f.Stages, f.Trouble = s.group.Shipper.Stages(), s.group.client.RetryReason()
 	if f.Waiting > 0 || !p.Oldest().IsZero() { // Queued costs a system call per connection
 		f.Queued = s.group.Home.Traffic.Queued()
+		if s.group.Home.Traffic.Throttled() {
+			f.Limit, f.SharedLimit = s.group.limiter.describe(), !s.group.Home.Traffic.Limited()
+		}
 	}
 	if seen, _, _ := s.group.Cluster.Latest(); seen != nil {
 		f.Refused, f.Faults = st.Refused, nodehealth.Faults(seen)
@@ -148,15 +166,14 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 }
 
 // describeStages returns the time spent in each replication stage since the start.
-func (s *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
-	t := s.group.Shipper.Stages().Totals
+func describeStages(t stages.Totals) (out []api.StageTime) {
 	for _, stage := range stages.All {
 		out = append(out, api.StageTime{Stage: stage.String(), Seconds: t.Times[stage].Seconds()})
 	}
-	return out, t.CPU.Seconds()
+	return out
 }
 
-// DescribeRelocation returns where the group's servers run after a cutover or failover, or nil if they have not left this gateway.
+// DescribeRelocation returns where the group's machines run after a cutover or failover, or nil if they have not left this gateway.
 func (g *Group) DescribeRelocation() *api.Elsewhere {
 	if g.Diverged.Get() == nil {
 		return nil
@@ -193,11 +210,14 @@ func NewSelfReport(groups *Set) *SelfReport {
 // Request returns the status request for the next poll, with the lag of each group.
 func (r *SelfReport) Request() *rpc.StatusRequest {
 	entries := r.groups.All()
-	m := &rpc.GatewayReport{Complete: len(entries) > 0}
+	m := &rpc.GatewayReport{Complete: r.groups.knowsAllGroups()}
+	if len(entries) > 0 {
+		m.Policies = r.groups.policies()
+	}
 	for _, entry := range entries {
 		st := entry.Current()
 		l := &rpc.GroupLag{Group: st.ID.UUID[:]}
-		if g := st.Group; g == nil { // the log's content is unknown, so the group must not appear up to date
+		if g := st.Group; g == nil || g.Shipper == nil { // its writes are unknown or never sent, so it must not appear up to date
 			l.LagMs = max(time.Since(st.Opened).Milliseconds(), 1)
 		} else {
 			l.Moved = g.Moved()

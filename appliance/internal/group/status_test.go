@@ -8,16 +8,17 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // TestRefusedHealth: for each reason why a provider takes in no points there is something that can be done.
 func TestRefusedHealth(t *testing.T) {
-	if h := refusedHealth(nil); h != (api.Health{State: api.HealthOK}) {
+	if h := refusedHealth("main", nil); h != (api.Health{State: api.HealthOK}) {
 		t.Errorf("nothing is refused: %+v", h)
 	}
-	for err, do := range map[error]string{rpc.ErrFull: "make room", rpc.ErrQuota: "weir group quota", rpc.ErrNoQuorum: "start the provider nodes"} {
-		h := refusedHealth(fmt.Errorf("node p1: %w", err))
+	for err, do := range map[error]string{rpc.ErrFull: "free space", rpc.ErrQuota: "weir group quota", rpc.ErrNoQuorum: "start the provider nodes"} {
+		h := refusedHealth("main", fmt.Errorf("node p1: %w", err))
 		if h.State != api.HealthDegraded || !strings.Contains(h.Reason, err.Error()) || !strings.Contains(h.Action, do) {
 			t.Errorf("%v: %+v", err, h)
 		}
@@ -41,8 +42,24 @@ func TestHeldCalls(t *testing.T) {
 		if !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, want %v", c.trouble, err, c.want)
 		}
-		if h := refusedHealth(err); (h.State == api.HealthOK) != (c.want == nil) || (h.Action == "") != (c.want == nil) {
+		if h := refusedHealth("main", err); (h.State == api.HealthOK) != (c.want == nil) || (h.Action == "") != (c.want == nil) {
 			t.Errorf("%+v: %+v", c.trouble, h)
 		}
+	}
+}
+
+// A refused epoch is retried in a new session, which opens without an error. The group's error must stay until a commit.
+func TestErrorLastsBetweenRetries(t *testing.T) {
+	for _, st := range []replicate.Status{
+		{State: replicate.Connecting, Reason: rpc.ErrQuota.Error(), Refused: rpc.ErrQuota},
+		{State: replicate.Following, Refused: rpc.ErrQuota},
+		{State: replicate.Following, Damage: rpc.ErrQuota},
+	} {
+		if got := shipperError(st); got != rpc.ErrQuota.Error() {
+			t.Errorf("%+v: %q", st, got)
+		}
+	}
+	if got := shipperError(replicate.Status{State: replicate.Following}); got != "" {
+		t.Errorf("after a commit: %q", got)
 	}
 }

@@ -75,7 +75,7 @@ func (a *Alerter) Evaluate(now time.Time) {
 	seen, groupOf := alerts.Evaluate(f), alerts.GroupsOf(&f.Status)
 	a.mu.Lock()
 	a.mu.groupOf = groupOf
-	a.mu.engine.SetOwnRules(a.lagRules())
+	a.mu.engine.SetOwnRules(a.lagRules(f.Status.Groups))
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Notifications(now, changes)
 	for _, m := range a.mu.engine.Messages(a.proc.DisplayName(), now, told) { // under mu, so that saved state has each message as either unsent or queued
@@ -86,11 +86,11 @@ func (a *Alerter) Evaluate(now time.Time) {
 		a.save()
 	}
 	for _, c := range changes {
-		level, kind := "info", "alert.resolved"
+		level, kind, text := "info", "alert.resolved", c.Alert.Rule.Name+" resolved; it was: "+c.Alert.Text
 		if c.Status == alerts.StatusFiring {
-			level, kind = c.Alert.Rule.Level, "alert.firing"
+			level, kind, text = c.Alert.Rule.Level, "alert.firing", c.Alert.Rule.Name+": "+c.Alert.Text
 		}
-		a.proc.Publish(api.Event{Level: level, Kind: kind, Text: c.Alert.Rule.Name + ": " + c.Alert.Text, Group: groupOf(&c.Alert)})
+		a.proc.Publish(api.Event{Level: level, Kind: kind, Text: text, Group: groupOf(&c.Alert)})
 	}
 }
 
@@ -100,7 +100,11 @@ func (a *Alerter) LagRule(group string) (alerts.Rule, bool) {
 	if entry == nil {
 		return alerts.Rule{}, false
 	}
-	rules, _ := alerts.Rules(a.proc.Config.Alerts, entry.Home.Objective()) // Start has validated them
+	return a.lagRule(entry.Home.Objective())
+}
+
+func (a *Alerter) lagRule(objective time.Duration) (alerts.Rule, bool) {
+	rules, _ := alerts.Rules(a.proc.Config.Alerts, objective) // Start has validated them
 	i := slices.IndexFunc(rules, func(r alerts.Rule) bool { return r.Name == alerts.RuleLag })
 	if i < 0 {
 		return alerts.Rule{}, false
@@ -108,9 +112,14 @@ func (a *Alerter) LagRule(group string) (alerts.Rule, bool) {
 	return rules[i], true
 }
 
-// lagRules returns the lag rules that differ from the configured one, by group.
-func (a *Alerter) lagRules() map[string]alerts.Rule {
+// lagRules returns the lag rules that differ from the configured one, by subject.
+func (a *Alerter) lagRules(groups []api.Group) map[string]alerts.Rule {
 	out := make(map[string]alerts.Rule)
+	for _, g := range groups {
+		if g.Awaited() {
+			out[g.FullName()], _ = a.lagRule(time.Duration(g.Recovery.LagLimitSeconds * float64(time.Second)))
+		}
+	}
 	for _, entry := range a.groups.All() {
 		if entry.Home.Objective() != time.Duration(a.proc.Config.RPO) {
 			out[entry.Name], _ = a.LagRule(entry.Name)
@@ -229,7 +238,7 @@ func (a *Alerter) Verified(v api.VerifyVolume) {
 		a.SetMismatch("volume "+v.Volume, "")
 		return
 	}
-	a.SetMismatch("volume "+v.Volume, fmt.Sprintf("volume %s differs between gateway and provider in %d ranges %s", v.Volume, len(v.Differ), v.Error))
+	a.SetMismatch("volume "+v.Volume, fmt.Sprintf("volume %s differs between the gateway and the provider in %d ranges %s", v.Volume, len(v.Differ), v.Error))
 }
 
 // Alerts implements admin.Alerter.
@@ -256,7 +265,7 @@ func (a *Alerter) list() (out api.Alerts) {
 		}
 		out.Items = append(out.Items, api.Alert{Rule: x.Rule.Name, Level: x.Rule.Level, Subject: x.Subject, State: state, Since: x.Since,
 			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.Text, Action: x.Action,
-			Alias: x.Rule.Alias, Group: a.mu.groupOf(&x), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
+			Runbook: api.RunbookOf(x.Rule.Name), Alias: x.Rule.Alias, Group: a.mu.groupOf(&x), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
 	}
 	for _, x := range a.mu.engine.Silences(now) {
 		out.Silences = append(out.Silences, describeSilence(x))
@@ -265,7 +274,8 @@ func (a *Alerter) list() (out api.Alerts) {
 		if own, ok := a.LagRule(api.DefaultGroup); ok && r.Name == own.Name {
 			r = own
 		}
-		out.Rules = append(out.Rules, api.AlertRule{Name: r.Name, Level: r.Level, Limit: r.Limit, Unit: r.Unit, ForSeconds: r.For.Seconds(), About: r.About})
+		out.Rules = append(out.Rules, api.AlertRule{Name: r.Name, Level: r.Level, Limit: r.Limit, Unit: r.Unit, ForSeconds: r.For.Seconds(), About: r.About,
+			Runbook: api.RunbookOf(r.Name)})
 	}
 	out.Receivers = describeOutcomes(a.Sender.Outcomes())
 	return out

@@ -41,7 +41,7 @@ func (a *Alerter) restore() error {
 		err = a.mu.engine.Restore(s)
 	}
 	if err != nil {
-		a.proc.Event("error", "alert.forgotten", fmt.Sprintf("which alerts fired before the start, and what is silenced, is not known (%v); the file is kept as %s",
+		a.proc.Event("error", "alert.forgotten", fmt.Sprintf("the saved alerts and silences cannot be read (%v); the file is kept as %s",
 			err, path+asideSuffix))
 		return durable.Rename(path, path+asideSuffix)
 	}
@@ -55,7 +55,7 @@ func (a *Alerter) restore() error {
 // save stores alerts, silences and queued messages. A failure is logged, and does not stop alerts from being sent.
 func (a *Alerter) save() {
 	if err := a.persist(); err != nil {
-		a.proc.Log.Error("alerts can not be kept over a restart", "room", "alerts", "error", err)
+		a.proc.Log.Error("cannot save the alerts", "room", "alerts", "error", err)
 	}
 }
 
@@ -89,7 +89,7 @@ func (a *Alerter) SilenceAlerts(_ context.Context, c api.SilenceCreate, by strin
 		return api.Silence{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	if err := a.persist(); err != nil {
-		return api.Silence{}, errors.Join(fmt.Errorf("the silence can not be kept: %w", err), a.endSilence(x.ID))
+		return api.Silence{}, errors.Join(fmt.Errorf("cannot save the silence: %w", err), a.endSilence(x.ID))
 	}
 	return describeSilence(x), nil
 }

@@ -1,9 +1,11 @@
 package monitor
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
@@ -54,6 +56,50 @@ func New(p *daemon.Process, c *cluster.Client, groups Groups, hosts Hosts, versi
 
 // Health implements admin.Overview.
 func (s *Overview) Health() api.Health {
+	if s.proc.CheckStarted() != nil {
+		return s.health(nil)
+	}
+	var groups []api.Group
+	if s.proc.HasGateway() {
+		for _, g := range s.groups.Serving() {
+			groups = append(groups, g.Summary())
+		}
+	} else {
+		seen, disks, _ := s.cluster.Latest()
+		groups, _ = describe.Groups(seen, disks, s.proc.Clock.Now())
+	}
+	return s.health(groups)
+}
+
+// health returns the most urgent problem: a fault of a component, or else a group that lacks protection.
+func (s *Overview) health(groups []api.Group) api.Health {
+	h := s.componentHealth(groups)
+	if h.State == api.HealthOK {
+		h = recoveryHealth(groups)
+	}
+	if h.State == api.HealthDegraded || h.State == api.HealthFailed {
+		h.Runbook = api.RunbookOf(cmp.Or(h.Rule, api.RuleHealth))
+	}
+	return h
+}
+
+// recoveryHealth returns degraded health for the group that is most at risk, and counts the others.
+func recoveryHealth(groups []api.Group) api.Health {
+	order := []string{api.RecoveryUnprotected, api.RecoveryBehind, api.RecoveryStandbyFailed, api.RecoveryStandbyMissing, api.RecoveryFirstSync}
+	atRisk := slices.DeleteFunc(slices.Clone(groups), func(g api.Group) bool { return !g.Recovery.AtRisk() })
+	if len(atRisk) == 0 {
+		return api.Health{State: api.HealthOK}
+	}
+	r := slices.MinFunc(atRisk, func(a, b api.Group) int {
+		return cmp.Or(slices.Index(order, a.Recovery.State)-slices.Index(order, b.Recovery.State), cmp.Compare(a.FullName(), b.FullName()))
+	}).Recovery
+	if others := len(atRisk) - 1; others > 0 {
+		r.Reason += "; " + english.Plural(others, "more group is", "more groups are") + " at risk"
+	}
+	return api.Health{State: api.HealthDegraded, Reason: r.Reason, Action: r.Action, Rule: r.Rule}
+}
+
+func (s *Overview) componentHealth(groups []api.Group) api.Health {
 	switch p := s.proc.Phase(); {
 	case p == api.HealthStarting:
 		what, progress := s.proc.StartProgress()
@@ -73,7 +119,7 @@ func (s *Overview) Health() api.Health {
 		return h
 	}
 	if !s.proc.HasGateway() {
-		if h := contactHealth(s.cluster, s.proc.Clock.Now()); h.State != api.HealthOK {
+		if h := contactHealth(s.cluster, groups); h.State != api.HealthOK {
 			return h
 		}
 	}
@@ -84,9 +130,10 @@ func (s *Overview) Health() api.Health {
 func (s *Overview) Status() api.Status {
 	st := api.Status{
 		Version: s.version, Role: s.proc.Role, Node: s.proc.DisplayName(), Started: s.proc.Started, Now: s.proc.Clock.Now(), Data: s.proc.Config.Data,
-		Health: s.Health(), Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(),
+		Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(),
 	}
 	if s.proc.CheckStarted() != nil {
+		st.Health = s.health(nil)
 		return st
 	}
 	st.Store = describeStore(s.cluster.LocalNode, s.proc.Config.Data)
@@ -104,16 +151,17 @@ func (s *Overview) Status() api.Status {
 			g, volumes := entry.Describe()
 			st.Groups, st.Volumes = append(st.Groups, g), append(st.Volumes, volumes...)
 		}
-		if len(st.Groups) == 1 { // clients that know only one group track a decision's progress by these two fields
-			if st.Started = st.Groups[0].Opened; st.Groups[0].Health.State == api.HealthStarting {
-				st.Health = st.Groups[0].Health
-			}
-		}
 		st.Disks = cluster.OwnDisks(st.Disks, s.groups.Volumes())
 	case seen != nil:
-		st.Groups, st.Volumes = describe.Groups(seen, st.Now)
+		st.Groups, st.Volumes = describe.Groups(seen, disks, st.Now)
 	}
 	countStalled(st.Groups, disks)
+	st.Health = s.health(st.Groups)
+	if s.proc.HasGateway() && len(st.Groups) == 1 { // clients that know only one group track a decision's progress by these two fields
+		if st.Started = st.Groups[0].Opened; st.Groups[0].Health.State == api.HealthStarting {
+			st.Health = st.Groups[0].Health
+		}
+	}
 	return st
 }
 
@@ -148,23 +196,19 @@ func bucketHealth(n *raftstore.Node) api.Health {
 		return api.Health{State: api.HealthOK}
 	}
 	if err := n.BucketErr(); err != nil {
-		return api.Health{State: api.HealthDegraded, Reason: "the bucket of the store packs can not be used: " + err.Error(),
+		return api.Health{State: api.HealthDegraded, Rule: api.FaultBucket, Reason: "this node cannot use the bucket: " + err.Error(),
 			Action: raftstore.BucketAdvice(err)}
 	}
 	return api.Health{State: api.HealthOK}
 }
 
 // contactHealth returns degraded health for the first gateway that has stopped contacting the cluster.
-func contactHealth(c *cluster.Client, now time.Time) api.Health {
+func contactHealth(c *cluster.Client, groups []api.Group) api.Health {
 	if h := c.FaultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h // this comes first, because a failover needs a majority
 	}
-	seen, _, _ := c.Latest()
-	groups, _ := describe.Groups(seen, now)
-	for _, g := range groups {
-		if g.GatewayMissed() {
-			return api.Health{State: api.HealthDegraded, Reason: g.ContactText(), Action: g.FailoverAction()}
-		}
+	if missed := api.MissedGateways(groups); len(missed) > 0 {
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleGatewaySilent, Reason: missed[0].Text(), Action: missed[0][0].FailoverAction()}
 	}
 	return api.Health{State: api.HealthOK}
 }
@@ -173,7 +217,7 @@ func contactHealth(c *cluster.Client, now time.Time) api.Health {
 func countStalled(groups []api.Group, disks []*rpc.DiskStatus) {
 	stalled := make(map[string]int)
 	for _, d := range disks {
-		if d.GetState() == "failed" || d.GetState() == "conflict" {
+		if !describe.UsableDisk(d.GetState()) {
 			stalled[describe.UUID(d.GetDisk().GetGroup())]++
 		}
 	}
@@ -183,7 +227,7 @@ func countStalled(groups []api.Group, disks []*rpc.DiskStatus) {
 }
 
 // describeStore returns the space used by the local provider node and the free space on its disk, or nil if there is no local node.
-func describeStore(n *raftstore.Node, folder string) *api.Store {
+func describeStore(n *raftstore.Node, dir string) *api.Store {
 	if n == nil {
 		return nil
 	}
@@ -196,7 +240,7 @@ func describeStore(n *raftstore.Node, folder string) *api.Store {
 	}
 	out.Bucket = describeBucket(n)
 	var disk unix.Statfs_t
-	if err := unix.Statfs(folder, &disk); err == nil { // a failure only disables the capacity forecast
+	if err := unix.Statfs(dir, &disk); err == nil { // a failure only disables the capacity forecast
 		out.DiskBytes, out.FreeBytes = disk.Blocks*uint64(disk.Bsize), disk.Bavail*uint64(disk.Bsize)
 	}
 	return out

@@ -47,8 +47,8 @@ func New(raft *consensus.Server, reports *members.Reports, copies Copies, contac
 
 // Status implements rpc.ProviderServer.
 func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.StatusReply, error) {
-	if n := len(r.GetGateway().GetMore()); n > rpc.MaxGatewayGroups {
-		return nil, fmt.Errorf("%w: a report on %d groups, at most %d", rpc.ErrBadRequest, n, rpc.MaxGatewayGroups)
+	if err := checkReport(r.GetGateway()); err != nil {
+		return nil, err
 	}
 	recordGatewayCall(s.contacts, port.Caller(ctx), r)
 	st, err := s.Describe(ctx, port.Caller(ctx).Key.Subject, r)
@@ -56,6 +56,21 @@ func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.Status
 		return nil, s.raft.NotLeader() // a removed node would describe an outdated cluster without a majority
 	}
 	return st, err
+}
+
+// checkReport bounds the size of a gateway's report, which every node stores and relays.
+func checkReport(m *rpc.GatewayReport) error {
+	if n := len(m.GetMore()); n > rpc.MaxGatewayGroups {
+		return fmt.Errorf("%w: a report on %d groups, at most %d", rpc.ErrBadRequest, n, rpc.MaxGatewayGroups)
+	}
+	n := len(m.GetPolicies())
+	for _, p := range m.GetPolicies() {
+		n += len(p.GetExempt())
+	}
+	if n > rpc.MaxPolicyEntries {
+		return fmt.Errorf("%w: a report with %d policies and exempt volumes, at most %d", rpc.ErrBadRequest, n, rpc.MaxPolicyEntries)
+	}
+	return nil
 }
 
 // Describe describes the cluster as this node knows it, as far as who may see it. It asks the other nodes for their reports.
@@ -158,11 +173,14 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	if c.Stamp != 0 {
 		m.AgeMs = proto.Int64(c.Age.Milliseconds())
 	}
-	said, told := c.Report.Of(g.ID.UUID)
+	said, reported := c.Report.Of(g.ID.UUID)
+	if policy, ok := c.Report.PolicyOf(g.ID.UUID); ok {
+		m.Policy, reported = members.FromPolicy(policy), reported && !policy.Retired
+	}
 	// Sessions only suggest a cutover, so the gateway's own report takes precedence. A group that was recovered without its
 	// owner had no cutover.
 	cutOver := said.Moved
-	if told {
+	if reported {
 		m.LagMs = proto.Int64(said.Lag.Milliseconds())
 	} else {
 		cutOver = s.HasNoWriter(g.ID) && !g.Gateway.IsZero()
@@ -183,7 +201,7 @@ func recordGatewayCall(book *contact.Tracker, who port.Identity, r *rpc.StatusRe
 	case r.GetGateway() == nil:
 		book.Record(who.Name, nil)
 	default:
-		book.Record(who.Name, members.ToGatewayReport(r.GetGateway(), r.GetGateway().GetMore()))
+		book.Record(who.Name, members.ToGatewayReport(r.GetGateway(), r.GetGateway().GetMore(), r.GetGateway().GetPolicies()))
 	}
 }
 

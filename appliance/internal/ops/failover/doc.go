@@ -1,3 +1,3 @@
-// Package failover fails a group over to its standby disks when its gateway is lost. It runs at a provider node, and every step can be
-// repeated.
+// Package failover fails groups over to their standby disks when their gateway is lost. It runs at a provider node, and every step
+// can be repeated.
 package failover

@@ -1,10 +1,10 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,7 +27,7 @@ import (
 
 // The steps of a failover, as progress reports name them.
 const (
-	stepFence   = "fencing the gateway"
+	stepFence   = "fencing the group"
 	stepReady   = "bringing the disks to the newest point"
 	stepRelease = "releasing a disk"
 )
@@ -59,69 +59,66 @@ type failover struct {
 	plan  api.Failover
 }
 
-// Failover implements admin.Failovers.
-func (s *Coordinator) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
-	f := &failover{proc: s.proc, cluster: s.cluster, in: in, report: report}
-	if err := f.refresh(ctx); err != nil {
-		return api.Failover{}, err
-	}
-	ctx, end, err := s.gate.Begin(ctx, gate.Op{Kind: gate.Failover, Subject: f.plan.ID})
+func (f *failover) refresh(ctx context.Context) error {
+	site, err := readSite(ctx, f.proc, f.cluster)
 	if err != nil {
-		return api.Failover{}, err
-	}
-	defer end()
-	if err := os.MkdirAll(filepath.Dir(f.site.releasedPath(f.group)), 0o700); err != nil {
-		return api.Failover{}, fmt.Errorf("data folder: %w", err)
-	}
-	for _, step := range []func(context.Context) error{f.refresh, f.forgetUndetached, f.allowed, f.addDisks, f.complete, f.fence} {
-		if err := step(ctx); err != nil {
-			return api.Failover{}, err
-		}
-	}
-	for _, step := range []func(context.Context) error{f.ready, f.compare, f.release, f.refresh} {
-		if err := step(ctx); err != nil {
-			return api.Failover{}, fmt.Errorf("gateway %s is fenced, and the same command finishes the failover: %w", f.plan.Gateway, err)
-		}
-	}
-	return f.plan, nil
-}
-
-func (f *failover) refresh(ctx context.Context) (err error) {
-	if f.site, err = readSite(ctx, f.proc, f.cluster); err != nil {
 		return err
 	}
-	if f.group, err = f.site.group(f.in.Group); err != nil {
+	return f.load(site)
+}
+
+// load updates the group and its plan from site.
+func (f *failover) load(site standbySite) (err error) {
+	f.site = site
+	if f.group, err = site.group(f.in.Group); err != nil {
 		return err
 	}
 	if f.id.UUID, err = rpc.ToUUID(f.group.GetGroup()); err != nil {
 		return err
 	}
-	f.plan, err = f.site.plan(f.group, f.in)
+	f.plan, err = site.plan(f.group, f.in)
 	return err
 }
 
-// allowed refuses a request that names unknown volumes, and a group whose servers may still be running.
-func (f *failover) allowed(context.Context) error {
-	for _, name := range slices.AppendSeq(slices.Clone(f.in.Without), maps.Keys(f.in.Disks)) {
-		if !slices.ContainsFunc(f.group.GetVolumes(), func(v *rpc.VolumeState) bool { return v.GetName() == name }) {
-			return fmt.Errorf("%w: volume %q in group %s", api.ErrNotFound, name, f.plan.Name)
-		}
-	}
-	if f.in.Force || describe.FailedOver(f.group) {
+// allowed refuses a group whose machines may still be running.
+func (f *failover) allowed() error {
+	if f.in.Force || !f.plan.NeedsForce() {
 		return nil
 	}
 	switch contact.State(f.plan.Contact) {
-	case contact.Unreachable, contact.Stopped, contact.Revoked:
-		return nil
 	case contact.Moved:
-		return api.Advise(fmt.Errorf("%w: %s was cut over: its servers have left gateway %s already", api.ErrConflict, f.plan.Name, f.plan.Gateway),
-			"if that cutover can not be finished: --force")
+		return api.Advise(fmt.Errorf("%w: group %s was cut over, so its machines have already left gateway %s", api.ErrConflict, f.plan.Name, f.plan.Gateway),
+			"if that cutover cannot be finished, add --force")
 	case contact.Online:
-		return api.Advise(fmt.Errorf("%w: gateway %s was heard within the last %s, and a failover gives up what it has not sent", api.ErrConflict, f.plan.Gateway, contact.UnreachableAfter),
-			"weir migrate at the gateway loses nothing; to fail over all the same: --force")
+		return api.Advise(fmt.Errorf("%w: gateway %s was online within the last %s, and a failover loses the writes that it has not sent", api.ErrConflict, f.plan.Gateway, contact.UnreachableAfter),
+			"a migration at the gateway loses nothing; to fail over anyway, add --force")
 	}
-	return api.Advise(fmt.Errorf("%w: whether gateway %s is gone is not known: nodes have just started, are away, or are of an older version", api.ErrConflict, f.plan.Gateway),
-		"see weir cluster status and try again; if you know that it is gone: --force")
+	return api.Advise(fmt.Errorf("%w: it is not known whether gateway %s is running, because nodes have just started, are unreachable, or run an older version", api.ErrConflict, f.plan.Gateway),
+		"%s", api.Step("if you know that it is gone, add --force; otherwise check the nodes and try again", "weir cluster status"))
+}
+
+// prepare does all that can fail before the fence.
+func (f *failover) prepare(ctx context.Context) error {
+	if err := os.MkdirAll(f.site.recordDir(f.group), 0o700); err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	if err := f.forgetUndetached(); err != nil || len(f.in.Disks) == 0 {
+		return err
+	}
+	if err := f.addDisks(ctx); err != nil {
+		return err
+	}
+	return f.complete()
+}
+
+// finish brings the disks of a fenced group to the newest point, and releases them.
+func (f *failover) finish(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{f.ready, f.compare, f.release, f.refresh} {
+		if err := step(ctx); err != nil {
+			return fmt.Errorf("group %s is fenced, and the same command finishes its failover: %w", f.plan.Name, err)
+		}
+	}
+	return nil
 }
 
 // addDisks adds the requested paths as standby disks at this node, unless they already are standby disks.
@@ -130,9 +127,6 @@ func (f *failover) addDisks(ctx context.Context) error {
 		d := config.Disk{Kind: "raw", Place: f.in.Disks[v.GetName()]}
 		if d.Place == "" || v.GetPartial() || !slices.Contains(f.plan.Lacking, v.GetName()) {
 			continue
-		}
-		if !filepath.IsAbs(d.Place) {
-			return fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, d.Place)
 		}
 		if info, err := os.Stat(d.Place); err == nil && info.Mode()&os.ModeDevice != 0 {
 			d.Kind = "block"
@@ -156,18 +150,26 @@ func (f *failover) addDisk(ctx context.Context, v *rpc.VolumeState, d config.Dis
 }
 
 // complete returns an error if a required volume has no disk.
-func (f *failover) complete(context.Context) error {
+func (f *failover) complete() error { return cmp.Or(f.missingDisks(false)...) }
+
+// missingDisks returns an error for each required volume that has no disk. With adding, a path in the request counts as a disk.
+func (f *failover) missingDisks(adding bool) (errs []error) {
 	for _, v := range f.group.GetVolumes() {
-		wanted := !slices.Contains(f.in.Without, v.GetName()) && (f.plan.State != api.FailoverDone || f.in.Disks[v.GetName()] != "")
-		if !wanted || !slices.Contains(f.plan.Lacking, v.GetName()) {
-			continue
+		name, place := v.GetName(), f.in.Disks[v.GetName()]
+		optional := place == "" && (f.plan.State == api.FailoverDone || slices.Contains(f.plan.Exempt, name))
+		switch {
+		case optional, slices.Contains(f.in.Without, name), !slices.Contains(f.plan.Lacking, name):
+		case adding && place != "" && !v.GetPartial():
+			if !filepath.IsAbs(place) {
+				errs = append(errs, api.Advise(fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, place), "give the whole path, as this node sees it"))
+			}
+		case f.plan.State == api.FailoverFenced:
+			errs = append(errs, fmt.Errorf("%w (if the group was failed over at another node, that node lists its disks)", f.site.missingDiskError(f.group, v)))
+		default:
+			errs = append(errs, f.site.missingDiskError(f.group, v))
 		}
-		if f.plan.State == api.FailoverFenced {
-			return fmt.Errorf("%w (if %s was failed over at another node, that one names its disks)", f.site.missingDiskError(v), f.plan.Name)
-		}
-		return f.site.missingDiskError(v)
 	}
-	return nil
+	return errs
 }
 
 // fence takes the group from its gateway. The gateway cannot commit from then on, and refuses writes once it learns of this.
@@ -176,15 +178,29 @@ func (f *failover) fence(ctx context.Context) error {
 		return nil
 	}
 	f.report(api.Progress{What: stepFence})
+	if err := f.refresh(ctx); err != nil { // adding disks may have taken long, and the loss must be that at the fence
+		return err
+	}
+	if err := f.allowed(); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 	nobody := chain.FailedOver(f.id)
 	r, err := f.cluster.Calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: f.group.GetGroup(), Gateway: nobody[:],
 		GatewayName: f.plan.Gateway, Takeover: true, Replace: true, Holder: f.group.GetGateway()})
 	if err != nil {
-		return api.Advise(fmt.Errorf("fencing gateway %s: %w", f.plan.Gateway, apierr.FromCluster(err)), "it takes a majority of the nodes: see weir cluster status")
+		return api.Advise(fmt.Errorf("fencing group %s: %w", f.plan.Name, apierr.FromCluster(err)),
+			"%s", api.Step("a failover needs a majority of the nodes; to check them", "weir cluster status"))
 	}
-	f.proc.Event("warning", "failover.fenced", fmt.Sprintf("%s is failed over at point %d: gateway %s is fenced", f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway))
+	if loss := &f.plan.Loss; loss.Known && loss.AsOf.IsZero() { // the gateway accepts writes until it learns of the fence
+		loss.AsOf = describe.Group(f.group, f.site.now).Gateway.Heard
+	}
+	f.proc.Event("warning", "failover.fenced", fmt.Sprintf("group %s is failed over at point %d, and fenced on gateway %s; lost: %s",
+		f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway, f.plan.Loss.Text()))
+	if err := durable.ReplaceJSON(f.site.lossPath(f.group), recordedLoss{r.GetTerm(), f.plan.Loss}); err != nil {
+		f.proc.Log.Warn("cannot record what the failover has lost", "group", f.plan.Name, "error", err) // the machines matter more
+	}
 	return f.until(ctx, func() (bool, error) { return f.group.GetTerm() >= r.GetTerm(), nil }) // the node that answers may be behind
 }
 
@@ -207,7 +223,7 @@ func (f *failover) until(ctx context.Context, done func() (bool, error)) error {
 func (f *failover) ready(ctx context.Context) error {
 	return f.until(ctx, func() (bool, error) {
 		if !describe.FailedOver(f.group) {
-			return false, fmt.Errorf("%w: gateway %s has taken the group meanwhile", api.ErrConflict, f.plan.Gateway)
+			return false, fmt.Errorf("%w: gateway %s has taken the group in the meantime", api.ErrConflict, f.plan.Gateway)
 		}
 		p := api.Progress{What: stepReady, Unit: "bytes"}
 		for _, d := range f.plan.Disks {
@@ -218,7 +234,7 @@ func (f *failover) ready(ctx context.Context) error {
 		if err != nil {
 			return false, err
 		}
-		return cluster.LaggingDisk(f.plan.Disks, head) == "", f.complete(ctx)
+		return cluster.LaggingDisk(f.plan.Disks, head) == "", f.complete()
 	})
 }
 
@@ -249,7 +265,7 @@ func (f *failover) release(ctx context.Context) error {
 		}
 	}
 	rec.Done = true
-	f.proc.Event("warning", "failover.done", fmt.Sprintf("the disks of %s are ready to start its servers on; nothing protects them there", f.plan.Name))
+	f.proc.Event("warning", "failover.done", fmt.Sprintf("the disks of group %s are ready, and its machines can start; nothing protects them yet", f.plan.Name))
 	return f.save(rec)
 }
 
@@ -262,12 +278,12 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 	before := *rec
 	switch {
 	case f.group.GetTerm() != rec.Term:
-		return fmt.Errorf("%w: gateway %s has taken the group meanwhile", api.ErrConflict, f.plan.Gateway)
+		return fmt.Errorf("%w: gateway %s has taken the group in the meantime", api.ErrConflict, f.plan.Gateway)
 	case slices.ContainsFunc(rec.Disks, func(x api.Disk) bool { return x.ID == d.ID }):
 	case !f.site.follows(d):
-		return fmt.Errorf("%w: somebody else has detached it meanwhile, so what it holds is not known", api.ErrConflict)
+		return fmt.Errorf("%w: it was detached in the meantime, so its content is not known", api.ErrConflict)
 	case slices.ContainsFunc(f.site.disks, func(x api.Disk) bool { return x.ID == d.ID && x.State == api.DiskConflict }):
-		return api.Advise(fmt.Errorf("%w: somebody else has written to it meanwhile", api.ErrConflict), "see weir disk list")
+		return api.Advise(fmt.Errorf("%w: another program has written to it in the meantime", api.ErrConflict), "%s", api.Step("for details", "weir disk list"))
 	default:
 		rec.Disks = append(rec.Disks, d)
 		if err := f.save(*rec); err != nil {
@@ -282,7 +298,7 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 }
 
 // forgetUndetached removes from the record any disk that an earlier attempt recorded but did not detach.
-func (f *failover) forgetUndetached(context.Context) error {
+func (f *failover) forgetUndetached() error {
 	rec, err := f.site.released(f.group)
 	if err != nil || rec.Done || !slices.ContainsFunc(rec.Disks, f.site.follows) {
 		return err

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -31,6 +32,13 @@ type released struct {
 	Done  bool       `json:"done"` // all disks have been released by their nodes
 }
 
+// recordedLoss is what a failover has lost, in DATA/failovers/GROUP/loss.json. It is recorded at the fence, because later reports of
+// the gateway describe a later time.
+type recordedLoss struct {
+	Term uint64   `json:"term"` // as in released
+	Loss api.Loss `json:"loss"`
+}
+
 const releasedBytesMax = 4 << 20
 
 // standbySite is a snapshot of the cluster state that a failover depends on.
@@ -44,8 +52,8 @@ type standbySite struct {
 func readSite(ctx context.Context, s *daemon.Process, c *cluster.Client) (standbySite, error) {
 	site := standbySite{node: s.CertName, data: s.Config.Data, now: s.Clock.Now()}
 	if s.Role != api.RoleProvider {
-		return site, api.Advise(fmt.Errorf("%w: a failover is made at a provider node, for a gateway that is gone", api.ErrUnsupported),
-			"ask a provider; while the gateway runs, weir migrate moves its servers and loses nothing")
+		return site, api.Advise(fmt.Errorf("%w: a failover runs on a provider node, for a gateway that is gone", api.ErrUnsupported),
+			"run it on a provider node; while the gateway is running, a migration moves its machines and loses nothing")
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
@@ -74,8 +82,8 @@ func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
 			return nil
 		}
 		if backoff.Sleep(ctx, daemon.ProgressInterval) != nil {
-			return api.Advise(fmt.Errorf("%w: the cluster has no leader, and a failover takes a majority of its nodes", api.ErrUnavailable),
-				"weir status says which are missing, and what to do if they are lost")
+			return api.Advise(fmt.Errorf("%w: the cluster has no leader, and a failover needs a majority of its nodes", api.ErrUnavailable),
+				"%s", api.Step("to see which nodes are missing, and what to do if they are lost", "weir status"))
 		}
 	}
 }
@@ -96,6 +104,46 @@ func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
 	return out, nil
 }
 
+var listAdvice = api.Step("to list the groups", "weir failover")
+
+// selectGroups returns the named groups, each once. A name without a slash that is no group's UUID selects a gateway's groups, except
+// those that have left it for good: by a cutover, by deletion, or by a failover at another node.
+func (s standbySite) selectGroups(names []string) (out []*rpc.GroupStatus, _ error) {
+	for _, name := range names {
+		g, err := s.group(name)
+		if err == nil {
+			out = append(out, g)
+			continue
+		}
+		if strings.Contains(name, "/") {
+			return nil, err
+		}
+		before, known := len(out), false
+		for _, g := range s.groups {
+			if g.GetGatewayName() != name {
+				continue
+			}
+			p, err := s.plan(g, api.FailoverRequest{})
+			if err != nil {
+				return nil, err
+			}
+			if known = true; p.State != api.FailoverMoved && !p.Retired && (p.State != api.FailoverFenced || len(p.Disks) > 0) {
+				out = append(out, g)
+			}
+		}
+		switch {
+		case !known:
+			return nil, err
+		case len(out) == before:
+			return nil, api.Advise(fmt.Errorf("%w: all groups have already left gateway %s", api.ErrConflict, name), "%s", listAdvice)
+		}
+	}
+	slices.SortFunc(out, func(a, b *rpc.GroupStatus) int {
+		return cmp.Or(strings.Compare(describe.GroupName(a), describe.GroupName(b)), bytes.Compare(a.GetGroup(), b.GetGroup()))
+	})
+	return slices.Compact(out), nil
+}
+
 // group finds a group by GATEWAY/GROUP or by UUID.
 func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
 	var found []*rpc.GroupStatus
@@ -107,15 +155,35 @@ func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
 	}
 	switch len(found) {
 	case 0:
-		return nil, api.Advise(fmt.Errorf("%w: the cluster holds no point of %q", api.ErrNotFound, name), "weir failover, without a name, lists the groups")
+		return nil, api.Advise(fmt.Errorf("%w: the cluster has no recovery point of %q", api.ErrNotFound, name), "%s", listAdvice)
 	case 1:
 		return found[0], nil
 	}
 	return nil, api.Advise(fmt.Errorf("%w: %d groups are called %s", api.ErrConflict, len(found), name), "give the UUID: %s", strings.Join(ids, ", or "))
 }
 
+func (s standbySite) recordDir(g *rpc.GroupStatus) string {
+	return filepath.Join(s.data, "failovers", describe.UUID(g.GetGroup()))
+}
+
 func (s standbySite) releasedPath(g *rpc.GroupStatus) string {
-	return filepath.Join(s.data, "failovers", describe.UUID(g.GetGroup()), "released.json")
+	return filepath.Join(s.recordDir(g), "released.json")
+}
+
+func (s standbySite) lossPath(g *rpc.GroupStatus) string {
+	return filepath.Join(s.recordDir(g), "loss.json")
+}
+
+// loss returns what a failover of the group would lose, or has lost. That is not known if another node has fenced the group.
+func (s standbySite) loss(g *rpc.GroupStatus) api.Loss {
+	if !describe.FailedOver(g) {
+		return describe.Loss(describe.Group(g, s.now))
+	}
+	var rec recordedLoss
+	if durable.ReadJSON(s.lossPath(g), releasedBytesMax, &rec) != nil || rec.Term != g.GetTerm() {
+		return api.Loss{}
+	}
+	return rec.Loss
 }
 
 // released returns this node's record of the group's current failover.
@@ -133,7 +201,8 @@ func (s standbySite) released(g *rpc.GroupStatus) (rec released, err error) {
 // plan returns the state of a group's failover and the disks that it uses.
 func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failover, error) {
 	out := api.Failover{Name: describe.GroupName(g), ID: describe.UUID(g.GetGroup()), Gateway: g.GetGatewayName(), State: api.FailoverStandby,
-		Contact: cmp.Or(g.GetContact().GetState(), string(contact.Unknown)), Point: describe.RPCPoint(g.GetHead()), Disks: []api.Disk{}}
+		Contact: cmp.Or(g.GetContact().GetState(), string(contact.Unknown)), Point: describe.RPCPoint(g.GetHead()), Disks: []api.Disk{},
+		Loss: s.loss(g), Retired: g.GetContact().GetPolicy().GetRetired()}
 	if t := g.GetHeadTime(); t != 0 {
 		out.Point.Time = time.Unix(0, t)
 		out.Age = max(s.now.Sub(out.Point.Time).Seconds(), 0)
@@ -156,6 +225,9 @@ func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failo
 			out.Disks = append(out.Disks, d)
 		} else {
 			out.Lacking = append(out.Lacking, v.GetName())
+			if describe.Exempt(g, v) {
+				out.Exempt = append(out.Exempt, v.GetName())
+			}
 		}
 	}
 	return out, nil
@@ -176,7 +248,7 @@ func (s standbySite) diskFor(v *rpc.VolumeState, in api.FailoverRequest, rec rel
 	}
 	var found api.Disk
 	for _, d := range s.disks {
-		if fits(d) && d.State != api.DiskConflict && d.State != "failed" && (found.ID == "" || d.Node == s.node && found.Node != s.node) {
+		if fits(d) && describe.UsableDisk(d.State) && (found.ID == "" || d.Node == s.node && found.Node != s.node) {
 			found = d
 		}
 	}
@@ -188,11 +260,11 @@ func (s standbySite) follows(d api.Disk) bool {
 }
 
 // missingDiskError explains why a volume has no usable disk, and what the operator can do.
-func (s standbySite) missingDiskError(v *rpc.VolumeState) error {
+func (s standbySite) missingDiskError(g *rpc.GroupStatus, v *rpc.VolumeState) error {
 	name := v.GetName()
 	if v.GetPartial() {
-		return api.Advise(fmt.Errorf("%w: the first sync of volume %s was not complete: only its gateway has all of it", api.ErrConflict, name),
-			"go on without it: --without %s", shell.Word(name))
+		return api.Advise(fmt.Errorf("%w: the first sync of volume %s of group %s is not complete, so only its gateway has all of it", api.ErrConflict, name, describe.GroupName(g)),
+			"to continue without it, add --without %s", shell.Word(name))
 	}
 	why := ""
 	for _, d := range s.disks {
@@ -200,6 +272,6 @@ func (s standbySite) missingDiskError(v *rpc.VolumeState) error {
 			why += fmt.Sprintf("; %s at %s is in state %s: %s", d.Place, d.Node, d.State, d.Error)
 		}
 	}
-	return api.Advise(fmt.Errorf("%w: volume %s has no standby disk that can be used%s", api.ErrConflict, name, strings.TrimSuffix(why, ": ")),
-		"have one written at this node: --disk %s=/path/to/new.img; or go on without it: --without %[1]s", shell.Word(name))
+	return api.Advise(fmt.Errorf("%w: volume %s of group %s has no usable standby disk%s", api.ErrConflict, name, describe.GroupName(g), strings.TrimSuffix(why, ": ")),
+		"to write one on this node, add --disk %s=/path/to/new.img; to continue without it, add --without %[1]s", shell.Word(name))
 }

@@ -49,6 +49,7 @@ func Command() *cobra.Command {
 		groupThrottle(r),
 		groupLimit(r),
 		groupObjective(r),
+		groupStandby(r),
 		groupQuota(r),
 		groupGrant(r),
 		groupLock(r),
@@ -137,7 +138,7 @@ func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.G
 
 func groupList(r *cli.Remote) *cobra.Command {
 	var st api.Status
-	return &cobra.Command{Use: "list", Short: "List groups: first those that need you, are moving, or lag", Args: cobra.NoArgs,
+	return &cobra.Command{Use: "list", Short: "List the groups, starting with those that need attention", Args: cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (_ []api.Group, err error) {
 			st, err = d.Status(c.Context())
 			return st.Groups, err

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
 // groupLag returns weir group lag.
@@ -27,9 +28,7 @@ func groupLag(r *cli.Remote) *cobra.Command {
 func showLag(p *output.Printer, l api.Lag) {
 	p.Line("group %s: lag %s, bottleneck %s", l.Group, output.Lag(l.LagSeconds), l.Bottleneck)
 	p.Line("%s", l.Reason)
-	if l.Action != "" {
-		p.Line("do: %s", l.Action)
-	}
+	render.Advice(p, "do: ", l.Action)
 	if text := catchUpText(l); text != "" {
 		if l.Overflow {
 			text = "more than " + text
@@ -56,9 +55,9 @@ func catchUpText(l api.Lag) string {
 	case !l.Behind:
 		return ""
 	case l.CatchUp == 0:
-		return fmt.Sprintf("%s wait; how long they take is not known yet", output.Size(l.WaitingBytes))
+		return fmt.Sprintf("%s to send; the time needed is not known yet", output.Size(l.WaitingBytes))
 	case l.CatchUp < 0:
-		return fmt.Sprintf("%s wait, and it grows at present rates", output.Size(l.WaitingBytes))
+		return fmt.Sprintf("%s to send, and growing at the current rates", output.Size(l.WaitingBytes))
 	}
-	return fmt.Sprintf("%s wait, gone in %v at present rates", output.Size(l.WaitingBytes), time.Duration(l.CatchUp*float64(time.Second)).Round(time.Second))
+	return fmt.Sprintf("%s to send, which takes %v at the current rates", output.Size(l.WaitingBytes), time.Duration(l.CatchUp*float64(time.Second)).Round(time.Second))
 }

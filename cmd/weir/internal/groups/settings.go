@@ -152,8 +152,8 @@ func groupMode(r *cli.Remote) *cobra.Command {
 func groupObjective(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
 		Use: "objective DURATION|off [GROUP]", Short: "Set the recovery point objective that the lag is compared with", Args: cobra.RangeArgs(1, 2),
-		Long: "The alert \"lag\" fires when the oldest write that is not committed is older. It applies at once and over restarts, in\n" +
-			"place of the setting rpo.",
+		Long: "When the oldest uncommitted write is older than this, the status is degraded on both sites, and the alert \"lag\" fires.\n" +
+			"It replaces the setting rpo for this group, and survives a restart. Without an objective, the limit is 5 minutes.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			seconds := 0.0
 			if args[0] != "off" {

@@ -38,14 +38,14 @@ func AlertCommand() *cobra.Command {
 			}
 			for _, x := range v.Receivers {
 				if x.Error != "" {
-					return fmt.Errorf("a test message did not get there: %s", x.Name)
+					return fmt.Errorf("the test message was not delivered: %s", x.Name)
 				}
 			}
 			return nil
 		}}
 	c.AddCommand(
-		cli.FromCall(r, calls.ListAlerts, nil, showAlerts, &cobra.Command{Use: "list", Short: "What is wrong, then what was"}),
-		cli.FromCall(r, calls.ListAlerts, nil, showRules, &cobra.Command{Use: "rules", Short: "What is watched"}),
+		cli.FromCall(r, calls.ListAlerts, nil, showAlerts, &cobra.Command{Use: "list", Short: "List the firing alerts, and then the resolved ones"}),
+		cli.FromCall(r, calls.ListAlerts, nil, showRules, &cobra.Command{Use: "rules", Short: "List the alert rules"}),
 		test, silenceCommand(r), unsilenceCommand(r),
 	)
 	return c
@@ -61,16 +61,22 @@ func showAlerts(p *output.Printer, a api.Alerts) {
 	for _, x := range a.Items {
 		state := strings.ToUpper(x.Level)
 		if x.State == "resolved" {
-			state = "over since " + output.Time(x.Ended)
+			state = "resolved at " + output.Time(x.Ended)
 		}
 		p.Line("%s  %s %s, since %s", state, x.Rule, x.Subject, output.Time(x.Since))
 		p.Line("  %s", x.Text)
 		if !x.SilencedUntil.IsZero() && x.State != "resolved" {
 			p.Line("  silenced until %s", output.Time(x.SilencedUntil))
 		}
-		if x.Action != "" && x.State != "resolved" {
-			p.Line("  do: %s", x.Action)
+		if x.State != "resolved" {
+			render.Advice(p, "  do: ", x.Action)
+			if x.Runbook != "" {
+				p.Line("  runbook: %s", x.Runbook)
+			}
 		}
+	}
+	if firing {
+		p.Line("\n%s", api.ManualHint)
 	}
 	showSilences(p, a.Silences)
 	p.Line("")
@@ -79,7 +85,7 @@ func showAlerts(p *output.Printer, a api.Alerts) {
 
 func showReceivers(p *output.Printer, l []api.AlertReceiver, fine string) {
 	if len(l) == 0 {
-		p.Line("nobody is told: there is no webhook and no mail server in the configuration")
+		p.Line("nobody is notified: the configuration has no webhook and no mail server")
 	}
 	for _, x := range l {
 		state := fine

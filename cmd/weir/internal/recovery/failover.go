@@ -2,64 +2,91 @@ package recovery
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
 // FailoverCommand returns weir failover.
 func FailoverCommand() *cobra.Command {
 	r := &cli.Remote{}
-	var in api.FailoverRequest
+	var in api.FailoverGroupsRequest
 	var disks []string
 	list := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Failover, error) {
 		return d.Failovers(c.Context())
 	}, showFailovers)
-	fail := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (f api.Failover, err error) {
-		in.Group = args[0]
-		if in.Disks, err = cli.ParsePlaces(disks); err != nil {
-			return f, err
-		}
+	// One group has its own call, which nodes of earlier releases offer too, and its own JSON.
+	one := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Failover, error) {
 		b := output.NewBar(c.ErrOrStderr(), r.JSON)
 		defer b.Close()
-		return d.Failover(c.Context(), in, b.Report)
-	}, showFailover)
+		return d.Failover(c.Context(), api.FailoverRequest{Group: args[0], Disks: in.Disks, Without: in.Without, Force: in.Force, SkipCompare: in.SkipCompare}, b.Report)
+	}, func(p *output.Printer, f api.Failover) { showFailedOver(p, []api.Failover{f}) })
+	several := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Failover, error) {
+		b := output.NewBar(c.ErrOrStderr(), r.JSON)
+		defer b.Close()
+		done, err := client.Follow(c.Context(), d, calls.FailoverGroups, in, b.Report)
+		return done.Items, err
+	}, func(p *output.Printer, l []api.Failover) {
+		if in.DryRun {
+			showDryRun(p, l)
+		} else {
+			showFailedOver(p, l)
+		}
+	})
 	c := &cobra.Command{
-		Use: "failover [GATEWAY/GROUP]", Short: "The source is gone: make the standby disks ready, and fence its gateway", Args: cobra.MaximumNArgs(1),
-		Long: "At a provider node. Fences the gateway, brings one standby disk of each volume to the newest point, detaches it, and prints\n" +
-			"how to start the servers. What the gateway had not sent is not on the disks. Given again, it finishes what was cut off.\n" +
-			"Without a name it changes nothing, and lists the groups.",
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return list(c, args)
+		Use: "failover [GATEWAY/GROUP...]", Short: "The source site is lost: fence its groups, and make their standby disks ready", Args: cobra.ArbitraryArgs,
+		Long: "Run this on a provider node. Name one or more groups, or a gateway for all of its groups. All are checked first; if one is\n" +
+			"refused, nothing changes. Then each group is fenced, and one standby disk of each volume is brought to the newest recovery\n" +
+			"point and detached. Writes that the gateway had not sent are lost. Groups that you do not name are not affected.\n\n" +
+			"If the command is interrupted, run it again. Without arguments, it lists the groups and what each would lose.",
+		Example: "  weir failover\n  weir failover gw1 --dry-run\n  weir failover gw1\n  weir failover gw1/mail gw1/shop",
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if in.Disks, err = cli.ParsePlaces(disks); err != nil {
+				return err
 			}
-			return fail(c, args)
+			switch in.Groups = args; {
+			case len(args) == 0:
+				return list(c, args)
+			case len(args) == 1 && !in.DryRun && (strings.Contains(args[0], "/") || uuid.MatchString(args[0])):
+				return one(c, args)
+			}
+			return several(c, args)
 		},
 	}
 	r.AddFlags(c)
 	f := c.Flags()
-	f.StringArrayVar(&disks, "disk", nil, "`VOLUME=PATH` of the standby disk to take, or of a new one to write at this node")
-	f.StringArrayVar(&in.Without, "without", nil, "go on without a disk for `VOLUME`")
-	f.BoolVar(&in.Force, "force", false, "although the gateway is not known to be gone")
-	f.BoolVar(&in.SkipCompare, "skip-compare", false, "do not read block devices and NBD exports as a whole first")
+	f.StringArrayVar(&disks, "disk", nil, "`VOLUME=PATH` of the standby disk to use, or of a new one to write on this node")
+	f.StringArrayVar(&in.Without, "without", nil, "continue without a disk for `VOLUME`")
+	f.BoolVar(&in.Force, "force", false, "fail over although the gateway is not known to be gone")
+	f.BoolVar(&in.SkipCompare, "skip-compare", false, "do not read block devices and NBD exports in full first")
+	f.BoolVar(&in.DryRun, "dry-run", false, "only check the disks, and show what would be fenced and lost")
 	return c
 }
 
+var uuid = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+
 func showFailovers(p *output.Printer, list []api.Failover) {
 	if len(list) == 0 {
-		p.Line("no group has a point yet")
+		p.Line("no group has a recovery point yet")
 		return
 	}
-	p.Row("GROUP", "GATEWAY", "FAILOVER", "NEWEST POINT", "WITHOUT DISK")
+	p.Row("GROUP", "GATEWAY", "FAILOVER", "NEWEST POINT", "WITHOUT DISK", "LOST")
 	for _, f := range list {
-		p.Row(f.Name, f.Contact, f.State, newestPoint(f), output.OrDash(strings.Join(f.Lacking, ", ")))
+		lost := f.Loss.Text()
+		if f.State == api.FailoverMoved {
+			lost = "-"
+		}
+		p.Row(f.Name, api.ContactLabel(f.Contact), f.State, newestPoint(f), output.OrDash(strings.Join(f.Lacking, ", ")), lost)
 	}
 }
 
@@ -67,22 +94,53 @@ func newestPoint(f api.Failover) string {
 	if f.Point.Time.IsZero() {
 		return fmt.Sprint(f.Point.End)
 	}
-	return fmt.Sprintf("%d of %s, %s ago", f.Point.End, output.Time(f.Point.Time), time.Duration(f.Age)*time.Second)
+	return fmt.Sprintf("%s (point %d)", output.Time(f.Point.Time), f.Point.End)
 }
 
-func showFailover(p *output.Printer, f api.Failover) {
-	p.Line("%s is failed over, and gateway %s is fenced", f.Name, f.Gateway)
-	p.Line("the disks are ready, at point %s:", newestPoint(f))
-	for _, d := range f.Disks {
-		p.Row("  "+d.Volume, d.Node, d.Place)
+func showDryRun(p *output.Printer, list []api.Failover) {
+	showFailovers(p, list)
+	p.Line("\nnothing was changed; a failover would fence %s, and no other group", groupsText(list))
+	for _, gateway := range gatewaysOf(slices.DeleteFunc(slices.Clone(list), func(f api.Failover) bool { return !f.NeedsForce() })) {
+		p.Line("gateway %s is not known to be gone, so the failover needs --force", gateway)
 	}
-	for _, name := range f.Lacking {
-		p.Row("  "+name, "-", "no disk")
+}
+
+func showFailedOver(p *output.Printer, list []api.Failover) {
+	var start, protect, revoke []string
+	for _, f := range list {
+		p.Line("group %s is failed over to %s", f.Name, newestPoint(f))
+		p.Line("  lost: %s", f.Loss.Text())
+		for _, d := range f.Disks {
+			p.Row("  "+d.Volume, d.Node, d.Place)
+		}
+		for _, name := range f.Lacking {
+			p.Row("  "+name, "-", "no disk")
+		}
+		start, protect = append(start, f.StartCommand()), append(protect, api.ProtectCommand(f.Name, f.Destination()))
 	}
-	p.Line("make sure that the old servers are off, then start them here (--qemu prints a command line instead):")
-	p.Line("  weir migrate domain --failover %s --name NAME --memory 4G | virsh create /dev/stdin", shell.Word(f.Name))
-	p.Line("nothing protects them here, until a gateway that reaches the disks goes on with them:")
-	p.Line("  %s", api.ProtectCommand(f.Name, f.Destination()))
-	p.Line("after a break-in, shut the old gateway out, or it can take the group back:")
-	p.Line("  weir cluster revoke %s", shell.Word(f.Gateway))
+	for _, gateway := range gatewaysOf(list) {
+		revoke = append(revoke, "weir cluster revoke "+shell.Word(gateway))
+	}
+	p.Line("\nfenced: %s, and no other group\n", groupsText(list))
+	render.Advice(p, "", api.Steps(
+		api.Step("make sure that the old machines are off; then print a libvirt definition for each, review it, and start it", start...),
+		api.Step("nothing protects the machines now; to protect them again, run this on a gateway that can reach the disks", protect...),
+		api.Step("after a break-in, revoke the old gateway, or it can take its groups back", revoke...)))
+}
+
+func groupsText(list []api.Failover) string {
+	var names []string
+	for _, f := range list {
+		names = append(names, f.Name)
+	}
+	return strings.Join(names, ", ")
+}
+
+// gatewaysOf returns the sorted names of the groups' gateways.
+func gatewaysOf(list []api.Failover) (names []string) {
+	for _, f := range list {
+		names = append(names, f.Gateway)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

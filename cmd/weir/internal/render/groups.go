@@ -23,6 +23,9 @@ func GroupStatus(p *output.Printer, g api.Group) {
 	if g.Elsewhere != nil {
 		p.Line("  %s", g.Elsewhere.Text())
 	}
+	for _, fact := range recoveryFacts(g) {
+		p.Line("  %s: %s", fact[0], fact[1])
+	}
 	if text := catchUpText(g); text != "" {
 		p.Line("  %s", text)
 	}
@@ -37,15 +40,42 @@ func GroupStatus(p *output.Printer, g api.Group) {
 		p.Line("  %s", g.ExposureText())
 	} else if g.Bottleneck != "" {
 		p.Line("  lags because of %s: %s", g.Bottleneck, g.BottleneckText)
-		p.Line("  do: %s", g.BottleneckAction)
+		Advice(p, "  do: ", g.BottleneckAction)
 	}
-	if g.Wire.HostBytes > 0 && g.Wire.SentBytes > 0 && !g.CutOff {
-		p.Line("  hosts wrote %s, the wire carried %s (%.1f : 1)", output.USize(g.Wire.HostBytes), output.USize(g.Wire.SentBytes),
-			float64(g.Wire.HostBytes)/float64(g.Wire.SentBytes))
+	if w := g.Wire; w.CommittedBytes > 0 && w.PackBytes > 0 {
+		p.Line("  %s of committed writes were sent as %s (%.1f : 1)", output.USize(w.CommittedBytes), output.USize(w.PackBytes),
+			float64(w.CommittedBytes)/float64(w.PackBytes))
 	}
-	if g.Error != "" && !g.CutOff && g.Elsewhere == nil {
+	if len(g.Choices) > 0 && g.Elsewhere == nil && g.Health.Reason != "" {
+		p.Line("  %s", g.Health.Reason)
+	} else if g.Error != "" && !g.CutOff && g.Elsewhere == nil {
 		p.Line("  error: %s", g.Error)
 	}
+}
+
+// recoveryFacts returns, with their labels, to which time a group can be recovered and whether its standby disks are ready.
+func recoveryFacts(g api.Group) [][2]string {
+	r := g.Recovery
+	if r.State == "" || g.Elsewhere != nil || len(g.Volumes) == 0 {
+		return nil
+	}
+	point := "no recovery point yet"
+	switch {
+	case r.State == api.RecoveryFirstSync:
+		point = "not possible until the first sync is complete"
+	case !r.Time.IsZero():
+		point = "to " + output.Time(r.Time) + "; would lose " + r.Loss.Text()
+	case g.Committed.End > 0:
+		point = fmt.Sprintf("to point %d; would lose %s", g.Committed.End, r.Loss.Text())
+	}
+	standby := r.StandbyText()
+	switch {
+	case len(r.Lacking) > 0 && r.StandbyRequired:
+		standby = "missing for " + api.ShortList(r.Lacking, 8)
+	case len(r.Lacking) > 0:
+		standby = "none for " + api.ShortList(r.Lacking, 8) + ", and none required"
+	}
+	return [][2]string{{"recovery", point}, {"standby disks", standby}}
 }
 
 // catchUpText describes a group's write and commit rates, overflow and throttling. It returns "" if there is nothing to report.
@@ -53,7 +83,7 @@ func catchUpText(g api.Group) string {
 	r := g.Rates
 	var out []string
 	if r.Overflow {
-		out = append(out, "overflow: the log ran full, the next point has everything since")
+		out = append(out, "overflow: the write log filled up, so the next point covers all writes since")
 	}
 	if r.DirtyingBytes >= 1 {
 		out = append(out, fmt.Sprintf("hosts write %s/s", output.Size(int64(r.DirtyingBytes))))
@@ -62,10 +92,10 @@ func catchUpText(g api.Group) string {
 		out = append(out, fmt.Sprintf("up to %s/s can be committed", output.Size(int64(r.DrainingBytes))))
 	}
 	if r.Throttle {
-		out = append(out, "hosts are slowed down while it lags")
+		out = append(out, "hosts are throttled while it lags")
 	}
 	if g.Log.NoSpace != "" {
-		out = append(out, "no room on the disk")
+		out = append(out, "no free space on the disk")
 	}
 	return strings.Join(out, ", ")
 }
@@ -76,7 +106,7 @@ func groupLagText(g api.Group) string {
 	case g.LagUnknown:
 		return "not known"
 	case g.StalledDisks > 0:
-		return output.Lag(g.LagSeconds) + " to the cluster, but " + english.Plural(g.StalledDisks, "disk does", "disks do") + " not follow"
+		return output.Lag(g.LagSeconds) + " to the cluster, but " + english.Plural(g.StalledDisks, "standby disk is", "standby disks are") + " not being updated"
 	}
 	return output.Lag(g.LagSeconds)
 }
@@ -102,6 +132,9 @@ func GroupDetails(p *output.Printer, g api.Group) {
 	} else {
 		Mode(p, g.Mode)
 	}
+	for _, fact := range recoveryFacts(g) {
+		p.Row(fact[0], fact[1])
+	}
 	if g.Quota != nil {
 		p.Row("quota", QuotaText(*g.Quota))
 	}
@@ -114,7 +147,7 @@ func GroupDetails(p *output.Printer, g api.Group) {
 	if g.Weight != 0 && g.Weight != api.WeightDefault {
 		p.Row("weight", g.Weight)
 	}
-	for _, x := range [][2]string{{"volumes", strings.Join(g.Volumes, ", ")}, {"migration", g.Migration}, {"failback", g.Failback}, {g.Health.State, g.Health.Reason}, {"do", g.Health.Action}} {
+	for _, x := range [][2]string{{"volumes", strings.Join(g.Volumes, ", ")}, {"migration", g.Migration}, {"failback", g.Failback}} {
 		if x[1] != "" {
 			p.Row(x[0], x[1])
 		}
@@ -125,12 +158,20 @@ func GroupDetails(p *output.Printer, g api.Group) {
 	for _, b := range g.Branches {
 		p.Row("branch", output.Time(b.At), b.Path, b.Reason)
 	}
+	h := g.Health
+	if h.Reason == "" && g.Recovery.AtRisk() {
+		h = api.Health{State: api.HealthDegraded, Reason: g.Recovery.Reason, Action: g.Recovery.Action}
+	}
+	if h.Reason != "" {
+		p.Line("%s: %s", h.State, h.Reason)
+		Advice(p, "do: ", h.Action)
+	}
 }
 
 // GroupTable prints a summary line and one row for each group.
 func GroupTable(p *output.Printer, all []api.Glance) {
 	if len(all) == 0 {
-		p.Line("no group yet; gateways bring theirs")
+		p.Line("no groups yet; they appear when a gateway connects")
 		return
 	}
 	count := map[api.Standing]int{}
@@ -140,17 +181,17 @@ func GroupTable(p *output.Printer, all []api.Glance) {
 	var sums []string
 	for _, s := range api.Standings() {
 		if count[s] > 0 {
-			sums = append(sums, fmt.Sprintf("%s: %d", s, count[s]))
+			sums = append(sums, fmt.Sprintf("%s: %d", s.Label(), count[s]))
 		}
 	}
 	p.Line("%s; %s", english.Plural(len(all), "group", ""), strings.Join(sums, ", "))
-	p.Row("GROUP", "STATE", "LAG", "VOLUMES", "OLDEST", "WHY")
+	p.Row("GROUP", "STATE", "LAG", "VOLUMES", "OLDEST", "STANDBY", "WHY")
 	for _, g := range all {
 		late := output.Lag(g.LagSeconds)
 		if g.LagUnknown {
 			late = "not known"
 		}
-		p.Row(cmp.Or(g.FullName(), g.ID), g.Standing, late, len(g.Volumes), oldestPointAge(g.Kept), output.OrDash(g.Why))
+		p.Row(cmp.Or(g.FullName(), g.ID), g.Standing.Label(), late, len(g.Volumes), oldestPointAge(g.Kept), g.Recovery.StandbyText(), output.OrDash(g.Why))
 	}
 }
 
@@ -167,7 +208,7 @@ func Mode(p *output.Printer, m api.GroupMode) {
 	policy := ""
 	switch {
 	case m.Degraded:
-		policy = "DEGRADED: flushes are answered before they are committed"
+		policy = "DEGRADED: flushes are acknowledged before they are committed"
 	case m.Mode == api.ModeSync && m.DegradeAfter > 0:
 		policy = fmt.Sprintf("a flush waits for its commit, %g s at most", m.DegradeAfter)
 	case m.Mode == api.ModeSync:
@@ -186,7 +227,7 @@ func QuotaText(q api.Quota) string {
 	case q.Bytes == 0:
 		return taken + " on each provider node, no quota"
 	case q.Full:
-		return fmt.Sprintf("AT ITS QUOTA: its points take %s on a provider node, %s are allowed; nothing more is taken in", output.Size(q.Held), output.Size(q.Bytes))
+		return fmt.Sprintf("AT ITS QUOTA: its points take %s on a provider node, %s are allowed; no new points are accepted", output.Size(q.Held), output.Size(q.Bytes))
 	}
 	return fmt.Sprintf("%s of %s allowed on each provider node", taken, output.Size(q.Bytes))
 }

@@ -22,6 +22,7 @@ type section struct {
 	minLines    int    // lines after the header that are always shown
 	moreCommand string // the command that shows the omitted lines
 	weight      int    // share of the screen relative to other sections; 0 means 1
+	whole       bool   // the lines are not truncated, because they hold commands and addresses to be copied
 	omitted     int    // number of omitted lines
 }
 
@@ -68,7 +69,10 @@ func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
 			gaps--
 		}
 		for _, l := range parts[i].lines {
-			p.Line("%s", output.Truncate(l, width))
+			if !parts[i].whole {
+				l = output.Truncate(l, width)
+			}
+			p.Line("%s", l)
 		}
 		if parts[i].omitted > 0 {
 			p.Line("%s", output.Truncate(fmt.Sprintf("  and %d more: %s", parts[i].omitted, parts[i].moreCommand), width))
@@ -93,11 +97,12 @@ func statusSections(s api.Status, width int) []section {
 	if s.Cluster != nil && len(s.Cluster.Nodes) > 1 {
 		nodes = sortedBy(s.Cluster.Nodes, func(n api.Node) bool { return !n.Reachable })
 	}
+	headline, others := notices(s)
 	parts := []section{
-		fixed(healthLines(s, width)),
+		fixed(healthLines(s, headline, width)),
 		{lines: renderLines(func(p *output.Printer) {
-			for _, a := range s.Alerts {
-				p.Line("%s %s: %s", strings.ToUpper(a.Level), a.Rule, a.Text)
+			for _, n := range others {
+				p.Line("%s", noticeText(n))
 			}
 		}), minLines: 1, moreCommand: "weir alert list"},
 		groupSection(s),
@@ -112,7 +117,7 @@ func statusSections(s api.Status, width int) []section {
 		table(len(s.Disks), "weir disk list", func(p *output.Printer) { listDisks(p, s.Disks) }),
 		table(len(nodes), "weir cluster status", func(p *output.Printer) { render.Nodes(p, api.Cluster{Nodes: nodes}) }),
 	}
-	return append(parts, fixed(wrap("next: "+nextAction(s), width, 2)))
+	return append(parts, fixed(adviceLines("next: ", nextAction(s), width)))
 }
 
 // volumeSection lists the volumes, or only counts them if several groups need the space.
@@ -120,11 +125,24 @@ func volumeSection(s api.Status) section {
 	if len(s.Groups) > 1 {
 		return fixed([]string{english.Plural(len(s.Volumes), "volume", "") + "; more: weir volume list"})
 	}
-	return table(len(s.Volumes), "weir volume list", func(p *output.Printer) { render.Volumes(p, s.Volumes) })
+	return table(len(s.Volumes), "weir volume list", func(p *output.Printer) { listVolumes(p, s) })
 }
 
 // fixed returns a section that is never shortened.
-func fixed(lines []string) section { return section{lines: lines, head: len(lines)} }
+func fixed(lines []string) section { return section{lines: lines, head: len(lines), whole: true} }
+
+// adviceLines formats advice like render.Advice, and wraps its sentences.
+func adviceLines(label, advice string, width int) (out []string) {
+	for _, l := range api.AdviceLines(advice) {
+		if l.Command {
+			out = append(out, label+"  "+l.Text)
+		} else {
+			out = append(out, wrap(label+l.Text, width, 2)...)
+		}
+		label = strings.Repeat(" ", len(label))
+	}
+	return out
+}
 
 func table(rows int, rest string, show func(*output.Printer)) section {
 	if rows == 0 {
@@ -134,14 +152,12 @@ func table(rows int, rest string, show func(*output.Printer)) section {
 }
 
 // healthLines returns the lines that are always shown: the state, its reason, the advice and the addresses.
-func healthLines(s api.Status, width int) []string {
+func healthLines(s api.Status, headline api.Notice, width int) []string {
 	out := []string{fmt.Sprintf("weir %s (%s): %s", s.Node, s.Role.Words(), s.Health.State)}
 	if s.Health.Reason != "" {
 		out = append(out, wrap("  "+s.Health.Reason, width, 2)...)
 	}
-	if s.Health.Action != "" {
-		out = append(out, wrap("  do: "+s.Health.Action, width, 2)...)
-	}
+	out = slices.Concat(out, adviceLines("  do: ", s.Health.Action, width), headlineNotes(s, headline))
 	var where []string
 	for _, l := range render.Addresses(s.Addresses) {
 		where = append(where, l.Label+" "+l.Value)
@@ -155,7 +171,8 @@ func groupSection(s api.Status) section {
 	if len(all) == 1 {
 		lines := renderLines(func(p *output.Printer) { render.GroupStatus(p, all[0]) })
 		problem := func(l string) bool {
-			return strings.HasPrefix(l, "  error:") || strings.HasPrefix(l, "  lags") || strings.HasPrefix(l, "  do:")
+			return strings.HasPrefix(l, "  error:") || strings.HasPrefix(l, "  lags") || strings.HasPrefix(l, "  do:") ||
+				strings.HasPrefix(l, "    ") || strings.HasPrefix(l, "  recovery:")
 		}
 		return section{lines: append(lines[:1:1], sortedBy(lines[1:], problem)...), head: 1, minLines: 1, moreCommand: "weir group show"}
 	}
@@ -192,15 +209,10 @@ func sortedBy[T any](list []T, first func(T) bool) []T {
 	return out
 }
 
-// nextAction returns the most urgent action for the operator.
+// nextAction returns the most urgent action for the operator, unless the health already shows one.
 func nextAction(s api.Status) string {
-	for _, g := range s.Groups {
-		if len(g.Choices) > 0 && !g.Moved && g.Elsewhere == nil {
-			return "decide about group " + g.Name + ": weir group show" + api.GroupArgument(g.Name)
-		}
-	}
 	if s.Health.Action != "" {
-		return s.Health.Action
+		return ""
 	}
 	for _, a := range s.Alerts {
 		if a.Action != "" {
@@ -208,17 +220,14 @@ func nextAction(s api.Status) string {
 		}
 	}
 	if all := s.Glances(); len(all) > 1 && all[0].Standing == api.NeedsPerson {
-		return all[0].Why + ": weir group show " + shell.Word(s.NameOf(all[0].Group))
+		return api.Step(all[0].Why+"; for details", "weir group show "+shell.Word(s.NameOf(all[0].Group)))
 	}
 	for _, g := range s.Groups {
 		if g.BottleneckAction != "" {
 			return g.BottleneckAction
 		}
 	}
-	if next := nextStep(s); next != "" {
-		return next
-	}
-	return "nothing needs you; weir status --watch follows it"
+	return cmp.Or(nextStep(s), "nothing needs attention")
 }
 
 // wrap breaks text at spaces into at most the given number of lines, and truncates the last one.

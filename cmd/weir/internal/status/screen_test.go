@@ -52,8 +52,8 @@ func onScreen(s api.Status, width, height int) string {
 	return b.String()
 }
 
-// The status fits a terminal of 80 columns and 24 lines with the shell's prompt below it, whatever there is; what is wrong
-// is seen, and the last line says what to do next.
+// The status fits a terminal of 80 columns and 24 lines with the shell's prompt below it, whatever there is, and it shows what is
+// wrong and what to do.
 func TestStatusFitsOneScreen(t *testing.T) {
 	for _, n := range [][5]int{{1, 0, 0, 0, 0}, {1, 2, 1, 1, 0}, {1, 30, 30, 5, 9}, {4, 6, 3, 3, 2}, {12, 100, 100, 9, 40}, {200, 200, 200, 3, 200}, {0, 0, 0, 3, 1}} {
 		s := big(n[0], n[1], n[2], n[3], n[4])
@@ -67,7 +67,7 @@ func TestStatusFitsOneScreen(t *testing.T) {
 				t.Errorf("%v: %d columns: %q", n, utf8.RuneCountInString(l), l)
 			}
 		}
-		want := []string{"weir gateway-of-the-first-house (gateway and provider): degraded", "node n2 does not answer", "do: start node n2 again", "next: "}
+		want := []string{"weir gateway-of-the-first-house (gateway and provider): degraded", "node n2 does not answer", "do: start node n2 again"}
 		if n[0] > 1 {
 			want = append(want, fmt.Sprintf("group-%d", n[0]-1))
 		}
@@ -95,16 +95,30 @@ func TestStatusSaysWhatNext(t *testing.T) {
 	fresh.Volumes = []api.Volume{{Name: "v"}}
 	ill := well
 	ill.Alerts = []api.Alert{{Action: "buy a disk"}}
-	worse := ill
-	worse.Health.Action = "start node n2"
-	parted := worse
-	parted.Groups = []api.Group{{Name: "main", Choices: []string{"restore"}}}
 	moved := well
-	moved.Groups = []api.Group{{Name: "main", Choices: []string{"restore"}, Moved: true}}
-	for want, s := range map[string]api.Status{"group main was moved": moved, "nothing needs you": well, "weir volume attach v": fresh, "buy a disk": ill, "start node n2": worse, "weir group show": parted,
+	moved.Groups = []api.Group{{Name: "main", Moved: true, Elsewhere: &api.Elsewhere{From: "gw/main", Holder: "gw2"}}}
+	for want, s := range map[string]api.Status{"weir migrate failback": moved, "nothing needs attention": well, "weir volume attach v": fresh, "buy a disk": ill,
 		"weir volume create": {Role: api.RoleAll}, "weir disk add v": {Volumes: well.Volumes}} {
 		if text := onScreen(s, 80, 24); !strings.Contains(text, "next: ") || !strings.Contains(text[strings.Index(text, "next: "):], want) {
 			t.Errorf("%q is not next in\n%s", want, text)
+		}
+	}
+}
+
+// An outage is reported once, although it makes two alerts fire, and its command can be copied from a narrow terminal.
+func TestOneNoticePerEvent(t *testing.T) {
+	command := "weir cluster replace " + strings.Repeat("n", 70)
+	h := api.Health{State: api.HealthDegraded, Rule: api.RuleProviders, Reason: "no provider", Action: api.Step("start it", command), Runbook: "guide/outage.md"}
+	s := api.Status{Health: h, Addresses: api.Addresses{Page: "http://gw/"}, Alerts: []api.Alert{
+		{Rule: api.RuleLag, Text: "behind", Action: "wait"}, {Rule: h.Rule, Text: h.Reason, Action: h.Action}, {Rule: api.RuleScrambled, Level: "error", Text: "encrypted"}}}
+	var piped bytes.Buffer
+	_ = output.Text(&piped, func(p *output.Printer) { showStatus(p, s) })
+	for _, text := range []string{onScreen(s, 80, 24), piped.String()} {
+		for part, want := range map[string]int{"no provider": 1, "\n        " + command + "\n": 1, "start it": 1, "behind": 0, "1 related alert": 1,
+			"ERROR scrambled: encrypted": 1, "runbook: http://gw/manual/guide/outage.md": 1} {
+			if got := strings.Count(text, part); got != want {
+				t.Errorf("%q occurs %d times, want %d:\n%s", part, got, want, text)
+			}
 		}
 	}
 }

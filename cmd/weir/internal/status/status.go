@@ -1,11 +1,13 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
@@ -23,8 +25,11 @@ func Command() *cobra.Command {
 	var check bool
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "The whole system on one screen",
-		Args:  cobra.NoArgs,
+		Short: "Show whether every group is protected, and what to do if not",
+		Long: "The state is ok only if every group can be recovered: it is replicated within its RPO, and has the standby disks that\n" +
+			"it requires (see weir group standby). Gateways and provider nodes apply the same rules.",
+		Example: "  weir status\n  weir status --check || echo 'Weir needs attention'",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			var health api.Health
 			width, height, fits := cli.TerminalSize(c.OutOrStdout())
@@ -52,17 +57,25 @@ func Command() *cobra.Command {
 
 func showStatus(p *output.Printer, s api.Status) {
 	p.Line("weir %s (%s): %s", s.Node, s.Role.Words(), s.Health.State)
+	headline, others := notices(s)
 	if s.Health.Reason != "" {
 		p.Line("  %s", s.Health.Reason)
 	}
-	if s.Health.Action != "" {
-		p.Line("  do: %s", s.Health.Action)
+	render.Advice(p, "  do: ", s.Health.Action)
+	for _, l := range headlineNotes(s, headline) {
+		p.Line("%s", l)
+	}
+	for i, n := range others {
+		if i == firingShown {
+			p.Line("  and %d more: weir alert list", len(others)-i)
+			break
+		}
+		p.Line("  %s", noticeText(n))
 	}
 	for _, l := range render.Addresses(s.Addresses) {
 		p.Row("  "+l.Label, l.Value)
 	}
 	showStore(p, s.Store)
-	showFiring(p, s.Alerts)
 	if len(s.Groups) > groupsInFull {
 		p.Line("")
 		render.GroupTable(p, s.Glances())
@@ -73,7 +86,7 @@ func showStatus(p *output.Printer, s api.Status) {
 	}
 	if len(s.Volumes) > 0 {
 		p.Line("")
-		render.Volumes(p, s.Volumes)
+		listVolumes(p, s)
 		for _, v := range s.Volumes {
 			if v.FirstSync != nil {
 				p.Line("  first sync of %s: %s", v.Name, render.FirstSyncText(v.FirstSync))
@@ -84,14 +97,15 @@ func showStatus(p *output.Printer, s api.Status) {
 		p.Line("")
 		render.Disks(p, s.Disks)
 	} else if s.Outage != nil {
-		p.Line("\ndisks: not known while the cluster does not answer")
+		p.Line("\ndisks: not known while the cluster is unreachable")
 	}
 	if s.Cluster != nil && len(s.Cluster.Nodes) > 1 {
 		p.Line("")
 		render.Nodes(p, *s.Cluster)
 	}
 	if next := nextStep(s); next != "" {
-		p.Line("\nnext: %s", next)
+		p.Line("")
+		render.Advice(p, "next: ", next)
 	}
 }
 
@@ -101,37 +115,73 @@ const groupsInFull = 3
 // firingShown bounds the alerts of a status, so that it stays on one screen.
 const firingShown = 3
 
-// showFiring prints the alerts that are firing.
-func showFiring(p *output.Printer, all []api.Alert) {
-	for i, a := range all {
-		if i == firingShown {
-			p.Line("  and %d more: weir alert list", len(all)-i)
-			return
+// notices returns the notice that the health reports, which is zero if there is none, and the notices with other causes.
+func notices(s api.Status) (headline api.Notice, others []api.Notice) {
+	all := api.Notices(s.Health, s.Alerts)
+	if s.Health.State == api.HealthDegraded || s.Health.State == api.HealthFailed {
+		return all[0], all[1:]
+	}
+	return headline, all
+}
+
+// headlineNotes returns the lines that follow the advice: the address of its runbook, and the number of related alerts.
+func headlineNotes(s api.Status, n api.Notice) (lines []string) {
+	if n.Runbook != "" {
+		lines = append(lines, "  runbook: "+strings.TrimSuffix(s.Addresses.Page, "/")+api.ManualPath+n.Runbook)
+	}
+	if len(n.Related) > 0 {
+		lines = append(lines, "  "+english.Plural(len(n.Related), "related alert", "")+": weir alert list")
+	}
+	return lines
+}
+
+func noticeText(n api.Notice) string {
+	text := fmt.Sprintf("%s %s: %s", strings.ToUpper(n.Level), n.Rule, n.Text)
+	if len(n.Related) > 0 {
+		text += " (and " + english.Plural(len(n.Related), "related alert", "") + ")"
+	}
+	return text
+}
+
+// listVolumes prints each volume with the state of its standby disks.
+func listVolumes(p *output.Printer, s api.Status) {
+	standby := map[string][]string{}
+	for _, d := range s.Disks {
+		standby[d.VolumeID] = append(standby[d.VolumeID], d.State)
+	}
+	none := "none"
+	if s.Outage != nil {
+		none = api.DiskUnknown
+	}
+	p.Row("VOLUME", "GROUP", "SIZE", "WRITTEN", "READ", "STANDBY")
+	for _, v := range s.Volumes {
+		written, read := output.USize(v.Host.WrittenBytes), output.USize(v.Host.ReadBytes)
+		if s.Role == api.RoleProvider { // it sees no hosts
+			written, read = "-", "-"
 		}
-		p.Line("  %s %s: %s", strings.ToUpper(a.Level), a.Rule, a.Text)
+		p.Row(v.Name, v.Group, output.Size(v.Size), written, read, cmp.Or(strings.Join(standby[v.ID], ", "), none))
 	}
 }
 
-// nextStep suggests the next setup step to a new user. It returns "" when the setup is complete.
+// nextStep suggests the next step of a setup or a move. It returns "" if there is none, or if the health has more urgent advice.
 func nextStep(s api.Status) string {
-	for _, g := range s.Groups {
-		if e := g.Elsewhere; e != nil && (e.Holder == "" || len(s.Groups) == 1) {
-			return "group " + e.From + " was " + e.Text() + "; " + e.Action()
-		}
-	}
 	switch {
-	case s.Role == api.RoleProvider:
+	case s.Health.Action != "", s.Role == api.RoleProvider:
 		return ""
-	case len(s.Groups) == 1 && s.Groups[0].Moved:
-		return "group " + s.Groups[0].Name + " was moved: " + api.MovedAction
+	case len(s.Groups) == 1 && s.Groups[0].Elsewhere != nil:
+		return s.Groups[0].Elsewhere.Action()
 	case len(s.Volumes) == 0:
-		return "weir volume create NAME 10G"
+		return api.Step("create a volume", "weir volume create NAME 10G")
 	case s.Outage != nil:
 		return ""
-	case len(s.Disks) == 0:
-		return fmt.Sprintf("weir disk add %s raw /path/to/disk.img", shell.Word(s.Volumes[0].Name))
+	}
+	v := s.Volumes[0]
+	optedOut := slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.Has(v) && g.Standby.Mode == api.StandbyNone })
+	switch {
+	case len(s.Disks) == 0 && !optedOut:
+		return api.Step("add a standby disk, from which a machine can start after a failover", "weir disk add "+shell.Word(v.Name)+" raw /path/to/disk.img")
 	case !slices.ContainsFunc(s.Volumes, func(v api.Volume) bool { return v.Host != (api.HostCounters{}) }):
-		return fmt.Sprintf("no host has used a volume since the start; weir volume attach %s says how", shell.Word(s.Volumes[0].Name))
+		return api.Step("no host has used a volume since the start; to see how to attach one", "weir volume attach "+shell.Word(v.Name))
 	}
 	return ""
 }

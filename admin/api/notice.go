@@ -1,0 +1,68 @@
+package api
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Notice is one problem as an operator sees it: the alert that describes it best, and the other alerts with the same cause.
+type Notice struct {
+	Alert
+	Related []Alert
+}
+
+// consequences lists, for a rule, the rules that its cause also makes fire.
+var consequences = map[string][]string{
+	FaultMajority:     {FaultNodeDown, RuleDiskFailed, RuleLag, RuleLogBudget},
+	FaultNodeDown:     {RuleDiskFailed},
+	FaultNodeFull:     {RuleCapacity, FaultNodeLacks, RuleLag, RuleLogBudget},
+	RuleCertificate:   {RuleProviders, RuleLag, RuleLogBudget},
+	RuleProviders:     {RuleLag, RuleLogBudget},
+	RuleGatewaySilent: {RuleLag},
+	RuleQuota:         {RuleLockedQuota, RuleLag, RuleLogBudget},
+	RuleReadOnly:      {RuleUnprotected, RuleLag, RuleLogBudget},
+	RuleLag:           {RuleLogBudget},
+}
+
+// Notices combines the health and the firing alerts so that each cause is reported once. If the health is degraded or failed, it is
+// the first notice. A notice has the level "error" if any of its alerts has.
+func Notices(h Health, alerts []Alert) (out []Notice) {
+	if h.State == HealthDegraded || h.State == HealthFailed {
+		a := Alert{Rule: cmp.Or(h.Rule, RuleHealth), Level: "warning", Text: h.Reason, Action: h.Action, Runbook: h.Runbook}
+		if h.State == HealthFailed {
+			a.Level = "error"
+		}
+		out = append(out, Notice{Alert: a})
+	}
+	rules := map[string]bool{}
+	for _, a := range alerts {
+		rules[a.Rule] = true
+	}
+	// A cause must precede its consequences, which have more causes than it has.
+	causes := map[string]int{}
+	for rule := range rules {
+		for _, c := range consequences[rule] {
+			causes[c]++
+		}
+	}
+	for _, a := range slices.SortedStableFunc(slices.Values(alerts), func(a, b Alert) int { return causes[a.Rule] - causes[b.Rule] }) {
+		i := slices.IndexFunc(out, func(n Notice) bool { return n.Rule == a.Rule || slices.Contains(consequences[n.Rule], a.Rule) })
+		if i < 0 {
+			out = append(out, Notice{Alert: a})
+		} else {
+			out[i].add(a)
+		}
+	}
+	return out
+}
+
+func (n *Notice) add(a Alert) {
+	if a.Level == "error" {
+		n.Level = a.Level
+	}
+	if n.Since.IsZero() && a.Action == n.Action { // the alert for the condition that the health reports
+		n.Since, n.SilencedUntil = a.Since, a.SilencedUntil
+		return
+	}
+	n.Related = append(n.Related, a)
+}

@@ -1,0 +1,57 @@
+package api
+
+// The names of the alert rules. The rules about provider nodes are named by the kinds of a ClusterFault.
+const (
+	RuleLag                = "lag"
+	RuleLogBudget          = "log_budget"
+	RuleReadOnly           = "read_only"
+	RuleMismatch           = "verify_mismatch"
+	RuleConflict           = "disk_conflict"
+	RuleCapacity           = "capacity"
+	RuleQuota              = "quota"
+	RuleLockedQuota        = "lock_room"
+	RuleCertificate        = "certificate"
+	RuleScrambled          = "scrambled"
+	RuleDuplicateInitiator = "initiator_name"
+	RuleDiskFailed         = "disk_failed"
+	RuleProviders          = "provider_unreachable"
+	RuleGatewaySilent      = "gateway_silent"
+	RuleUnprotected        = "unprotected"
+	RuleStandbyMissing     = "standby_missing"
+	RuleHealth             = "health"
+)
+
+var runbooks = map[string]string{
+	RuleLag:                "guide/troubleshooting.md#lag-grows",
+	RuleLogBudget:          "guide/troubleshooting.md#lag-grows",
+	RuleReadOnly:           "guide/troubleshooting.md#a-group-that-is-read-only",
+	RuleMismatch:           "runbooks/damaged-data.md",
+	RuleConflict:           "runbooks/damaged-data.md#a-standby-disk-differs",
+	FaultNodeDown:          "guide/node-failures.md#a-node-or-its-disk-is-lost",
+	FaultMajority:          "guide/node-failures.md#the-majority-is-lost",
+	FaultNodeFull:          "runbooks/disk-full.md#a-nodes-disk-is-full",
+	FaultBucket:            "guide/node-failures.md#the-bucket-is-away-or-lost",
+	FaultNodeLacks:         "guide/node-failures.md#a-node-lacks-points",
+	RuleCapacity:           "runbooks/disk-full.md",
+	RuleQuota:              "runbooks/disk-full.md#a-group-is-at-its-quota",
+	RuleLockedQuota:        "runbooks/disk-full.md#a-group-is-at-its-quota",
+	RuleCertificate:        "runbooks/certificate-expired.md",
+	RuleScrambled:          "runbooks/ransomware.md",
+	RuleDuplicateInitiator: "guide/attach.md#one-writer-at-a-time",
+	RuleDiskFailed:         "runbooks/disk-full.md#a-standby-disk-cannot-be-written",
+	RuleProviders:          "guide/outage.md",
+	RuleGatewaySilent:      "guide/failover.md",
+	RuleUnprotected:        "runbooks/unprotected.md",
+	RuleStandbyMissing:     "runbooks/unprotected.md#a-volume-has-no-standby-disk",
+	RuleHealth:             "runbooks/README.md#by-symptom",
+}
+
+// RunbookOf returns the page of the manual that says what to do when a rule fires, relative to ManualPath. It returns "" for an
+// unknown rule.
+func RunbookOf(rule string) string { return runbooks[rule] }
+
+// ManualPath is where the admin port serves the manual.
+const ManualPath = "/manual/"
+
+// ManualHint tells the reader of a message where to find a runbook.
+const ManualHint = "runbooks are under " + ManualPath + " on the admin port, and in /usr/share/doc/weir"

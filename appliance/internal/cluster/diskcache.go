@@ -1,0 +1,37 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// cacheNewDisks adds disks to the cache that the latest poll did not return. Without this, a group would still lack its standby disk
+// in the status just after the disk was added.
+func (c *Client) cacheNewDisks(disks []*rpc.DiskStatus) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.disksOf == nil {
+		return
+	}
+	for _, d := range disks {
+		group := string(d.GetDisk().GetGroup())
+		same := func(x *rpc.DiskStatus) bool { return string(x.GetDisk().GetId()) == string(d.GetDisk().GetId()) }
+		if known := c.mu.disksOf[group]; !slices.ContainsFunc(known, same) {
+			// Readers share the slices, so they must be copied.
+			c.mu.disks, c.mu.disksOf[group] = append(slices.Clip(c.mu.disks), d), append(slices.Clip(known), d)
+		}
+	}
+}
+
+// GatewayHasDisks reports whether any group of this gateway had a standby disk at the latest poll.
+func (c *Client) GatewayHasDisks() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for group := range c.mu.disksOf {
+		if c.mu.groups[group].GetGatewayName() == c.proc.CertName {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,160 @@
+package group
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// standbyPolicy says which volumes of a group must have a standby disk, as the group's record stores it.
+type standbyPolicy struct {
+	Mode    string       `json:"mode,omitempty"`     // api.StandbyRequired or api.StandbyNone; empty for api.StandbyAuto
+	Exempt  []ident.UUID `json:"exempt,omitempty"`   // by UUID, so that a new volume with an old name is not exempt
+	HadDisk bool         `json:"had_disk,omitempty"` // the group has had a standby disk since the mode was last set
+}
+
+// effectiveMode returns the mode, or "" if that depends on the gateway's other groups.
+func (p standbyPolicy) effectiveMode() string {
+	if p.Mode == "" && p.HadDisk {
+		return api.StandbyRequired
+	}
+	return p.Mode
+}
+
+// exemptMax bounds the exempt volumes of a group, so that the report of a gateway with the most groups stays within
+// rpc.MaxPolicyEntries.
+const exemptMax = 6
+
+// ChangeStandby stores the group's standby policy.
+func (g *Group) ChangeStandby(in api.StandbyPolicy) error {
+	var p standbyPolicy
+	switch in.Mode {
+	case api.StandbyAuto:
+	case api.StandbyRequired, api.StandbyNone:
+		p.Mode = in.Mode
+	default:
+		return fmt.Errorf("%w: standby mode %q: want auto, required or none", api.ErrInvalid, in.Mode)
+	}
+	if len(in.Except) > exemptMax {
+		return api.Advise(fmt.Errorf("%w: %d exempt volumes: a group may have %d", api.ErrInvalid, len(in.Except), exemptMax),
+			"move the volumes that need no standby disk to a group of their own")
+	}
+	for _, name := range in.Except {
+		v, err := g.Volume(name)
+		if err != nil {
+			return fmt.Errorf("%w in group %s", err, g.Name)
+		}
+		p.Exempt = append(p.Exempt, v.ID().UUID)
+	}
+	if err := g.Record.Change(func(f *Record) { f.Standby = p }); err != nil {
+		return err
+	}
+	g.Event("info", "group.standby", fmt.Sprintf("group %s: standby disks: %s", g.Name, in.Mode))
+	return nil
+}
+
+// RememberStandbyDisks records which groups have a standby disk, so that they still require one after it is detached, as it is by a
+// cutover or failover.
+func (s *Set) RememberStandbyDisks() {
+	for _, g := range s.Serving() {
+		if g.Record.Get().Standby.HadDisk {
+			continue
+		}
+		_, disks, _ := g.Cluster.LatestOf(g.Path.ID())
+		if !slices.ContainsFunc(disks, (*rpc.DiskStatus).GetOpened) { // a disk that cannot be opened is removed again
+			continue
+		}
+		if err := g.Record.Change(func(f *Record) { f.Standby.HadDisk = true }); err != nil {
+			g.Proc.Log.Debug("cannot record that the group has a standby disk", "group", g.Name, "error", err) // retried after the next poll
+		}
+	}
+}
+
+// lagLimit returns the lag above which a group with the given RPO is behind.
+func lagLimit(p *daemon.Process, objective time.Duration) time.Duration {
+	var alert time.Duration
+	if seconds := p.Config.Alerts.Rules[api.RuleLag].Limit; seconds != nil && *seconds > 0 {
+		alert = time.Duration(*seconds * float64(time.Second))
+	}
+	return cmp.Or(objective, alert, api.DefaultLagLimit)
+}
+
+// describeRecovery adds the standby policy and the recovery state to a group's status, whose other fields must be set.
+func (g *Group) describeRecovery(out *api.Group) {
+	policy := g.Record.Get().Standby
+	out.Standby.Mode = cmp.Or(policy.Mode, api.StandbyAuto)
+	seen, disks, err := g.Cluster.LatestOf(g.Path.ID())
+	p := describe.Protection{LagLimit: lagLimit(g.Proc, g.Home.Objective()), Standby: policy.effectiveMode(), GatewayDisks: g.Cluster.GatewayHasDisks(),
+		Disks: disks, DisksUnknown: seen == nil && err != nil}
+	for _, v := range g.Path.Volumes() {
+		_, partial := v.FirstSync()
+		exempt := slices.Contains(policy.Exempt, v.ID().UUID)
+		p.Volumes = append(p.Volumes, describe.ProtectedVolume{Name: v.Name(), ID: v.ID().String(), Partial: partial, Exempt: exempt,
+			DiskPending: g.ConfiguredDisks.Pending(v.Name())})
+		if exempt {
+			out.Standby.Except = append(out.Standby.Except, v.Name())
+		}
+	}
+	out.Recovery = describe.Recovery(*out, p)
+	if at := seen.GetHeadTime(); out.Recovery.Time.IsZero() && at != 0 { // this process has not committed a point yet
+		out.Recovery.Time = time.Unix(0, at)
+	}
+}
+
+// policies returns what the standby site needs to judge this gateway's groups. It is sent every second, so it lists only the groups
+// that differ from the default.
+func (s *Set) policies() []*rpc.GroupPolicy {
+	common := &rpc.GroupPolicy{LagLimitMs: lagLimit(s.Proc, time.Duration(s.Proc.Config.RPO)).Milliseconds()}
+	gatewayDisks := s.Cluster.GatewayHasDisks()
+	out, known := []*rpc.GroupPolicy{common}, make(map[string]bool)
+	for _, entry := range s.All() {
+		id, policy := entry.Current().ID, entry.Record.Get().Standby
+		known[string(id.UUID[:])] = true
+		m := &rpc.GroupPolicy{Group: id.UUID[:], LagLimitMs: lagLimit(s.Proc, entry.Home.Objective()).Milliseconds(), Standby: policy.Mode}
+		if !gatewayDisks { // otherwise the provider requires a disk anyway
+			m.Standby = policy.effectiveMode()
+		}
+		for _, volume := range policy.Exempt {
+			m.Exempt = append(m.Exempt, volume[:])
+		}
+		if !id.IsZero() && (m.LagLimitMs != common.LagLimitMs || m.Standby != "" || len(m.Exempt) > 0) {
+			out = append(out, m)
+		}
+	}
+	if s.Proc.Phase() == api.HealthStarting || !s.knowsAllGroups() {
+		return out
+	}
+	// A new data directory has lost the cluster's groups rather than given them up, until an operator decides.
+	standby := api.StandbyNone
+	if slices.ContainsFunc(s.Serving(), func(g *Group) bool { return errors.Is(g.Diverged.Get(), rpc.ErrOtherGroup) }) {
+		standby = api.StandbyRequired
+	}
+	seen, _, _ := s.Cluster.Latest()
+	retired := 0
+	for _, g := range seen.GetGroups() {
+		if g.GetGatewayName() == s.Proc.CertName && !known[string(g.GetGroup())] && retired < retiredMax {
+			out, retired = append(out, &rpc.GroupPolicy{Group: g.GetGroup(), Standby: standby, Retired: true}), retired+1
+		}
+	}
+	return out
+}
+
+// retiredMax bounds the retired groups in a report, for the same reason as exemptMax.
+const retiredMax = 255
+
+// knowsAllGroups reports whether every group that the gateway has replicated is in the set, with its ID.
+func (s *Set) knowsAllGroups() bool {
+	entries := s.All()
+	return len(entries) > 0 && !slices.ContainsFunc(entries, func(e *Entry) bool {
+		st := e.Current()
+		return st.ID.IsZero() && st.Err != nil
+	})
+}

@@ -1,0 +1,214 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/dustin/go-humanize/english"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// parallelGroups is the number of groups whose disks are prepared at a time, so that a slow disk does not hold up all other machines.
+const parallelGroups = 8
+
+// Failover implements admin.Failovers.
+func (s *Coordinator) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
+	site, err := readSite(ctx, s.proc, s.cluster)
+	if err != nil {
+		return api.Failover{}, err
+	}
+	g, err := site.group(in.Group)
+	if err != nil {
+		return api.Failover{}, err
+	}
+	done, err := s.run(ctx, site, []*rpc.GroupStatus{g},
+		api.FailoverGroupsRequest{Disks: in.Disks, Without: in.Without, Force: in.Force, SkipCompare: in.SkipCompare}, report)
+	if err != nil {
+		return api.Failover{}, err
+	}
+	return done[0], nil
+}
+
+// FailoverGroups implements admin.Failovers.
+func (s *Coordinator) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
+	site, err := readSite(ctx, s.proc, s.cluster)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := site.selectGroups(in.Groups)
+	if err != nil {
+		return nil, err
+	}
+	return s.run(ctx, site, groups, in, report)
+}
+
+// batch is the failovers of one request.
+type batch []*failover
+
+// run checks all groups before it changes anything, and fences all before it prepares a disk, so that the machines of an application
+// stop replicating at nearly the same time.
+func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.GroupStatus, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
+	b, err := s.newBatch(site, groups, in, report)
+	if err != nil {
+		return nil, err
+	}
+	if in.DryRun {
+		if err := b.check(true); err != nil {
+			return nil, err
+		}
+		return b.plans(), nil
+	}
+	for _, f := range b {
+		var end func()
+		if ctx, end, err = s.gate.Begin(ctx, gate.Op{Kind: gate.Failover, Subject: f.plan.ID}); err != nil {
+			return nil, err
+		}
+		defer end()
+	}
+	if site, err = readSite(ctx, s.proc, s.cluster); err != nil { // another failover may have ended before the gate was passed
+		return nil, err
+	}
+	for _, f := range b {
+		if err := f.load(site); err != nil {
+			return nil, err
+		}
+	}
+	if err := b.check(false); err != nil {
+		return nil, err
+	}
+	for _, f := range b {
+		if err := f.prepare(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return b.execute(ctx)
+}
+
+// newBatch returns a failover for each group, with the disks and exclusions that concern its volumes.
+func (s *Coordinator) newBatch(site standbySite, groups []*rpc.GroupStatus, in api.FailoverGroupsRequest, report func(api.Progress)) (batch, error) {
+	var b batch
+	var reporting sync.Mutex
+	owners := make(map[string][]string) // names of groups, by volume
+	for _, g := range groups {
+		f := &failover{proc: s.proc, cluster: s.cluster, in: api.FailoverRequest{Group: describe.UUID(g.GetGroup()), Disks: map[string]string{},
+			Force: in.Force, SkipCompare: in.SkipCompare}}
+		name := describe.GroupName(g)
+		f.report = func(p api.Progress) {
+			reporting.Lock()
+			defer reporting.Unlock()
+			if len(groups) > 1 {
+				p.What = name + ": " + p.What
+			}
+			report(p)
+		}
+		for _, v := range g.GetVolumes() {
+			volume := v.GetName()
+			owners[volume] = append(owners[volume], name)
+			if place, ok := in.Disks[volume]; ok {
+				f.in.Disks[volume] = place
+			}
+			if slices.Contains(in.Without, volume) {
+				f.in.Without = append(f.in.Without, volume)
+			}
+		}
+		if err := f.load(site); err != nil {
+			return nil, err
+		}
+		b = append(b, f)
+	}
+	for _, volume := range slices.AppendSeq(slices.Clone(in.Without), maps.Keys(in.Disks)) {
+		switch names := owners[volume]; {
+		case len(names) == 0:
+			return nil, fmt.Errorf("%w: volume %q in %s", api.ErrNotFound, volume, b.names())
+		case len(names) > 1:
+			return nil, api.Advise(fmt.Errorf("%w: groups %s each have a volume %s", api.ErrConflict, strings.Join(names, " and "), volume),
+				"fail them over with separate commands")
+		}
+	}
+	return b, nil
+}
+
+// check returns why the request is refused, for all groups at once. A dry run may look at a gateway that is still online.
+func (b batch) check(dryRun bool) error {
+	var problems, advice []string
+	var first error
+	for _, f := range b {
+		errs := f.missingDisks(true)
+		if err := f.allowed(); err != nil && !dryRun {
+			errs = []error{err}
+		}
+		for _, err := range errs {
+			first = cmp.Or(first, err)
+			p := api.ProblemOf(err)
+			if detail := strings.TrimPrefix(p.Detail, p.Title+": "); !slices.Contains(problems, detail) {
+				problems = append(problems, detail)
+			}
+			if !slices.Contains(advice, p.Action) {
+				advice = append(advice, p.Action)
+			}
+		}
+	}
+	if len(problems) <= 1 {
+		return first
+	}
+	return api.Advise(fmt.Errorf("%w: nothing was failed over:\n%s", api.ErrConflict, strings.Join(problems, "\n")), "%s", api.Steps(advice...))
+}
+
+// execute fences the groups and releases their disks. A group that fails does not stop the others.
+func (b batch) execute(ctx context.Context) ([]api.Failover, error) {
+	errs := make([]error, len(b))
+	for i, f := range b {
+		errs[i] = f.fence(ctx)
+	}
+	var work errgroup.Group
+	work.SetLimit(parallelGroups)
+	for i, f := range b {
+		if errs[i] == nil {
+			work.Go(func() error {
+				errs[i] = f.finish(ctx)
+				return nil
+			})
+		}
+	}
+	_ = work.Wait() // the results are in errs
+	var done batch
+	for i, f := range b {
+		if errs[i] == nil {
+			done = append(done, f)
+		}
+	}
+	switch err := errors.Join(errs...); {
+	case err == nil:
+		return b.plans(), nil
+	case len(done) > 0:
+		return nil, fmt.Errorf("%w\nthe failover of %s is complete", err, done.names())
+	default:
+		return nil, err
+	}
+}
+
+func (b batch) plans() (out []api.Failover) {
+	for _, f := range b {
+		out = append(out, f.plan)
+	}
+	return out
+}
+
+func (b batch) names() string {
+	var names []string
+	for _, f := range b {
+		names = append(names, f.plan.Name)
+	}
+	return english.PluralWord(len(b), "group", "") + " " + strings.Join(names, ", ")
+}
