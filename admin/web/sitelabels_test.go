@@ -56,7 +56,7 @@ func TestPagesOfAProvider(t *testing.T) {
 	dead.Gateway = &api.GatewayContact{Name: "dead", State: api.GatewaySilent, Heard: time.Now(), UnheardSeconds: 70, PointAgeSeconds: 75}
 	dead.LagUnknown = true
 	wantPages(t, st, map[string][]string{
-		"/":                      {"42 s of lag at gateway slow", "Gateway dead has been silent for 1m10s", "75 s old", "weir failover dead/main", "1 of 1"},
+		"/":                      {"42 s of lag at gateway slow", "Gateway dead has been unreachable for 1m10s", "75 s old", "weir failover dead/main", "1 of 1"},
 		"/volumes":               {"dead/main", `href="/volumes/v1"`},
 		"/volumes/v0":            {"recovery points of slow/main"},
 		"/groups":                {`href="/groups/g1"`},

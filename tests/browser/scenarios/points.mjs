@@ -142,9 +142,9 @@ await scenario(async () => {
     await accessible(page, "migration-done");
   });
 
-  await step("a move that went as planned is no trouble", page, async () => {
+  await step("after the move, the overview says that nothing protects the machine", page, async () => {
     await page.getByRole("link", { name: "Overview" }).click();
-    await sees(page, "#health", "All is well");
+    await sees(page, "#health", "nothing protects its machines");
     await sees(page, ".word", "Moved");
     await accessible(page, "overview-moved");
   });
