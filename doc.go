@@ -14,7 +14,8 @@
 //	intercept   target, classify, admin/shell
 //	replicate   target, classify, intercept
 //	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/vfs, replicate, admin/shell
-//	admin       target/backoff, target/crc32c, intercept/durable
+//	docs        -
+//	admin       target/backoff, target/crc32c, intercept/durable, docs
 //	appliance   target, classify, intercept, replicate, raftstore, admin
 //	cmd         appliance, admin
 //	tests       everything
