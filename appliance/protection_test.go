@@ -96,13 +96,13 @@ func TestBothSitesReportMissingProtection(t *testing.T) {
 
 	// Writes that the limit holds back count as lag, and not as saved.
 	second := 1.0
-	s.change("mail", api.GroupChange{Objective: &second, Limit: &api.LimitChange{Schedule: "64kbit"}})
+	s.change("mail", api.GroupChange{Objective: &second, Limit: &api.LimitChange{Schedule: "512kbit"}})
 	before, random := shownGroup(s.gateway, "mail").Wire, make([]byte, 1<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
 	put(t, s.gateway, "spool", random, 0)
 	s.await(api.RuleLag, "more than its limit of 1s; 1 more group is at risk")
 	testenv.Eventually(t, "the advice names the limit", func() error {
-		if g := shownGroup(s.gateway, "mail"); !strings.Contains(g.BottleneckText, "own bandwidth limit of 64kbit") || !strings.Contains(g.BottleneckAction, "weir group limit") {
+		if g := shownGroup(s.gateway, "mail"); !strings.Contains(g.BottleneckText, "own bandwidth limit of 512kbit") || !strings.Contains(g.BottleneckAction, "weir group limit") {
 			return errors.New(g.BottleneckText)
 		}
 		return nil

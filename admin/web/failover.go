@@ -2,7 +2,7 @@ package web
 
 import (
 	"context"
-	"strings"
+	"fmt"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -17,38 +17,62 @@ func (s *Site) failoverPage() *page {
 		}}
 }
 
-// failoverView holds the actions that are available for a group. It contains no changing figures, so that its forms are replaced
-// only when the actions change.
-type failoverView struct {
-	api.Failover
-	Gone    bool // the group's gateway is gone
-	Protect string
-	Admin   bool
+// gatewayFailover is a gateway on the failover page.
+type gatewayFailover struct {
+	Name, Contact string
+	ID            string // for the page's elements
+	Groups        []failoverView
+	Open          []failoverView // those that can still be failed over
+	NeedsForce    bool
+	Admin         bool
 }
 
-// Word quotes a name for a shell. The name comes from the gateway, which may be compromised.
-func (failoverView) Word(name string) string { return shell.Word(name) }
+// failoverView is a group on the failover page.
+type failoverView struct{ api.Failover }
 
-func failoverParts(ctx context.Context, v *visit) ([]part, error) {
+// Protect returns the command that protects the machines after the failover.
+func (f failoverView) Protect() string { return api.ProtectCommand(f.Name, f.Destination()) }
+
+// WithNewDisks returns the command that writes the missing disks and fails over.
+func (f failoverView) WithNewDisks() string {
+	words := []string{"weir", "failover", f.Name}
+	for _, v := range f.Blocking() {
+		words = append(words, "--disk", v+"=/var/lib/images/"+v+".img")
+	}
+	return shell.Join(words...)
+}
+
+// failoverParts returns two parts for each gateway. The second has no changing figures, so that its form is replaced only when the
+// choices change.
+func failoverParts(ctx context.Context, v *visit) (parts []part, _ error) {
 	list, err := cachedCall(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
-	groups := part{"groups", "failovergroups", list}
-	if err != nil {
-		groups = part{"groups", "problem", api.ProblemOf(err)}
+	switch {
+	case err != nil:
+		return []part{{"problem", "problem", api.ProblemOf(err)}}, nil
+	case len(list) == 0:
+		return []part{{"empty", "nofailovers", nil}}, nil
 	}
-	var views []failoverView
-	for _, f := range list {
-		gone := f.Contact == api.GatewaySilent || f.Contact == api.GatewayStopped || f.Contact == api.GatewayRevoked
-		views = append(views, failoverView{f, gone, api.ProtectCommand(f.Name, f.Destination()), v.viewer.MayAdminister()})
+	for _, g := range byGateway(list) {
+		g.Admin = v.viewer.MayAdminister()
+		parts = append(parts, part{"groups-" + g.ID, "failovergroups", g}, part{"acts-" + g.ID, "failoveracts", g})
 	}
-	return []part{groups, {"acts", "failoveracts", views}}, nil
+	return parts, nil
 }
 
-// elsewhereLabel describes how the machines of a group are protected after a cutover or failover.
-func elsewhereLabel(e api.Elsewhere) stateLabel {
-	sentence := func(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
-	w := stateLabel{"warn", sentence(e.Text()), sentence(e.Action()) + "."}
-	if e.Holder != "" {
-		w.Mark = "ok"
+// byGateway divides a list that is sorted by name.
+func byGateway(list []api.Failover) (out []gatewayFailover) {
+	for _, f := range list {
+		if len(out) == 0 || out[len(out)-1].Name != f.Gateway {
+			out = append(out, gatewayFailover{Name: f.Gateway, ID: fmt.Sprint(len(out))})
+		}
+		g := &out[len(out)-1]
+		g.Groups = append(g.Groups, failoverView{f})
+		if f.Contact != api.GatewayMoved { // a group that has left says nothing about the gateway
+			g.Contact = f.Contact
+		}
+		if f.State == api.FailoverStandby && !f.Retired || f.State == api.FailoverFenced {
+			g.Open, g.NeedsForce = append(g.Open, failoverView{f}), g.NeedsForce || f.NeedsForce()
+		}
 	}
-	return w
+	return out
 }

@@ -62,8 +62,9 @@ func manyGroups(n int) api.Status {
 		group, volume := fmt.Sprintf("gateway-%d/main", i), fmt.Sprintf("vm%d", i)
 		st.Groups = append(st.Groups, api.Group{Name: group, ID: fmt.Sprintf("g%d", i), Volumes: []string{volume}, Replication: "on",
 			Committed: api.Point{Timeline: "t", End: uint64(1000 * i), Digest: "d", Time: st.Now}, LagSeconds: float64(i) / 10,
-			Log:  api.Log{UsedBytes: 1 << 20, BudgetBytes: 1 << 30},
-			Wire: api.Wire{HostBytes: 1 << 30, SentBytes: 1 << 26}})
+			Log:      api.Log{UsedBytes: 1 << 20, BudgetBytes: 1 << 30},
+			Wire:     api.Wire{HostBytes: 4 << 30, CommittedBytes: 1 << 30, SentBytes: 1 << 26, PackBytes: 1 << 26},
+			Recovery: api.Recovery{State: api.RecoveryReady, Time: st.Now, Loss: api.Loss{Known: true}, StandbyVolumes: 1}})
 		st.Volumes = append(st.Volumes, api.Volume{Name: volume, ID: fmt.Sprintf("v%d", i), Group: group, Size: 1 << 40, BlockSize: 512,
 			Attach: api.Attach{NBD: "nbd://0.0.0.0:10809/" + volume, ISCSI: "iscsi://127.0.0.1:3260/iqn.2026-11.io.weir:" + volume + "/0"},
 			Chunks: []api.ChunkCount{{Class: "SmallData", Bytes: 300, WireBytes: 30}, {Class: "LargeData", Bytes: 700, WireBytes: 500}}})

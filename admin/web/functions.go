@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,7 +35,12 @@ func (s *Site) functions() template.FuncMap {
 		"ratio":         ratioText,
 		"group":         groupLabel,
 		"disk":          diskLabel,
-		"health":        healthLabel,
+		"loss":          lossLabel,
+		"contact":       api.ContactLabel,
+		"advice":        api.AdviceLines,
+		"has":           slices.Contains[[]string],
+		"runbook":       api.RunbookOf,
+		"manual":        func(page string) string { return api.ManualPath + page },
 		"detail":        detailText,
 		"class":         classText,
 		"changes":       changesOf,
@@ -132,11 +138,11 @@ func detailText(p *api.Problem) string {
 // classText says what a class of changes is.
 func classText(class string) string {
 	return map[string]string{
-		"MetadataOnly": "fields of the file system: only these are sent",
-		"SmallData":    "few changed bytes: sent as a difference",
-		"MediumData":   "one changed run: sent as long as it is",
+		"MetadataOnly": "file system metadata: only the changed fields are sent",
+		"SmallData":    "a few changed bytes: sent as a delta",
+		"MediumData":   "one changed range: only that range is sent",
 		"LargeData":    "new or mostly changed blocks",
-		"ZeroBlock":    "zeroes, or written as it was before: only told",
+		"ZeroBlock":    "zeroes or unchanged data: no content is sent",
 	}[class]
 }
 

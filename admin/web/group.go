@@ -2,7 +2,6 @@ package web
 
 import (
 	"context"
-	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -32,8 +31,7 @@ func groupParts(ctx context.Context, v *visit) ([]part, error) {
 			events = append(events, e)
 		}
 	}
-	alerts := slices.DeleteFunc(slices.Clone(v.status.Alerts), func(a api.Alert) bool { return a.Group == "" || !g.Called(a.Group) })
-	return append(pointsParts(ctx, v, g), part{"alerts", "alerts", alerts}, groupCard(ctx, v, "state", view), part{"latest", "eventlist", newest(events, 6)}), nil
+	return append(pointsParts(ctx, v, g), part{"alerts", "banners", groupBanners(g, v.status.Alerts)}, groupCard(ctx, v, "state", view), part{"latest", "eventlist", newest(events, 6)}), nil
 }
 
 func groupCard(ctx context.Context, v *visit, id string, g groupView) part {

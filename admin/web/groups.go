@@ -30,13 +30,10 @@ type standingCount struct {
 
 // Text returns the label that follows the count.
 func (s standingCount) Text() string {
-	switch {
-	case s.Count != 1 && s.Standing == api.NeedsPerson:
-		return "need you"
-	case s.Count != 1 && s.Standing == api.Lagging:
-		return "lag"
+	if s.Count != 1 && s.Standing == api.NeedsPerson {
+		return "need attention"
 	}
-	return string(s.Standing)
+	return s.Standing.Label()
 }
 
 // fleetOf counts all groups, and lists those for which row returns true.
@@ -55,8 +52,14 @@ func fleetOf(st api.Status, row func(rank int, g api.Glance) bool) fleet {
 	return f
 }
 
-func urgent(rank int, g api.Glance) bool {
-	return rank < urgentRows && g.Why != "" && g.Standing != api.MovedAway
+// overviewRow returns the test for which of the groups get a row on the overview: all if they are few, and else the most urgent.
+func overviewRow(groups int) func(rank int, g api.Glance) bool {
+	return func(rank int, g api.Glance) bool {
+		if groups <= urgentRows {
+			return g.Standing != api.Unused
+		}
+		return rank < urgentRows && g.Why != "" && g.Standing != api.MovedAway
+	}
 }
 
 // groupFilter is the viewer's search on the groups page.

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Among 200 groups the few that are not in step come first, and each can be found.
+// Among 200 groups the few that are not in sync come first, and each can be found.
 func TestManyGroups(t *testing.T) {
 	st := manyGroups(200)
 	for i := range st.Groups {
@@ -22,12 +22,12 @@ func TestManyGroups(t *testing.T) {
 		for _, m := range row.FindAllStringSubmatch(body, -1) {
 			got = append(got, m[1])
 		}
-		if !slices.Equal(got, want) || !strings.Contains(body, "<b>197</b> in step") {
-			t.Errorf("%s has rows for %v, want %v, and 197 in step", path, got, want)
+		if !slices.Equal(got, want) || !strings.Contains(body, "<b>197</b> in sync") {
+			t.Errorf("%s has rows for %v, want %v, and 197 in sync", path, got, want)
 		}
 	}
-	if strings.Contains(get(t, site, "/").Body.String(), "All is well") {
-		t.Error("all is called well while a group needs a person")
+	if strings.Contains(get(t, site, "/").Body.String(), "No problems") {
+		t.Error("no problem is shown although a group needs attention")
 	}
 	if n := strings.Count(get(t, site, "/").Body.String(), `href="/groups/`); n != 200 {
 		t.Errorf("the overview leads to %d groups", n)

@@ -112,15 +112,17 @@ func TestWords(t *testing.T) {
 		{api.Group{Replication: "on", Rates: api.Rates{Overflow: true}}, "warn"},
 		{api.Group{Replication: "on", Log: api.Log{Waiting: true}}, "bad"},
 		{api.Group{Replication: "on", Log: api.Log{NoSpace: "a segment"}}, "bad"},
-		{api.Group{Replication: "off"}, "warn"},
+		{api.Group{Replication: "off"}, "bad"},
+		{api.Group{Replication: "on", Recovery: api.Recovery{State: api.RecoveryStandbyMissing}}, "bad"},
+		{api.Group{Replication: "on", LagSeconds: 2, Recovery: api.Recovery{State: api.RecoveryBehind}}, "warn"},
 		{api.Group{Replication: "fenced"}, "bad"},
 		{api.Group{Replication: "blocked"}, "bad"},
 		{api.Group{Replication: "stopped"}, "bad"},
 		{api.Group{Replication: "on", Deciding: "restore"}, "busy"},
 	} {
-		w := groupLabel(c.group)
-		if w.Mark != c.mark || w.Text == "" || w.Todo == "" && (c.mark == "bad" || c.mark == "warn") {
-			t.Errorf("%+v: %+v, want %s, and what to do where something is wrong", c.group, w, c.mark)
+		c.group.Volumes = []string{"v"}
+		if w := groupLabel(c.group); w.Mark != c.mark || w.Text == "" {
+			t.Errorf("%+v: %+v, want %s", c.group, w, c.mark)
 		}
 	}
 	for sec, want := range map[float64]string{0: "0.0 s", 9.9: "9.9 s", 60: "60 s", 600: "10 min", 7200: "2 h", 864000: "10 days", 1e12: "years"} {

@@ -2,79 +2,87 @@ package web
 
 import (
 	"fmt"
+	"math"
+	"slices"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
-// stateLabel is a state label with its severity: ok, busy, warn or bad.
+// stateLabel is a short state with its severity: ok, busy, warn, bad or idle. Advice belongs in a banner.
 type stateLabel struct {
 	Mark string
 	Text string
-	Todo string // advice for the operator, or ""
 }
 
 // groupLabel returns the state of a group.
 func groupLabel(g api.Group) stateLabel {
 	switch {
-	case g.Health.State == api.HealthFailed, g.Health.State == api.HealthStarting && g.Deciding == "":
-		return healthLabel(g.Health)
+	case g.Health.State == api.HealthFailed:
+		return stateLabel{"bad", "Failed"}
 	case g.Deciding != "":
-		text := "A decision is being carried out: " + g.Deciding
+		text := sentence(g.Deciding) + " in progress"
 		if p := g.DecidingProgress; p != nil && p.Total > 0 {
 			text += fmt.Sprintf(", %d %% compared", 100*p.Done/p.Total)
 		}
-		return stateLabel{"busy", text, ""}
+		return stateLabel{"busy", text}
+	case g.Health.State == api.HealthStarting:
+		return stateLabel{"busy", "Starting: " + g.Health.Reason}
+	case g.Elsewhere != nil && g.Recovery.AtRisk():
+		return stateLabel{"bad", sentence(g.Elsewhere.Text())}
 	case g.Elsewhere != nil:
-		return elsewhereLabel(*g.Elsewhere)
-	case g.Moved:
-		return stateLabel{"ok", "Moved: its servers run elsewhere", "Now " + api.MovedAction + "."}
+		return stateLabel{"idle", sentence(g.Elsewhere.Text())}
 	case g.Gateway != nil:
 		return providerLabel(g)
-	case len(g.Choices) > 0 || g.Replication == "blocked":
-		return stateLabel{"bad", "Waiting for you: this history and the cluster's have parted", "Compare both sides, then choose which is right with weir group restore or weir group overwrite."}
-	case g.Replication == "fenced":
-		return stateLabel{"bad", "Fenced: another gateway has this group", "Let hosts write there. To take the group back, use weir group takeover."}
+	case len(g.Choices) > 0 || g.Replication == "blocked" || g.Replication == "fenced":
+		return stateLabel{"bad", "Read-only: waiting for your decision"}
 	case g.Replication == "stopped":
-		return stateLabel{"bad", "Replication has stopped", "Look at the log of the gateway; a restart begins again from the last point."}
+		return stateLabel{"bad", "Replication has stopped"}
 	case g.Replication == "off":
-		return stateLabel{"warn", "Not replicated: writes stay on this gateway only", "Start the gateway with --replication on and the addresses of providers."}
+		return stateLabel{"bad", "Not replicated"}
 	case g.Log.NoSpace != "":
-		return stateLabel{"bad", "The gateway's disk is full", "Make room on the disk under the data folder for: " + g.Log.NoSpace + "."}
+		return stateLabel{"bad", "The gateway's disk is full"}
 	case g.Log.Waiting:
-		return stateLabel{"bad", "Hosts wait: the write log is full", "Give the group a faster link, or a larger log."}
+		return stateLabel{"bad", "Hosts are waiting: the write log is full"}
 	case g.CutOff:
-		return cutOffLabel(g)
-	case g.Error != "":
-		return stateLabel{"warn", "The providers can not be reached; writes are kept in the log", "It is tried again by itself. Look at the providers and at the network."}
-	case g.Rates.Overflow:
-		return stateLabel{"warn", "Resync: the log ran full, changed ranges are sent instead of epochs", "The last point stays usable. It ends by itself once the link keeps up."}
-	case g.StalledDisks > 0:
-		return stalledLabel(g)
+		return stateLabel{"bad", "No provider is reachable"}
 	case g.Quota != nil && g.Quota.Full:
-		return stateLabel{"bad", "At its quota: the provider takes no more points", "Raise it, delete points, or keep fewer."}
-	case g.Health.State == api.HealthDegraded:
-		return healthLabel(g.Health)
+		return stateLabel{"bad", "At its quota: the provider accepts no new points"}
+	case g.Error != "":
+		return stateLabel{"warn", "Replication is interrupted; retrying"}
+	case g.Rates.Overflow && !g.Recovery.AtRisk():
+		return stateLabel{"warn", "Resyncing: the write log filled up"}
 	}
-	return replicationLabel(g)
+	return protectionLabel(g)
 }
 
-// replicationLabel returns how well a replicating group keeps up.
-func replicationLabel(g api.Group) stateLabel {
-	switch waiting := g.Pending.Bytes + g.Pending.ActiveBytes; {
-	case g.LagSeconds <= api.InStepSeconds && g.Committed.End == 0 && waiting == 0:
-		return stateLabel{"ok", "Ready: nothing was written yet", ""}
-	case g.LagSeconds <= 0 && waiting == 0:
-		return stateLabel{"ok", "In step: the providers have every write", ""}
+// protectionLabel returns the state of a group that is being replicated.
+func protectionLabel(g api.Group) stateLabel {
+	switch r := g.Recovery; {
+	case g.StalledDisks > 0:
+		return stateLabel{"bad", english.Plural(g.StalledDisks, "standby disk is", "standby disks are") + " not being updated"}
+	case r.State == api.RecoveryStandbyMissing:
+		return stateLabel{"bad", "A standby disk is missing"}
+	case r.State == api.RecoveryBehind:
+		return stateLabel{"warn", spanText(g.LagSeconds) + " behind; the limit is " + spanText(r.LagLimitSeconds)}
+	case r.State == api.RecoveryFirstSync:
+		return stateLabel{"warn", "First sync: not protected yet"}
+	case g.Health.State == api.HealthDegraded:
+		return stateLabel{"warn", "Degraded"}
+	case len(g.Volumes) == 0:
+		return stateLabel{"ok", "No volumes yet"}
 	case g.LagSeconds <= api.InStepSeconds:
-		return stateLabel{"ok", "Following closely", ""}
+		return stateLabel{"ok", "In sync"}
+	case g.Gateway != nil:
+		return stateLabel{"warn", spanText(g.LagSeconds) + " of lag at gateway " + g.Gateway.Name}
 	case g.Rates.CatchUp > 0:
-		return stateLabel{"busy", "Catching up, about " + spanText(g.Rates.CatchUp) + " left", ""}
+		return stateLabel{"busy", "Catching up, about " + spanText(g.Rates.CatchUp) + " left"}
 	case g.Rates.CatchUp < 0 && g.Rates.DirtyingBytes > 0:
-		return stateLabel{"warn", "The lag grows: hosts write " + rateText(g.Rates.DirtyingBytes) + ", more than gets through",
-			"A lower bandwidth of writes, a faster link or a more thorough sensitivity helps."}
+		return stateLabel{"warn", "The lag is growing: hosts write " + rateText(g.Rates.DirtyingBytes)}
 	}
-	return stateLabel{"busy", "Sending what waits; how long that takes is not known yet", ""}
+	return stateLabel{"busy", "Catching up"}
 }
 
 // diskLabel returns the state of a standby disk.
@@ -82,30 +90,47 @@ func diskLabel(d api.Disk) stateLabel {
 	switch d.State {
 	case "clean":
 		if d.Behind {
-			return stateLabel{"busy", "shows a point, a newer one is on its way", ""}
+			return stateLabel{"busy", "being updated"}
 		}
-		return stateLabel{"ok", "shows the newest point", ""}
+		return stateLabel{"ok", "up to date"}
 	case api.DiskUnknown:
-		return stateLabel{"warn", "not known: the cluster does not answer", ""}
-	case "conflict":
-		return stateLabel{"bad", "was changed by somebody else", "Detach it and add it again with the policy resync or overwrite."}
+		return stateLabel{"warn", "unknown"}
+	case api.DiskConflict:
+		return stateLabel{"bad", "changed by another program"}
 	case "failed":
-		return stateLabel{"bad", "failed", "Look at its place on the node, then detach it and add it again."}
+		return stateLabel{"bad", "failed"}
 	}
-	return stateLabel{"busy", d.State, ""}
+	return stateLabel{"busy", "being updated"}
 }
 
-// healthLabel returns the state of the system.
-func healthLabel(h api.Health) stateLabel {
-	switch h.State {
-	case api.HealthOK:
-		return stateLabel{"ok", "All is well", ""}
-	case api.HealthStarting:
-		return stateLabel{"busy", "Starting: " + h.Reason, h.Action}
-	case api.HealthDegraded:
-		return stateLabel{"warn", h.Reason, h.Action}
+// standbyLabel returns the state of the best standby disk of a volume in g.
+func standbyLabel(g groupView, v api.Volume) stateLabel {
+	order, best := []string{"", "bad", "warn", "busy", "ok"}, stateLabel{}
+	for _, d := range g.Disks {
+		if l := diskLabel(d); d.VolumeID == v.ID && slices.Index(order, l.Mark) > slices.Index(order, best.Mark) {
+			best = l
+		}
 	}
-	return stateLabel{"bad", h.State + ": " + h.Reason, h.Action}
+	switch {
+	case best.Text != "":
+		return best
+	case g.Outage:
+		return stateLabel{"warn", "unknown"}
+	case g.Recovery.StandbyRequired && slices.Contains(g.Recovery.Lacking, v.Name):
+		return stateLabel{"bad", "missing"}
+	}
+	return stateLabel{"idle", "none"}
+}
+
+// lossLabel returns a loss in a few words. The time of the last contact is shown separately.
+func lossLabel(l api.Loss) string {
+	switch {
+	case !l.Known:
+		return "not known"
+	case l.Seconds > 0:
+		return "up to " + api.Age(math.Ceil(l.Seconds))
+	}
+	return "nothing"
 }
 
 // spanText formats a duration.

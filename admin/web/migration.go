@@ -13,7 +13,7 @@ import (
 func (s *Site) migrationsPage() *page {
 	return &page{path: "/migrations", file: "migrations.html", nav: "migrations", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
-			v.title = "Move servers"
+			v.title = "Migration"
 			return nil
 		},
 		parts: func(_ context.Context, v *visit) ([]part, error) {
@@ -29,7 +29,7 @@ func (s *Site) migrationPage() *page {
 	return &page{path: "/groups/{group}/migration", file: "migration.html", nav: "migrations", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			g, err := v.group()
-			v.title, v.model = "Move the servers of "+g.Name, g
+			v.title, v.model = "Migration of "+g.Name, g
 			return err
 		},
 		parts: migrationParts}

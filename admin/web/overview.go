@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -17,20 +18,20 @@ func (s *Site) overviewPage() *page {
 		parts: overviewParts}
 }
 
-// totals is the first line of the overview.
+// totals sums the traffic of all groups.
 type totals struct {
-	Lag          float64
-	Waiting      int64
-	Link         float64
-	Host, Wire   uint64
-	Saved        float64 // percent
-	Groups       int
-	Volumes      int
-	Hosts        int // sessions of hosts
-	Role         api.Role
-	WorstLagName string
-	Overflow     bool // more data is waiting than is counted
-	CutOff       bool // the provider is unreachable, so unsent bytes do not count as saved
+	Lag               float64
+	Waiting           int64
+	Link              float64
+	Sent              uint64  // bytes since the start
+	Committed, Packed uint64  // bytes that hosts wrote in committed epochs, and the size of their packs
+	Saved             float64 // percent
+	Groups            int
+	Volumes           int
+	Hosts             int // sessions of hosts
+	Role              api.Role
+	WorstLagName      string
+	Overflow          bool // more data is waiting than is counted
 }
 
 // groupView is a group on the overview.
@@ -40,7 +41,6 @@ type groupView struct {
 	Waiting int64    // bytes
 	Link    float64  // bytes per second now
 	Writing float64  // bytes per second now
-	Saved   float64  // percent of what hosts wrote
 	LogFill float64  // percent
 	Lag     *api.Lag // why the group lags; nil if it does not, and on a provider
 	Vols    []volumeRow
@@ -53,8 +53,9 @@ type groupView struct {
 // volumeRow is a volume in a list.
 type volumeRow struct {
 	api.Volume
-	Now    sample
-	Shares []barPart
+	Now     sample
+	Shares  []barPart
+	Standby stateLabel // of its best standby disk
 }
 
 // barPart is one piece of a bar.
@@ -67,12 +68,9 @@ type barPart struct {
 
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v, v.status.Groups...)
-	parts := []part{{"health", "health", headline(v.status)}, {"alerts", "alerts", withoutHeadlineAlert(v.status.Health, firing(v.site.opt.Source.Alerts().Items))}}
-	if v.status.Role != api.RoleProvider { // a provider sees neither the hosts nor the link
-		parts = append(parts, part{"totals", "totals", totalsOf(v, groups)})
-	}
+	parts := []part{{"health", "banners", systemBanners(v.status)}}
 	if len(groups) > cardsMax {
-		parts = append(parts, part{"fleet", "fleet", fleetOf(v.status, urgent)})
+		parts = append(parts, part{"fleet", "fleet", fleetOf(v.status, overviewRow(len(groups)))})
 	} else {
 		for _, g := range groups {
 			unused := g.Name == api.DefaultGroup && len(g.Vols) == 0 && len(groups) > 1 && g.Word.Mark == "ok"
@@ -84,17 +82,19 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	if len(groups) == 0 {
 		parts = append(parts, part{"nogroups", "nogroups", v.status})
 	}
+	if v.status.Role != api.RoleProvider { // a provider sees neither the hosts nor the link
+		parts = append(parts, part{"totals", "totals", totalsOf(v, groups)})
+	}
+	if len(v.status.Volumes) > 0 && !hasReceivers(v) {
+		parts = append(parts, part{"noreceivers", "noreceivers", nil})
+	}
 	return append(parts, part{"latest", "latest", newest(v.site.opt.Source.Events(0), 6)}), nil
 }
 
-// headline returns the system's health. It is not shown as healthy while one of several groups needs an operator.
-func headline(st api.Status) api.Health {
-	if st.Health.State == api.HealthOK && len(st.Groups) > 1 {
-		if g := st.Glances()[0]; g.Standing == api.NeedsPerson {
-			return api.Health{State: api.HealthDegraded, Reason: "group " + g.FullName() + " needs you: " + g.Why}
-		}
-	}
-	return st.Health
+// hasReceivers reports whether alerts are sent anywhere. That changes only with a restart.
+func hasReceivers(v *visit) bool {
+	has, _ := cachedCall(v, "receivers", time.Hour, func() (bool, error) { return len(v.site.opt.Source.Alerts().Receivers) > 0, nil })
+	return has
 }
 
 // groupViews joins each group with its volumes, disks and rates.
@@ -113,7 +113,7 @@ func groupViews(v *visit, groups ...api.Group) []groupView {
 	out := make([]groupView, 0, len(groups))
 	for _, g := range groups {
 		x := groupView{Group: g, Word: groupLabel(g), Waiting: g.Pending.Bytes + g.Pending.ActiveBytes,
-			Link: v.site.history.linkRate(g.ID), Saved: savedPercent(g.Wire.HostBytes, g.Wire.SentBytes),
+			Link: v.site.history.linkRate(g.ID),
 			Vols: slices.Concat(volumes[g.ID], volumes[g.Name]), Disks: slices.Concat(disks[g.ID], disks[g.Name]), Outage: v.status.Outage != nil}
 		if g.Log.BudgetBytes > 0 {
 			x.LogFill = 100 * float64(g.Log.UsedBytes) / float64(g.Log.BudgetBytes)
@@ -121,6 +121,7 @@ func groupViews(v *visit, groups ...api.Group) []groupView {
 		for i := range x.Vols {
 			w := &x.Vols[i]
 			w.Now, w.Shares = v.site.history.volumeRate(w.ID, v.status.Now), barOf(w.Chunks)
+			w.Standby = standbyLabel(x, w.Volume)
 			x.Writing += float64(w.Now.Written)
 			if i == 0 && !g.Moved {
 				x.Unused = w.Name
@@ -137,20 +138,21 @@ func groupViews(v *visit, groups ...api.Group) []groupView {
 func totalsOf(v *visit, groups []groupView) totals {
 	t := totals{Groups: len(groups), Volumes: len(v.status.Volumes), Hosts: len(v.site.opt.Source.Sessions()), Role: v.status.Role}
 	for _, g := range groups {
-		t.Host += g.Wire.HostBytes
-		t.Wire += g.Wire.SentBytes
+		t.Sent += g.Wire.SentBytes
+		t.Committed += g.Wire.CommittedBytes
+		t.Packed += g.Wire.PackBytes
 		t.Waiting += g.Waiting
 		t.Link += g.Link
-		t.Overflow, t.CutOff = t.Overflow || g.Rates.Overflow, t.CutOff || g.CutOff
+		t.Overflow = t.Overflow || g.Rates.Overflow
 		if g.LagSeconds > t.Lag {
 			t.Lag, t.WorstLagName = g.LagSeconds, g.Name
 		}
 	}
-	t.Saved = savedPercent(t.Host, t.Wire)
+	t.Saved = savedPercent(t.Committed, t.Packed)
 	return t
 }
 
-// savedPercent returns the share of the hosts' writes that did not have to be sent. It is negative if more was sent than written.
+// savedPercent returns the share of the committed writes that did not have to be sent. It is negative if more was sent than written.
 func savedPercent(host, wire uint64) float64 {
 	if host == 0 {
 		return 0
@@ -181,26 +183,6 @@ func newest(events []api.Event, n int) []api.Event {
 	out := []api.Event{}
 	for i := len(events) - 1; i >= 0 && len(out) < n; i-- {
 		out = append(out, events[i])
-	}
-	return out
-}
-
-// withoutHeadlineAlert removes the alert that would repeat the headline. It keeps a silenced alert, to show the silence.
-func withoutHeadlineAlert(h api.Health, alerts []api.Alert) []api.Alert {
-	repeats := func(a api.Alert) bool { return h.Action != "" && a.Action == h.Action && a.SilencedUntil.IsZero() }
-	if rest := slices.DeleteFunc(slices.Clone(alerts), repeats); len(rest) == len(alerts)-1 {
-		return rest
-	}
-	return alerts
-}
-
-// firing returns the alerts that are firing.
-func firing(all []api.Alert) []api.Alert {
-	out := []api.Alert{}
-	for _, a := range all {
-		if a.State == "firing" {
-			out = append(out, a)
-		}
 	}
 	return out
 }

@@ -6,6 +6,6 @@ func (s *Site) allPages() []*page {
 		s.overviewPage(), s.volumesPage(), s.volumePage(), s.topFilesFragment(),
 		s.groupsPage(), s.groupPage(), s.groupSettingsPage(), s.olderFragment(), s.diffFragment(), s.pointPage(), s.filesPage(),
 		s.clusterPage(), s.migrationsPage(), s.migrationPage(), s.jobsPage(), s.eventsPage(), s.auditPage(), s.olderAudit(),
-		s.settingsPage(), s.failoverPage(),
+		s.settingsPage(), s.failoverPage(), s.manualPage(),
 	}
 }

@@ -14,6 +14,6 @@ func sensitivities() []sensitivity {
 	return []sensitivity{
 		{"fast", "about 100 MB/s", 15319, 1.5},
 		{"balanced", "about 10 MB/s", 2809, 3.7},
-		{"thorough", "about 1 MB/s, each byte is dear", 2718, 4.1},
+		{"thorough", "about 1 MB/s or less", 2718, 4.1},
 	}
 }

@@ -30,7 +30,7 @@ func TestPages(t *testing.T) {
 		path string
 		want []string
 	}{
-		{"/", []string{"All is well", "node p2 does not answer", "gateway-1/main", "Saved", "94 %", "16.0\u00a0:\u00a01", "second"}},
+		{"/", []string{"Every group is ready for a failover", "Nobody is notified", "gateway-1/main", "Saved", "94 %", "16.0\u00a0:\u00a01", "second"}},
 		{"/volumes", []string{`href="/volumes/vm2"`, `data-call="POST /api/v1/volumes"`}},
 		{"/volumes/vm1", []string{"weir volume attach vm1 --device auto --stay --nbd example.com:10809", "iscsiadm -m discovery -t sendtargets -p 127.0.0.1:3260",
 			"New-IscsiTargetPortal -TargetPortalAddress 127.0.0.1 -TargetPortalPortNumber 3260", "esxcli iscsi", "iqn.2026-11.io.weir:vm1",
@@ -44,12 +44,12 @@ func TestPages(t *testing.T) {
 		{"/groups/g1/points/9990/files?volume=vm1&path=/home/x", []string{"c&amp;d", `path=%2Fhome%2Fx%2Fa&#43;b`, "/api/v1/groups/g1/snapshots/9990/file?volume=vm1&amp;path=%2Fhome%2Fx%2Fc%26d"}},
 		{"/groups/g1/diff?volume=vm1&from=a", []string{"/etc/&lt;hosts&gt;"}},
 		{"/volumes/vm1/topfiles", []string{"/var/lib/db"}},
-		{"/cluster", []string{"2 of 3 nodes answer", "does not answer", "weir cluster replace", "late", "p3 taking it in", "Room on its disk"}},
+		{"/cluster", []string{"2 of 3 nodes are online", "unreachable", "weir cluster replace", "late", "p3 copying it", "Free space"}},
 		{"/jobs", []string{"scrub", `value="1"`, `data-call="DELETE /api/v1/jobs/7"`}},
-		{"/failover", []string{"weir failover a/main --disk web=", "Finish the failover", "weir cluster revoke c"}},
-		{"/migrations", []string{"following", "not begun", "aborted"}},
-		{"/groups/g0/migration", []string{"Begin the move"}},
-		{"/groups/g1/migration", []string{"Cut over", "Abort the move", "The destination follows", "In a cutover now writes wait", "0.2 to 0.5 s", "hook quiesce: not known yet"}},
+		{"/failover", []string{"weir failover a/main --disk web=", "finish its failover", "weir cluster revoke c"}},
+		{"/migrations", []string{"following", "not started", "aborted"}},
+		{"/groups/g0/migration", []string{"Start migration"}},
+		{"/groups/g1/migration", []string{"Cut over", "Cancel migration", "The destination is in sync", "Write pause of a cutover now", "0.2 to 0.5 s", "hook quiesce: not known yet"}},
 		{"/groups/g2/migration", []string{"Finish the cutover", "the hook failed"}},
 		{"/settings", []string{"how far a group lags", "eve"}},
 		{"/groups/g1/settings", []string{"2,718 KiB", `name="weight"`, `name="retention.keep_daily"`, `name="quota_bytes"`}},
@@ -91,7 +91,7 @@ func TestMoveLacksDisk(t *testing.T) {
 	st.Groups[0].Volumes = append(st.Groups[0].Volumes, "data")
 	site := newSite(t, &fake{status: st})
 	body := get(t, site, "/groups/g0/migration").Body.String()
-	if strings.Contains(body, "Begin the move") || !strings.Contains(body, "weir disk add data raw") || strings.Contains(body, "weir disk add vm0") {
+	if strings.Contains(body, "Start migration") || !strings.Contains(body, "weir disk add data raw") || strings.Contains(body, "weir disk add vm0") {
 		t.Errorf("%s", body)
 	}
 }
@@ -118,7 +118,7 @@ func TestRolesAndEmptyStates(t *testing.T) {
 	f.change(func(st *api.Status) {
 		*st = api.Status{Role: api.RoleAll, Groups: []api.Group{{ID: "g", Name: "main", Replication: "on"}}}
 	})
-	if body := get(t, site, "/").Body.String(); !strings.Contains(body, "Make the first one") {
+	if body := get(t, site, "/").Body.String(); !strings.Contains(body, "Create the first one") {
 		t.Error("an empty gateway does not say how a volume is made")
 	}
 	f.change(func(st *api.Status) { st.Volumes = []api.Volume{{ID: "v", Name: "vm9", Group: "main"}} })

@@ -3,8 +3,6 @@ package web
 import (
 	"strings"
 
-	"github.com/dustin/go-humanize/english"
-
 	"github.com/weirstor/weir/admin/api"
 )
 
@@ -13,32 +11,23 @@ func providerLabel(g api.Group) stateLabel {
 	c := g.Gateway
 	contact := sentence(c.Text())
 	switch {
-	case g.GatewayMissed():
-		return stateLabel{"bad", contact, "What hosts wrote after the newest point is not here."}
+	case g.GatewayMissed(), c.Retired && g.Recovery.AtRisk():
+		return stateLabel{"bad", contact}
 	case g.Error != "":
-		return stateLabel{"bad", "This node can not take in the group's points", ""}
-	case c.State == api.GatewayMoved:
-		return stateLabel{"ok", contact, ""}
+		return stateLabel{"bad", "This node cannot ingest the group's points"}
 	case len(g.Volumes) == 0:
-		return stateLabel{"ok", "No volume yet", contact + "."}
+		return stateLabel{"ok", "No volumes yet"}
+	case !g.Awaited():
+		return stateLabel{"idle", contact}
+	case g.Quota != nil && g.Quota.Full:
+		return stateLabel{"bad", "At its quota: no new points are accepted"}
+	case g.Recovery.AtRisk():
 	case !c.Current():
-		return stateLabel{"warn", contact, ""}
-	case g.StalledDisks > 0:
-		return stalledLabel(g)
+		return stateLabel{"warn", contact}
 	case g.LagUnknown:
-		return stateLabel{"busy", contact + ", and does not tell the lag of this group", ""}
-	case g.LagSeconds > api.InStepSeconds:
-		return stateLabel{"warn", spanText(g.LagSeconds) + " of lag at gateway " + c.Name, "The gateway's own page says why."}
+		return stateLabel{"busy", contact + ", but does not report this group's lag"}
 	}
-	return replicationLabel(g)
-}
-
-func cutOffLabel(g api.Group) stateLabel {
-	return stateLabel{"bad", "No provider is reached: " + g.ExposureText(), ""}
-}
-
-func stalledLabel(g api.Group) stateLabel {
-	return stateLabel{"bad", english.Plural(g.StalledDisks, "standby disk does", "standby disks do") + " not follow", "The page Cluster says why."}
+	return protectionLabel(g)
 }
 
 // groupLagText is the lag of a group, where that is known.

@@ -36,13 +36,14 @@ func TestPagesInAnOutage(t *testing.T) {
 	st.Disks, st.Outage = nil, &api.Outage{LastSeen: time.Now(), Reason: "connection refused", Points: 12}
 	g := &st.Groups[0]
 	g.CutOff, g.LagSeconds, g.Rates.Overflow, g.Error = true, 69, true, "rpc error"
+	g.Recovery.StandbyUnknown, g.Recovery.Loss.Seconds = true, 69
 	wantPages(t, st, map[string][]string{
-		"/":                    {"No provider is reached: the writes of the last 1m9s", "<b>not known</b>", "more than"},
+		"/":                    {"No provider is reachable", "up to 1m9s", "<dd>unknown</dd>", "more than"},
 		"/groups/g0":           {"12</strong> points when last seen"},
 		"/volumes/vm0":         {"Not known: the provider cluster"},
 		"/cluster":             {"Not known: the provider cluster"},
 		"/groups/g0/migration": nil,
-	}, "No point yet", "No disk follows", "First let a disk", "Resync", "In step", "rpc error")
+	}, "No point yet", "has no standby disk", "First add a standby", "Resync", "In sync", "rpc error")
 }
 
 func TestPagesOfAProvider(t *testing.T) {
@@ -54,19 +55,19 @@ func TestPagesOfAProvider(t *testing.T) {
 	slow, dead := &st.Groups[0], &st.Groups[1]
 	slow.Gateway, slow.LagSeconds = &api.GatewayContact{Name: "slow", State: api.GatewayHeard}, 42
 	dead.Gateway = &api.GatewayContact{Name: "dead", State: api.GatewaySilent, Heard: time.Now(), UnheardSeconds: 70, PointAgeSeconds: 75}
-	dead.LagUnknown = true
+	dead.LagUnknown, dead.Recovery.Loss = true, api.Loss{Known: true, Seconds: 600, AsOf: time.Now()}
 	wantPages(t, st, map[string][]string{
-		"/":                      {"42 s of lag at gateway slow", "Gateway dead has been unreachable for 1m10s", "75 s old", "weir failover dead/main", "1 of 1"},
+		"/":                      {"42 s of lag at gateway slow", "Gateway dead has been unreachable for 1m10s", "up to 10m0s", "as of the last contact", "1 of 1"},
 		"/volumes":               {"dead/main", `href="/volumes/v1"`},
 		"/volumes/v0":            {"recovery points of slow/main"},
 		"/groups":                {`href="/groups/g1"`},
 		"/groups/g1/points/9990": {"export dead/main/vm1@9990"},
 		"/groups/g1":             {`href="/groups/g1/points/`},
-	}, "In step", "No host has used", "Make a volume", "Attach it", "0 B/s", "failover slow")
+	}, "In sync", "No host has used", "Create a volume", "Attach it", "0 B/s")
 }
 
-func TestStalledDiskIsNotInStep(t *testing.T) {
-	if w := groupLabel(api.Group{Replication: "on", StalledDisks: 1}); w.Text != "1 standby disk does not follow" {
+func TestStalledDiskIsNotInSync(t *testing.T) {
+	if w := groupLabel(api.Group{Replication: "on", StalledDisks: 1}); w.Text != "1 standby disk is not being updated" {
 		t.Errorf("%+v", w)
 	}
 }

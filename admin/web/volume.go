@@ -44,6 +44,11 @@ type volumeFrame struct {
 	Access    *api.Access // nil where the rules cannot be changed
 }
 
+// HasContent reports whether the volume is known to hold data, so that the page must not suggest formatting it.
+func (f volumeFrame) HasContent() bool {
+	return f.Image != "" || f.Host.WrittenBytes > 0 || len(f.Chunks) > 0
+}
+
 func openVolume(ctx context.Context, v *visit) error {
 	x, err := findVolume(v.status, v.http.PathValue("volume"))
 	if err != nil {
@@ -65,7 +70,7 @@ func findVolume(st api.Status, name string) (api.Volume, error) {
 			return x, nil
 		}
 	}
-	return api.Volume{}, api.Advise(fmt.Errorf("%w: volume %q", api.ErrNotFound, name), "the list of volumes says which there are")
+	return api.Volume{}, api.Advise(fmt.Errorf("%w: volume %q", api.ErrNotFound, name), "see the list of volumes")
 }
 
 // volumeView is the live content of a volume's page.
@@ -73,6 +78,7 @@ type volumeView struct {
 	volumeRow
 	Group    groupView
 	Wire     uint64 // bytes in packs
+	Packaged uint64 // bytes of the volume that those packs stand for
 	Sessions []api.Session
 	Disks    []api.Disk
 	Map      changeMap
@@ -84,7 +90,7 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"gone", "gone", name}}, nil // shows that the volume was deleted
 	}
-	view := volumeView{volumeRow: volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), barOf(x.Chunks)}}
+	view := volumeView{volumeRow: volumeRow{Volume: x, Now: v.site.history.volumeRate(x.ID, v.status.Now), Shares: barOf(x.Chunks)}}
 	for _, g := range v.status.Groups {
 		if g.Has(x) {
 			view.Group = groupViews(v, g)[0]
@@ -100,6 +106,7 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	for _, c := range x.Chunks {
 		view.Wire += c.WireBytes
+		view.Packaged += c.Bytes
 	}
 	for _, s := range v.site.opt.Source.Sessions() {
 		if of, _, _ := strings.Cut(s.Volume, "@"); of == x.Name {

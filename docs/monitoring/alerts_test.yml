@@ -23,15 +23,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, gateway: gw, group: main, id: "1"}
             exp_annotations:
-              summary: "Gateway gw is not heard; the newest point of group main is 30s old"
-              description: "Look at the gateway and at the link. If its site is lost, at a provider node: weir failover gw/main"
+              summary: "Gateway gw is unreachable; the newest point of group main is 30s old"
+              description: "Check the gateway and the link. If its site is lost, run on a provider node: weir failover gw/main"
+              runbook: "guide/failover.md"
       - eval_time: 90s
         alertname: WeirProviderUnreachable
         exp_alerts:
           - exp_labels: {severity: critical, instance: gw}
             exp_annotations:
               summary: "gw reaches no provider node: new writes have no second copy"
-              description: "Look at the provider nodes and at the link. It catches up by itself when they are back."
+              description: "Check the provider nodes and the link. Replication resumes automatically when they are back."
+              runbook: "guide/outage.md"
       - eval_time: 2m
         alertname: WeirNotHealthy
         exp_alerts:
@@ -39,6 +41,7 @@ tests:
             exp_annotations:
               summary: "Weir at gw is degraded"
               description: "weir status says why, and what to do."
+              runbook: "runbooks/README.md#by-symptom"
   - interval: 15s
     input_series:
       - {series: 'up{job="weir", instance="gw"}', values: '1x8 0x12'}
@@ -66,15 +69,17 @@ tests:
           - exp_labels: {severity: warning, instance: gw, group: main}
             exp_annotations:
               summary: "Group main at gw is 31s behind"
-              description: "weir group lag main says what holds it up."
+              description: "weir group lag main shows what slows it down."
+              runbook: "guide/troubleshooting.md#lag-grows"
       - {eval_time: 2m, alertname: WeirDown}
       - eval_time: 4m
         alertname: WeirDown
         exp_alerts:
           - exp_labels: {severity: critical, job: weir, instance: gw}
             exp_annotations:
-              summary: "Weir at gw does not answer"
-              description: "Look at its log and at the machine; hosts may have lost their volumes."
+              summary: "Weir at gw is unreachable"
+              description: "Check its log and its machine; hosts may have lost their volumes."
+              runbook: "runbooks/README.md"
       - {eval_time: 1m, alertname: WeirLogFillsUp}
       - eval_time: 3m
         alertname: WeirLogFillsUp
@@ -83,6 +88,7 @@ tests:
             exp_annotations:
               summary: "The write log of group main at gw is 81% full"
               description: "When it is full, epochs are moved to the base and points become coarser. Bring the provider back, or give it more with --log-budget."
+              runbook: "guide/troubleshooting.md#lag-grows"
       - {eval_time: 30s, alertname: WeirReplicationStandsStill}
       - eval_time: 2m
         alertname: WeirReplicationStandsStill
@@ -91,13 +97,15 @@ tests:
             exp_annotations:
               summary: "Replication of group main at gw is blocked"
               description: "weir group show lists what can be decided."
+              runbook: "guide/troubleshooting.md#a-group-that-is-read-only"
       - eval_time: 2m
         alertname: WeirDiskFull
         exp_alerts:
           - exp_labels: {severity: critical, instance: gw, group: main}
             exp_annotations:
-              summary: "There is no room for what hosts write to group main at gw"
-              description: "Make room on the file system of the data folder; it goes on by itself."
+              summary: "There is no space for new writes to group main at gw"
+              description: "Free space on the file system of the data directory. Writes resume automatically."
+              runbook: "runbooks/disk-full.md#the-gateways-disk-is-full"
       - {eval_time: 10m, alertname: WeirDiskNotClean}
       - eval_time: 20m
         alertname: WeirDiskNotClean
@@ -106,13 +114,15 @@ tests:
             exp_annotations:
               summary: "Disk /d of volume v has not been clean for 15 minutes"
               description: "weir disk list says why."
+              runbook: "runbooks/disk-full.md#a-standby-disk-cannot-be-written"
       - eval_time: 3m
         alertname: WeirNodeDown
         exp_alerts:
           - exp_labels: {severity: warning, node: n1}
             exp_annotations:
-              summary: "Provider node n1 does not answer"
+              summary: "Provider node n1 is unreachable"
               description: "Start it again. If it is lost, weir cluster status says what to do."
+              runbook: "guide/node-failures.md#a-node-or-its-disk-is-lost"
       - eval_time: 3m
         alertname: WeirAlert
         exp_alerts:
@@ -120,6 +130,7 @@ tests:
             exp_annotations:
               summary: "capacity /data at gw"
               description: "weir alert list says what is wrong and what to do."
+              runbook: "runbooks/README.md#by-alert"
       - {eval_time: 1m, alertname: WeirQuota}
       - eval_time: 3m
         alertname: WeirQuota
@@ -127,4 +138,5 @@ tests:
           - exp_labels: {severity: warning, instance: gw, group: main}
             exp_annotations:
               summary: "The points of group main at gw take 95% of its quota"
-              description: "At the quota replication waits. weir group quota raises it, weir snapshot retention keeps fewer points."
+              description: "Replication pauses at the quota. Raise it with weir group quota, or keep fewer points with weir snapshot retention."
+              runbook: "runbooks/disk-full.md#a-group-is-at-its-quota"

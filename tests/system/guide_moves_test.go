@@ -63,6 +63,7 @@ func TestGuideFailover(t *testing.T) {
 		t.Errorf("while the gateway runs: %s", out)
 	}
 	weir(t, ctx, s.gateway, "snapshot", "create", "web@good")
+	s.page.AwaitAside("p1$ weir failover", 0, "…", "gw1/main online standby … nothing")
 	if err := s.gateway.Kill(); err != nil {
 		t.Fatal(err)
 	}

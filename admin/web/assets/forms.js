@@ -11,7 +11,7 @@
   function toBytes(field) {
     const text = field.value;
     const m = /^\s*([0-9]+(?:\.[0-9]+)?)\s*(?:([kmgtp])(i?b?)|b)?\s*$/.exec(text.toLowerCase());
-    if (!m) throw wrong(`“${text}” is no size: write it like 512 MiB or 10 GiB`, field);
+    if (!m) throw wrong(`“${text}” is not a size. Write it like 512 MiB or 10 GiB`, field);
     const n = Math.round(Number(m[1]) * (m[3] === "b" ? 1000 : 1024) ** (m[2] ? "kmgtp".indexOf(m[2]) + 1 : 0));
     return n % 512 === 0 ? n : Math.ceil(n / 4096) * 4096; // what is no whole number of sectors is rounded up
   }
@@ -45,7 +45,10 @@
       const value = valueOf(field), row = field.closest("[data-row]");
       if (row && !rows.has(row)) rows.set(row, {});
       if (field.dataset.skip !== undefined && (value === "" || value === false)) continue;
-      if (field.dataset.in === "query") query.set(field.name, value);
+      if (field.dataset.in === "query" && field.dataset.as === "ticked") {
+        if (!value.length) throw wrong("Select at least one.", field);
+        if (field.checked) query.append(field.name, field.value);
+      } else if (field.dataset.in === "query") query.set(field.name, value);
       else if (field.dataset.in !== "path") put(rows.get(row) ?? body, field.name.split("."), value);
     }
     for (const [row, object] of rows) {
@@ -80,7 +83,7 @@
 
   function problemText(p) {
     const detail = p.detail?.startsWith(p.title + ": ") ? p.detail.slice(p.title.length + 2) : p.detail;
-    return [detail || p.title || "The call failed.", p.action].filter(Boolean).join(" — ");
+    return [detail || p.title || "The call failed.", p.action].filter(Boolean).join("\n");
   }
 
   // call makes a call and returns the answer; long calls report progress on the way.
@@ -89,12 +92,12 @@
     try {
       answer = await fetch(address, { method, headers: headers(!!onProgress, job), body: method === "GET" || body === undefined ? undefined : JSON.stringify(body) });
     } catch {
-      throw new Error("The daemon does not answer. Is it running?");
+      throw new Error("The daemon is unreachable. Is it running?");
     }
     if ((answer.headers.get("Content-Type") || "").startsWith("text/event-stream")) return events(answer, onProgress);
     const text = await answer.text();
     const data = text ? JSON.parse(text) : {};
-    if (answer.status === 401 && !data.detail) throw new Error("You are not logged in any more. Load the page again.");
+    if (answer.status === 401 && !data.detail) throw new Error("Your session has ended. Reload the page.");
     if (!answer.ok) throw wrong(problemText(data), data.field);
     return data;
   }
@@ -228,7 +231,7 @@
     try {
       answer = await fetch(address, { headers: headers(true) });
     } catch {
-      throw new Error("The daemon does not answer. Is it running?");
+      throw new Error("The daemon is unreachable. Is it running?");
     }
     if (!answer.ok) throw new Error("The call was refused: " + answer.status + " " + answer.statusText);
     for await (const e of eventsOf(answer)) {
@@ -246,7 +249,7 @@
     const fits = (text) => new RegExp(`^(?:${field.pattern})$`).test(text);
     const dashed = field.value.trim().replace(/\s+/g, "-");
     const near = [dashed, dashed.toLowerCase()].find(fits);
-    refuse(field.form, { field, message: `“${field.value}” is not of this form.` + (near ? ` “${near}” would be.` : "") });
+    refuse(field.form, { field, message: `“${field.value}” is not allowed here.` + (near ? ` “${near}” would be.` : "") });
   }, true);
 
   document.addEventListener("submit", (e) => {

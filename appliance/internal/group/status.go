@@ -218,7 +218,11 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 		st := entry.Current()
 		l := &rpc.GroupLag{Group: st.ID.UUID[:]}
 		if g := st.Group; g == nil || g.Shipper == nil { // its writes are unknown or never sent, so it must not appear up to date
-			l.LagMs = max(time.Since(st.Opened).Milliseconds(), 1)
+			since := st.Opened
+			if seen, _, _ := r.groups.Cluster.LatestOf(st.ID); seen.GetHeadTime() != 0 { // anything after the newest point may be unsent
+				since = time.Unix(0, min(since.UnixNano(), seen.GetHeadTime()))
+			}
+			l.LagMs = max(time.Since(since).Milliseconds(), 1)
 		} else {
 			l.Moved = g.Moved()
 			if p := g.Path.Pending(); !p.Oldest().IsZero() {

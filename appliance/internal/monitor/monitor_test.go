@@ -24,7 +24,9 @@ func TestStatusHasAlertAlias(t *testing.T) {
 	}
 	defer p.Closers.Close()
 	a.mu.Lock()
-	a.mu.engine.Step(time.Now(), []alerts.Observation{{Rule: alerts.RuleDiskFailed, Subject: "/d", Value: 1}})
+	for _, at := range []time.Time{time.Now(), time.Now().Add(time.Minute)} {
+		a.mu.engine.Step(at, []alerts.Observation{{Rule: alerts.RuleDiskFailed, Subject: "/d", Value: 1}})
+	}
 	a.mu.Unlock()
 	list := a.firing()
 	if !slices.ContainsFunc(list, func(a api.Alert) bool { return a.Rule == "disk_failed" && a.Alias == "disk_conflict" }) {

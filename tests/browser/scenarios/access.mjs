@@ -15,21 +15,21 @@ await scenario(async () => {
   await step("make a token, whose secret is shown once", page, async () => {
     await page.goto("/settings");
     await sees(page, "#tokens", "No token yet");
-    await page.getByLabel("What it is for").fill("nightly");
-    await page.getByRole("button", { name: "Make the token" }).click();
+    await page.getByLabel("Purpose").fill("nightly");
+    await page.getByRole("button", { name: "Create token" }).click();
     token = await (await sees(page, "dialog[open] pre", "weir_")).innerText();
     await accessible(page, "token-made");
     if (await asks(token, "/status") !== 200) throw new Error("the token that is shown is not good");
     if (await asks(token, "/users") !== 403) throw new Error("a token of a viewer may see the users");
-    await page.getByRole("button", { name: "I have it" }).click();
+    await page.getByRole("button", { name: "Close" }).click();
     await page.locator("dialog[open]").waitFor({ state: "detached" });
     await sees(page, "#tokens tr", /nightly\s*viewer\s*admin/);
     if ((await page.content()).includes(token)) throw new Error("the secret is still in the page");
   });
 
   await step("a name that is taken is told at its field", page, async () => {
-    await page.getByLabel("What it is for").fill("nightly");
-    await page.getByRole("button", { name: "Make the token" }).click();
+    await page.getByLabel("Purpose").fill("nightly");
+    await page.getByRole("button", { name: "Create token" }).click();
     await sees(page, "p:has(#tname) [role=alert]", "exists");
     if (await page.evaluate(() => document.activeElement.id) !== "tname") throw new Error("the focus is not on the field that is wrong");
   });
@@ -43,10 +43,10 @@ await scenario(async () => {
 
   const change = async (fields) => {
     await page.goto("/volumes/vm1");
-    await page.getByText("Change who may attach it").click();
+    await page.getByText("Edit access rules").click();
     for (const [label, text] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(text);
   };
-  const set = () => page.getByRole("button", { name: "Set who may attach it" }).click();
+  const set = () => page.getByRole("button", { name: "Save access rules" }).click();
 
   await step("at first everybody may attach the volume", page, async () => {
     await page.goto("/volumes/vm1");
@@ -70,11 +70,11 @@ await scenario(async () => {
     if (await overNBD() || await overISCSI()) throw new Error("a host that the rules do not name gets in");
   });
 
-  await step("only a CHAP user may attach it, so NBD is shut", page, async () => {
+  await step("only a CHAP user may attach it, so NBD is closed", page, async () => {
     await change({ "Addresses and networks": "", "New user": "web", "Secret": "a-secret-of-web" });
     await set();
     await sees(page, "#access", "CHAP user web");
-    await sees(page, "#access", "NBD is shut");
+    await sees(page, "#access", "NBD is closed");
     if (await overNBD() || await overISCSI()) throw new Error("somebody gets in without the secret");
     if (!await overISCSI("web%a-secret-of-web@")) throw new Error("the user does not get in");
   });
@@ -83,9 +83,9 @@ await scenario(async () => {
     const other = await page.context().newPage();
     await change({ "Initiators": "iqn.1993-08.org.debian:01:web" });
     await other.goto("/volumes/vm1");
-    await other.getByText("Change who may attach it").click();
+    await other.getByText("Edit access rules").click();
     await other.getByLabel("User", { exact: true }).fill("");
-    await other.getByRole("button", { name: "Set who may attach it" }).click();
+    await other.getByRole("button", { name: "Save access rules" }).click();
     await sees(other, "#access", "Everybody who reaches the gateway");
     await other.close();
     await set();

@@ -5,17 +5,17 @@ await scenario(async () => {
   const page = await open();
   await step("first login", page, async () => firstLogin(page));
 
-  await step("all nodes answer", page, async () => {
+  await step("all nodes are online", page, async () => {
     await page.getByRole("link", { name: "Cluster" }).click();
-    await sees(page, "#nodes", "3 of 3 nodes answer");
+    await sees(page, "#nodes", "3 of 3 nodes are online");
     await sees(page, "#nodes", "leader");
     await accessible(page, "cluster");
   });
 
   await step("a node is lost, and the page says so by itself", page, async () => {
     process.kill(facts.victim.pid, "SIGKILL");
-    await sees(page, "#nodes", "2 of 3 nodes answer");
-    await sees(page, "#nodes tr", new RegExp(facts.victim.name + "\\s*does not answer"));
+    await sees(page, "#nodes", "2 of 3 nodes are online");
+    await sees(page, "#nodes tr", new RegExp(facts.victim.name + "\\s*unreachable"));
     await accessible(page, "cluster-lost");
   });
 
@@ -35,11 +35,11 @@ await scenario(async () => {
     await node.getByText("Replace a lost node").click();
     await node.getByLabel("Name of the lost node").fill(facts.victim.name);
     await node.getByRole("button", { name: "Replace node" }).click();
-    await sees(node, "#nodes", "2 of 2 nodes answer");
+    await sees(node, "#nodes", "2 of 2 nodes are online");
     await node.getByText("Add a machine", { exact: true }).click();
     await node.getByLabel("Name of the new machine").fill("p4");
     await accessible(node, "cluster-members");
-    await node.getByRole("button", { name: "Make a token" }).click();
+    await node.getByRole("button", { name: "Create token" }).click();
     await sees(node, "#jointoken", /\S{40}/);
   });
 });

@@ -11,28 +11,28 @@ await scenario(async () => {
     await sees(page, "#fleet tbody tr", /mail.*moving/);
     await accessible(page, "overview");
     await follow("1 moving");
-    await sees(page, "#groups", "1 of 4 groups fit");
+    await sees(page, "#groups", "1 of 4 groups match");
   });
 
   await step("a group is made, and a volume in it", page, async () => {
-    await page.getByText("Make a group").click();
+    await page.getByText("Create a group").click();
     await page.getByLabel("Name of the group").fill("mail");
-    await press("Make group");
+    await press("Create group");
     await sees(page, ".outcome.bad", "mail");
     await page.getByLabel("Name of the group").fill("shop");
-    await press("Make group");
+    await press("Create group");
     await sees(page, "h1", "Group shop");
     await page.getByLabel("Name", { exact: true }).fill("web");
     await page.getByLabel("Size").fill("8 MiB");
-    await press("Make volume");
+    await press("Create volume");
     await follow("recovery points of shop");
     await sees(page, "#state tbody", "web");
   });
 
   await step("its settings are its own", page, async () => {
-    await follow("Its settings");
+    await follow("Group settings");
     await page.getByLabel("Weight").fill("300");
-    await press("Set the pace");
+    await press("Save settings");
     await sees(page, ".outcome.ok", "It applies");
     const weights = await page.evaluate(async () => (await (await fetch("/api/v1/groups")).json()).items.filter((g) => g.weight !== 100).map((g) => g.name + g.weight));
     if (String(weights) !== "shop300") throw new Error("weights: " + weights);
@@ -40,10 +40,10 @@ await scenario(async () => {
 
   await step("two groups are protected at one moment", page, async () => {
     await follow("Groups");
-    await page.getByText("Protect several groups").click();
+    await page.getByText("Create a snapshot of several groups").click();
     for (const group of ["shop", "billing"]) await page.getByLabel(group).check();
-    await page.getByLabel("Name of the points").fill("noon");
-    await press("Protect them");
+    await page.getByLabel("Snapshot name").fill("noon");
+    await press("Create snapshots");
     await sees(page, ".outcome.ok", "committed");
     await follow("shop");
     await follow("noon");

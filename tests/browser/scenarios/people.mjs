@@ -41,7 +41,7 @@ await scenario(async () => {
     await page.keyboard.press("Enter");
     await sees(page, "#c-iscsi", "iscsiadm");
     await page.goto("/groups/main");
-    await tabTo(page, "Name of the point");
+    await tabTo(page, "Snapshot name");
     await page.keyboard.type("by-keyboard");
     await page.keyboard.press("Enter");
     await sees(page, "#points", "by-keyboard");
@@ -73,25 +73,25 @@ await scenario(async () => {
     await page.getByRole("button", { name: "Set sensitivity of keys" }).click();
     await sees(page, "[role=status]", "next epoch");
     await sees(page, "main", "keys: now thorough"); // without a reload
-    await page.getByLabel("newest").fill("9");
+    await page.getByLabel("newest", { exact: true }).fill("9");
     await page.getByRole("button", { name: "Set the rule" }).click();
     await sees(page, "[role=status]", "The rule is set");
     await page.reload();
-    if (await page.getByLabel("newest").inputValue() !== "9") throw new Error("the rule is not kept");
+    if (await page.getByLabel("newest", { exact: true }).inputValue() !== "9") throw new Error("the rule is not kept");
     if (await page.getByLabel("keys", { exact: true }).inputValue() !== "thorough") throw new Error("the sensitivity is not kept");
   });
 
   await step("learn the room of a lock, and set it", page, async () => {
     const ask = async (answer) => {
-      await page.getByRole("button", { name: "Ask for the lock" }).click();
+      await page.getByRole("button", { name: "Request lock" }).click();
       await sees(page, "dialog[open] pre", answer);
       await page.getByRole("button", { name: "Close" }).click();
     };
     await page.getByLabel("Days of the lock").fill("7");
     await ask("least quota");
     await sees(page, "main", "Now: no lock");
-    await page.getByLabel("Room for it").fill("1 GiB");
-    await page.getByLabel("Only tell the room").uncheck();
+    await page.getByLabel("Quota for the lock").fill("1 GiB");
+    await page.getByLabel("Only estimate the space").uncheck();
     await ask("a lock of 7 days");
     await sees(page, "main", "Now: a lock of 7 days");
     await sees(page, "main", "Points reach back to");
@@ -103,7 +103,7 @@ await scenario(async () => {
       await page.getByLabel("User name").fill(name);
       await page.locator("#urole").selectOption(role);
       await page.getByLabel("First password").fill(password);
-      await page.getByRole("button", { name: "Add" }).click();
+      await page.getByRole("button", { name: "Add", exact: true }).click();
       await sees(page, "main tr", name);
     }
   });
@@ -143,7 +143,7 @@ await scenario(async () => {
   await step("an operator changes volumes and not people", olga, async () => {
     await login(olga, "olga");
     await olga.goto("/settings");
-    if (await olga.getByText("Add somebody").count()) throw new Error("an operator is offered to add people");
+    if (await olga.getByText("Add a user").count()) throw new Error("an operator is offered to add people");
     await olga.goto("/audit");
     await sees(olga, "main", "role admin");
     await olga.goto("/volumes/keys");

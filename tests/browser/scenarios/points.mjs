@@ -14,7 +14,7 @@ await scenario(async () => {
   await step("first login", page, async () => firstLogin(page));
 
   await step("without points the page tells how one is made", page, async () => {
-    await page.getByRole("link", { name: "Groups and points" }).click();
+    await page.getByRole("link", { name: "Groups" }).click();
     await page.getByRole("link", { name: "main" }).click();
     await sees(page, "h1", "Group main");
     await accessible(page, "points-empty");
@@ -22,22 +22,22 @@ await scenario(async () => {
 
   await step("protect what a host has written", page, async () => {
     await must("nbdcopy", facts.image, `nbd://${facts.nbd}/vm1`);
-    await page.getByLabel("Name of the point").fill("before");
-    await page.getByRole("button", { name: "Protect" }).click();
+    await page.getByLabel("Snapshot name").fill("before");
+    await page.getByRole("button", { name: "Create snapshot" }).click();
     await sees(page, "[role=status]", "is committed and kept");
     await sees(page, "#points", "before");
     await must("debugfs", "-w", "-R", `write ${facts.fresh} /home/fresh.txt`, facts.image);
     await must("nbdcopy", facts.image, `nbd://${facts.nbd}/vm1`);
-    await page.getByLabel("Name of the point").fill("after");
-    await page.getByRole("button", { name: "Protect" }).click();
+    await page.getByLabel("Snapshot name").fill("after");
+    await page.getByRole("button", { name: "Create snapshot" }).click();
     await sees(page, "#points", "after");
     await sees(page, "#line", "2 with a name");
     await accessible(page, "points");
   });
 
   await step("a name that is taken is refused", page, async () => {
-    await page.getByLabel("Name of the point").fill("after");
-    await page.getByRole("button", { name: "Protect" }).click();
+    await page.getByLabel("Snapshot name").fill("after");
+    await page.getByRole("button", { name: "Create snapshot" }).click();
     await sees(page, "[role=alert]", "exists");
   });
 
@@ -72,7 +72,7 @@ await scenario(async () => {
     await page.getByRole("link", { name: "Point before" }).click();
     await page.getByLabel("Name of the clone").fill("look");
     await page.getByLabel("Hosts may write").check();
-    await page.getByRole("button", { name: "Open clone" }).click();
+    await page.getByRole("button", { name: "Create clone" }).click();
     await sees(page, "#clones", "vm1@look");
     await must("nbdinfo", `nbd://${facts.nbd}/vm1@look`);
     await accessible(page, "clones");
@@ -89,7 +89,7 @@ await scenario(async () => {
   await step("delete the clone, then the point", page, async () => {
     await page.goto("/groups/main");
     await page.getByRole("button", { name: "Delete clone look" }).click();
-    await sees(page, "#clones", "No point is open");
+    await sees(page, "#clones", "No clones");
     await page.goto("/groups/main/points/before");
     await page.getByText("Delete this point").click();
     await page.getByLabel("to confirm").fill("before");
@@ -117,15 +117,15 @@ await scenario(async () => {
 
   await step("begin a move, give it up, begin it again", page, async () => {
     await page.goto("/groups/main/migration");
-    await sees(page, "#where", "No move has begun");
-    await page.getByRole("button", { name: "Begin the move" }).click();
+    await sees(page, "#where", "No migration has been started");
+    await page.getByRole("button", { name: "Start migration" }).click();
     await sees(page, "#where", "following");
-    await page.getByText("Give the move up").click();
-    await page.getByRole("button", { name: "Abort the move" }).click();
-    await page.getByRole("button", { name: "Begin the move" }).click();
-    await sees(page, "#hint", "The destination follows");
-    await page.getByRole("button", { name: "Make the trial point" }).click();
-    await sees(page, ".outcome", "is made");
+    await page.getByText("Cancel this migration").click();
+    await page.getByRole("button", { name: "Cancel migration" }).click();
+    await page.getByRole("button", { name: "Start migration" }).click();
+    await sees(page, "#hint", "The destination is in sync");
+    await page.getByRole("button", { name: "Create test snapshot" }).click();
+    await sees(page, ".outcome", "is created");
     await accessible(page, "migration-following");
   });
 
@@ -136,7 +136,7 @@ await scenario(async () => {
     await sees(page, "#steps", "done in");
     await sees(page, "#where", "Moved");
     await sees(page, "#act", "weir migrate domain");
-    await sees(page, "#act", "Nothing protects the servers there");
+    await sees(page, "#act", "Nothing protects the machines there");
     await sees(page, "#c-protect", "destination.raw");
     await sees(page, "#act", "weir migrate failback");
     await accessible(page, "migration-done");

@@ -12,33 +12,33 @@ await scenario(async () => {
 
   await step("an empty system tells the next step", page, async () => {
     await page.goto("/");
-    await sees(page, "main", "No volume yet");
+    await sees(page, "main", "No volumes yet");
     await sees(page, "#link", "live");
     await accessible(page, "overview-empty");
-    await page.getByRole("link", { name: "Make the first one" }).click();
+    await page.getByRole("link", { name: "Create the first one" }).click();
     await sees(page, "h1", "Volumes");
     await accessible(page, "volumes-empty");
   });
 
   await step("a name with a capital and a blank is told below its hint", page, async () => {
     await page.getByLabel("Name").fill("My VM");
-    await page.getByRole("button", { name: "Make volume" }).click();
+    await page.getByRole("button", { name: "Create volume" }).click();
     await sees(page, "[role=alert]", "“my-vm” would be");
   });
 
   await step("a size that is none is told at the form", page, async () => {
     await page.getByLabel("Name").fill("vm1");
     await page.getByLabel("Size").fill("ten");
-    await page.getByRole("button", { name: "Make volume" }).click();
-    await sees(page, "[role=alert]", "is no size");
+    await page.getByRole("button", { name: "Create volume" }).click();
+    await sees(page, "[role=alert]", "is not a size");
   });
 
   await step("create a volume", page, async () => {
     await page.getByLabel("Size").fill("256 MiB");
-    await page.getByRole("button", { name: "Make volume" }).click();
+    await page.getByRole("button", { name: "Create volume" }).click();
     await page.waitForURL("**/volumes/vm1");
     await sees(page, "#state", "256 MiB");
-    await sees(page, "#clients", "Nobody is attached");
+    await sees(page, "#clients", "No host is attached");
     await sees(page, "#access", "Everybody who reaches the gateway");
     await accessible(page, "volume-new");
   });
@@ -47,7 +47,7 @@ await scenario(async () => {
     const other = await page.context().newPage();
     await other.goto("/volumes");
     await other.getByLabel("Name").fill("vm1");
-    await other.getByRole("button", { name: "Make volume" }).click();
+    await other.getByRole("button", { name: "Create volume" }).click();
     await sees(other, "[role=alert]", "vm1");
     await other.close();
   });
@@ -59,7 +59,7 @@ await scenario(async () => {
     await sees(page, "#state", /Writing\s*[1-9]/);
     await page.locator("#map svg rect").first().waitFor();
     await sees(page, "#mix", "LargeData");
-    await sees(page, "#wait", /write [1-9][0-9.]* (µs|ms|s), slowest in a hundred/);
+    await sees(page, "#wait", /write [1-9][0-9.]* (µs|ms|s), 99th percentile/);
     await page.locator(".chart canvas").first().waitFor();
     await accessible(page, "volume-busy");
   });
@@ -74,7 +74,7 @@ await scenario(async () => {
   await step("when the host stops, the group is in step without a reload", page, async () => {
     fio.child.kill("SIGINT");
     await fio.done;
-    await sees(page, ".word", "In step");
+    await sees(page, ".word", "In sync");
     await sees(page, "#totals", /Attached\s*0/);
   });
 
@@ -101,6 +101,6 @@ await scenario(async () => {
     await page.getByLabel("to confirm").fill("vm1");
     await page.getByRole("button", { name: "Delete volume" }).click();
     await page.waitForURL("**/volumes");
-    await sees(page, "#volumes", "No volume yet");
+    await sees(page, "#volumes", "No volumes yet");
   });
 });

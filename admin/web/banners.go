@@ -1,0 +1,81 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// banners is the top of the overview and of a group's page.
+type banners struct {
+	Summary stateLabel // shown if its text is set
+	Notices []banner
+}
+
+// banner is a notice on a page. ID distinguishes its elements from those of other banners.
+type banner struct {
+	api.Notice
+	ID string
+}
+
+// OffersFailover reports whether the banner links to the failover page.
+func (b banner) OffersFailover() bool { return b.Rule == api.RuleGatewaySilent }
+
+func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
+	for _, n := range api.Notices(h, alerts) {
+		out.Notices = append(out.Notices, banner{n, "notice-" + n.Rule})
+	}
+	return out
+}
+
+// systemBanners returns one banner for each problem. If there is none, it says how many groups are ready for a failover.
+func systemBanners(st api.Status) banners {
+	h := st.Health
+	if h.State == api.HealthOK && len(st.Alerts) == 0 && len(st.Groups) > 0 {
+		if g := st.Glances()[0]; g.Standing == api.NeedsPerson {
+			h = api.Health{State: api.HealthDegraded, Reason: "group " + g.FullName() + " needs attention: " + g.Why}
+		}
+	}
+	out := bannersOf(h, st.Alerts)
+	switch {
+	case h.State == api.HealthStarting:
+		out.Summary = stateLabel{Mark: "busy", Text: "Starting: " + h.Reason}
+	case h.State == api.HealthStopping:
+		out.Summary = stateLabel{Mark: "busy", Text: "Shutting down"}
+	case len(out.Notices) == 0:
+		out.Summary = stateLabel{Mark: "ok", Text: "No problems" + readiness(st.Groups)}
+	}
+	return out
+}
+
+func readiness(groups []api.Group) string {
+	ready, all := 0, 0
+	for _, g := range groups {
+		switch g.Recovery.State {
+		case "", api.RecoveryNotNeeded:
+		case api.RecoveryReady:
+			ready, all = ready+1, all+1
+		default:
+			all++
+		}
+	}
+	switch {
+	case all == 0:
+		return ""
+	case ready == all:
+		return ". Every group is ready for a failover."
+	}
+	return fmt.Sprintf(". Groups that are ready for a failover: %d of %d.", ready, all)
+}
+
+// groupBanners returns one banner for each problem of a group.
+func groupBanners(g api.Group, alerts []api.Alert) banners {
+	h := g.Health
+	if r := g.Recovery; h.Reason == "" && r.AtRisk() {
+		h = api.Health{State: api.HealthDegraded, Reason: r.Reason, Action: r.Action, Rule: r.Rule}
+	}
+	h.Runbook = api.RunbookOf(cmp.Or(h.Rule, api.RuleHealth))
+	return bannersOf(h, slices.DeleteFunc(slices.Clone(alerts), func(a api.Alert) bool { return a.Group == "" || !g.Called(a.Group) }))
+}

@@ -1,0 +1,47 @@
+package web
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func TestOneBannerPerEvent(t *testing.T) {
+	st := manyGroups(1)
+	action := api.Step("if its site is lost", "weir failover gw1")
+	st.Health = api.Health{State: api.HealthDegraded, Rule: api.RuleGatewaySilent, Reason: "gw1 is unreachable", Action: action, Runbook: "guide/failover.md"}
+	st.Alerts = []api.Alert{{Rule: api.RuleLag, Level: "warning", Text: "mail is behind", Since: time.Now()},
+		{Rule: api.RuleGatewaySilent, Level: "error", Text: "gw1 was unreachable a moment ago", Action: action, Since: time.Now()}}
+	body := get(t, newSite(t, &fake{status: st}), "/").Body.String()
+	for text, want := range map[string]int{`class="health `: 1, `class="health bad"`: 1, "a moment ago": 0, "mail is behind": 1,
+		">weir failover gw1</pre>": 1, `href="/manual/guide/failover.md"`: 1, `href="/failover"`: 1} {
+		if got := strings.Count(body, text); got != want {
+			t.Errorf("%q occurs %d times, want %d", text, got, want)
+		}
+	}
+}
+
+func TestFormattingIsNotOfferedForContent(t *testing.T) {
+	st := manyGroups(2)
+	st.Volumes[1].Chunks = nil
+	site := newSite(t, &fake{status: st})
+	for path, want := range map[string]bool{"/volumes/vm0": false, "/volumes/vm1": true} {
+		if got := strings.Contains(get(t, site, path).Body.String(), "mkfs.ext4"); got != want {
+			t.Errorf("%s offers mkfs: %v, want %v", path, got, want)
+		}
+	}
+}
+
+func TestManual(t *testing.T) {
+	site := newSite(t, &fake{})
+	for path, want := range map[string]int{"/manual/": http.StatusOK, "/manual/runbooks/README.md": http.StatusOK, "/manual/doc.go": http.StatusNotFound,
+		"/manual/guide": http.StatusNotFound} {
+		w := get(t, site, path)
+		if m := inline.FindString(w.Body.String()); w.Code != want || m != "" {
+			t.Errorf("%s: status %d, want %d; inline code: %q", path, w.Code, want, m)
+		}
+	}
+}
