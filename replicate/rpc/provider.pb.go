@@ -3610,6 +3610,7 @@ type Contact struct {
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                     // unknown, heard, stopped, silent, moved or revoked
 	AgeMs         *int64                 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"` // of the gateway's latest call; absent: none is known
 	LagMs         *int64                 `protobuf:"varint,3,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"` // of the group at that call; absent: the gateway did not say
+	Policy        *GroupPolicy           `protobuf:"bytes,20,opt,name=policy,proto3" json:"policy,omitempty"`                  // as of that call, without the group's ID; absent: the gateway did not report one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3663,6 +3664,13 @@ func (x *Contact) GetLagMs() int64 {
 		return *x.LagMs
 	}
 	return 0
+}
+
+func (x *Contact) GetPolicy() *GroupPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
 }
 
 type StatusRequest struct {
@@ -3758,6 +3766,7 @@ type GatewayReport struct {
 	Leaving       bool                   `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`          // the last call of a gateway that was stopped
 	More          []*GroupLag            `protobuf:"bytes,5,rep,name=more,proto3" json:"more,omitempty"`                 // its further groups that lag or were cut over
 	Complete      bool                   `protobuf:"varint,6,opt,name=complete,proto3" json:"complete,omitempty"`        // its groups that are not named do neither
+	Policies      []*GroupPolicy         `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`        // the gateway's default, and the groups that differ from it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3834,6 +3843,89 @@ func (x *GatewayReport) GetComplete() bool {
 	return false
 }
 
+func (x *GatewayReport) GetPolicies() []*GroupPolicy {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
+type GroupPolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`                                // empty: the default for groups that are not listed
+	LagLimitMs    int64                  `protobuf:"varint,2,opt,name=lag_limit_ms,json=lagLimitMs,proto3" json:"lag_limit_ms,omitempty"` // the RPO, or the limit that applies without one
+	Standby       string                 `protobuf:"bytes,3,opt,name=standby,proto3" json:"standby,omitempty"`                            // required or none; empty: required if any group of the gateway has a standby disk
+	Exempt        [][]byte               `protobuf:"bytes,4,rep,name=exempt,proto3" json:"exempt,omitempty"`                              // volumes that need no standby disk
+	Retired       bool                   `protobuf:"varint,5,opt,name=retired,proto3" json:"retired,omitempty"`                           // the gateway no longer has the group
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupPolicy) Reset() {
+	*x = GroupPolicy{}
+	mi := &file_provider_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupPolicy) ProtoMessage() {}
+
+func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
+func (*GroupPolicy) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *GroupPolicy) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GroupPolicy) GetLagLimitMs() int64 {
+	if x != nil {
+		return x.LagLimitMs
+	}
+	return 0
+}
+
+func (x *GroupPolicy) GetStandby() string {
+	if x != nil {
+		return x.Standby
+	}
+	return ""
+}
+
+func (x *GroupPolicy) GetExempt() [][]byte {
+	if x != nil {
+		return x.Exempt
+	}
+	return nil
+}
+
+func (x *GroupPolicy) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
 type GroupLag struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -3845,7 +3937,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3857,7 +3949,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3870,7 +3962,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -3911,7 +4003,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3923,7 +4015,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3936,7 +4028,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -4014,7 +4106,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4026,7 +4118,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4039,7 +4131,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -4079,7 +4171,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4183,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4196,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -4124,7 +4216,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4136,7 +4228,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4149,7 +4241,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -4174,7 +4266,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4186,7 +4278,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4199,7 +4291,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 // The small halves of the bulk calls of bulk.go.
@@ -4212,7 +4304,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4316,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4329,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -4257,7 +4349,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4361,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4374,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{59}
+	return file_provider_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4607,11 +4699,12 @@ const file_provider_proto_rawDesc = "" +
 	"\acontact\x182 \x01(\v2\x10.weir.v1.ContactR\acontact\x12\x1b\n" +
 	"\thead_time\x183 \x01(\x03R\bheadTime\x12$\n" +
 	"\x05stuck\x18F \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12#\n" +
-	"\runverified_ms\x18G \x01(\x03R\funverifiedMs\"m\n" +
+	"\runverified_ms\x18G \x01(\x03R\funverifiedMs\"\x9b\x01\n" +
 	"\aContact\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
 	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x1a\n" +
-	"\x06lag_ms\x18\x03 \x01(\x03H\x01R\x05lagMs\x88\x01\x01B\t\n" +
+	"\x06lag_ms\x18\x03 \x01(\x03H\x01R\x05lagMs\x88\x01\x01\x12,\n" +
+	"\x06policy\x18\x14 \x01(\v2\x14.weir.v1.GroupPolicyR\x06policyB\t\n" +
 	"\a_age_msB\t\n" +
 	"\a_lag_ms\"\xb0\x01\n" +
 	"\rStatusRequest\x120\n" +
@@ -4620,14 +4713,22 @@ const file_provider_proto_rawDesc = "" +
 	"\tno_groups\x18\x03 \x01(\bR\bnoGroups\x12\x10\n" +
 	"\x03own\x18\x04 \x01(\bR\x03own\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\x06R\x05since\x12\x14\n" +
-	"\x05watch\x18\x06 \x01(\bR\x05watch\"\xaf\x01\n" +
+	"\x05watch\x18\x06 \x01(\bR\x05watch\"\xe1\x01\n" +
 	"\rGatewayReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
 	"\x05moved\x18\x03 \x01(\bR\x05moved\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12%\n" +
 	"\x04more\x18\x05 \x03(\v2\x11.weir.v1.GroupLagR\x04more\x12\x1a\n" +
-	"\bcomplete\x18\x06 \x01(\bR\bcomplete\"M\n" +
+	"\bcomplete\x18\x06 \x01(\bR\bcomplete\x120\n" +
+	"\bpolicies\x18\x14 \x03(\v2\x14.weir.v1.GroupPolicyR\bpolicies\"\x91\x01\n" +
+	"\vGroupPolicy\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12 \n" +
+	"\flag_limit_ms\x18\x02 \x01(\x03R\n" +
+	"lagLimitMs\x12\x18\n" +
+	"\astandby\x18\x03 \x01(\tR\astandby\x12\x16\n" +
+	"\x06exempt\x18\x04 \x03(\fR\x06exempt\x12\x18\n" +
+	"\aretired\x18\x05 \x01(\bR\aretired\"M\n" +
 	"\bGroupLag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
@@ -4695,7 +4796,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
@@ -4749,14 +4850,15 @@ var file_provider_proto_goTypes = []any{
 	(*Contact)(nil),             // 49: weir.v1.Contact
 	(*StatusRequest)(nil),       // 50: weir.v1.StatusRequest
 	(*GatewayReport)(nil),       // 51: weir.v1.GatewayReport
-	(*GroupLag)(nil),            // 52: weir.v1.GroupLag
-	(*StatusReply)(nil),         // 53: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 54: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 55: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 56: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 57: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 58: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 59: weir.v1.FetchPackRequest
+	(*GroupPolicy)(nil),         // 52: weir.v1.GroupPolicy
+	(*GroupLag)(nil),            // 53: weir.v1.GroupLag
+	(*StatusReply)(nil),         // 54: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 55: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 56: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 57: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 58: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 59: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 60: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -4806,55 +4908,57 @@ var file_provider_proto_depIdxs = []int32{
 	47, // 44: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
 	49, // 45: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
 	6,  // 46: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	51, // 47: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	52, // 48: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	45, // 49: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	48, // 50: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 51: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	7,  // 52: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	9,  // 53: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	11, // 54: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	14, // 55: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	16, // 56: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	18, // 57: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	20, // 58: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	22, // 59: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	25, // 60: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	27, // 61: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	29, // 62: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	31, // 63: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	37, // 64: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	39, // 65: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	41, // 66: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	43, // 67: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	50, // 68: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	54, // 69: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	56, // 70: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 71: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	8,  // 72: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	10, // 73: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	12, // 74: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	15, // 75: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	17, // 76: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	19, // 77: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	21, // 78: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	23, // 79: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	26, // 80: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	28, // 81: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	30, // 82: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	34, // 83: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	38, // 84: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	40, // 85: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	42, // 86: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	44, // 87: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	53, // 88: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	55, // 89: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	57, // 90: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	71, // [71:91] is the sub-list for method output_type
-	51, // [51:71] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	52, // 47: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	51, // 48: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	53, // 49: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	52, // 50: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	45, // 51: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	48, // 52: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 53: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	7,  // 54: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	9,  // 55: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	11, // 56: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	14, // 57: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	16, // 58: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	18, // 59: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	20, // 60: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	22, // 61: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	25, // 62: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	27, // 63: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	29, // 64: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	31, // 65: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	37, // 66: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	39, // 67: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	41, // 68: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	43, // 69: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	50, // 70: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	55, // 71: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	57, // 72: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	5,  // 73: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	8,  // 74: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	10, // 75: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	12, // 76: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	15, // 77: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	17, // 78: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	19, // 79: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	21, // 80: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	23, // 81: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	26, // 82: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	28, // 83: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	30, // 84: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	34, // 85: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	38, // 86: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	40, // 87: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	42, // 88: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	44, // 89: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	54, // 90: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	56, // 91: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	58, // 92: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	73, // [73:93] is the sub-list for method output_type
+	53, // [53:73] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -4869,7 +4973,7 @@ func file_provider_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
