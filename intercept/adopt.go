@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/diskimage"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/todo"
 	"github.com/weirstor/weir/intercept/vfs"
 )
@@ -30,7 +31,7 @@ func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, er
 	if err != nil {
 		return nil, err
 	}
-	m, err := firstTodo(image, info)
+	m, err := firstTodo(image, info.Size)
 	if err != nil {
 		image.Close()
 		return nil, err
@@ -103,7 +104,7 @@ func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string)
 	if err == nil {
 		err = dir.fs.Link(path, raw)
 	}
-	b, err = b.addLeaves(dir.fs, dir.path, raw, leaves, false, err)
+	b, err = b.addLeaves(dir.fs, dir.path, raw, leaves, leaf.DefaultUnknown, err)
 	if err != nil {
 		_ = dir.fs.Remove(deviceName(dir.path, info.ID)) // leftover files are removed when the group is next opened
 		return nil, fmt.Errorf("base: %w", err)
@@ -112,14 +113,14 @@ func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string)
 }
 
 // firstTodo returns the map of the ranges that the first sync must send, which is the whole image except its holes.
-func firstTodo(image vfs.File, info *checkpoint.Volume) (*todo.Map, error) {
-	m := todo.New(info.Size)
-	for at := int64(0); at < info.Size; {
-		data, hole, err := nextData(image, at, info.Size)
+func firstTodo(image vfs.File, size int64) (*todo.Map, error) {
+	m := todo.New(size)
+	for at := int64(0); at < size; {
+		data, hole, err := nextData(image, at, size)
 		if err != nil {
 			return nil, err
 		}
-		for off := (at + m.Unit() - 1) / m.Unit() * m.Unit(); off < data && min(off+m.Unit(), info.Size) <= data; off += m.Unit() {
+		for off := (at + m.Unit() - 1) / m.Unit() * m.Unit(); off < data && min(off+m.Unit(), size) <= data; off += m.Unit() {
 			m.Done(off)
 		}
 		at = hole

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -51,15 +51,15 @@ func baseNames(dir string, id ident.VolumeID) (raw, leaves string) {
 // createBase creates the files of a new, zero-filled volume. The files and their directory entries are durable on return.
 func createBase(fs vfs.FS, dir string, number uint32, id ident.VolumeID, size int64) (*base, error) {
 	raw, leaves := baseNames(dir, id)
-	b, err := createFiles(fs, dir, raw, leaves, number, id, size, true)
+	b, err := createFiles(fs, dir, raw, leaves, number, id, size, leaf.DefaultZero)
 	if err != nil {
 		return nil, fmt.Errorf("base: %w", err)
 	}
 	return b, nil
 }
 
-// createFiles creates a sparse file of size bytes and its leaf table. See leaf.CreateTable for zeroKnown.
-func createFiles(fs vfs.FS, dir, raw, leaves string, number uint32, id ident.VolumeID, size int64, zeroKnown bool) (*base, error) {
+// createFiles creates a sparse file of size bytes and its leaf table.
+func createFiles(fs vfs.FS, dir, raw, leaves string, number uint32, id ident.VolumeID, size int64, absent leaf.Default) (*base, error) {
 	f, err := fs.Create(raw)
 	if err != nil {
 		return nil, err
@@ -68,21 +68,17 @@ func createFiles(fs vfs.FS, dir, raw, leaves string, number uint32, id ident.Vol
 	if err = f.Truncate(size); err == nil {
 		err = f.Datasync()
 	}
-	return b.addLeaves(fs, dir, raw, leaves, zeroKnown, err)
+	return b.addLeaves(fs, dir, raw, leaves, absent, err)
 }
 
 // addLeaves creates the leaf table of b. err is the result of creating the data file, whose path is raw. If that failed, or
 // addLeaves fails, both files are removed.
-func (b *base) addLeaves(fs vfs.FS, dir, raw, leaves string, zeroKnown bool, err error) (*base, error) {
+func (b *base) addLeaves(fs vfs.FS, dir, raw, leaves string, absent leaf.Default, err error) (*base, error) {
 	if err == nil {
 		err = fs.SyncDir(dir)
 	}
 	if err == nil {
-		// The table gets its final name only when it and the data file are complete.
-		b.leafF, err = durable.Put(fs, leaves, leaves+newSuffix, func(f vfs.File) (err error) {
-			b.leaves, err = leaf.CreateTable(f, zeroKnown)
-			return err
-		})
+		err = b.putLeaves(fs, leaves, emptyTable(absent))
 	}
 	if err != nil {
 		b.close()
@@ -92,46 +88,72 @@ func (b *base) addLeaves(fs vfs.FS, dir, raw, leaves string, zeroKnown bool, err
 	return b, nil
 }
 
-// openBase opens the files of a volume.
-func openBase(fs vfs.FS, dir string, number uint32, id ident.VolumeID) (*base, error) {
-	raw, leaves := baseNames(dir, id)
-	err := sameDevice(fs, raw, deviceName(dir, id))
-	if err != nil {
-		return nil, &DamageError{Path: raw, Err: err}
+// openBase opens the files of a volume, and rebuilds its leaf table if that is lost. size is the volume's size, or 0 if it is
+// deleted. s is the checkpoint.
+func openBase(dir *groupDir, s *checkpoint.State, number uint32, id ident.VolumeID, size int64) (_ *base, err error) {
+	raw, leaves := baseNames(dir.path, id)
+	b := &base{number: number, id: id}
+	b.size.Store(size)
+	defer func() {
+		if err != nil {
+			b.close()
+		}
+	}()
+	if err = sameDevice(dir.fs, raw, deviceName(dir.path, id)); err == nil {
+		err = b.openContent(dir.fs, raw)
 	}
-	b, err := openFiles(fs, raw, leaves, number, id)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return nil, fmt.Errorf("image of a volume: %w: %w", ErrInUse, err)
 	case err != nil:
 		return nil, &DamageError{Path: raw, Err: err}
 	}
+	mark, _ := listedMark(s, checkpoint.NoShadow, number)
+	err = b.openLeaves(dir, leaves, mark, s.Unlisted)
+	lost := errors.Is(err, errLostTable)
+	if err != nil && !lost {
+		return nil, err
+	}
+	if lost || b.leaves.Default() != leaf.DefaultZero { // no leaf would show that the end of the file is missing
+		if have, err := b.file.Size(); err != nil {
+			return nil, fmt.Errorf("%s: %w", raw, err)
+		} else if have < size {
+			return nil, &DamageError{Path: raw, Off: have, Err: fmt.Errorf("the file ends there, and the volume has %d bytes", size)}
+		}
+	}
+	if lost {
+		if err := b.rebuildLeaves(dir, baseState(s, number, id)); err != nil {
+			return nil, err
+		}
+	}
 	return b, nil
 }
 
-func openFiles(fs vfs.FS, raw, leaves string, number uint32, id ident.VolumeID) (*base, error) {
-	f, err := fs.Open(leaves)
-	if err != nil {
-		return nil, err
+// baseState returns the state hash of a volume's base according to s, or nil if it is unknown. It is known if the base is
+// exactly at the committed point, and the provider has all of the volume.
+func baseState(s *checkpoint.State, number uint32, id ident.VolumeID) *leaf.State {
+	state, ok := s.States[id]
+	if !ok || s.Unlisted || s.Start.Seq != s.Committed.End+1 || len(s.Shadows) > 0 ||
+		slices.ContainsFunc(s.Maps, func(m checkpoint.Map) bool { return m.Volume == number }) {
+		return nil
 	}
-	b := &base{number: number, id: id, leafF: f}
-	if b.leaves, err = leaf.OpenTable(f); err != nil {
-		b.close()
-		return nil, &DamageError{Path: leaves, Err: err}
+	return &state
+}
+
+// openContent opens the data file of b, which is raw or the image that raw links to.
+func (b *base) openContent(fs vfs.FS, raw string) (err error) {
+	if b.path, err = fs.LinkedTo(raw); err != nil {
+		return err
 	}
-	if b.path, err = fs.LinkedTo(raw); err == nil && b.path != "" {
-		b.file, err = fs.Claim(raw)
-	} else if err == nil {
-		b.file, err = fs.Open(raw)
+	open := fs.Open
+	if b.path != "" {
+		open = fs.Claim
 	}
-	if err != nil {
-		b.close()
-		if errors.Is(err, vfs.ErrLocked) {
-			return nil, err
-		}
-		return nil, &DamageError{Path: raw, Err: err}
+	f, err := open(raw)
+	if err == nil {
+		b.file = f
 	}
-	return b, nil
+	return err
 }
 
 // grow durably extends the file to at least size bytes. A *syncError puts all earlier writes to the file in doubt.
@@ -162,9 +184,17 @@ func (b *base) blank(off, end int64) error {
 	return b.sync()
 }
 
-// sync makes the data file durable, and syncLeaves the leaf table. Both fail with a *syncError.
-func (b *base) sync() error       { return b.fileSyncs.do("base", b.file.Datasync) }
-func (b *base) syncLeaves() error { return b.leafSyncs.do("leaf table", b.leaves.Sync) }
+// sync makes the data file durable. It fails with a *syncError.
+func (b *base) sync() error { return b.fileSyncs.do("base", b.file.Datasync) }
+
+// syncLeaves syncs the leaf table. Its entries are durable after the next update of the checkpoint. A failure that may have lost
+// entries is a *syncError.
+func (b *base) syncLeaves() error {
+	if _, err := b.leaves.Stamp(); err != nil {
+		return err
+	}
+	return b.leafSyncs.do("leaf table", b.leaves.Sync)
+}
 
 // writeback and writebackLeaves call vfs.Writeback on the data file and the leaf table. Both fail with a *syncError.
 func (b *base) writeback() error {
@@ -194,7 +224,10 @@ func (s *syncLatch) do(what string, fn func() error) error {
 	return s.failed
 }
 
+// close waits for a repair that is writing to b, and closes the files.
 func (b *base) close() {
+	b.writing.Lock()
+	defer b.writing.Unlock()
 	if b.file != nil {
 		b.file.Close()
 	}
@@ -228,11 +261,13 @@ func latchSync(log *wal.Log, err error) error {
 // bases holds the open base of every volume that a layer, shadow or view may need, including deleted volumes. It calls no other
 // component.
 type bases struct {
+	dir *groupDir
+
 	mu       sync.RWMutex
 	byNumber map[uint32]*base
 }
 
-func newBases() *bases { return &bases{byNumber: make(map[uint32]*base)} }
+func newBases(dir *groupDir) *bases { return &bases{dir: dir, byNumber: make(map[uint32]*base)} }
 
 // get returns the base of a volume, or nil if it has been removed.
 func (bs *bases) get(number uint32) *base {
@@ -247,7 +282,9 @@ func (bs *bases) all() []*base {
 	return slices.Collect(maps.Values(bs.byNumber))
 }
 
+// put adds a base that no other goroutine uses yet.
 func (bs *bases) put(b *base) {
+	b.rebuildFromContent(bs.dir)
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	bs.byNumber[b.number] = b

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
 )
 
@@ -196,8 +197,8 @@ func readFull(f io.ReaderAt, p []byte, off int64) error {
 
 // Reading a bad sector fails with EIO, as does reading a block whose file system checksum is wrong. Readers treat that like any
 // other damage. However, a disk that is briefly offline also returns EIO. Destaging therefore marks an unreadable block as
-// damaged only if no data can be lost that way (saveRun) or if the disk is known to be online (treatAsDamaged). Otherwise it
-// retries.
+// damaged only if no data can be lost that way (saveRun) or if the disk is known to be online (treatAsDamaged,
+// logDamaged). Otherwise it retries.
 
 // unreadable reports whether err may be caused by a bad sector.
 func unreadable(err error) bool { return errors.Is(err, syscall.EIO) }
@@ -208,6 +209,15 @@ func readError(err error, what string, off int64, n int) error {
 		return &target.MediumError{Off: off, Len: int64(n), Err: fmt.Errorf("%s: %w", what, err)}
 	}
 	return fmt.Errorf("%s at %d: %w", what, off, err)
+}
+
+// readFailuresMax is the number of destage attempts that must fail on a disk that is online, before an unreadable record of the
+// log counts as damaged.
+const readFailuresMax = 10
+
+// logDamaged reports whether an error from reading the log means that the record's content is lost.
+func (d *baseWriter) logDamaged(err error) bool {
+	return wal.IsDamage(err) || unreadable(err) && d.readFailures >= readFailuresMax
 }
 
 // treatAsDamaged reports whether a partly overwritten block that cannot be read counts as damaged. The block is read twice,

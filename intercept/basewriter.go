@@ -33,6 +33,7 @@ type baseWriter struct {
 	redo          redo // new leaves of the blocks that the current layer overwrites in part
 	partials      []*partialBlocks
 	preparingRedo bool // prepareRedo is running
+	readFailures  int  // consecutive attempts that failed with a read error while the disk was online
 
 	work, done   int64 // total and completed bytes to save and write for the layer
 	pacer        writebackPacer
@@ -247,10 +248,14 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	zero := true
 	for i := range len(p) / leaf.BlockSize {
 		block, l := off/leaf.BlockSize+int64(i), leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize])
-		zero = zero && l == 0
 		if slices.Contains(d.bad, block) {
 			l = leaf.Bad
+			d.dir.damage.suspect(b.number, block*leaf.BlockSize, leaf.BlockSize)
+			if b.path == "" { // the owner of an adopted image may want to salvage its bytes
+				copy(p[i*leaf.BlockSize:], lostBlock)
+			}
 		}
+		zero = zero && l == 0
 		d.blocks, d.leaves = append(d.blocks, block), append(d.leaves, l)
 	}
 	d.evictor.note(b, p, off)
@@ -292,10 +297,31 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 	}
 	for _, e := range entries {
 		began := clock()
-		if err := d.content.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
-			return err
+		if part := p[e.Off-off : e.End()-off]; d.content.readEntry(e, part) != nil {
+			if err := d.salvage(b, e, part); err != nil {
+				return err
+			}
 		}
 		d.ahead.read(e.Off, int(e.Len), began)
+	}
+	return nil
+}
+
+// salvage reads an entry whose record is damaged into p block by block, and adds the blocks that are lost to d.bad.
+func (d *baseWriter) salvage(b *base, e extent.Entry, p []byte) error {
+	for at := e.Off; at < e.End(); at = alignUp(at + 1) {
+		part := e.Clip(at, alignUp(at+1))
+		data := p[at-e.Off:][:part.Len]
+		err := d.content.readEntry(part, data)
+		if err == nil {
+			continue
+		}
+		if !d.logDamaged(err) {
+			return err
+		}
+		clear(data)
+		d.bad = append(d.bad, at/leaf.BlockSize)
+		d.logger.Error("a write is damaged in the log; its block is unreadable until it is repaired or overwritten", "volume", b.id, "offset", at, "reason", err)
 	}
 	return nil
 }

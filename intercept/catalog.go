@@ -18,6 +18,7 @@ import (
 type catalog struct {
 	dir        *groupDir
 	log        *wal.Log
+	ledger     *ledger
 	stacks     *stacks
 	bases      *bases
 	firstSyncs *firstSyncs
@@ -116,6 +117,11 @@ func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	}
 	b.size.Store(info.Size)
 	c.bases.put(b)
+	if c.firstSyncs.find(b.number) != nil { // the checkpoint must list the map and the leaves before the volume exists
+		if err := c.ledger.refresh(); err != nil {
+			return nil, fmt.Errorf("volume %q: %w", spec.Name, deviceError(err))
+		}
+	}
 	if err := c.change(tableChange{op: tableCreate, volume: info}); err != nil {
 		if c.log.Err() == nil { // it did not reach the log
 			c.removeBase(b)

@@ -51,6 +51,11 @@ func (d *destager) run() {
 			return
 		}
 		err := d.destage(l, kept)
+		if !isDamage(err) || !unreadable(err) {
+			d.writer.readFailures = 0
+		} else if d.ledger.refresh() == nil { // a successful sync shows that the disk is online
+			d.writer.readFailures++
+		}
 		news := d.space.note(err)
 		switch {
 		case err != nil && news:

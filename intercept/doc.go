@@ -33,9 +33,11 @@
 // A Group owns the following components. Each guards its own state and calls only components that are listed before it.
 // Group.assemble connects them.
 //
+//	damageLog            the blocks that could not be read, and the repairs that were made
+//	fetcher              reads good copies of damaged blocks from the provider
 //	groupDir             file names, the lock against other processes, free disk space
 //	wal.Log              orders writes and stores them durably
-//	ledger               the checkpoint: where the log starts and which point is committed
+//	ledger               the checkpoint: where the log starts, which point is committed and which files exist
 //	stacks               the layers and the readers that have pinned them
 //	merger               merges adjacent layers
 //	bases                the open base files
@@ -50,13 +52,15 @@
 //	destageThrottle      slows hosts to the destage rate before the log is full
 //	destager             writes layers to the bases and frees the log; runs a goroutine
 //
-// Locks are taken in this order: catalog, sealer, merger or shadows, ledger, the log's own locks, stacks. The groups of a
-// gateway are independent of each other and share only a Pool.
+// The ledger is the exception: before each write, it has Group.listFiles collect the files of bases, shadows and firstSyncs.
+//
+// Locks are taken in this order: catalog, sealer, a base's writing lock, merger or shadows, ledger, the log's own locks, stacks.
+// The groups of a gateway are independent of each other and share only a Pool.
 //
 // # Files in a group's directory
 //
 //	LOCK            keeps other processes out
-//	checkpoint      two slots; see package checkpoint
+//	checkpoint      two slots, and checkpoint.backup a copy; see package checkpoint
 //	log-NNNNNN.seg  segments of the write log; see package wal
 //	base-ID.raw     destaged content of a volume, a sparse file
 //	base-ID.leaf    its leaf table; see package leaf

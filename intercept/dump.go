@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -49,6 +48,8 @@ func dumpWhole(w io.Writer, path string) error {
 	switch name := filepath.Base(path); {
 	case name == checkpoint.FileName:
 		return checkpoint.Dump(w, b)
+	case name == checkpoint.BackupName:
+		return checkpoint.DumpBackup(w, b)
 	case strings.HasPrefix(name, redoName+"-"):
 		return dumpRedo(w, b)
 	case strings.HasPrefix(name, todoPrefix):
@@ -98,17 +99,10 @@ func dumpGroupDir(w io.Writer, dir string) error {
 	return nil
 }
 
-// readOnlyTable is a leaf.TableFile that rejects writes.
-type readOnlyTable struct{ *os.File }
+// sparseFile implements leaf.SparseFile.
+type sparseFile struct{ *os.File }
 
-var _ leaf.TableFile = readOnlyTable{}
-
-func (readOnlyTable) WriteAt([]byte, int64) (int, error) { return 0, syscall.EROFS }
-func (readOnlyTable) Datasync() error                    { return syscall.EROFS }
-func (readOnlyTable) Punch(_, _ int64) error             { return syscall.EROFS }
-
-// NextData implements leaf.TableFile.
-func (f readOnlyTable) NextData(off int64) (int64, error) {
+func (f sparseFile) NextData(off int64) (int64, error) {
 	at, err := unix.Seek(int(f.Fd()), off, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):
@@ -126,9 +120,5 @@ func dumpLeaves(w io.Writer, path string) error {
 		return err
 	}
 	defer f.Close()
-	st, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	return leaf.Dump(w, readOnlyTable{f}, (st.Size()-leaf.TableHeaderBytes+leaf.EntryBytes-1)/leaf.EntryBytes)
+	return leaf.Dump(w, sparseFile{f})
 }

@@ -40,7 +40,7 @@ func TestDumpEachFormat(t *testing.T) {
 	for _, want := range []string{
 		`slot 0: generation`, `log-000000\.seg`, `redo-\d\nredo, format 1: .* record \d+ makes of 1 blocks`, `  volume 0 block 0: [0-9a-f]{16}\n`,
 		`first sync, format 1, as of record \d+: volume of 196608 bytes in units of 65536; 131072 bytes to do of 196608`,
-		`  65536 to 196608`, `base-\S+\.leaf\nleaf table, format 1; blocks of 4096 bytes without an entry are not known yet\n  blocks 0 to 15`,
+		`  65536 to 196608`, `base-\S+\.leaf\nleaf table, format 2; blocks of 4096 bytes without an entry are not known yet\n  blocks 0 to 15`,
 		`shadow-\S+\.leaf\nleaf table`,
 	} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {

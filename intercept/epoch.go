@@ -11,7 +11,6 @@ import (
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
 )
 
@@ -45,6 +44,10 @@ type EpochVolume struct {
 	Old       View  // at the last committed point
 	New       View  // at the end of the epoch
 	HostBytes int64 // bytes that the host wrote during the epoch
+
+	// Compare is true if the group has lost its record of what the provider lacks. Extents then covers everything that may differ,
+	// and Old may be unreadable. Comparing New with the provider's point gives the actual changes.
+	Compare bool
 }
 
 // Extent is a range that an epoch wrote, with the tag of the last write to it. Extents are sorted by Off and do not overlap.
@@ -182,9 +185,9 @@ func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 // all sealed layers. The merger must be locked.
 func (o *outbox) bulkEnd(after ident.Seq) ident.Seq {
 	o.stacks.Lock()
-	run := o.stacks.runLocked(after)
+	run, skipped := o.stacks.runLocked(after), o.stacks.skipped
 	o.stacks.Unlock()
-	if bulk := o.merger.bulkOf(run); len(bulk) < len(run) && !o.sealer.currentSpan().splits(bulk[len(bulk)-1].end) {
+	if bulk := o.merger.bulkOf(run); len(bulk) < len(run) && bulk[len(bulk)-1].end > skipped && !o.sealer.currentSpan().splits(bulk[len(bulk)-1].end) {
 		return bulk[len(bulk)-1].end
 	}
 	return 0
@@ -244,6 +247,7 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 	pc := e.pieces[info.Number]
 	if pc != nil {
 		v.Old.(*view).unsent, v.New.(*view).unsent = pc.before, pc.next
+		v.Old.(*view).unknown, v.Compare = pc.resend, pc.resend
 	}
 	written := new(extent.Sealed)
 	if e.layer != nil {
@@ -253,11 +257,13 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 		}
 	}
 	if o.bases.get(info.Number) != nil && e.first <= ident.Seq(o.ledger.baseEnd.Load()) {
-		passed, err := o.destagedChanges(e, info)
+		passed, lost, err := o.shadows.dirty(b, target.Range{Len: info.Size}, info.Size, e.first-1, e.end)
 		if err != nil {
 			return v, fmt.Errorf("volume %q: %w", info.Name, err)
 		}
-		v.HostBytes += passed.Bytes()
+		if v.Compare = v.Compare || lost; !lost {
+			v.HostBytes += passed.Bytes()
+		}
 		written = extent.Merge(written, passed)
 	}
 	if pc != nil {
@@ -272,15 +278,4 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 	v.Old.(*view).prefetching(written, v.Extents)
 	v.New.(*view).prefetching(written, v.Extents)
 	return v, nil
-}
-
-// destagedChanges returns the blocks of a volume that e may have changed and that are already destaged. The entries refer to no
-// log record.
-func (o *outbox) destagedChanges(e *Epoch, info *checkpoint.Volume) (*extent.Sealed, error) {
-	var list extent.Blocks
-	err := o.shadows.dirty(o.bases.get(info.Number), target.Range{Len: info.Size}, e.first-1, e.end, func(block int64) {
-		off := block * leaf.BlockSize
-		list.Add(off, min(leaf.BlockSize, info.Size-off), unknownTag)
-	})
-	return list.Sealed(), err
 }

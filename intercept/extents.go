@@ -211,9 +211,12 @@ func (v *Volume) destagedSince(committed ident.Seq, within target.Range) (*exten
 	if end <= committed || info == nil {
 		return m, nil
 	}
-	err := g.shadows.dirty(v.base, within, committed, end, func(block int64) {
-		at := block * leaf.BlockSize
-		m.Insert(extent.Entry{Tag: unknownTag}, at, min(leaf.BlockSize, info.Size-at))
-	})
-	return m, err
+	dirty, _, err := g.shadows.dirty(v.base, within, info.Size, committed, end)
+	if err != nil {
+		return nil, err
+	}
+	for e := range dirty.All() {
+		m.Insert(e, e.Off, int64(e.Len))
+	}
+	return m, nil
 }

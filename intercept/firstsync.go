@@ -1,22 +1,25 @@
 package intercept
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/todo"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
@@ -41,14 +44,37 @@ type firstSyncs struct {
 
 // firstSync is the state of the first sync of one volume.
 //
-// Invariant: unsent is the map in stored with the highest end that is not after the last committed point.
+// Invariant: current is the map in stored with the highest end that is not after the last committed point.
 type firstSync struct {
-	number uint32
-	id     ident.VolumeID
-	unsent *todo.Map               // at the last committed point
-	stored map[ident.Seq]*todo.Map // durable maps, by the end of their point
-	layout *classify.Map           // location of file system metadata; nil until it is read
-	rate   float64                 // recent send rate in bytes per second; 0 until it is measured
+	number  uint32
+	id      ident.VolumeID
+	current storedMap               // at the last committed point
+	stored  map[ident.Seq]storedMap // durable maps, by the end of their point
+	layout  *classify.Map           // location of file system metadata; nil until it is read
+	rate    float64                 // recent send rate in bytes per second; 0 until it is measured
+}
+
+// storedMap is a map of unsent ranges that has a file.
+type storedMap struct {
+	unsent *todo.Map
+	sum    uint64 // of the file
+	lost   bool   // the file is missing or damaged; unsent then has all allocated ranges of the base
+}
+
+// done reports whether the provider has all of the volume.
+func (m storedMap) done() bool { return !m.lost && m.unsent.Bytes() == 0 }
+
+// errLostMap is the reason why the state of a volume at the provider is unknown.
+var errLostMap = errors.New("the map of the first sync is lost")
+
+// at returns the end of the map that is in effect at the point that ends at end.
+func (f *firstSync) at(end ident.Seq) (found ident.Seq) {
+	for stored := range f.stored {
+		if stored <= end {
+			found = max(found, stored)
+		}
+	}
+	return found
 }
 
 // piece is the part of one volume's initial content that one epoch carries.
@@ -58,6 +84,7 @@ type piece struct {
 	next   *todo.Map      // unsent ranges at the end of the epoch
 	ranges *extent.Sealed // ranges that the epoch carries
 	bytes  int64
+	resend bool // the map was lost, so the epoch carries the whole volume
 }
 
 // A piece is sized to be sent in pieceTime at the measured rate, within these limits.
@@ -107,81 +134,139 @@ func (s *firstSyncs) files(keep map[string]bool) {
 	}
 }
 
-// add durably starts the first sync of a volume that is about to be created. m holds the ranges to send.
+// list returns the maps that the checkpoint st must list: those that apply at its committed point and at the point in doubt.
+func (s *firstSyncs) list(st *checkpoint.State) (list []checkpoint.Map) {
+	s.Lock()
+	defer s.Unlock()
+	for number, f := range s.volumes {
+		end := f.at(st.Committed.End)
+		if f.stored[end].done() {
+			continue
+		}
+		list = append(list, checkpoint.Map{Volume: number, End: end, Sum: f.stored[end].sum})
+		if st.Sent == nil {
+			continue
+		}
+		if sent := f.at(st.Sent.Point.End); sent != end {
+			list = append(list, checkpoint.Map{Volume: number, End: sent, Sum: f.stored[sent].sum})
+		}
+	}
+	return list
+}
+
+// add starts the first sync of a volume that is about to be created. m holds the ranges to send. The first sync is durable
+// after the next update of the checkpoint.
 func (s *firstSyncs) add(b *base, m *todo.Map) error {
-	if err := s.storeTodo(b.id, 0, m); err != nil {
+	stored, err := s.storeMap(b.id, 0, m)
+	if err != nil {
 		return err
 	}
 	s.Lock()
 	defer s.Unlock()
-	s.putLocked(&firstSync{number: b.number, id: b.id, unsent: m, stored: map[ident.Seq]*todo.Map{0: m}})
+	s.putLocked(&firstSync{number: b.number, id: b.id, current: stored, stored: map[ident.Seq]storedMap{0: stored}})
 	return nil
 }
 
-// storeTodo durably writes a map of unsent ranges.
-func (s *firstSyncs) storeTodo(id ident.VolumeID, end ident.Seq, m *todo.Map) error {
-	name := todoName(s.dir.path, id, end)
+// storeMap durably writes a map of unsent ranges.
+func (s *firstSyncs) storeMap(id ident.VolumeID, end ident.Seq, m *todo.Map) (storedMap, error) {
+	name, content := todoName(s.dir.path, id, end), m.Encode(end)
 	f, err := durable.Put(s.dir.fs, name, name+newSuffix, func(f vfs.File) error {
-		_, err := f.WriteAt(m.Encode(end), 0)
+		_, err := f.WriteAt(content, 0)
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("map of what is to do: %w", err)
+		return storedMap{}, fmt.Errorf("map of the first sync: %w", err)
 	}
-	return f.Close()
+	return storedMap{unsent: m, sum: xxh3.Hash(content)}, f.Close()
 }
 
-// load reads the stored maps of all existing volumes.
-func (s *firstSyncs) load(committed ident.Seq) error {
+// load reads the maps that the checkpoint st lists.
+func (s *firstSyncs) load(st *checkpoint.State) (err error) {
+	listed := st.Maps
+	if st.Unlisted {
+		if listed, err = s.findMaps(); err != nil {
+			return err
+		}
+	}
+	for _, m := range listed {
+		b := s.bases.get(m.Volume)
+		if b == nil { // the volume was never created, or is deleted
+			continue
+		}
+		if s.volumes[b.number] == nil {
+			s.putLocked(&firstSync{number: b.number, id: b.id, stored: make(map[ident.Seq]storedMap)})
+		}
+		if s.volumes[b.number].stored[m.End], err = s.loadMap(b, m, st.Unlisted); err != nil {
+			return err
+		}
+	}
+	for number, f := range s.volumes {
+		// A map for a later point can outlast the others after a completed first sync of a release that lists no maps.
+		if f.current = f.stored[f.at(st.Committed.End)]; f.current.done() {
+			delete(s.volumes, number)
+		}
+	}
+	return nil
+}
+
+// findMaps lists the maps in the directory, for a checkpoint that does not list them.
+func (s *firstSyncs) findMaps() (found []checkpoint.Map, err error) {
 	names, err := s.dir.fs.List(s.dir.path)
 	if err != nil {
-		return fmt.Errorf("map of what is to do: %w", err)
+		return nil, fmt.Errorf("map of the first sync: %w", err)
 	}
 	for _, b := range s.bases.all() {
-		f := &firstSync{number: b.number, id: b.id, stored: make(map[ident.Seq]*todo.Map)}
 		for _, name := range names {
 			rest, ok := strings.CutPrefix(name, todoPrefix+b.id.String()+"-")
 			number, whole := strings.CutSuffix(rest, todoSuffix)
-			end, err := strconv.ParseUint(number, 10, 64)
-			if !ok || !whole || err != nil {
-				continue
+			if end, err := strconv.ParseUint(number, 10, 64); ok && whole && err == nil {
+				found = append(found, checkpoint.Map{Volume: b.number, End: ident.Seq(end)})
 			}
-			if f.stored[ident.Seq(end)], err = s.loadTodo(filepath.Join(s.dir.path, name), ident.Seq(end)); err != nil {
-				return err
-			}
-		}
-		if len(f.stored) > 0 {
-			s.putLocked(f)
 		}
 	}
-	return s.advance(committed)
+	return found, nil
 }
 
-func (s *firstSyncs) loadTodo(name string, end ident.Seq) (*todo.Map, error) {
-	f, err := s.dir.fs.Open(name)
+// loadMap reads the map that listed describes. If anySum is true, listed.Sum is unknown.
+func (s *firstSyncs) loadMap(b *base, listed checkpoint.Map, anySum bool) (storedMap, error) {
+	name := todoName(s.dir.path, b.id, listed.End)
+	content, err := readWholeFile(s.dir.fs, name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !unreadable(err) {
+		return storedMap{}, fmt.Errorf("%s: %w", name, err)
+	}
+	if sum := xxh3.Hash(content); err == nil && (anySum || sum == listed.Sum) {
+		m, end, err := todo.Decode(content)
+		if errors.Is(err, errkind.Version) {
+			return storedMap{}, fmt.Errorf("%s: %w", name, err)
+		}
+		if err == nil && end == listed.End {
+			return storedMap{unsent: m, sum: sum}, nil
+		}
+	}
+	size, err := b.file.Size()
 	if err != nil {
-		return nil, fmt.Errorf("map of what is to do: %w", err)
+		return storedMap{}, fmt.Errorf("base: %w", err)
+	}
+	all, err := firstTodo(b.file, max(cmp.Or(b.size.Load(), size), leaf.BlockSize))
+	if err != nil {
+		return storedMap{}, fmt.Errorf("base: %w", err)
+	}
+	s.dir.damage.repaired(name, "the volume is compared with the provider to find the blocks that are not sent yet")
+	return storedMap{unsent: all, sum: listed.Sum, lost: true}, nil
+}
+
+func readWholeFile(fs vfs.FS, name string) ([]byte, error) {
+	f, err := fs.Open(name)
+	if err != nil {
+		return nil, err
 	}
 	defer f.Close()
 	size, err := f.Size()
 	if err != nil {
-		return nil, fmt.Errorf("map of what is to do: %w", err)
+		return nil, err
 	}
 	b := make([]byte, size)
-	if err := readFull(f, b, 0); err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	m, at, err := todo.Decode(b)
-	switch {
-	case errors.Is(err, errkind.Version):
-		return nil, fmt.Errorf("%s: %w", name, err)
-	case err == nil && at != end:
-		err = fmt.Errorf("it is the map of the point that ends at %d", at)
-	}
-	if err != nil {
-		return nil, &DamageError{Path: name, Err: err}
-	}
-	return m, nil
+	return b, readFull(f, b, 0)
 }
 
 // storePieces makes durable the maps that apply once e is committed, and the leaves that were computed for e's pieces.
@@ -190,61 +275,35 @@ func (s *firstSyncs) storePieces(e *Epoch) error {
 		if err := s.bases.get(number).syncLeaves(); err != nil {
 			return latchSync(s.log, err) // the failed sync may also have lost the destager's entries
 		}
-		if err := s.storeTodo(p.sync.id, e.end, p.next); err != nil {
+		stored, err := s.storeMap(p.sync.id, e.end, p.next)
+		if err != nil {
 			return err
 		}
 		s.Lock()
-		p.sync.stored[e.end] = p.next
+		p.sync.stored[e.end] = stored
 		s.Unlock()
 	}
 	return nil
 }
 
-// advance switches to the maps of the committed point that ends at end. An error means only that an obsolete map file remains.
-func (s *firstSyncs) advance(end ident.Seq) (failed error) {
+// advance switches to the maps of the committed point that ends at end, and removes the files that the checkpoint no longer
+// lists. A file that cannot be removed is ignored, and removed when the group is next opened.
+func (s *firstSyncs) advance(end ident.Seq) {
 	s.Lock()
 	defer s.Unlock()
 	for number, f := range s.volumes {
-		ends := slices.Sorted(maps.Keys(f.stored))
-		last := -1
-		for last+1 < len(ends) && ends[last+1] <= end {
-			last++
-		}
-		if last < 0 {
-			continue
-		}
-		f.unsent = f.stored[ends[last]]
-		err := s.dropTodo(f, ends[:last])
-		if f.unsent.Bytes() > 0 {
-			continue
-		}
-		err = errors.Join(err, s.dropTodo(f, ends[last+1:]))
-		delete(s.volumes, number)
-		// An older map that remains, or reappears after a power loss, would hide data that the provider already has. The newest map is
-		// therefore removed only after the removal of the others is durable.
-		if err == nil {
-			err = s.dir.fs.SyncDir(s.dir.path)
-		}
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("map of what is to do: %w", err))
-		} else {
-			_ = s.dropTodo(f, ends[last:last+1]) // if it remains, it hides nothing and is removed when the group is next opened
+		now := f.at(end)
+		if f.current = f.stored[now]; f.current.done() {
+			delete(s.volumes, number)
 			s.logger.Info("the provider has all of the volume", "volume", f.id)
 		}
-	}
-	return failed
-}
-
-// dropTodo removes the maps at ends. A map that cannot be removed stays in f.stored for the next attempt.
-func (s *firstSyncs) dropTodo(f *firstSync, ends []ident.Seq) (failed error) {
-	for _, end := range ends {
-		if err := s.dir.fs.Remove(todoName(s.dir.path, f.id, end)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			failed = errors.Join(failed, err)
-			continue
+		for stored := range f.stored {
+			if stored < now || f.current.done() {
+				_ = s.dir.fs.Remove(todoName(s.dir.path, f.id, stored))
+				delete(f.stored, stored)
+			}
 		}
-		delete(f.stored, end)
 	}
-	return failed
 }
 
 // forget drops the first sync of a deleted volume.
@@ -300,5 +359,5 @@ func (v *Volume) FirstSync() (FirstSync, bool) {
 	if f == nil {
 		return FirstSync{}, false
 	}
-	return FirstSync{Total: f.unsent.Total(), Left: f.unsent.Bytes(), Rate: f.rate}, true
+	return FirstSync{Total: f.current.unsent.Total(), Left: f.current.unsent.Bytes(), Rate: f.rate}, true
 }

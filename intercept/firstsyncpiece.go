@@ -2,6 +2,7 @@ package intercept
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/checkpoint"
@@ -22,21 +23,25 @@ func (s *firstSyncs) choosePieces(e, before *Epoch) error {
 		if f == nil {
 			continue
 		}
-		hidden := f.unsent
+		hidden, resend := f.current.unsent, f.current.lost
 		if before != nil && before.pieces[info.Number] != nil {
-			if hidden = before.pieces[info.Number].next; hidden.Bytes() == 0 {
+			if hidden, resend = before.pieces[info.Number].next, false; hidden.Bytes() == 0 {
 				continue
 			}
 		}
 		c := &pieceChooser{learned: s.learned, base: s.bases.get(info.Number), next: hidden.Clone(), left: left}
+		if resend { // any part may be at the provider already, so no part can be hidden from this epoch
+			c.left = math.MaxInt64
+			c.list.Add(0, info.Size, unknownTag)
+		}
 		if err := c.choose(f, e, info); err != nil {
 			return fmt.Errorf("volume %q: %w", info.Name, err)
 		}
 		if e.pieces == nil {
 			e.pieces = make(map[uint32]*piece)
 		}
-		e.pieces[info.Number] = &piece{sync: f, before: hidden, next: c.next, ranges: c.list.Sealed(), bytes: c.taken}
-		left = c.left
+		e.pieces[info.Number] = &piece{sync: f, before: hidden, next: c.next, ranges: c.list.Sealed(), bytes: c.taken, resend: resend}
+		left -= c.taken
 	}
 	return nil
 }

@@ -38,6 +38,7 @@ type Group struct {
 	activity            *activity
 	disk                *fair.User
 	meter               *rateMeter
+	fetcher             fetcher
 
 	recordMax int64 // largest write that is logged as one record, in bytes
 	batchMax  int64 // largest batch in the log, in bytes
@@ -75,6 +76,7 @@ func (g *Group) Close() error {
 	g.stacks.notify()
 	g.workers.Wait()
 	err := g.log.Close()
+	g.ledger.noteSynced()
 	g.closeFiles()
 	g.dir.unlock()
 	return err
@@ -105,16 +107,16 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	g.recordMax = min(recordBytesMax, g.batchMax/2/wal.PageBytes*wal.PageBytes)
 	opt, logger := g.opt, g.opt.Logger.With("group", g.id)
 
-	g.ledger = newLedger(g.log, store, state)
+	g.ledger = newLedger(g.log, store, state, g.listFiles)
 	g.arrivals = newArrivals(opt.FS, g.dir.path, logger)
 	g.merger = &merger{bulkBytes: bulkBytesDefault(), ledger: g.ledger, stacks: g.stacks}
 	g.shadows = newShadows(g.dir, g.ledger, g.stacks, state.Shadows)
 	g.content = &contentReader{log: g.log, stacks: g.stacks, shadows: g.shadows}
 	g.firstSyncs = &firstSyncs{dir: g.dir, log: g.log, bases: g.bases, logger: logger,
 		pieceMin: opt.pieceMin, pieceMax: opt.pieceMax, learned: g.learnLayout}
-	g.sealer = &sealer{log: g.log, stacks: g.stacks, merger: g.merger, logger: logger, now: opt.Now,
+	g.sealer = &sealer{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, logger: logger, now: opt.Now,
 		interval: opt.EpochInterval, activity: g.activity, sampleMeter: g.sampleMeter, kick: make(chan struct{}, 1), done: g.done}
-	g.catalog = &catalog{dir: g.dir, log: g.log, stacks: g.stacks, bases: g.bases, firstSyncs: g.firstSyncs,
+	g.catalog = &catalog{dir: g.dir, log: g.log, ledger: g.ledger, stacks: g.stacks, bases: g.bases, firstSyncs: g.firstSyncs,
 		sealer: g.sealer, imageWait: opt.SpaceWait, newVolume: g.newVolume}
 	g.commitWaits = &commitWaits{log: g.log, ledger: g.ledger, stacks: g.stacks, sealer: g.sealer, logger: logger,
 		now: opt.Now, onDegraded: opt.OnDegraded}
@@ -136,7 +138,7 @@ func (g *Group) logOptions(s *checkpoint.State) wal.Options {
 	o := g.opt.forLog(g.dir.path, s, g.disk)
 	o.OnFull, o.OnFail = func() { g.sealer.onLogFull() }, g.stacks.notify
 	o.OnFirst, o.OnSqueeze = g.activity.note, g.stacks.notify
-	o.BeforeShrink = func() error { return g.ledger.update(func(*checkpoint.State) {}) } // both checkpoint slots then have the same start
+	o.BeforeShrink = func() error { return g.ledger.refresh() } // both checkpoint slots then have the same start
 	return o
 }
 

@@ -17,12 +17,14 @@ import (
 
 const lockName = "LOCK"
 
-// groupDir is the directory that holds a group's files, locked against other processes. It calls no other component.
+// groupDir is the directory that holds a group's files, locked against other processes. It calls no other component,
+// and gives them access to the damage log.
 type groupDir struct {
 	fs           vfs.FS
 	path         string
 	reserveBytes int64     // disk space that volumes must leave free
 	lock         io.Closer // nil after unlock
+	damage       *damageLog
 
 	freeing sync.RWMutex // read-locked once for each unlinked file that is being closed
 }
@@ -36,9 +38,9 @@ func lockGroupDir(dir string, opt Options) (*groupDir, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("%s: %w", dir, ErrNotGroup)
 	case err != nil:
-		return nil, fmt.Errorf("group folder: %w", err)
+		return nil, fmt.Errorf("group directory: %w", err)
 	}
-	return &groupDir{fs: opt.FS, path: dir, reserveBytes: opt.LeaveBytes, lock: lock}, nil
+	return &groupDir{fs: opt.FS, path: dir, reserveBytes: opt.LeaveBytes, lock: lock, damage: newDamageLog(opt.Logger)}, nil
 }
 
 func (dir *groupDir) unlock() {
@@ -51,7 +53,7 @@ func (dir *groupDir) unlock() {
 func (dir *groupDir) listIfNotGroup() ([]string, error) {
 	names, err := dir.fs.List(dir.path)
 	if err != nil {
-		return nil, fmt.Errorf("group folder: %w", err)
+		return nil, fmt.Errorf("group directory: %w", err)
 	}
 	if slices.Contains(names, checkpoint.FileName) {
 		return nil, fmt.Errorf("%s holds a group: %w", dir.path, ErrExists)
@@ -66,7 +68,7 @@ func (dir *groupDir) remove(names []string, doomed func(name string) bool) error
 			continue
 		}
 		if err := dir.fs.Remove(filepath.Join(dir.path, name)); err != nil {
-			return fmt.Errorf("group folder: %w", err)
+			return fmt.Errorf("group directory: %w", err)
 		}
 	}
 	return nil
@@ -126,4 +128,4 @@ const uuidPattern = `[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`
 // inPlaceFilePattern matches the files that the group overwrites in place, which Open must reread from the disk. The data files
 // of the bases are excluded: their changes since the checkpoint are written again from the log, and the pages that hosts read
 // should stay cached.
-var inPlaceFilePattern = regexp.MustCompile(`^(` + checkpoint.FileName + `|log-[0-9]+\.seg|` + redoName + `-[01]|base-.*\.leaf|shadow-.*\.(raw|leaf))$`)
+var inPlaceFilePattern = regexp.MustCompile(`^(` + checkpoint.FileName + `(\.backup)?|log-[0-9]+\.seg|` + redoName + `-[01]|base-.*\.leaf|shadow-.*\.(raw|leaf))$`)

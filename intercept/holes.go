@@ -96,15 +96,8 @@ func (sh *shadows) dataFrom(b *base, off, end int64, at *pastPoint) (int64, erro
 		return first, err
 	}
 	for _, s := range *sh.chain.Load() {
-		info := s.table.find(b.number)
-		if s.end < at.end || info == nil || first == off {
-			continue
-		}
-		f, err := s.file(sh.dir, info, false)
-		if err != nil {
-			return off, err
-		}
-		if f == nil {
+		f := s.file(b.number)
+		if s.end < at.end || f == nil || first == off {
 			continue
 		}
 		block, err := f.leaves.Find(off/leaf.BlockSize, alignUp(first)/leaf.BlockSize, written)
@@ -122,7 +115,7 @@ func (v *view) DataFrom(off, end int64) int64 {
 	v.pin.mu.RLock()
 	defer v.pin.mu.RUnlock()
 	stop := min(end, v.size)
-	for off < stop && !v.pin.released {
+	for off < stop && !v.pin.released && !v.unknown {
 		to, next := stop, stop
 		if from, until, ok := v.unsent.Next(off, stop); ok {
 			to, next = from, until

@@ -12,9 +12,10 @@ import (
 )
 
 // ledger guards the checkpoint and its file. The checkpoint records where the log starts, which point is committed, and which
-// shadows exist. The ledger calls only the log, which it fails if the checkpoint cannot be written.
+// shadows and files exist. The ledger calls only listFiles and the log, which it fails if the checkpoint cannot be written.
 type ledger struct {
-	log *wal.Log
+	log       *wal.Log
+	listFiles func(*checkpoint.State)
 
 	sync.Mutex
 	store *checkpoint.Store
@@ -27,8 +28,8 @@ type ledger struct {
 	replicating atomic.Bool   // sealed epochs wait for a commit; not durable
 }
 
-func newLedger(log *wal.Log, store *checkpoint.Store, state checkpoint.State) *ledger {
-	lg := &ledger{log: log, store: store, state: state}
+func newLedger(log *wal.Log, store *checkpoint.Store, state checkpoint.State, listFiles func(*checkpoint.State)) *ledger {
+	lg := &ledger{log: log, listFiles: listFiles, store: store, state: state}
 	lg.committed.Store(uint64(state.Committed.End))
 	lg.replicating.Store(true)
 	return lg
@@ -72,6 +73,7 @@ func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	defer lg.Unlock()
 	s := lg.state.Clone()
 	fn(&s)
+	lg.listFiles(&s)
 	s.Start.Synced = max(s.Start.Synced, lg.log.Synced())
 	if err := lg.store.Write(&s); err != nil {
 		lg.log.Fail(err)
@@ -87,6 +89,12 @@ func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	lg.sentEnd.Store(sent)
 	return nil
 }
+
+// refresh writes the checkpoint with no change other than the current list of files.
+func (lg *ledger) refresh() error { return lg.update(func(*checkpoint.State) {}) }
+
+// noteSynced records how far the log is synced, without waiting for the disk.
+func (lg *ledger) noteSynced() { lg.store.NoteSynced(lg.log.Synced()) }
 
 // Timeline returns the identifier of the group's current timeline.
 func (g *Group) Timeline() ident.Timeline {

@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// TestLostFiles removes one file of a group after the other. What is missing is named, whether the group is opened or, because
+// TestLostFiles removes each file that cannot be rebuilt. What is missing is named, whether the group is opened or, because
 // it does not look like one any more, made; and nothing that is left is touched.
 func TestLostFiles(t *testing.T) {
-	for _, lost := range []string{"checkpoint", "base-*.raw", "base-*.leaf"} {
+	for _, lost := range []string{"checkpoint", "base-*.raw"} {
 		t.Run(lost, func(t *testing.T) {
 			g, dir := create(t, testOptions())
 			v, err := g.CreateVolume(VolumeSpec{Name: "v", Size: mib, BlockSize: 512})

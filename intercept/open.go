@@ -25,7 +25,7 @@ func Create(dir string, opt Options) (*Group, error) {
 			wal.PageBytes, 16*wal.PageBytes, ErrArgument)
 	}
 	if err := opt.FS.MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("group folder: %w", err)
+		return nil, fmt.Errorf("group directory: %w", err)
 	}
 	f, err := lockGroupDir(dir, opt)
 	if err != nil {
@@ -41,7 +41,7 @@ func Create(dir string, opt Options) (*Group, error) {
 
 // newGroup returns a group with only the components that do not need the log.
 func newGroup(f *groupDir, opt Options) *Group {
-	return &Group{opt: opt, dir: f, stacks: newStacks(), bases: newBases(), meter: new(rateMeter), activity: newActivity(),
+	return &Group{opt: opt, dir: f, stacks: newStacks(), bases: newBases(f), meter: new(rateMeter), activity: newActivity(),
 		disk: opt.Pool.disk.Join(), done: make(chan struct{})}
 }
 
@@ -70,7 +70,7 @@ func (g *Group) create() error {
 		return errors.Join(err, g.log.Abandon())
 	}
 	if err := f.fs.SyncDir(filepath.Dir(f.path)); err != nil {
-		return errors.Join(fmt.Errorf("group folder: %w", err), g.log.Abandon(), store.Close())
+		return errors.Join(fmt.Errorf("group directory: %w", err), g.log.Abandon(), store.Close())
 	}
 	g.assemble(store, state)
 	g.begin(newReplay(&state))
@@ -78,8 +78,8 @@ func (g *Group) create() error {
 }
 
 // Open opens the group in dir. It replays the part of the log that is not destaged and continues in a new segment. Data that a
-// power loss left after the last complete record is discarded. Damage before that point makes Open fail with a *DamageError.
-// Other errors include ErrNotGroup and ErrInUse.
+// power loss left after the last complete record is discarded. Open repairs the damaged files that can be rebuilt, and
+// fails with a *DamageError for other damage that it meets. Other errors include ErrNotGroup and ErrInUse.
 func Open(dir string, opt Options) (*Group, error) {
 	opt = opt.withDefaults()
 	f, err := lockGroupDir(dir, opt)
@@ -109,6 +109,9 @@ func (g *Group) open() error {
 	case err != nil:
 		return err
 	}
+	if store.FromBackup() {
+		f.damage.repaired(filepath.Join(f.path, checkpoint.FileName), "it was restored from "+checkpoint.BackupName+", and no data was lost")
+	}
 	r, began := newReplay(&state), time.Now()
 	var found wal.Recovered
 	if g.log, found, err = wal.Recover(g.logOptions(&state), state.Start, r.record); err != nil {
@@ -116,7 +119,7 @@ func (g *Group) open() error {
 		return err
 	}
 	g.assemble(store, state)
-	if err := g.resume(r, found.Cuts); err != nil {
+	if err := g.resume(&state, r, found.Cuts); err != nil {
 		_ = g.log.Abandon()
 		g.closeFiles()
 		return err
@@ -128,29 +131,34 @@ func (g *Group) open() error {
 	return nil
 }
 
-// resume opens the volumes' files, finishes the block writes that the previous process left incomplete, and durably records
-// where the log was cut.
-func (g *Group) resume(r *replay, cuts []wal.Cut) (err error) {
+// resume opens the files that the checkpoint s and the log refer to, durably records where the log was cut, and finishes the
+// block writes that the previous process left incomplete.
+func (g *Group) resume(s *checkpoint.State, r *replay, cuts []wal.Cut) (err error) {
 	for number, id := range r.bases {
-		b, err := openBase(g.dir.fs, g.dir.path, number, id)
+		b, err := openBase(g.dir, s, number, id, r.table.size(number))
 		if err != nil {
 			return err
 		}
-		if info := r.table.find(number); info != nil {
-			b.size.Store(info.Size)
-		}
 		g.bases.put(b)
 	}
-	if err := g.firstSyncs.load(g.ledger.committedEnd()); err != nil {
+	if err := g.shadows.open(s); err != nil {
+		return err
+	}
+	if err := g.firstSyncs.load(s); err != nil {
+		return err
+	}
+	// No file may be written or removed before the checkpoint lists the converted and rebuilt ones.
+	if err := g.ledger.update(func(s *checkpoint.State) { s.Start.Cuts = cuts }); err != nil {
 		return err
 	}
 	if err := g.removeOrphans(); err != nil {
 		return err
 	}
-	if r.layers, err = g.destager.writer.resume(r.layers); err != nil {
-		return err
+	for _, rec := range r.damaged {
+		g.dir.damage.suspect(rec.Volume, rec.Off, rec.Len)
 	}
-	return g.ledger.update(func(s *checkpoint.State) { s.Start.Cuts = cuts })
+	r.layers, err = g.destager.writer.resume(r.layers)
+	return err
 }
 
 // begin starts the group with the layers of r, the last of which is open.
@@ -183,8 +191,8 @@ func (g *Group) removeOrphans() error {
 	}
 	g.firstSyncs.files(keep)
 	for _, s := range *g.shadows.chain.Load() {
-		for i := range s.table.volumes {
-			raw, leaves := shadowNames(g.dir.path, s.id, s.table.volumes[i].ID)
+		for _, b := range s.files {
+			raw, leaves := shadowNames(g.dir.path, s.id, b.id)
 			keep[raw], keep[leaves] = true, true
 		}
 	}
@@ -199,6 +207,8 @@ type replay struct {
 	layers []*layer
 	since  wal.Usage                 // log usage of the last layer
 	bases  map[uint32]ident.VolumeID // IDs of all volumes that appear in any table
+
+	damaged []wal.Record // writes with a damaged payload, without that payload
 }
 
 // newReplay begins with the state of the checkpoint.
@@ -228,6 +238,9 @@ func (r *replay) record(rec *wal.Record) error {
 		v := l.writable(rec.Volume)
 		v.active.Load().Insert(extent.Entry{Pos: rec.Pos, Payload: uint32(len(rec.Payload)), Tag: rec.Tag}, rec.Off, rec.Len)
 		v.hostBytes.Add(rec.Len)
+		if rec.Damaged {
+			r.damaged = append(r.damaged, wal.Record{Volume: rec.Volume, Off: rec.Off, Len: rec.Len})
+		}
 	case wal.KindTable:
 		c, err := decodeTableChange(rec.Payload)
 		if err != nil {

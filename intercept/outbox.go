@@ -142,22 +142,22 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 	if err != nil {
 		return err
 	}
-	if err := o.firstSyncs.advance(p.End); err != nil {
-		o.logger.Warn("the first sync is complete, but a file of it stays", "reason", err)
-	}
+	o.firstSyncs.advance(p.End)
 	o.shadows.prune()
 	o.stacks.notify()
 	return nil
 }
 
 // Requeue releases e and puts it back in the queue, where it may be merged with later epochs. e must be unsent or known not to
-// be committed. If e is not handed out, Requeue only releases it.
+// be committed. If e is not handed out, Requeue only releases it. If reads of e met damage that hosts have since overwritten, later
+// epochs no longer end at e's end, even if that drops a named point.
 func (g *Group) Requeue(e *Epoch) { g.outbox.returnEpoch(e) }
 
 func (o *outbox) returnEpoch(e *Epoch) {
 	if o.checkHanded(e) == nil && o.ledger.read().Sent != nil && o.log.Err() == nil {
 		_ = o.ledger.update(func(s *checkpoint.State) { s.Sent = nil }) // an error fails the group
 	}
+	o.skipIfUnsendable(e)
 	o.leave(e)
 }
 

@@ -85,17 +85,15 @@ func (b *base) prefetch(off, end int64) {
 }
 
 func (b *base) prefetchLeaves(off, end int64) {
-	first, last := off/leaf.BlockSize, alignUp(end)/leaf.BlockSize
-	vfs.Prefetch(b.leafF, leaf.TableHeaderBytes+first*leaf.EntryBytes, (last-first)*leaf.EntryBytes)
+	from, to := leaf.EntryOffset(off/leaf.BlockSize), leaf.EntryOffset((end-1)/leaf.BlockSize)+leaf.EntryBytes
+	vfs.Prefetch(b.leafF, from, to-from)
 }
 
-// prefetch starts readahead in the shadows of a point. It ignores errors, which the actual read reports.
+// prefetch starts readahead in the shadows of a point.
 func (sh *shadows) prefetch(number uint32, off, end int64, at *pastPoint) {
 	for _, s := range *sh.chain.Load() {
-		if info := s.table.find(number); s.end >= at.end && info != nil {
-			if b, _ := s.file(sh.dir, info, false); b != nil {
-				b.prefetch(off, end)
-			}
+		if b := s.file(number); b != nil && s.end >= at.end {
+			b.prefetch(off, end)
 		}
 	}
 }

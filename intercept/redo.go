@@ -161,7 +161,10 @@ func (d *baseWriter) finishRedo(r *redo, layers []*layer) error {
 			return err
 		}
 	}
-	return nil
+	if len(changed) == 0 {
+		return nil
+	}
+	return d.shadows.ledger.refresh()
 }
 
 // finishBlock repairs one block and reports whether that was necessary.
@@ -185,7 +188,8 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	end := off
 	for _, l := range run {
 		for _, e := range l.sealed(x.number).Append(nil, off, off+leaf.BlockSize) {
-			if err := d.content.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
+			// The content of a damaged record does not lead to the future leaf.
+			if err := d.content.readEntry(e, p[e.Off-off:e.End()-off]); err != nil && !d.logDamaged(err) {
 				return false, err
 			}
 			end = max(end, e.End())

@@ -120,7 +120,7 @@ func (r *Restoring) openLeftover(number uint32, v *OriginVolume) (*base, error) 
 		return nil, fmt.Errorf("base: %w", err)
 	}
 	b := &base{number: number, id: v.ID, file: f}
-	if b, err = b.addLeaves(fs, dir, raw, leaves, true, f.Truncate(v.Size)); err != nil {
+	if b, err = b.addLeaves(fs, dir, raw, leaves, leaf.DefaultZero, f.Truncate(v.Size)); err != nil {
 		return nil, fmt.Errorf("base: %w", err)
 	}
 	return b, nil

@@ -189,6 +189,7 @@ func (r *Restoring) createGroup() error {
 		s.Volumes = append(s.Volumes, checkpoint.Volume{Number: uint32(i), ID: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize})
 		if r.images == nil {
 			s.States[v.ID] = v.State
+			s.Tables = append(s.Tables, checkpoint.Table{Shadow: checkpoint.NoShadow, Volume: uint32(i), Mark: r.volumes[i].base.leaves.Mark()})
 		}
 	}
 	if r.images != nil {

@@ -327,7 +327,7 @@ func TestVolumesInEpochs(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// A changed byte of the base, of its leaf table or of the log is an error with its location, never content.
+// A changed byte of the base or of the log is an error with its location, never content. A changed leaf is rebuilt.
 func TestDamageIsNotReturned(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
@@ -335,20 +335,15 @@ func TestDamageIsNotReturned(t *testing.T) {
 	mustWrite(t, v, 0, fill(1, 30_000))
 	awaitDestaged(t, g, seal(t, g, ""))
 	raw, leaves := baseNames(scenarioDir, v.id)
-	for name, off := range map[string]int64{raw: 9000, leaves: leaf.TableHeaderBytes + 2*leaf.EntryBytes} {
-		if err := m.Corrupt(name, off, 4); err != nil {
-			t.Fatal(err)
-		}
-		var medium *target.MediumError
-		if err := v.ReadAt(make([]byte, 30_000), 0); !errors.As(err, &medium) || medium.Off != 8192 || medium.Len != 4096 ||
-			!errors.Is(err, target.ErrIO) {
-			t.Fatalf("%s: %v", name, err)
-		}
-		expect(t, "beside it", v, 12288, fill(1, 10_000))
-		if err := m.Corrupt(name, off, 4); err != nil {
-			t.Fatal(err)
-		}
+	must(t, m.Corrupt(leaves, leaf.EntryOffset(2), 4))
+	expect(t, "with a damaged leaf", v, 0, fill(1, 30_000))
+	must(t, m.Corrupt(raw, 9000, 4))
+	var medium *target.MediumError
+	if err := v.ReadAt(make([]byte, 30_000), 0); !errors.As(err, &medium) || medium.Off != 8192 || medium.Len != 4096 ||
+		!errors.Is(err, target.ErrIO) {
+		t.Fatalf("%s: %v", raw, err)
 	}
+	expect(t, "beside it", v, 12288, fill(1, 10_000))
 	mustWrite(t, v, 40_000, fill(2, 8192))
 	layers := g.stacks.current.Load().layers
 	e := layers[len(layers)-1].volume(v.number).get().Append(nil, 40_000, 40_001)[0]
@@ -364,7 +359,6 @@ func TestDamageIsNotReturned(t *testing.T) {
 	if err := m.Corrupt(name, off, 4); err != nil {
 		t.Fatal(err)
 	}
-	var medium *target.MediumError
 	if err := v.ReadAt(make([]byte, 100), 40_000); !errors.As(err, &medium) {
 		t.Fatalf("log segment %d, %s: %v", segment, name, err)
 	}

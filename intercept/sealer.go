@@ -19,6 +19,7 @@ import (
 // sealer ends epochs on request, and by time and size in its own goroutine. Its lock serializes seals.
 type sealer struct {
 	log         *wal.Log
+	ledger      *ledger
 	stacks      *stacks
 	merger      *merger
 	logger      *slog.Logger
@@ -96,6 +97,7 @@ func (s *sealer) finishLocked(ended *layer, err error) (ident.Seq, error) {
 	if err != nil {
 		return 0, fmt.Errorf("seal: %w", deviceError(err))
 	}
+	s.ledger.noteSynced()
 	ended.finish()
 	s.end = ended.end
 	s.count.Add(1)

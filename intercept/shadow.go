@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
@@ -26,7 +27,7 @@ type shadow struct {
 	table    *table // the volume table at the point
 
 	mu    sync.Mutex
-	files map[uint32]*base // by volume number; a nil entry means that the files are known not to exist
+	files map[uint32]*base // by volume number; only the volumes that have changed have files
 }
 
 func shadowNames(dir string, shadow uint32, id ident.VolumeID) (raw, leaves string) {
@@ -42,31 +43,63 @@ func openShadow(s *checkpoint.Shadow) *shadow {
 		table: &table{next: s.NextNumber, volumes: s.Volumes}, files: make(map[uint32]*base)}
 }
 
-// file returns the shadow's files for one volume. If there are none, it creates them if create is true, and otherwise returns
-// nil.
-func (s *shadow) file(dir *groupDir, info *checkpoint.Volume, create bool) (*base, error) {
+// file returns the shadow's files for one volume, or nil if there are none.
+func (s *shadow) file(number uint32) *base {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b, looked := s.files[info.Number]
-	if b != nil || looked && !create {
+	return s.files[number]
+}
+
+// create is like file, but creates missing files. Only the destager calls it.
+func (s *shadow) create(dir *groupDir, info *checkpoint.Volume) (*base, error) {
+	if b := s.file(info.Number); b != nil {
 		return b, nil
 	}
 	raw, leaves := shadowNames(dir.path, s.id, info.ID)
-	b, err := openFiles(dir.fs, raw, leaves, info.Number, info.ID)
-	switch {
-	case err == nil || errors.As(err, new(*DamageError)):
-	case errors.Is(err, fs.ErrNotExist):
-		b, err = nil, nil
-	}
-	if err == nil && b == nil && create {
-		_, _ = dir.fs.Remove(raw), dir.fs.Remove(leaves)
-		b, err = createFiles(dir.fs, dir.path, raw, leaves, info.Number, info.ID, info.Size, false)
-	}
+	_, _ = dir.fs.Remove(raw), dir.fs.Remove(leaves)
+	b, err := createFiles(dir.fs, dir.path, raw, leaves, info.Number, info.ID, info.Size, leaf.DefaultUnknown)
 	if err != nil {
-		return nil, fmt.Errorf("shadow %d: %w", s.id, err)
+		return nil, err
 	}
+	b.rebuildAsChanged(dir, leaves)
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.files[info.Number] = b
 	return b, nil
+}
+
+// open opens the files that the checkpoint st lists for one volume, and replaces those that are lost.
+func (s *shadow) open(dir *groupDir, st *checkpoint.State, info *checkpoint.Volume) error {
+	mark, listed := listedMark(st, s.id, info.Number)
+	if !listed && !st.Unlisted {
+		return nil
+	}
+	raw, leaves := shadowNames(dir.path, s.id, info.ID)
+	b := &base{number: info.Number, id: info.ID}
+	err := b.openLeaves(dir, leaves, mark, st.Unlisted)
+	if st.Unlisted && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if errors.Is(err, errLostTable) {
+		if err = b.putLeaves(dir.fs, leaves, emptyTable(leaf.DefaultBad)); err == nil {
+			dir.damage.repaired(leaves, "volume "+info.Name+" is compared with the provider to find the blocks that are not sent yet")
+		}
+	}
+	if err != nil {
+		return err
+	}
+	b.rebuildAsChanged(dir, leaves)
+	s.files[info.Number] = b
+	f, err := dir.fs.Open(raw)
+	if errors.Is(err, fs.ErrNotExist) { // its blocks then do not match their leaves
+		if f, err = dir.fs.Create(raw); err == nil {
+			dir.damage.repaired(raw, "replication takes the old content that it held from the provider")
+		}
+	}
+	if err == nil {
+		b.file = f
+	}
+	return err
 }
 
 // readRun reads blocks from b, a file of the shadow, starting at block first, and verifies them against entries.
@@ -96,17 +129,13 @@ func (s *shadow) discard(dir *groupDir) {
 		_, _ = dir.fs.Remove(raw), dir.fs.Remove(leaves) // leftover files are removed when the group is next opened
 	}
 	for _, b := range s.files {
-		if b != nil {
-			dir.free(b)
-		}
+		dir.free(b)
 	}
 }
 
 func (s *shadow) close() {
 	for _, b := range s.files {
-		if b != nil {
-			b.close()
-		}
+		b.close()
 	}
 }
 
@@ -129,6 +158,30 @@ func newShadows(f *groupDir, lg *ledger, st *stacks, stored []checkpoint.Shadow)
 	}
 	sh.chain.Store(&chain)
 	return sh
+}
+
+// open opens the files of all shadows. st is the checkpoint.
+func (sh *shadows) open(st *checkpoint.State) error {
+	for _, s := range *sh.chain.Load() {
+		for i := range s.table.volumes {
+			if err := s.open(sh.dir, st, &s.table.volumes[i]); err != nil {
+				return fmt.Errorf("shadow %d: %w", s.id, err)
+			}
+		}
+	}
+	return nil
+}
+
+// appendTables appends the leaf tables of all shadows to list.
+func (sh *shadows) appendTables(list []checkpoint.Table) []checkpoint.Table {
+	for _, s := range *sh.chain.Load() {
+		s.mu.Lock()
+		for number, b := range s.files {
+			list = append(list, checkpoint.Table{Shadow: s.id, Volume: number, Mark: b.leaves.Mark()})
+		}
+		s.mu.Unlock()
+	}
+	return list
 }
 
 // add appends a shadow for the current state of the base. It records the shadow and applies change in one checkpoint update.
@@ -210,6 +263,9 @@ func (sh *shadows) keptPointLocked() *shadow {
 	chain := *sh.chain.Load()
 	crowded := len(chain) >= checkpoint.ShadowsMax-1
 	for _, s := range chain {
+		if s.end <= sh.stacks.skipped && len(chain) < checkpoint.ShadowsMax {
+			continue
+		}
 		if (s.name != "" || crowded) && s.end > sh.ledger.committedEnd() {
 			return s
 		}
@@ -257,19 +313,12 @@ func (sh *shadows) tableAtLocked(committed ident.Seq) (*table, error) {
 func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, done []bool) error {
 	entries := make([]leaf.Entry, len(done))
 	for _, s := range *sh.chain.Load() {
-		info := s.table.find(number)
-		if s.end < end || info == nil {
-			continue
-		}
-		b, err := s.file(sh.dir, info, false)
-		if err != nil {
-			return err
-		}
-		if b == nil {
+		b := s.file(number)
+		if s.end < end || b == nil {
 			continue
 		}
 		if err := b.leaves.Load(entries, first); err != nil {
-			return err
+			return readError(err, fmt.Sprint("leaves of shadow ", s.id), first*leaf.BlockSize, len(done)*leaf.BlockSize)
 		}
 		for i := 0; i < len(entries); i++ {
 			from := i
@@ -287,13 +336,13 @@ func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, 
 	return nil
 }
 
-// dirty calls fn for every block in a range of b's volume that destaging may have changed between the points that end at from
-// and to. The order is unspecified, and a block may be reported twice.
+// dirty returns the blocks in a range of b's volume that destaging may have changed between the points that end at from and to.
+// size is the size of the volume. lost is true if the list of changes was lost, so that nearly all of the range is returned.
 //
 // Of the blocks that existed at from, the changed ones are in the shadows between the two points. Blocks that were added by a
 // later resize started as zeroes, and older shadows do not track them. Such a block has changed if it holds data at to. That
 // data is either still in the base or in a shadow at or after to.
-func (sh *shadows) dirty(b *base, within target.Range, from, to ident.Seq, fn func(block int64)) error {
+func (sh *shadows) dirty(b *base, within target.Range, size int64, from, to ident.Seq) (_ *extent.Sealed, lost bool, err error) {
 	first, end := within.Off/leaf.BlockSize, alignUp(within.End())/leaf.BlockSize
 	added := first
 	for _, s := range *sh.chain.Load() {
@@ -301,34 +350,40 @@ func (sh *shadows) dirty(b *base, within target.Range, from, to ident.Seq, fn fu
 			added = max(first, alignUp(s.table.size(b.number))/leaf.BlockSize)
 		}
 	}
+	var list extent.Blocks
+	add := func(block, next int64) {
+		if off, stop := block*leaf.BlockSize, min(next*leaf.BlockSize, size); off < stop {
+			list.Add(off, stop-off, unknownTag)
+		}
+	}
 	scan := func(of *base, begin int64, wanted func(leaf.Entry) bool) error {
-		return of.leaves.ScanFrom(begin, end, func(block int64, e leaf.Entry) bool {
+		if of.leaves.Default() == leaf.DefaultBad {
+			add(begin, end)
+			lost = lost || begin < end
+			return nil
+		}
+		return of.leaves.Scan(begin, end, func(block int64, e leaf.Entry) bool {
 			if wanted(e) {
-				fn(block)
+				add(block, block+1)
 			}
 			return true
 		})
 	}
 	// Scan the base before loading the chain, so that a block which the destager discards meanwhile is found in a shadow.
 	if err := scan(b, added, written); err != nil {
-		return err
+		return nil, false, err
 	}
 	for _, s := range *sh.chain.Load() {
-		info := s.table.find(b.number)
-		if s.end < from || info == nil {
-			continue
-		}
-		saved, err := s.file(sh.dir, info, false)
-		switch {
-		case saved == nil:
+		switch saved := s.file(b.number); {
+		case s.end < from || saved == nil:
 		case s.end < to:
 			err = scan(saved, first, leaf.Entry.Set)
 		default:
 			err = scan(saved, added, written)
 		}
 		if err != nil {
-			return err
+			return nil, false, err
 		}
 	}
-	return nil
+	return list.Sealed(), lost, nil
 }

@@ -25,7 +25,7 @@ func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 		}
 		chain = *d.shadows.chain.Load()
 	}
-	s := chain[len(chain)-1]
+	s, saved := chain[len(chain)-1], false
 	for i := range s.table.volumes {
 		info := &s.table.volumes[i]
 		if l.sealed(info.Number).Len() == 0 {
@@ -34,8 +34,12 @@ func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 		if err := d.saveVolume(l, s, info); err != nil {
 			return fmt.Errorf("volume %q: shadow %d: %w", info.Name, s.id, err)
 		}
+		saved = true
 	}
-	return nil
+	if !saved {
+		return nil
+	}
+	return d.shadows.ledger.refresh() // the new entries count only once the checkpoint has the marks of their tables
 }
 
 const (
@@ -58,7 +62,7 @@ type shadowCopy struct {
 
 // saveVolume copies the blocks of one volume that l touches and that are not in s yet.
 func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) error {
-	to, err := s.file(d.dir, info, true)
+	to, err := s.create(d.dir, info)
 	if err != nil {
 		return err
 	}
@@ -129,7 +133,7 @@ func (d *baseWriter) saveBlocks(sv *shadowCopy, first, n int64) error {
 func (d *baseWriter) saveRun(sv *shadowCopy, first int64, want []leaf.Entry) error {
 	p, began := d.buf[:len(want)*leaf.BlockSize], clock()
 	if err := sv.from.content(p, first*leaf.BlockSize, want, nil); unreadable(err) && sv.committed {
-		d.logger.Error("content that is about to be overwritten can not be read; the provider has it", "volume", sv.from.id, "reason", err)
+		d.logger.Error("content that is about to be overwritten cannot be read; the provider has it", "volume", sv.from.id, "reason", err)
 		for i := range want {
 			sv.blocks, sv.leaves = append(sv.blocks, first+int64(i)), append(sv.leaves, leaf.Bad)
 		}

@@ -27,6 +27,7 @@ type stacks struct {
 	live    map[*stack]struct{}
 	views   map[*pinnedPoint]struct{}
 	saving  ident.Seq     // end of the point whose blocks the destager is saving; 0: none
+	skipped ident.Seq     // no epoch has to end at or before this point, because its content is damaged
 	changed chan struct{} // closed and replaced at each change of live or of a layer's end
 }
 
@@ -167,6 +168,15 @@ func (s *stacks) saved() {
 	s.saving = 0
 }
 
+// skip lets epochs extend beyond the point that ends at end. It returns false if they already may.
+func (s *stacks) skip(end ident.Seq) bool {
+	s.Lock()
+	defer s.Unlock()
+	was := s.skipped
+	s.skipped = max(was, end)
+	return end > was
+}
+
 // oldestPosLocked is the lowest log position that any live stack may read.
 func (s *stacks) oldestPosLocked() wal.Pos {
 	oldest := ^wal.Pos(0)
@@ -196,7 +206,7 @@ func (s *stacks) runLocked(committed ident.Seq) []*layer {
 			break
 		}
 		run = append(run, l)
-		if l.name != "" {
+		if l.name != "" && l.end > s.skipped {
 			break
 		}
 	}

@@ -25,6 +25,9 @@ type view struct {
 
 	unsent *todo.Map // ranges that the provider lacks at this point, which read as zeroes; may be nil
 	ahead  *prefetcher
+
+	unknown bool // it is unknown which ranges the provider lacks, so every read fails
+	failed  failedReads
 }
 
 func (v *view) ReadAt(p []byte, off int64) error {
@@ -32,6 +35,9 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	clear(p[n:])
 	if n == 0 {
 		return nil
+	}
+	if v.unknown {
+		return &target.MediumError{Off: off, Len: n, Err: errLostMap}
 	}
 	v.pin.mu.RLock()
 	defer v.pin.mu.RUnlock()
@@ -53,6 +59,9 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	})
 	read(off + n)
 	v.ahead.read(off, len(p), began)
+	if err != nil {
+		v.failed.note(err)
+	}
 	return err
 }
 

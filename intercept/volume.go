@@ -74,7 +74,8 @@ func (v *Volume) checkWrite(off, n int64) error {
 	return nil
 }
 
-// ReadAt implements target.Device. The data is verified, and damage is reported as a *target.MediumError.
+// ReadAt implements target.Device. The data is verified. Damage is repaired from the RepairSource if possible, and is otherwise
+// reported as a *target.MediumError.
 func (v *Volume) ReadAt(p []byte, off int64) error {
 	began := clock()
 	if err := v.Inspect(p, off); err != nil || len(p) == 0 {
@@ -91,9 +92,12 @@ func (v *Volume) Inspect(p []byte, off int64) error {
 	if err := v.check(off, int64(len(p))); err != nil || len(p) == 0 {
 		return err
 	}
-	st := v.group.stacks.pin()
-	defer v.group.stacks.unpin(st)
-	if err := v.group.content.read(st, v.base, p, off, nil); err != nil {
+	err := v.read(p, off)
+	if err != nil && isDamage(err) {
+		v.repair(off, off+int64(len(p)))
+		err = v.read(p, off)
+	}
+	if err != nil {
 		return fmt.Errorf("volume %q: %w", v.name, err)
 	}
 	return nil

@@ -79,8 +79,9 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 				g.SetReplication(false)
 				synctest.Wait()
 				closeGroup(t, g)
-				if most[rawSuffix] != c.content || most[leafSuffix] != c.leaves {
-					t.Errorf("%d writes of content and %d of leaves; want %d, %d", most[rawSuffix], most[leafSuffix], c.content, c.leaves)
+				// A step can touch two pages of the leaf table, and a sync adds the index and the header.
+				if n := most[leafSuffix]; most[rawSuffix] != c.content || n < c.leaves || n > 2*c.leaves+2 {
+					t.Errorf("%d writes of content and %d of leaves; want %d, and the leaves of %d steps", most[rawSuffix], most[leafSuffix], c.content, c.leaves)
 				}
 			})
 		})

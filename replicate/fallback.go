@@ -15,8 +15,8 @@ import (
 )
 
 // DamageAdvice tells an operator how to respond to Status.Damage.
-const DamageAdvice = "look at the gateway's disk; that range is lost, and replication goes on once a host has overwritten or discarded it. " +
-	"Take no snapshot until then"
+const DamageAdvice = "check the gateway's disk. That range is lost, and replication continues once a host has overwritten or discarded it. " +
+	"To list all lost ranges, run weir scrub"
 
 // damaged reports whether err means that the gateway's copy of some content is damaged.
 func damaged(err error) bool { return errors.As(err, new(*target.MediumError)) }
@@ -32,7 +32,7 @@ type fallbackView struct {
 	logDamage func(damage error)
 }
 
-// withFallbacks returns volumes with their views wrapped in standIns that fall back to the point previous.
+// withFallbacks returns volumes with their views wrapped in fallbackViews that fall back to the point previous.
 func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVolume, previous ident.Point) []intercept.EpochVolume {
 	if s.opt.Content == nil || s.overwriting != nil {
 		return volumes
@@ -41,6 +41,9 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 	for i := range volumes {
 		v := &volumes[i]
 		remote, once := &PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize}, new(sync.Once)
+		if v.Compare && s.narrow(ctx, v, remote) {
+			continue
+		}
 		tell := func(damage error) {
 			once.Do(func() {
 				s.opt.Logger.Error("the gateway's copy of a volume is damaged; the provider's is used for replication",
@@ -51,6 +54,18 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 		v.New = &fallbackView{v.New, v.New.(codec.Sparse), remote, v.Extents, tell}
 	}
 	return volumes
+}
+
+// narrow reduces the extents of a volume whose list of changes was lost to the blocks that differ from previous. After a failure
+// it returns false and leaves v unchanged, which is still correct but sends everything.
+func (s *Shipper) narrow(ctx context.Context, v *intercept.EpochVolume, previous *PointView) bool {
+	extents, err := differences(ctx, s.opt.Content, previous.point, v, previous.size)
+	if err != nil {
+		s.opt.Logger.Warn("a volume cannot be compared with the provider; all of it is sent", "group", s.opt.GroupName, "volume", v.Name, "reason", err)
+		return false
+	}
+	v.Extents, v.Old = extents, previous
+	return true
 }
 
 func (v *fallbackView) ReadAt(p []byte, off int64) error {

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"encoding/binary"
 	"errors"
 	"maps"
 	"reflect"
@@ -58,6 +59,8 @@ func full() State {
 		Sent: &Sent{First: 10, Point: next}, NextShadow: 5,
 		Shadows: []Shadow{{ID: 3, End: 9, NextNumber: 2}, {ID: 4, End: 20, Name: "monday", SealedAt: 7, NextNumber: 3,
 			Volumes: []Volume{{Number: 2, ID: id, Name: "data", Size: 4096, BlockSize: 512}}}},
+		Tables: []Table{{Shadow: NoShadow, Volume: 2, Mark: leaf.Mark{ID: 8, Generation: 7, Pages: 6}}, {Shadow: 4, Volume: 2}},
+		Maps:   []Map{{Volume: 2, End: 9, Sum: 5}},
 	}
 }
 
@@ -73,8 +76,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// The newer of two slots counts; a damaged one leaves the other; without any the file is refused, a newer version by
-// name.
+// The newest valid slot or backup counts. A file without any is refused, and a newer version is refused by name.
 func TestSlots(t *testing.T) {
 	fs := vfstest.NewMem(1)
 	s := full()
@@ -103,6 +105,13 @@ func TestSlots(t *testing.T) {
 	}
 	expect(6)
 	corrupt(100) // generation 4 is in slot 0
+	expect(6)
+	corrupt(SlotBytes + offVersion + 1)
+	expect(6)
+	corrupt(SlotBytes + offVersion + 1)
+	if err := fs.Remove("/d/" + BackupName); err != nil {
+		t.Fatal(err)
+	}
 	expect(5)
 	corrupt(SlotBytes + HeaderBytes + 3)
 	if _, _, err := Open(fs, "/d"); !errors.Is(err, ErrCorrupt) {
@@ -110,7 +119,13 @@ func TestSlots(t *testing.T) {
 	}
 	corrupt(100)
 	expect(6)
-	corrupt(SlotBytes + offVersion + 1)
+	newer := make([]byte, HeaderBytes)
+	copy(newer, magic)
+	newer[offVersion] = Version + 1
+	binary.LittleEndian.PutUint32(newer[offCRC:], slotCRC(newer))
+	if _, err := store.file.WriteAt(newer, SlotBytes); err != nil {
+		t.Fatal(err)
+	}
 	if _, _, err := Open(fs, "/d"); !errors.Is(err, errkind.Version) {
 		t.Fatalf("newer version: %v", err)
 	}
@@ -163,7 +178,7 @@ func TestDump(t *testing.T) {
 	if err := Dump(&out, b); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"slot 0: checkpoint does not check", "slot 1: generation 1", `"data"`, `shadow 4 keeps the state at 20 "monday"`, "sent"} {
+	for _, want := range []string{"slot 0: checkpoint is damaged", "slot 1: generation 1", `"data"`, `shadow 4 keeps the state at 20 "monday"`, "sent"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}
@@ -187,6 +202,8 @@ func FuzzDecodeSlot(f *testing.F) {
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = DecodeSlot(b)
+		_, _ = decodeSyncMark(b)
+		_, _ = decode(b, 1)
 		s, err := Decode(b) // without the checksum in the way
 		if err == nil && string(s.Encode()) != string(b) && len(s.States) == 0 {
 			t.Errorf("%x decodes to %+v, which encodes differently", b, s)

@@ -76,6 +76,23 @@ func (e *encoder) states(m map[ident.VolumeID]leaf.State) {
 	}
 }
 
+func (e *encoder) files(tables []Table, maps []Map) {
+	e.u32(uint32(len(tables)))
+	for _, t := range tables {
+		e.u32(t.Shadow)
+		e.u32(t.Volume)
+		e.u64(t.Mark.ID)
+		e.u64(t.Mark.Generation)
+		e.u64(uint64(t.Mark.Pages))
+	}
+	e.u32(uint32(len(maps)))
+	for _, m := range maps {
+		e.u32(m.Volume)
+		e.u64(uint64(m.End))
+		e.u64(m.Sum)
+	}
+}
+
 // decoder consumes fields from b. After the first error it returns zero values.
 type decoder struct {
 	b   []byte
@@ -160,4 +177,18 @@ func (d *decoder) states() map[ident.VolumeID]leaf.State {
 		m[id] = leaf.StateOf([16]byte(d.raw(16)))
 	}
 	return m
+}
+
+func (d *decoder) files() (tables []Table, maps []Map) {
+	for range d.count(filesMax) {
+		t := Table{Shadow: d.u32(), Volume: d.u32(), Mark: leaf.Mark{ID: d.u64(), Generation: d.u64(), Pages: int64(d.u64())}}
+		if t.Mark.Pages < 0 {
+			d.fail()
+		}
+		tables = append(tables, t)
+	}
+	for range d.count(filesMax) {
+		maps = append(maps, Map{Volume: d.u32(), End: ident.Seq(d.u64()), Sum: d.u64()})
+	}
+	return tables, maps
 }

@@ -21,6 +21,20 @@ func Dump(w io.Writer, b []byte) error {
 	return nil
 }
 
+// DumpBackup prints the backup file in b in human-readable form.
+func DumpBackup(w io.Writer, b []byte) error {
+	if _, synced := decodeSyncMark(b); synced != 0 {
+		fmt.Fprintf(w, "the log is synced up to %d\n", synced)
+	}
+	s, err := DecodeSlot(b[min(BackupSlotOffset, len(b)):])
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "copy of generation %d\n", s.Generation)
+	s.dump(w)
+	return nil
+}
+
 func (s *State) dump(w io.Writer) {
 	fmt.Fprintf(w, "  group %s, timeline %s, segments of %d bytes\n", s.Group, s.Timeline, s.SegmentBytes)
 	fmt.Fprintf(w, "  the log begins with record %d at position %d; synced up to %d\n", s.Start.Seq, s.Start.Pos, s.Start.Synced)
@@ -38,5 +52,15 @@ func (s *State) dump(w io.Writer) {
 		v := &s.Volumes[i]
 		fmt.Fprintf(w, "  volume %d %q: %s, %d bytes in blocks of %d, state %s\n", v.Number, v.Name, v.ID, v.Size,
 			v.BlockSize, s.States[v.ID])
+	}
+	for _, t := range s.Tables {
+		of := "the base"
+		if t.Shadow != NoShadow {
+			of = fmt.Sprint("shadow ", t.Shadow)
+		}
+		fmt.Fprintf(w, "  leaf table of %s of volume %d: generation %d, %d pages\n", of, t.Volume, t.Mark.Generation, t.Mark.Pages)
+	}
+	for _, m := range s.Maps {
+		fmt.Fprintf(w, "  first-sync map of volume %d at %d\n", m.Volume, m.End)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// Version of the format.
-const Version = 1
+// Version of the format. Version 1 has no State.Tables and no State.Maps.
+const Version = 2
 
 // Limits on the contents of a checkpoint.
 const (
@@ -19,10 +19,11 @@ const (
 	ShadowsMax   = 8
 	NameBytesMax = 255
 	cutsMax      = 4096
+	filesMax     = 1 << 15
 )
 
 // ErrCorrupt is returned for a damaged checkpoint. A newer format yields errkind.Version instead.
-var ErrCorrupt = errors.New("checkpoint does not check")
+var ErrCorrupt = errors.New("checkpoint is damaged")
 
 // Volume is one entry of the volume table.
 type Volume struct {
@@ -58,6 +59,29 @@ type State struct {
 
 	NextShadow uint32   // ID of the next shadow
 	Shadows    []Shadow // sorted by End; none ends before Committed
+
+	// Tables and Maps list the files that must exist, and identify their content.
+	Tables []Table
+	Maps   []Map
+	// Unlisted is true for a checkpoint of version 1, which has no such lists. It is not stored.
+	Unlisted bool
+}
+
+// Table lists the leaf table of a base or of a shadow.
+type Table struct {
+	Shadow uint32 // the shadow's ID, or NoShadow
+	Volume uint32 // volume number
+	Mark   leaf.Mark
+}
+
+// NoShadow is the Table.Shadow of a base.
+const NoShadow = ^uint32(0)
+
+// Map lists the map of a first sync at one point.
+type Map struct {
+	Volume uint32    // volume number
+	End    ident.Seq // end of the point
+	Sum    uint64    // XXH3-64 of the file
 }
 
 // Shadow describes a copy-on-write snapshot of the base. It preserves the blocks as of End that have since been
@@ -77,6 +101,7 @@ func (s *State) Clone() State {
 	c.Start.Cuts = slices.Clone(s.Start.Cuts)
 	c.Volumes = slices.Clone(s.Volumes)
 	c.Shadows = slices.Clone(s.Shadows) // the data that a Shadow refers to is immutable
+	c.Tables, c.Maps = slices.Clone(s.Tables), slices.Clone(s.Maps)
 	c.States = make(map[ident.VolumeID]leaf.State, len(s.States))
 	for id, st := range s.States {
 		c.States[id] = st
@@ -118,13 +143,16 @@ func (s *State) Encode() []byte {
 	for i := range s.Shadows {
 		e.shadow(&s.Shadows[i])
 	}
+	e.files(s.Tables, s.Maps)
 	return e.b
 }
 
 // Decode parses and validates the output of Encode.
-func Decode(b []byte) (State, error) {
+func Decode(b []byte) (State, error) { return decode(b, Version) }
+
+func decode(b []byte, version uint32) (State, error) {
 	d := decoder{b: b}
-	var s State
+	s := State{Unlisted: version == 1}
 	s.Generation = d.u64()
 	copy(s.Group.UUID[:], d.raw(16))
 	copy(s.Timeline.UUID[:], d.raw(16))
@@ -145,6 +173,9 @@ func Decode(b []byte) (State, error) {
 	s.NextShadow = d.u32()
 	for range d.count(ShadowsMax) {
 		s.Shadows = append(s.Shadows, d.shadow())
+	}
+	if !s.Unlisted {
+		s.Tables, s.Maps = d.files()
 	}
 	return s, d.finish(&s)
 }

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/crc32c"
 	"github.com/weirstor/weir/target/errkind"
@@ -26,44 +28,75 @@ const (
 	offLength     = 24
 )
 
-// Store is an open checkpoint file. It is not safe for concurrent use.
+// Store is an open checkpoint file and its backup. Only NoteSynced is safe for concurrent use.
 type Store struct {
-	file vfs.File
-	next uint64 // generation of the next write; its lowest bit is the slot
+	file       vfs.File
+	next       uint64 // generation of the next write; its lowest bit is the slot
+	group      ident.GroupID
+	backup     *backup
+	fromBackup bool
 }
 
 // Create creates the checkpoint file of a new group in dir, with s as its state. The file and its directory entry are
 // durable on return. The presence of this file is what makes a directory a group.
 func Create(fs vfs.FS, dir string, s *State) (*Store, error) {
 	name := filepath.Join(dir, FileName)
-	st := &Store{next: 1}
-	f, err := durable.Put(fs, name, name+".new", func(f vfs.File) error {
+	st := &Store{next: 1, group: s.Group, backup: &backup{fs: fs, name: filepath.Join(dir, BackupName)}}
+	err := fs.Remove(st.backup.name) // left by an earlier attempt
+	if err == nil {
+		err = fs.SyncDir(dir)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("checkpoint: %w", err)
+	}
+	var slot []byte
+	f, err := durable.Put(fs, name, name+".new", func(f vfs.File) (err error) {
 		if err := f.Truncate(2 * SlotBytes); err != nil {
 			return err
 		}
 		st.file = f
-		return st.Write(s)
+		slot, err = st.writeSlot(s)
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
 	st.file = f
+	st.backup.writeSlot(slot)
 	return st, nil
 }
 
-// Open opens the checkpoint file in dir and returns its newest state. It returns ErrCorrupt if neither slot is valid.
+// Open opens the checkpoint file in dir and returns its newest state, in which Start.Synced includes the last call of
+// NoteSynced. If the file has lost that state, Open takes it from the backup, and the next Write repairs the file. It
+// returns ErrCorrupt if there is no valid state.
 func Open(fs vfs.FS, dir string) (*Store, State, error) {
 	f, err := fs.Open(filepath.Join(dir, FileName))
 	if err != nil {
 		return nil, State{}, fmt.Errorf("checkpoint: %w", err)
 	}
+	st := &Store{file: f, backup: &backup{fs: fs, name: filepath.Join(dir, BackupName)}}
 	s, err := newest(f)
+	saved, group, synced := st.backup.read()
+	if saved != nil && (errors.Is(err, ErrCorrupt) || err == nil && saved.Group == s.Group && saved.Generation > s.Generation) {
+		s, err, st.fromBackup = *saved, nil, true
+	}
 	if err != nil {
 		f.Close()
 		return nil, State{}, err
 	}
-	return &Store{file: f, next: s.Generation + 1}, s, nil
+	if group == s.Group {
+		s.Start.Synced = max(s.Start.Synced, synced)
+	}
+	st.next, st.group = s.Generation+1, s.Group
+	return st, s, nil
 }
+
+// FromBackup reports whether Open found the file damaged or out of date, and used the backup.
+func (st *Store) FromBackup() bool { return st.fromBackup }
+
+// NoteSynced records that the log is on stable storage up to synced, so that a log that has lost its end is detected. The
+// record survives a crash of the process at once, and a power loss once the kernel has written it back.
+func (st *Store) NoteSynced(synced ident.Seq) { st.backup.writeSyncMark(st.group, synced) }
 
 // newest returns the valid state with the highest generation. An I/O error on either slot is fatal: the unreadable slot
 // may be the newer one, and the log may have moved on since the older one was written.
@@ -87,17 +120,7 @@ func newest(f vfs.Reader) (State, error) {
 }
 
 func readSlot(f vfs.Reader, slot int) (State, error) {
-	b := make([]byte, HeaderBytes)
-	if err := readFull(f, b, slot); err != nil {
-		return State{}, err
-	}
-	if n := binary.LittleEndian.Uint64(b[offLength:]); n <= SlotBytes-HeaderBytes {
-		b = append(b, make([]byte, n)...)
-	}
-	if err := readFull(f, b, slot); err != nil {
-		return State{}, err
-	}
-	s, err := DecodeSlot(b)
+	s, err := readSlotAt(f, int64(slot)*SlotBytes)
 	if err != nil {
 		return State{}, fmt.Errorf("slot %d: %w", slot, err)
 	}
@@ -107,14 +130,29 @@ func readSlot(f vfs.Reader, slot int) (State, error) {
 	return s, nil
 }
 
-// readFull fills b from the beginning of a slot. It returns ErrCorrupt if the file is too short.
-func readFull(f vfs.Reader, b []byte, slot int) error {
-	n, err := f.ReadAt(b, int64(slot)*SlotBytes)
+// readSlotAt reads and decodes the slot at file offset off.
+func readSlotAt(f vfs.Reader, off int64) (State, error) {
+	b := make([]byte, HeaderBytes)
+	if err := readFull(f, b, off); err != nil {
+		return State{}, err
+	}
+	if n := binary.LittleEndian.Uint64(b[offLength:]); n <= SlotBytes-HeaderBytes {
+		b = append(b, make([]byte, n)...)
+	}
+	if err := readFull(f, b, off); err != nil {
+		return State{}, err
+	}
+	return DecodeSlot(b)
+}
+
+// readFull fills b from f at off. It returns ErrCorrupt if the file is too short.
+func readFull(f vfs.Reader, b []byte, off int64) error {
+	n, err := f.ReadAt(b, off)
 	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: slot %d: %d bytes of %d", ErrCorrupt, slot, n, len(b))
+		return fmt.Errorf("%w: %d bytes of %d", ErrCorrupt, n, len(b))
 	}
 	if err != nil {
-		return fmt.Errorf("checkpoint: slot %d can not be read: %w", slot, err)
+		return fmt.Errorf("checkpoint cannot be read: %w", err)
 	}
 	return nil
 }
@@ -125,9 +163,6 @@ func DecodeSlot(b []byte) (State, error) {
 		return State{}, fmt.Errorf("%w: not a checkpoint", ErrCorrupt)
 	}
 	le := binary.LittleEndian
-	if v := le.Uint32(b[offVersion:]); v > Version {
-		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", v, Version)
-	}
 	n := le.Uint64(b[offLength:])
 	if n > uint64(len(b)-HeaderBytes) {
 		return State{}, fmt.Errorf("%w: %d bytes claimed", ErrCorrupt, n)
@@ -136,7 +171,11 @@ func DecodeSlot(b []byte) (State, error) {
 	if want, got := le.Uint32(b[offCRC:]), slotCRC(b); want != got {
 		return State{}, fmt.Errorf("%w: checksum %08x, want %08x", ErrCorrupt, got, want)
 	}
-	s, err := Decode(b[HeaderBytes:])
+	version := le.Uint32(b[offVersion:])
+	if version > Version {
+		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", version, Version)
+	}
+	s, err := decode(b[HeaderBytes:], version)
 	if err == nil && s.Generation != le.Uint64(b[offGeneration:]) {
 		err = fmt.Errorf("%w: generation %d, header says otherwise", ErrCorrupt, s.Generation)
 	}
@@ -151,13 +190,22 @@ func slotCRC(b []byte) uint32 {
 // Write stores s as the newest state and sets its Generation. The state is durable on return. After an error the file
 // holds either s or the previous state. Write refuses a state that Open could not read back.
 func (st *Store) Write(s *State) error {
-	s.Generation = st.next
+	slot, err := st.writeSlot(s)
+	if err == nil {
+		st.backup.writeSlot(slot)
+	}
+	return err
+}
+
+// writeSlot durably writes s to the checkpoint file, and returns the bytes of its slot.
+func (st *Store) writeSlot(s *State) ([]byte, error) {
+	s.Generation, s.Unlisted = st.next, false
 	content := s.Encode()
 	if _, err := Decode(content); err != nil {
-		return fmt.Errorf("checkpoint that could not be read again: %w", err)
+		return nil, fmt.Errorf("checkpoint that could not be read again: %w", err)
 	}
 	if len(content) > SlotBytes-HeaderBytes {
-		return fmt.Errorf("checkpoint of %d bytes, at most %d", len(content), SlotBytes-HeaderBytes)
+		return nil, fmt.Errorf("checkpoint of %d bytes, at most %d", len(content), SlotBytes-HeaderBytes)
 	}
 	b := make([]byte, HeaderBytes, HeaderBytes+len(content))
 	b = append(b, content...)
@@ -168,14 +216,17 @@ func (st *Store) Write(s *State) error {
 	le.PutUint64(b[offLength:], uint64(len(content)))
 	le.PutUint32(b[offCRC:], slotCRC(b))
 	if _, err := st.file.WriteAt(b, int64(s.Generation&1)*SlotBytes); err != nil {
-		return fmt.Errorf("checkpoint: %w", err)
+		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
 	if err := st.file.Datasync(); err != nil {
-		return fmt.Errorf("checkpoint: %w", err)
+		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
 	st.next++
-	return nil
+	return b, nil
 }
 
-// Close closes the file.
-func (st *Store) Close() error { return st.file.Close() }
+// Close closes the files.
+func (st *Store) Close() error {
+	st.backup.close()
+	return st.file.Close()
+}

@@ -115,11 +115,11 @@ func (m *Active) First(off, end int64) (Entry, bool) {
 	case !isLong || short.End() <= long.Off:
 		return short, true
 	case short.Off < long.Off:
-		return short.clip(short.Off, long.Off), true
+		return short.Clip(short.Off, long.Off), true
 	case long.Off < short.Off:
-		return long.clip(long.Off, short.Off), true
+		return long.Clip(long.Off, short.Off), true
 	case short.Pos < long.Pos:
-		return long.clip(long.Off, min(long.End(), short.End())), true
+		return long.Clip(long.Off, min(long.End(), short.End())), true
 	}
 	return short, true
 }
@@ -242,7 +242,7 @@ func (s *shard) first(off, end int64) (Entry, bool) {
 	if leaf == len(s.leaves) || s.leaves[leaf][index].Off >= end {
 		return Entry{}, false
 	}
-	return s.leaves[leaf][index].clip(off, end), true
+	return s.leaves[leaf][index].Clip(off, end), true
 }
 
 func (s *shard) append(dst []Entry, off, end int64) []Entry {
@@ -254,7 +254,7 @@ func (s *shard) append(dst []Entry, off, end int64) []Entry {
 			if e.Off >= end {
 				return dst
 			}
-			dst = append(dst, e.clip(off, end))
+			dst = append(dst, e.Clip(off, end))
 		}
 	}
 	return dst

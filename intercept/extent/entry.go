@@ -22,8 +22,8 @@ func (e Entry) End() int64 { return e.Off + int64(e.Len) }
 // Zero reports whether the range reads as zeroes.
 func (e Entry) Zero() bool { return e.Payload == 0 }
 
-// clip returns the part of e within [from, to). The range must overlap e.
-func (e Entry) clip(from, to int64) Entry {
+// Clip returns the part of e within [from, to). The range must overlap e.
+func (e Entry) Clip(from, to int64) Entry {
 	from, to = max(from, e.Off), min(to, e.End())
 	if !e.Zero() {
 		e.Delta += uint32(from - e.Off)
@@ -40,21 +40,21 @@ func overlay(dst []Entry, e Entry, old []Entry) []Entry {
 	for _, o := range old {
 		if o.Pos > e.Pos {
 			if at < o.Off {
-				dst = append(dst, e.clip(at, o.Off))
+				dst = append(dst, e.Clip(at, o.Off))
 			}
 			dst = append(dst, o)
 			at = o.End()
 			continue
 		}
 		if o.Off < e.Off {
-			dst = append(dst, o.clip(o.Off, e.Off))
+			dst = append(dst, o.Clip(o.Off, e.Off))
 		}
 		if o.End() > end {
-			tail = o.clip(end, o.End())
+			tail = o.Clip(end, o.End())
 		}
 	}
 	if at < end {
-		dst = append(dst, e.clip(at, end))
+		dst = append(dst, e.Clip(at, end))
 	}
 	if tail.Len > 0 {
 		dst = append(dst, tail)
@@ -85,9 +85,9 @@ func combine(dst, x, y []Entry) []Entry {
 
 // Map is the lookup interface of Active and Sealed.
 type Map interface {
-	// Append appends to dst the entries that overlap [off, end), in order, clipped to it.
+	// Append appends to dst the entries that overlap [off, end), in order, Clipped to it.
 	Append(dst []Entry, off, end int64) []Entry
-	// First returns the first entry that overlaps [off, end), clipped to it; false when there is none.
+	// First returns the first entry that overlaps [off, end), Clipped to it; false when there is none.
 	First(off, end int64) (Entry, bool)
 }
 

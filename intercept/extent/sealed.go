@@ -19,7 +19,7 @@ func (m *Sealed) Append(dst []Entry, off, end int64) []Entry {
 		if e.Off >= end {
 			break
 		}
-		dst = append(dst, e.clip(off, end))
+		dst = append(dst, e.Clip(off, end))
 	}
 	return dst
 }
@@ -30,7 +30,7 @@ func (m *Sealed) First(off, end int64) (Entry, bool) {
 	if off >= end || i == len(m.list) || m.list[i].Off >= end {
 		return Entry{}, false
 	}
-	return m.list[i].clip(off, end), true
+	return m.list[i].Clip(off, end), true
 }
 
 // All yields the entries in order.
@@ -91,7 +91,7 @@ func merge(newer, older []Entry, emit func(Entry)) {
 	for _, e := range newer {
 		for j < len(older) && older[j].Off < e.Off {
 			if o := older[j]; o.End() > at && at < e.Off {
-				emit(o.clip(at, e.Off))
+				emit(o.Clip(at, e.Off))
 			}
 			if older[j].End() > e.Off {
 				break // the rest of older[j] lies after the start of e
@@ -106,7 +106,7 @@ func merge(newer, older []Entry, emit func(Entry)) {
 	}
 	for ; j < len(older); j++ {
 		if o := older[j]; o.End() > at {
-			emit(o.clip(at, o.End()))
+			emit(o.Clip(at, o.End()))
 		}
 	}
 }

@@ -3,28 +3,55 @@ package leaf
 import (
 	"fmt"
 	"io"
+	"syscall"
 )
 
 // Dump prints the table in f in human-readable form: the header, the runs of blocks that have an entry, and the damaged
-// blocks. end is the number of entries that the file can hold. Dump does not modify f.
-func Dump(w io.Writer, f TableFile, end int64) error {
-	t, err := OpenTable(f)
+// blocks. It shows the pages that existed at the table's last sync.
+func Dump(w io.Writer, f SparseFile) error {
+	h, err := readHeader(f)
 	if err != nil {
 		return err
 	}
-	rest := "not known yet"
-	if t.zeroKnown {
-		rest = "zero"
-	}
-	fmt.Fprintf(w, "leaf table, format %d; blocks of %d bytes without an entry are %s\n", TableVersion, BlockSize, rest)
+	fmt.Fprintf(w, "leaf table, format %d; blocks of %d bytes without an entry are %s\n", h.version, BlockSize, h.absent)
 	d := dump{w: w, next: -1}
-	err = t.Scan(end, func(index int64, e Entry) bool {
-		d.add(index, e)
-		return true
-	})
+	if h.version == 1 {
+		err = d.version1(f)
+	} else {
+		err = d.current(f, h.mark)
+	}
 	d.flush()
 	fmt.Fprintf(w, "%d blocks have an entry, %d of them zero, %d damaged\n", d.all, d.allZero, d.allBad)
 	return err
+}
+
+// readOnly is a TableFile that rejects writes.
+type readOnly struct{ io.ReaderAt }
+
+func (readOnly) WriteAt([]byte, int64) (int, error) { return 0, syscall.EROFS }
+func (readOnly) Datasync() error                    { return syscall.EROFS }
+
+func (d *dump) current(f io.ReaderAt, mark Mark) error {
+	t, err := OpenTable(readOnly{f}, mark)
+	if err != nil {
+		return err
+	}
+	t.absent = DefaultUnknown // list only the stored entries
+	return t.Scan(0, pagesMax*PageEntries, func(index int64, e Entry) bool {
+		d.add(index, e)
+		return true
+	})
+}
+
+func (d *dump) version1(f SparseFile) error {
+	return scanVersion1(f, func(first int64, stored []uint64) error {
+		for i, value := range stored {
+			if value != 0 {
+				d.add(first+int64(i), DefaultUnknown.entry(value))
+			}
+		}
+		return nil
+	})
 }
 
 // dump accumulates the current run of blocks and the totals.

@@ -59,6 +59,7 @@ type recovered struct {
 	kind    Kind
 	off     int64
 	payload []byte
+	damaged bool
 }
 
 // recover opens the log on m; the fixture goes on with it.
@@ -67,7 +68,7 @@ func (f *fixture) recover(m *vfstest.Mem) ([]recovered, Recovered, error) {
 	f.fs = m
 	var list []recovered
 	log, found, err := Recover(f.options(), f.start, func(r *Record) error {
-		list = append(list, recovered{r.Seq, r.Kind, r.Off, bytes.Clone(r.Payload)})
+		list = append(list, recovered{r.Seq, r.Kind, r.Off, bytes.Clone(r.Payload), r.Damaged})
 		return nil
 	})
 	if err != nil {
@@ -365,7 +366,13 @@ func TestBitFlipInFlushedLog(t *testing.T) {
 			list, _, err := g.recover(m)
 			var damage *DamageError
 			switch {
-			case err == nil && len(ids(list)) == 31: // padding, or a field that says nothing: nothing is lost
+			case err == nil && len(ids(list)) == 31: // in the payload, which costs only that write, or in padding
+				inPayload := off-int64(uint64(pos)%testSegment) >= prefixBytes(2000)
+				for _, r := range list {
+					if r.damaged != (inPayload && r.seq == seq) {
+						t.Fatalf("byte %d of record %d: record %d is damaged: %t", off, seq, r.seq, r.damaged)
+					}
+				}
 			case !errors.As(err, &damage):
 				t.Fatalf("byte %d of record %d: recovered %d records, %v", off, seq, len(list), err)
 			case damage.Path != name || damage.Seq != seq || damage.Off != int64(uint64(pos)%testSegment):

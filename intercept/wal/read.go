@@ -3,7 +3,9 @@ package wal
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 
@@ -45,13 +47,25 @@ func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 		sc.edge = grow(sc.edge, to-from)
 		data = sc.edge
 	}
-	if err := sc.readBlocks(s, off, payload, first, data); err != nil {
+	err := sc.readBlocks(s, off, payload, first, data)
+	if errors.Is(err, errPayload) { // the damage may be in the page cache only
+		start := off / PageBytes * PageBytes
+		s.file.Drop(start, align(off+RecordBytes(payload), PageBytes)-start)
+		err = sc.readBlocks(s, off, payload, first, data)
+	}
+	if err != nil {
 		return fmt.Errorf("%s at %d: %w", s.name, off, err)
 	}
 	if &data[0] != &p[0] {
 		copy(p, data[delta-from:])
 	}
 	return nil
+}
+
+// IsDamage reports whether an error of ReadPayload means that the stored bytes are wrong or missing, so that a retry cannot
+// succeed.
+func IsDamage(err error) bool {
+	return errors.Is(err, errPayload) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // PrefetchPayload hints that ReadPayload will soon be called for n bytes with the same arguments.

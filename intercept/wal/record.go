@@ -64,13 +64,16 @@ type Record struct {
 	Seq    ident.Seq
 	Synced ident.Seq
 	Pos    Pos
+
+	// Damaged is set by recovery for a write whose header is intact and whose payload is not. ReadPayload reports which parts.
+	Damaged bool
 }
 
 // Errors of the record decoder.
 var (
 	errNoRecord = errors.New("no record here")
-	errHeader   = errors.New("record header does not check")
-	errPayload  = errors.New("record payload does not check")
+	errHeader   = errors.New("record header is damaged")
+	errPayload  = errors.New("record payload is damaged")
 )
 
 // seedOf returns the initial value of all record checksums in a segment with the given incarnation.

@@ -23,6 +23,9 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
+	if e.Seq == 0 && e.Off == 0 {
+		return fmt.Sprintf("%s is damaged: %v", e.Path, e.Err)
+	}
 	if e.Seq == 0 {
 		return fmt.Sprintf("%s is damaged at %d: %v", e.Path, e.Off, e.Err)
 	}
@@ -85,8 +88,8 @@ func (l *Log) Begin(context any, since Usage) {
 
 // Recover opens the log in opt.Dir, calls fn in order for every record from start on, and ends the log after the last
 // one. A payload is valid only during the call of fn. When Recover returns, every record passed to fn is durable and a
-// new segment is ready. The caller must make Recovered.Cuts durable and then call Begin. Corruption is reported as a
-// *DamageError.
+// new segment is ready. The caller must make Recovered.Cuts durable and then call Begin. A durable write with a
+// damaged payload is passed to fn with Record.Damaged set. Other corruption is reported as a *DamageError.
 func Recover(opt Options, start Start, fn func(*Record) error) (*Log, Recovered, error) {
 	l := newLog(opt)
 	r := &recovery{log: l, start: start, fn: fn, seq: start.Seq, synced: max(start.Synced, start.Seq-1)}
@@ -253,6 +256,19 @@ func (r *recovery) replaySegment(s *segment) (*Record, error) {
 		if errors.Is(err, errNoRecord) && off%PageBytes != 0 {
 			off = align(off, PageBytes)
 			continue
+		}
+		if errors.Is(err, errPayload) && rec.Kind == KindWrite && rec.Seq == r.seq {
+			if cut == nil && r.synced < r.seq {
+				if err := r.endOrDamage(s, off, nil, err); !errors.As(err, new(*DamageError)) {
+					return nil, err
+				}
+				r.found.Dropped = 0
+				if r.buf, err = r.load(s); err != nil { // the search has reused the buffer
+					return nil, err
+				}
+				continue
+			}
+			rec.Damaged, err = true, nil
 		}
 		if err == nil && rec.Seq != r.seq {
 			err = fmt.Errorf("%w: record %d stands here", errNoRecord, rec.Seq)
