@@ -58,7 +58,7 @@ func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	})))
 	hasBlock(t, s, "web", 1)
 	stop(t, s)
-	ok(nil, os.WriteFile(filepath.Join(g.Home.Dir(), "checkpoint"), []byte("junk"), 0o600))
+	ok(nil, os.Remove(filepath.Join(g.Home.Dir(), "checkpoint")))
 	s = start(t, api.RoleAll, s.proc.Config)
 	conflict(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
 }

@@ -179,7 +179,7 @@ func TestDamagedGroup(t *testing.T) {
 	ok(s.verifier.Wait(ctx, "web", quiet))
 	damage := func(file string) {
 		stop(t, s)
-		ok(nil, os.WriteFile(filepath.Join(c.Data, file), []byte("junk"), 0o600))
+		ok(nil, errors.Join(os.WriteFile(filepath.Join(c.Data, file), []byte("junk"), 0o600), os.RemoveAll(filepath.Join(c.Data, file+".backup"))))
 		s = start(t, api.RoleAll, c)
 		if h := s.overview.Health(); h.State != api.HealthDegraded || !strings.Contains(h.Reason, "shop") || shownGroup(s, "shop").Health.State != api.HealthFailed {
 			t.Errorf("health with a damaged %s: %+v", file, h)

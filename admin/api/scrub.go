@@ -4,6 +4,17 @@ package api
 type ScrubResult struct {
 	Sound bool        `json:"sound" doc:"nothing is damaged, and every node was read"`
 	Nodes []ScrubNode `json:"nodes"`
+
+	Volumes []ScrubVolume `json:"volumes,omitempty" doc:"the gateway's own copies; absent at a provider node"`
+}
+
+// ScrubVolume is the scrub result of the gateway's copy of one volume.
+type ScrubVolume struct {
+	Volume    string  `json:"volume"`
+	VolumeID  string  `json:"volume_id"`
+	Bytes     int64   `json:"bytes" doc:"that were read"`
+	LostBytes int64   `json:"lost_bytes" doc:"that are damaged and could not be repaired from the provider"`
+	Lost      []Range `json:"lost,omitempty" doc:"the first 1024 ranges of those bytes"`
 }
 
 // ScrubNode is the scrub result of one node.

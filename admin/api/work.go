@@ -32,6 +32,7 @@ type VerifyVolume struct {
 	Gateway  string   `json:"gateway_state,omitempty" doc:"state hash from the gateway's bytes"`
 	Provider []string `json:"provider_states" doc:"state hash of the commit at the provider"`
 	Differ   []Range  `json:"differ,omitempty"`
+	Damaged  []string `json:"damaged,omitempty" doc:"the sides that cannot read some of the differing ranges: gateway, provider"`
 	Error    string   `json:"error,omitempty"`
 }
 

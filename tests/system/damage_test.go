@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -103,8 +104,8 @@ func reads(t *testing.T, d *harness.Daemon, want []byte, off int64) {
 	_ = c.Close()
 }
 
-// A damaged byte of the log that was on stable storage is named, not taken for the end of the log; with the byte
-// repaired everything is there (guarantee G9).
+// A damaged write in the log that was on stable storage costs only its block, and is not taken for the end of the log. A damaged
+// segment header is named (guarantee G9).
 func TestDamagedLog(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "1h")
@@ -116,11 +117,18 @@ func TestDamagedLog(t *testing.T) {
 	if err := d.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	names, undo := flip(t, spec.Data, "log-*", first)
-	refused(t, ctx, spec, names[0])
-	undo()
+	names, _ := flip(t, spec.Data, "log-*", first)
+	segment := filepath.Join(spec.Data, "groups", "main", names[0])
+	poke(t, segment, 0, 'X')
+	refused(t, ctx, spec, "log-*.seg")
+	poke(t, segment, 0, 'W')
 	d = start(t, ctx, spec)
-	reads(t, d, first, 0)
+	c := dialNBD(t, d, "v")
+	if err := c.ReadAt(make([]byte, len(first)), 0); !errors.Is(err, syscall.EIO) {
+		t.Errorf("read of the damaged write: %v, want EIO", err)
+	}
+	reads(t, d, first[:16<<10], 0)
+	reads(t, d, first[48<<10:], 48<<10)
 	reads(t, d, second, 1<<20)
 }
 
@@ -146,7 +154,8 @@ func refused(t *testing.T, ctx context.Context, spec harness.Spec, name string) 
 	}
 }
 
-// A damaged byte of the base is an input/output error for that block, and for no other (guarantee G9).
+// A damaged byte of the base is an input/output error for that block and for no other, until the provider is available to repair
+// it (guarantee G9).
 func TestDamagedBase(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "100ms")
@@ -162,8 +171,10 @@ func TestDamagedBase(t *testing.T) {
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	_, undo := flip(t, spec.Data, "base-*.raw", content)
-	d = start(t, ctx, spec)
+	flip(t, spec.Data, "base-*.raw", content)
+	offline := spec
+	offline.Args = append(slices.Clone(spec.Args), "--replication", "off")
+	d = start(t, ctx, offline)
 	c := dialNBD(t, d, "v")
 	var errno syscall.Errno
 	if err := c.ReadAt(make([]byte, 64<<10), 1<<20); !errors.As(err, &errno) || errno != syscall.EIO {
@@ -174,9 +185,9 @@ func TestDamagedBase(t *testing.T) {
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	undo()
 	d = start(t, ctx, spec)
 	reads(t, d, content, 1<<20)
+	moved(t, ctx, spec.Data, content)
 }
 
 // A host writes to a block that is damaged on the gateway. The standby gets it right, and a revert to the present repairs the gateway (guarantee G9).

@@ -38,7 +38,8 @@ func New(groups *group.Set, shared *group.Shared) *Gateway {
 	return gw
 }
 
-// Start opens the groups. A group that fails to open does not affect the others. Start fails only if no group opens.
+// Start opens the groups. A group that fails to open does not affect the others. Start fails only if no group opens,
+// and none of them is waiting for a restore because its directory is missing.
 func (gw *Gateway) Start(ctx context.Context) error {
 	if err := gw.shared.Open(); err != nil {
 		return err
@@ -60,7 +61,7 @@ func (gw *Gateway) Start(ctx context.Context) error {
 			now = append(now, entry)
 		}
 	}
-	if err := gw.open(ctx, now...); err != nil && (len(gw.groups.Serving())+len(later) == 0 || ctx.Err() != nil) {
+	if err := gw.open(ctx, now...); err != nil && (len(gw.groups.Serving())+len(later) == 0 && !errors.Is(err, group.ErrNoDirectory) || ctx.Err() != nil) {
 		return err
 	}
 	for _, entry := range later {

@@ -46,6 +46,7 @@ type Group struct {
 	ConfiguredDisks *diskAdder
 	AccessSender    *accessSender
 	late            *latePoints
+	checks          *checks
 
 	operations  []Operation
 	cutoverDone atomic.Bool
@@ -64,6 +65,7 @@ type Group struct {
 
 func newGroup(home *Home, opened time.Time) *Group {
 	g := &Group{Home: home, Proc: home.Proc, Cluster: home.Cluster, Shared: home.Shared, Name: home.Name, Record: home.Record, Opened: opened}
+	g.checks = newChecks()
 	g.Hooks, g.AccessSender, g.Gate = &hooks{home: home, proc: home.Proc, diverged: &g.Diverged}, &accessSender{g: g}, gate.New(home.Name)
 	return g
 }
@@ -84,7 +86,7 @@ func Recover(home *Home, opened time.Time) (_ *Group, err error) {
 		return nil, err
 	}
 	g.closing.Add("write path", g.closeGroup)
-
+	g.closing.Add("checks of the volumes", g.checks.close)
 	return g, nil
 }
 
@@ -106,6 +108,7 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	g.closing.Add("revert", g.Reverter.Close)
 	awaitLogBudget(ctx, g.Path)
 	if g.Proc.Config.Replication {
+		g.Path.SetRepairSource(g.readFromProvider)
 		g.fenceIfReadOnly()
 		if err := g.startShipper(); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -89,20 +90,20 @@ func (g *Home) PathOptions() intercept.Options {
 
 // OpenPath opens the group's write path, or creates it at the first start.
 func (g *Home) OpenPath() (*intercept.Group, error) {
-	dir, opt := g.Dir(), g.PathOptions()
-	there, err := daemon.Exists(filepath.Join(dir, "checkpoint"))
+	dir := g.Dir()
+	there, err := daemon.Exists(filepath.Join(dir, checkpoint.FileName))
 	if err != nil {
 		return nil, err
 	}
 	var path *intercept.Group
 	if there {
-		path, err = intercept.Open(dir, opt)
-	} else if err = g.Shared.MakeDir(filepath.Dir(dir)); err == nil {
-		path, err = intercept.Create(dir, opt)
+		path, err = intercept.Open(dir, g.PathOptions())
+	} else {
+		path, err = g.createPath()
 	}
 	if errors.As(err, new(*intercept.DamageError)) {
-		err = api.Advise(err, "bring back what is missing or damaged; or move the folder %s away and start again: weir group restore then "+
-			"fetches what the cluster holds, and what was not committed is in the folder alone", dir)
+		err = api.Advise(err, "put back the file that is missing or damaged. Otherwise, move the directory %s away and start again: "+
+			"weir group restore then fetches the newest recovery point, and the writes after it remain only in that directory", dir)
 	}
 	return path, err
 }

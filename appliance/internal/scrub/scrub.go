@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -20,13 +21,14 @@ import (
 // scrubTimeout bounds a scrub of the whole cluster.
 const scrubTimeout = 7 * 24 * time.Hour
 
-// Scrubber has the nodes verify their stored data, and repairs from the gateway's volumes the damage that no replica can repair. It
-// also watches the results of the nodes' scheduled scrubs.
+// Scrubber has the gateway and the nodes verify their stored data, and repairs from the gateway's volumes the damage that no replica
+// can repair. It also watches the results of the nodes' scheduled scrubs.
 type Scrubber struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
 	groups  Groups
 	alerts  Alerts
+	volumes *volumeChecker
 	watch   *scrubWatch // nil at a provider node, and if replication is off
 }
 
@@ -43,11 +45,35 @@ type Groups interface {
 
 // New returns a Scrubber that reports unrepaired damage to alerts.
 func New(p *daemon.Process, c *cluster.Client, groups Groups, alerts Alerts) *Scrubber {
-	return &Scrubber{proc: p, cluster: c, groups: groups, alerts: alerts}
+	return &Scrubber{proc: p, cluster: c, groups: groups, alerts: alerts,
+		volumes: &volumeChecker{groups: groups, alerts: alerts, damaged: make(map[ident.VolumeID]damagedVolume)}}
 }
 
-// Scrub implements admin.Scrubber. It also publishes an event for each damaged range.
+// Scrub implements admin.Scrubber. It reads the gateway's volumes first, because they may be needed to repair the nodes.
 func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
+	var volumes []api.ScrubVolume
+	for _, g := range s.groups.ByID() {
+		results, err := s.volumes.scrub(ctx, g, bytesPerSecond, report)
+		if err != nil {
+			return api.ScrubResult{}, fmt.Errorf("group %s: %w", g.Name, err)
+		}
+		volumes = append(volumes, results...)
+	}
+	slices.SortFunc(volumes, func(a, b api.ScrubVolume) int { return strings.Compare(a.Volume, b.Volume) })
+	lost := slices.ContainsFunc(volumes, func(v api.ScrubVolume) bool { return len(v.Lost) > 0 })
+	if s.proc.Role == api.RoleGateway && len(s.proc.Config.Providers) == 0 {
+		return api.ScrubResult{Sound: !lost, Nodes: []api.ScrubNode{}, Volumes: volumes}, nil
+	}
+	if lost && s.cluster.Outage().Unreached() { // the list of lost ranges is needed during an outage too
+		return api.ScrubResult{Nodes: []api.ScrubNode{{Node: "(all)", Error: "the provider is unreachable"}}, Volumes: volumes}, nil
+	}
+	out, err := s.scrubNodes(ctx, bytesPerSecond, report)
+	out.Sound, out.Volumes = out.Sound && !lost, volumes
+	return out, err
+}
+
+// scrubNodes scrubs the provider nodes, and publishes an event for each damaged range.
+func (s *Scrubber) scrubNodes(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
 	if _, err := s.cluster.Up(); err != nil {
 		return api.ScrubResult{}, err
 	}

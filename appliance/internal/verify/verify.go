@@ -3,8 +3,10 @@ package verify
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -19,6 +21,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 )
 
 const (
@@ -216,8 +219,8 @@ func (g *verification) compareStates(ctx context.Context, v *intercept.Volume, p
 	return nil
 }
 
-// differing returns the parts of ranges in which the live volume differs from point. A part that is damaged at the provider counts
-// as differing, and sets res.Error.
+// differing returns the parts of ranges in which the live volume differs from point. A part that is damaged on either side counts
+// as differing, and is noted in res.
 func (g *verification) differing(ctx context.Context, v *intercept.Volume, point ident.Point, ranges []leaf.Run,
 	res *api.VerifyVolume, report func(api.Progress)) ([]leaf.Run, error) {
 	var total, before int64
@@ -230,16 +233,13 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 			leaves, err := pointdev.ComputeLeaves(ctx, there, first, count)
 			if errors.Is(err, rpc.ErrDamaged) {
-				res.Error = fmt.Sprintf("the provider's copy is damaged: %v", err)
+				noteDamage(res, "provider", err)
 				return nil, blockdiff.ErrUnreadable
 			}
 			return leaves, err
 		},
 		Other: blockdiff.Hashed(func(p []byte, off int64) error {
-			if err := v.Inspect(p, off); err != nil {
-				return fmt.Errorf("volume %s at %d: %w", v.Name(), off, err)
-			}
-			return nil
+			return readMarkingDamage(v, p, off, res)
 		}, v.Size(), make([]byte, verifyBlocks*leaf.BlockSize)),
 		BatchBlocks: verifyBlocks,
 		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
@@ -267,6 +267,36 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 		report(api.Progress{What: "comparing " + v.Name(), Done: before * leaf.BlockSize, Total: total * leaf.BlockSize, Unit: "bytes"})
 	}
 	return out, nil
+}
+
+// noteDamage records in res that one side cannot read some of its content.
+func noteDamage(res *api.VerifyVolume, side string, err error) {
+	if slices.Contains(res.Damaged, side) {
+		return
+	}
+	if res.Damaged = append(res.Damaged, side); res.Error != "" {
+		res.Error += "; "
+	}
+	res.Error += fmt.Sprintf("the %s's copy is damaged: %v", side, err)
+}
+
+// readMarkingDamage fills p from off, which is at a block boundary. Damaged blocks that the read could not repair get random content,
+// so that they differ from the provider's.
+func readMarkingDamage(v *intercept.Volume, p []byte, off int64, res *api.VerifyVolume) error {
+	err := v.Inspect(p, off)
+	if !errors.As(err, new(*target.MediumError)) {
+		return err
+	}
+	for block := range slices.Chunk(p, leaf.BlockSize) {
+		if err := v.Inspect(block, off); errors.As(err, new(*target.MediumError)) {
+			noteDamage(res, "gateway", err)
+			_, _ = rand.Read(block) // never fails
+		} else if err != nil {
+			return err
+		}
+		off += leaf.BlockSize
+	}
+	return nil
 }
 
 // Wait implements admin.Verifier.
