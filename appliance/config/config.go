@@ -65,7 +65,7 @@ type Config struct {
 	Replicas  int    `yaml:"replicas" for:"provider up"`  // replication factor of a cluster created here; 0: the default
 	KeepLast  int    `yaml:"keep_last" for:"provider up"` // unnamed recovery points that a new group keeps; 0: the default, -1: all
 
-	ScrubEvery Duration `yaml:"scrub_every" for:"provider up"` // time between automatic scrubs; 0: never
+	ScrubEvery Duration `yaml:"scrub_every"` // time between automatic scrubs; 0: never
 
 	Encryption Encryption `yaml:"encryption" for:"provider up"` // of packs at rest
 	Lending    string     `yaml:"lending"`                      // scope of deduplication: cluster, gateway or off

@@ -21,7 +21,7 @@ import (
 )
 
 // loadEntries adds to the set group main, the groups that have a record, and the configured groups. A directory without a record is
-// not a group, because it may be an administrator's copy of one.
+// a failed group.
 func (gw *Gateway) loadEntries() error {
 	defer gw.groups.BeginChange()()
 	main := group.NewEntry(gw.shared, api.DefaultGroup, gw.proc.Started)
@@ -42,6 +42,9 @@ func (gw *Gateway) loadEntries() error {
 		if entry.Record.Get().Deleted != nil {
 			_ = gw.eraseLocked(entry) // the entry records a failure
 		}
+	}
+	if err := gw.groups.AddUnrecordedLocked(gw.shared); err != nil {
+		return err
 	}
 	for _, name := range gw.proc.Config.GroupNames() {
 		if gw.groups.Named(name) == nil {

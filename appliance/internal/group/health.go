@@ -34,6 +34,9 @@ func (s *groupStatus) health() api.Health {
 	if h := s.spaceHealth(); h.State != api.HealthOK {
 		return h
 	}
+	if h := s.group.damageHealth(); h.State != api.HealthOK && s.shipped.Damage == nil {
+		return h
+	}
 	if s.group.Shipper == nil {
 		return api.Health{State: api.HealthOK}
 	}

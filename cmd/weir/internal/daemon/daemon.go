@@ -219,6 +219,7 @@ func GatewayCommand() *cobra.Command {
 	f.gateway(c)
 	f.tokenFlag(c)
 	f.lendingFlag(c)
+	f.scrubFlag(c)
 	c.Flags().StringSliceVar(&f.flags.Providers, "providers", nil, "`HOST:PORT` of some provider nodes; the others are learnt")
 	c.Flags().BoolVar(&f.flags.Takeover, "takeover", false, "take the group from another gateway, which is fenced by it")
 	return c
@@ -260,7 +261,7 @@ func (f *daemonFlags) lendingFlag(c *cobra.Command) {
 }
 
 func (f *daemonFlags) scrubFlag(c *cobra.Command) {
-	c.Flags().Var(&f.flags.ScrubEvery, "scrub-every", "how long after a scrub the node reads all that is on its disk by itself, slowly; 0 never")
+	c.Flags().Var(&f.flags.ScrubEvery, "scrub-every", "time between automatic scrubs, which slowly read all stored data; 0 for never")
 }
 
 // DemoCommand returns weir demo.

@@ -96,9 +96,10 @@ func ScrubCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var rate string
 	c := &cobra.Command{
-		Use: "scrub", Short: "Read everything that the provider nodes store, and name what is damaged", Args: cobra.NoArgs,
-		Long: "Has every provider node read all of its packs and its index. What is damaged is repaired from another replica,\n" +
-			"or else from the gateway's own content of the volume; what neither has is named by volume, range and points. Exit code 6 when something is damaged or a node was not read.",
+		Use: "scrub", Short: "Read all stored data, repair damage, and list what is lost", Args: cobra.NoArgs,
+		Long: "The gateway reads its volumes and repairs damaged blocks from the provider. Then every provider node reads its packs and its index,\n" +
+			"and repairs damage from another replica or from the gateway. Damage that cannot be repaired is listed by volume and range.\n" +
+			"The exit code is 6 if damage remains or a node was not read.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var limit int64
 			if rate != "" {
@@ -130,6 +131,14 @@ func ScrubCommand() *cobra.Command {
 }
 
 func showScrub(p *output.Printer, r api.ScrubResult) {
+	for _, v := range r.Volumes {
+		if v.LostBytes > 0 {
+			p.Line("volume %s is DAMAGED on the gateway: %d bytes cannot be read until they are overwritten", v.Volume, v.LostBytes)
+		}
+		for _, lost := range v.Lost {
+			p.Line("  lost: %d bytes at %d", lost.Len, lost.Off)
+		}
+	}
 	for _, n := range r.Nodes {
 		verdict := "sound"
 		switch {
