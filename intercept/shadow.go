@@ -163,6 +163,9 @@ func newShadows(f *groupDir, lg *ledger, st *stacks, stored []checkpoint.Shadow)
 // open opens the files of all shadows. st is the checkpoint.
 func (sh *shadows) open(st *checkpoint.State) error {
 	for _, s := range *sh.chain.Load() {
+		if s.end < st.Committed.End { // it was added during that commit, and may have been pruned since
+			continue
+		}
 		for i := range s.table.volumes {
 			if err := s.open(sh.dir, st, &s.table.volumes[i]); err != nil {
 				return fmt.Errorf("shadow %d: %w", s.id, err)
