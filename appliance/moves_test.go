@@ -168,6 +168,10 @@ func TestMoveIsCutOff(t *testing.T) {
 		t.Fatalf("a volume whose group is lost: %v", err)
 	}
 	m.refused(m.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "web", Size: 1 << 20}))
+	if _, err := m.move(t.Context(), "main", "", nil); !errors.Is(err, api.ErrUnavailable) {
+		t.Fatalf("the old copy is taken back while the new group's directory may only be unmounted: %v", err)
+	}
+	m.ok(nil, m.gateway.DeleteGroup(t.Context(), "shop"))
 	m.ok(m.move(t.Context(), "main", "", nil))
 	m.content = asItLeft
 	m.isIn("main")

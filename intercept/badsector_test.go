@@ -112,7 +112,7 @@ func TestBadSector(t *testing.T) {
 				g.SetReplication(false)
 				destaged(end)
 
-				disk.fail(0, 1)
+				disk.fail(0, forever)
 				var medium *target.MediumError
 				if err := v.ReadAt(make([]byte, 512), badAt); !errors.As(err, &medium) || medium.Off != badAt {
 					t.Errorf("a host's read: %v", err)

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Leaf tables are derived data. That of a base is rebuilt from the base's content. That of a shadow also records which blocks
@@ -35,6 +36,8 @@ func (b *base) openLeaves(dir *groupDir, name string, mark leaf.Mark, unlisted b
 	defer func() {
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, leaf.ErrTable) {
 			err = fmt.Errorf("%w: %w", errLostTable, err)
+		} else if errors.Is(err, leaf.ErrNewerTable) {
+			err = errkind.Version.Errorf("%s: %w", name, err)
 		} else if unreadable(err) {
 			err = &DamageError{Path: name, Err: fmt.Errorf("%w; if the disk is online, delete this file to have it rebuilt", err)}
 		} else if err != nil {

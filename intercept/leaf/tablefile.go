@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/weirstor/weir/target/crc32c"
-	"github.com/weirstor/weir/target/errkind"
 	"github.com/zeebo/xxh3"
 )
 
@@ -41,9 +40,12 @@ const (
 	offTablePages      = 40
 )
 
-// ErrTable means that a leaf table is damaged, or is not the file that was last synced. A newer format yields
-// errkind.Version instead.
-var ErrTable = errors.New("leaf table is damaged")
+var (
+	// ErrTable means that a leaf table is damaged, or is not the file that was last synced.
+	ErrTable = errors.New("leaf table is damaged")
+	// ErrNewerTable means that a leaf table is intact, but has a format that this version cannot read.
+	ErrNewerTable = errors.New("leaf table written by a newer version of weir")
+)
 
 // Default says what is known about the blocks for which a table has no entry.
 type Default uint8
@@ -100,7 +102,7 @@ func readHeader(f io.ReaderAt) (header, error) {
 		mark: Mark{ID: le.Uint64(b[offTableID:]), Generation: le.Uint64(b[offTableGeneration:]), Pages: int64(le.Uint64(b[offTablePages:]))}}
 	switch {
 	case h.version > TableVersion:
-		return header{}, errkind.Version.Errorf("leaf table written by a newer version of weir: format %d, this one knows %d", h.version, TableVersion)
+		return header{}, fmt.Errorf("%w: format %d, this one knows %d", ErrNewerTable, h.version, TableVersion)
 	case h.version == 0 || h.absent > DefaultBad || h.mark.Pages < 0:
 		return header{}, fmt.Errorf("%w: invalid header", ErrTable)
 	}
