@@ -214,6 +214,7 @@ func GatewayCommand() *cobra.Command {
 	f.gateway(c)
 	f.tokenFlag(c)
 	f.lendingFlag(c)
+	f.scrubFlag(c)
 	c.Flags().StringSliceVar(&f.flags.Providers, "providers", nil, "`HOST:PORT` of one or more provider nodes; the others are discovered")
 	c.Flags().BoolVar(&f.flags.Takeover, "takeover", false, "take over the group from another gateway, and fence that gateway")
 	return c

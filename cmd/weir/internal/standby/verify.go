@@ -97,9 +97,9 @@ func ScrubCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var rate string
 	c := &cobra.Command{
-		Use: "scrub", Short: "Read all data on the provider nodes, and repair or report damage", Args: cobra.NoArgs,
-		Long: "Every node reads all of its packs and its index. Damaged data is repaired from another replica, or else from the\n" +
-			"gateway's volume. Damage that cannot be repaired is listed by volume, range and recovery points.\n\n" +
+		Use: "scrub", Short: "Read all stored data, repair damage, and list what is lost", Args: cobra.NoArgs,
+		Long: "The gateway reads its volumes and repairs damaged blocks from the provider. Then every provider node reads its packs and its index,\n" +
+			"and repairs damage from another replica or from the gateway. Damage that cannot be repaired is listed by volume and range.\n\n" +
 			"The exit code is 6 if damage remains, and otherwise 3 if a node or the bucket could not be read.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var limit int64
@@ -141,6 +141,14 @@ func scrubError(r api.ScrubResult) error {
 }
 
 func showScrub(p *output.Printer, r api.ScrubResult) {
+	for _, v := range r.Volumes {
+		if v.LostBytes > 0 {
+			p.Line("volume %s is DAMAGED on the gateway: %d bytes cannot be read until they are overwritten", v.Volume, v.LostBytes)
+		}
+		for _, lost := range v.Lost {
+			p.Line("  lost: %d bytes at %d", lost.Len, lost.Off)
+		}
+	}
 	for _, n := range r.Nodes {
 		verdict := "sound"
 		switch {
