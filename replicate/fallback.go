@@ -59,7 +59,7 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 // narrow reduces the extents of a volume whose list of changes was lost to the blocks that differ from previous. After a failure
 // it returns false and leaves v unchanged, which is still correct but sends everything.
 func (s *Shipper) narrow(ctx context.Context, v *intercept.EpochVolume, previous *PointView) bool {
-	extents, err := differences(ctx, s.opt.Content, previous.point, v, previous.size)
+	extents, _, err := differences(ctx, s.opt.Content, previous.point, v, previous.size)
 	if err != nil {
 		s.opt.Logger.Warn("a volume cannot be compared with the provider; all of it is sent", "group", s.opt.GroupName, "volume", v.Name, "reason", err)
 		return false
