@@ -146,7 +146,7 @@ func (g Group) fault() string {
 		return "it has reached its quota"
 	case g.Health.State == HealthDegraded && (!g.CutOff || g.Log.Waiting || g.Log.NoSpace != ""):
 		return g.Health.Reason
-	case g.Recovery.State == RecoveryStandbyMissing:
+	case g.Recovery.State == RecoveryStandbyMissing, g.Recovery.State == RecoveryUnprotected && !g.CutOff:
 		return g.Recovery.Reason
 	case g.Gateway != nil:
 		return g.Error

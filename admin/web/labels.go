@@ -63,6 +63,8 @@ func protectionLabel(g api.Group) stateLabel {
 	switch r := g.Recovery; {
 	case g.StalledDisks > 0:
 		return stateLabel{"bad", english.Plural(g.StalledDisks, "standby disk is", "standby disks are") + " not being updated"}
+	case r.State == api.RecoveryUnprotected:
+		return stateLabel{"bad", "Not protected"}
 	case r.State == api.RecoveryStandbyMissing:
 		return stateLabel{"bad", "A standby disk is missing"}
 	case r.State == api.RecoveryBehind:

@@ -173,7 +173,7 @@ func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Templat
 	html, err := execute(t, name, sh)
 	if err != nil {
 		s.opt.Fail(r, err)
-		http.Error(w, "the page could not be made; the log says why", http.StatusInternalServerError)
+		http.Error(w, "the page could not be rendered; see the log", http.StatusInternalServerError)
 		return
 	}
 	h := w.Header()

@@ -22,6 +22,7 @@ type Protection struct {
 	Volumes      []ProtectedVolume
 	Disks        []*rpc.DiskStatus // of this group
 	DisksUnknown bool
+	Cluster      *rpc.GroupStatus // nil if the cluster does not know the group, or is unreachable
 }
 
 // ProtectedVolume is a volume in a Protection.
@@ -42,6 +43,15 @@ const namesMax = 4
 func Recovery(g api.Group, p Protection) api.Recovery {
 	r := api.Recovery{Time: g.Committed.Time, Loss: Loss(g), LagLimitSeconds: p.LagLimit.Seconds(), StandbyUnknown: p.DisksUnknown,
 		StandbyRequired: p.Standby == api.StandbyRequired || p.Standby != api.StandbyNone && p.GatewayDisks}
+	unreadable := Unreadable(p.Cluster) > 0
+	if unreadable {
+		r.Time, r.Loss = time.Time{}, api.Loss{}
+		if at := p.Cluster.GetStuck().GetTime(); at != 0 {
+			r.Time = time.Unix(0, at)
+		}
+	} else if at := p.Cluster.GetHeadTime(); r.Time.IsZero() && at != 0 { // the gateway has not committed a point since its start
+		r.Time = time.Unix(0, at)
+	}
 	name := g.FullName()
 	set := func(state, rule, reason, action string) api.Recovery {
 		r.State, r.Rule, r.Reason, r.Action = state, rule, reason, action
@@ -81,6 +91,9 @@ func Recovery(g api.Group, p Protection) api.Recovery {
 			"start the gateway with --replication on")
 	case g.Replication != "on" || len(g.Choices) > 0:
 		return set(api.RecoveryUnprotected, api.RuleReadOnly, "replication of group "+name+" has stopped", g.Health.Action)
+	case unreadable:
+		return set(api.RecoveryUnprotected, api.FaultNodeLacks, "the newest recovery points of group "+name+" cannot be read, because data at the provider is damaged",
+			api.Step("check the disks of the provider nodes; the gateway resends the affected blocks automatically. To repair from other nodes", "weir scrub"))
 	case !g.LagUnknown && g.LagSeconds > r.LagLimitSeconds:
 		return set(api.RecoveryBehind, api.RuleLag, fmt.Sprintf("group %s is %s behind, more than its limit of %s", name, api.Age(g.LagSeconds), api.Age(r.LagLimitSeconds)),
 			api.Step("to see what slows it down"+onGateway(g), "weir group lag "+shell.Word(g.Name)))
@@ -205,7 +218,7 @@ func Exempt(g *rpc.GroupStatus, v *rpc.VolumeState) bool {
 func protectionAtProvider(g *rpc.GroupStatus, disks []*rpc.DiskStatus, gatewayDisks bool) Protection {
 	policy := g.GetContact().GetPolicy()
 	p := Protection{LagLimit: cmp.Or(time.Duration(policy.GetLagLimitMs())*time.Millisecond, api.DefaultLagLimit), Standby: policy.GetStandby(),
-		GatewayDisks: gatewayDisks, Disks: disks}
+		GatewayDisks: gatewayDisks, Disks: disks, Cluster: g}
 	p.DisksUnknown = slices.ContainsFunc(disks, func(d *rpc.DiskStatus) bool { return d.GetState() == api.DiskUnknown })
 	for _, v := range g.GetVolumes() {
 		p.Volumes = append(p.Volumes, ProtectedVolume{Name: v.GetName(), ID: UUID(v.GetVolume()), Partial: v.GetPartial(), Exempt: Exempt(g, v)})

@@ -93,7 +93,7 @@ func (g *Group) describeRecovery(out *api.Group) {
 	out.Standby.Mode = cmp.Or(policy.Mode, api.StandbyAuto)
 	seen, disks, err := g.Cluster.LatestOf(g.Path.ID())
 	p := describe.Protection{LagLimit: lagLimit(g.Proc, g.Home.Objective()), Standby: policy.effectiveMode(), GatewayDisks: g.Cluster.GatewayHasDisks(),
-		Disks: disks, DisksUnknown: seen == nil && err != nil}
+		Disks: disks, DisksUnknown: seen == nil && err != nil, Cluster: seen}
 	for _, v := range g.Path.Volumes() {
 		_, partial := v.FirstSync()
 		exempt := slices.Contains(policy.Exempt, v.ID().UUID)
@@ -104,9 +104,6 @@ func (g *Group) describeRecovery(out *api.Group) {
 		}
 	}
 	out.Recovery = describe.Recovery(*out, p)
-	if at := seen.GetHeadTime(); out.Recovery.Time.IsZero() && at != 0 { // this process has not committed a point yet
-		out.Recovery.Time = time.Unix(0, at)
-	}
 }
 
 // policies returns what the standby site needs to judge this gateway's groups. It is sent every second, so it lists only the groups

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
@@ -88,6 +89,15 @@ func showFailovers(p *output.Printer, list []api.Failover) {
 		}
 		p.Row(f.Name, api.ContactLabel(f.Contact), f.State, newestPoint(f), output.OrDash(strings.Join(f.Lacking, ", ")), lost)
 	}
+	for _, f := range list {
+		showUnreadable(p, f)
+	}
+}
+
+func showUnreadable(p *output.Printer, f api.Failover) {
+	if f.Unreadable > 0 {
+		p.Line("  %s has %s, which damage at the provider has made unreadable", f.Name, english.Plural(int(f.Unreadable), "later point", ""))
+	}
 }
 
 func newestPoint(f api.Failover) string {
@@ -110,6 +120,7 @@ func showFailedOver(p *output.Printer, list []api.Failover) {
 	for _, f := range list {
 		p.Line("group %s is failed over to %s", f.Name, newestPoint(f))
 		p.Line("  lost: %s", f.Loss.Text())
+		showUnreadable(p, f)
 		for _, d := range f.Disks {
 			p.Row("  "+d.Volume, d.Node, d.Place)
 		}
