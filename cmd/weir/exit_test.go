@@ -123,11 +123,18 @@ func streaming(t *testing.T, v any) string {
 // A node that could not be read is not damage.
 func TestExitCodeOfScrub(t *testing.T) {
 	unread, damaged := api.ScrubNode{Error: "unreachable"}, api.ScrubNode{Damages: []api.ScrubDamage{{}}}
-	for want, nodes := range map[int][]api.ScrubNode{exit.OK: {{}}, exit.Unavailable: {{}, unread}, exit.Differs: {unread, damaged}} {
+	for _, c := range []struct {
+		result api.ScrubResult
+		want   int
+	}{
+		{api.ScrubResult{Sound: true, Nodes: []api.ScrubNode{{}}}, exit.OK},
+		{api.ScrubResult{Nodes: []api.ScrubNode{{}, unread}}, exit.Unavailable},
+		{api.ScrubResult{Nodes: []api.ScrubNode{unread, damaged}}, exit.Differs},
+		{api.ScrubResult{Nodes: []api.ScrubNode{unread}, Volumes: []api.ScrubVolume{{LostBytes: 4096}}}, exit.Differs},
+	} {
 		var out bytes.Buffer
-		daemon := streaming(t, api.ScrubResult{Sound: want == exit.OK, Nodes: nodes})
-		if code := run([]string{"scrub", "--admin", daemon}, &out, &out); code != want {
-			t.Errorf("exit code %d, want %d: %s", code, want, &out)
+		if code := run([]string{"scrub", "--admin", streaming(t, c.result)}, &out, &out); code != c.want {
+			t.Errorf("exit code %d, want %d: %s", code, c.want, &out)
 		}
 	}
 }

@@ -133,7 +133,8 @@ func scrubError(r api.ScrubResult) error {
 	switch {
 	case r.Sound:
 		return nil
-	case slices.ContainsFunc(r.Nodes, func(n api.ScrubNode) bool { return len(n.Damages) > 0 }):
+	case slices.ContainsFunc(r.Nodes, func(n api.ScrubNode) bool { return len(n.Damages) > 0 }),
+		slices.ContainsFunc(r.Volumes, func(v api.ScrubVolume) bool { return v.LostBytes > 0 }):
 		return fmt.Errorf("%w: see above", api.ErrDiffers)
 	}
 	return api.Advise(fmt.Errorf("%w: the scrub found no damage, but could not read everything", api.ErrUnavailable),
