@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
@@ -18,6 +19,16 @@ func TestReusedNameDoesNotHideALockedPoint(t *testing.T) {
 	s.weir("snapshot", "create", "web@good")
 	locked := s.points()[0]
 	weir(t, s.ctx, node, "group", "lock", "main", "30", "--quota", "250M")
+
+	later := time.Now().Add(2 * time.Second).Truncate(time.Second)
+	timeLike := later.Format("2006-01-02T15:04:05")
+	testenv.Until(t, "the time is in the past", func() bool { return time.Now().After(later) })
+	s.write(3)
+	s.weir("snapshot", "create", "web@"+timeLike)
+	if out, err := harness.Run(s.ctx, weirBinary, "snapshot", "export", "web@"+timeLike, image, "--admin", node.Addresses.Admin); err == nil ||
+		!strings.Contains(out, "selects the locked point") {
+		t.Errorf("a snapshot whose name reads as the time of the locked point: %v\n%s", err, out)
+	}
 
 	s.weir("volume", "delete", "web", "--yes")
 	s.weir("group", "create", "other")
@@ -41,6 +52,13 @@ func TestReusedNameDoesNotHideALockedPoint(t *testing.T) {
 		if err == nil || !strings.Contains(out+err.Error(), byUUID+" for the locked point") {
 			t.Errorf("snapshot %s: %v\n%s", args, err, out)
 		}
+	}
+	later = time.Now().Add(time.Second).Truncate(time.Second)
+	testenv.Until(t, "the time is in the past", func() bool { return time.Now().After(later) })
+	now := later.Format(time.DateTime)
+	if out, err := harness.Run(s.ctx, weirBinary, "snapshot", "export", "web@"+now, image, "--admin", node.Addresses.Admin); err == nil ||
+		!strings.Contains(out, "for the locked point") {
+		t.Errorf("a time after both groups' points: %v\n%s", err, out)
 	}
 	weir(t, s.ctx, node, "snapshot", "export", byUUID, image)
 	run(t, s.ctx, "qemu-io", "-f", "raw", "-c", "read -P 1 0 1M", image)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/shell"
 )
@@ -35,6 +36,37 @@ func refuseIfLockedElsewhere(ctx context.Context, d *client.Client, st api.Statu
 	if err != nil || len(locked) == 0 {
 		return err
 	}
+	return ambiguous(volume, at, locked)
+}
+
+// refuseIfTimeMayBeLocked returns api.ErrConflict if the POINT in s reads as a time, and that time may stand for a locked point
+// other than f. A gateway can also give a snapshot a name that reads as a time.
+func refuseIfTimeMayBeLocked(ctx context.Context, d *client.Client, st api.Status, s string, f Found) error {
+	volume, point, _ := strings.Cut(s, "@")
+	when, err := Time(st, point)
+	if err != nil || st.Role != api.RoleProvider || f.Asked.IsZero() && f.Snapshot.Name != point {
+		return nil
+	}
+	locked, err := lockedElsewhere(ctx, d, st, volume, VolumePoint{Group: f.Group})
+	switch {
+	case err != nil:
+		return err
+	case len(locked) > 0:
+		return ambiguous(volume, VolumePoint{f.Group, f.Volume, point}, locked)
+	}
+	then, err := client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: f.Group, Time: when})
+	if err != nil && !errors.Is(err, api.ErrNotFound) {
+		return err
+	}
+	if then.LockedUntil.IsZero() || then.Point == f.Snapshot.Point {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: %s is the name of point %d, but as a time it selects the locked point %d", api.ErrConflict,
+		point, f.Snapshot.Point.End, then.Point.End), "give one of these numbers instead")
+}
+
+// ambiguous returns the error for a name that stands for at, and for points in the locked groups.
+func ambiguous(volume string, at VolumePoint, locked []api.Group) error {
 	name := func(group string) string { return shell.Word(group + "/" + at.Volume + "@" + at.Point) }
 	var ways []string
 	for _, g := range locked {
@@ -57,7 +89,7 @@ func lockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volum
 	}
 	for _, g := range st.Groups {
 		// A scope does not exclude the other groups of the same gateway, because a restore can rename a group.
-		if g.ID == at.Group || g.Kept != nil && g.Kept.LockDays == 0 || !inScope(g, scope) && gatewayOf(g) != gatewayOf(st.Groups[chosen]) {
+		if g.ID == at.Group || g.Kept != nil && g.Kept.LockDays == 0 || !inScope(g, scope) && !sameGateway(g, st.Groups[chosen]) {
 			continue
 		}
 		points := make([]api.Snapshot, 1)
@@ -75,11 +107,4 @@ func lockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volum
 		}
 	}
 	return found, nil
-}
-
-func gatewayOf(g api.Group) string {
-	if g.Gateway == nil {
-		return ""
-	}
-	return g.Gateway.Name
 }
