@@ -102,6 +102,9 @@ func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool)
 			err = api.Advise(notFound, "give a name or an END from weir snapshot list, or a time: %s", pointtime.Forms)
 		}
 	}
+	if err == nil && formerGroups {
+		err = refuseIfTimeMayBeLocked(ctx, d, st, s, f)
+	}
 	if v := VolumeIn(f.Snapshot, f.Volume); v != nil && v.Name == f.Volume {
 		f.Earlier = isEarlier(st, f.Snapshot, *v)
 	}
