@@ -32,14 +32,15 @@ func (r *requeueRequest) begin(cancel context.CancelFunc) (requested bool) {
 	return requested
 }
 
-// sessions is like session, but opens a new session whenever Requeue ends one.
+// sessions is like session, but opens a new session whenever Requeue ends one. Requeue does not cancel the opening, because the
+// provider could then grant the abandoned request after the next one, which would fence this gateway.
 func (s *Shipper) sessions(ctx context.Context) error {
 	for {
 		session, cancel := context.WithCancel(ctx)
 		if s.requeue.begin(cancel) && s.overwriting == nil {
 			s.drop()
 		}
-		err := s.session(session)
+		err := s.session(ctx, session)
 		requeued := session.Err() != nil && ctx.Err() == nil
 		cancel()
 		if !requeued {

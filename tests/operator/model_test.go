@@ -472,7 +472,7 @@ func (s *state) unrecoverable() error {
 			return violated(ruleStatus, "the provider has no point of %s", v.key())
 		}
 		onDisk := slices.ContainsFunc(s.failovers[i].Disks, func(d api.Disk) bool { return d.VolumeID == v.ID })
-		if !onDisk && !slices.Contains(s.failovers[i].Lacking, v.Name) {
+		if !onDisk && (len(st.Disks) > 0 || !slices.Contains(s.failovers[i].Lacking, v.Name)) {
 			return violated(ruleStatus, "%s has no usable standby disk: %+v", v.key(), s.failovers[i])
 		}
 	}

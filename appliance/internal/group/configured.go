@@ -9,7 +9,9 @@ import (
 // Configured reports whether the configuration names a volume, as a volume or as that of a standby disk.
 func (s *Shared) Configured(volume string) bool {
 	c := s.Proc.Config
-	return slices.ContainsFunc(c.AllVolumes(), func(v config.Volume) bool { return v.Name == volume }) ||
+	named := func(v config.Volume) bool { return v.Name == volume }
+	return slices.ContainsFunc(c.Volumes, named) ||
+		slices.ContainsFunc(c.Groups, func(g config.Group) bool { return slices.ContainsFunc(g.Volumes, named) }) ||
 		slices.ContainsFunc(c.Disks, func(d config.Disk) bool { return d.Volume == volume })
 }
 

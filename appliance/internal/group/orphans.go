@@ -49,22 +49,17 @@ func (s *Set) SweepOrphanedDisks(ctx context.Context) {
 	}
 }
 
-// orphaned reports whether the volume of a disk is neither on this gateway nor in the newest point of g. It is false unless this
-// gateway owns the group, because another gateway may have added the volume.
+// orphaned reports whether the volume of a disk is neither on this gateway nor in the cluster's newest point of g. It is false
+// unless this gateway owns the group, because another gateway may have added the volume.
 func (s *Set) orphaned(g *Group, d *rpc.DiskStatus) bool {
 	volume := describe.UUID(d.GetDisk().GetVolume())
 	if VolumeIn(g.Path, volume) != nil || d.GetState() == "detached" || g.CheckReplicating() != nil || g.Record.Get().Act != ActNone {
 		return false
 	}
-	ledger := g.Path.Ledger()
-	for id := range ledger.States {
-		if id.String() == volume {
-			return false
-		}
-	}
 	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
-	owner := describe.UUID(seen.GetGateway())
-	return ledger.Sent == nil && owner == g.Shared.GatewayID.String() && !slices.ContainsFunc(s.All(), func(e *Entry) bool { return e.Home.Has(volume) })
+	return describe.UUID(seen.GetGateway()) == g.Shared.GatewayID.String() &&
+		!slices.ContainsFunc(seen.GetVolumes(), func(v *rpc.VolumeState) bool { return describe.UUID(v.GetVolume()) == volume }) &&
+		!slices.ContainsFunc(s.All(), func(e *Entry) bool { return e.Home.Has(volume) })
 }
 
 // PurgeIfEmpty removes a closed group from the cluster if it has no recovery point. Every group registers with the cluster when it

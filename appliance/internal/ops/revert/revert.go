@@ -282,9 +282,12 @@ func (x revertRun) run(ctx context.Context, q revert.Request) (api.Revert, error
 		return api.Revert{}, err
 	}
 	out, end, err := x.g.Reverter.Run(ctx, q)
-	if err != nil || q.DiscardUnsent {
-		out.Uncommitted = true
+	if err != nil {
 		return out, err
+	}
+	if q.DiscardUnsent {
+		out.Uncommitted = true
+		return out, nil
 	}
 	x.report(api.Progress{What: revert.StepCommit})
 	err = x.g.UnlessRefused(ctx, func(ctx context.Context) (err error) {

@@ -61,7 +61,7 @@ func deleteVolume(ctx context.Context, d *client.Client, name string, drop bool)
 	}
 	out := deletion{Volume: v.Name, ID: v.ID, Group: v.Group, Configured: v.Configured}
 	disks, listErr := d.Disks(ctx)
-	if err := d.DeleteVolume(ctx, v.ID, drop); err != nil {
+	if err := d.DeleteVolume(ctx, name, drop); err != nil {
 		return out, err
 	}
 	for _, disk := range disks {
