@@ -274,9 +274,9 @@ func (s *Shipper) startIndexer(ctx context.Context) (end func()) {
 	return func() { cancel(); <-ended }
 }
 
-// session opens one session and ships epochs until an error occurs, which it returns.
-func (s *Shipper) session(ctx context.Context) error {
-	term, err := s.open(ctx)
+// session opens one session under the context opening, and ships epochs under ctx until an error occurs, which it returns.
+func (s *Shipper) session(opening, ctx context.Context) error {
+	term, err := s.open(opening)
 	if err != nil {
 		return err
 	}
