@@ -85,9 +85,9 @@ func combine(dst, x, y []Entry) []Entry {
 
 // Map is the lookup interface of Active and Sealed.
 type Map interface {
-	// Append appends to dst the entries that overlap [off, end), in order, Clipped to it.
+	// Append appends to dst the entries that overlap [off, end), in order, clipped to it.
 	Append(dst []Entry, off, end int64) []Entry
-	// First returns the first entry that overlaps [off, end), Clipped to it; false when there is none.
+	// First returns the first entry that overlaps [off, end), clipped to it; false when there is none.
 	First(off, end int64) (Entry, bool)
 }
 
