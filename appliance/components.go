@@ -92,6 +92,6 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health)
 	s.verifier = verify.New(c, groups, s.alerting)
-	s.scrubber = scrub.New(p, c, groups, s.alerting)
+	s.scrubber = scrub.New(p, c, groups, s.clones, s.alerting)
 	return s
 }

@@ -6,6 +6,7 @@ type ScrubResult struct {
 	Nodes []ScrubNode `json:"nodes"`
 
 	Volumes []ScrubVolume `json:"volumes,omitempty" doc:"the gateway's own copies; absent at a provider node"`
+	Clones  []string      `json:"clone_faults,omitempty" doc:"a message for each clone of this daemon that is damaged"`
 }
 
 // ScrubVolume is the scrub result of the gateway's copy of one volume.
@@ -27,6 +28,9 @@ type ScrubNode struct {
 	Mended   uint64        `json:"mended_bytes" doc:"the same, from the gateway's own content of the volume"`
 	Omitted  uint64        `json:"omitted" doc:"damages that are not listed"`
 	Error    string        `json:"error,omitempty" doc:"why the node was not read"`
+
+	DisksRepaired uint64 `json:"disks_repaired_bytes,omitempty" doc:"of standby disks, that were damaged and were written again"`
+	DisksFailed   uint32 `json:"disks_failed,omitempty" doc:"standby disks that could not be read, or that differ from their point and were not repaired"`
 }
 
 // ScrubDamage is a range of a volume that a node cannot read from its own store. Reads go to another replica.

@@ -27,6 +27,7 @@ type Scrubber struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
 	groups  Groups
+	clones  Clones
 	alerts  Alerts
 	volumes *volumeChecker
 	watch   *scrubWatch // nil at a provider node, and if replication is off
@@ -43,14 +44,29 @@ type Groups interface {
 	Volume(name string) (*group.Group, *intercept.Volume, error)
 }
 
+// Clones checks the data of this daemon's clones, and describes each clone that has a fault.
+type Clones interface {
+	Scrub(ctx context.Context, bytesPerSecond int64) (faults []string, err error)
+}
+
 // New returns a Scrubber that reports unrepaired damage to alerts.
-func New(p *daemon.Process, c *cluster.Client, groups Groups, alerts Alerts) *Scrubber {
-	return &Scrubber{proc: p, cluster: c, groups: groups, alerts: alerts,
+func New(p *daemon.Process, c *cluster.Client, groups Groups, clones Clones, alerts Alerts) *Scrubber {
+	return &Scrubber{proc: p, cluster: c, groups: groups, clones: clones, alerts: alerts,
 		volumes: &volumeChecker{groups: groups, alerts: alerts, damaged: make(map[ident.VolumeID]damagedVolume)}}
 }
 
-// Scrub implements admin.Scrubber. It reads the gateway's volumes first, because they may be needed to repair the nodes.
+// Scrub implements admin.Scrubber.
 func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
+	out, err := s.scrubVolumesAndNodes(ctx, bytesPerSecond, report)
+	if err == nil {
+		out.Clones, err = s.clones.Scrub(ctx, bytesPerSecond)
+		out.Sound = out.Sound && len(out.Clones) == 0
+	}
+	return out, err
+}
+
+// scrubVolumesAndNodes reads the gateway's volumes first, because they may be needed to repair the nodes.
+func (s *Scrubber) scrubVolumesAndNodes(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
 	var volumes []api.ScrubVolume
 	for _, g := range s.groups.ByID() {
 		results, err := s.volumes.scrub(ctx, g, bytesPerSecond, report)
@@ -91,7 +107,7 @@ func (s *Scrubber) scrubNodes(ctx context.Context, bytesPerSecond int64, report 
 		if s.repair(ctx, &node, report) {
 			s.watch.postpone(n.GetNode(), time.Now())
 		}
-		out.Sound = out.Sound && node.Error == "" && len(node.Damages) == 0
+		out.Sound = out.Sound && node.Error == "" && len(node.Damages) == 0 && node.DisksFailed == 0
 		s.scrubEvents(node)
 		out.Nodes = append(out.Nodes, node)
 	}
@@ -100,6 +116,7 @@ func (s *Scrubber) scrubNodes(ctx context.Context, bytesPerSecond int64, report 
 
 func describeScrub(n *rpc.NodeScrub) api.ScrubNode {
 	out := api.ScrubNode{Node: n.GetNode(), Packs: n.GetPacks(), Bytes: n.GetBytes(), Omitted: n.GetOmitted(), Error: n.GetError(), Repaired: n.GetRepaired()}
+	out.DisksRepaired, out.DisksFailed = n.GetDisksRepaired(), n.GetDisksFailed()
 	for _, d := range n.GetDamages() {
 		out.Damages = append(out.Damages, scrubDamage(d))
 	}
@@ -120,6 +137,12 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 	}
 	if n.Repaired > 0 {
 		s.proc.Event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes were damaged and are repaired from another replica", n.Node, n.Repaired))
+	}
+	if n.DisksRepaired > 0 {
+		s.proc.Event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes of standby disks were damaged, and were written again", n.Node, n.DisksRepaired))
+	}
+	if n.DisksFailed > 0 {
+		s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s: %d standby disks cannot be read or differ from their points; see weir disk list", n.Node, n.DisksFailed))
 	}
 	if n.Mended > 0 {
 		s.proc.Event("warning", "scrub.mended", fmt.Sprintf("node %s: %d bytes were damaged, no other replica had them, and they are stored anew from the gateway's own content", n.Node, n.Mended))

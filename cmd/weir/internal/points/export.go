@@ -19,7 +19,7 @@ import (
 // exportCommand is weir snapshot export.
 func exportCommand(r *cli.Remote) *cobra.Command {
 	var format string
-	var job bool
+	var job, salvage bool
 	c := &cobra.Command{
 		Use: "export VOLUME@POINT FILE", Short: "Copy a point of a volume into an image, or to standard output as -", Args: cobra.ExactArgs(2),
 		Long: "Writes a raw image that is sparse where the volume is zero, or with --format qcow2 what qemu-img makes of it; FILE - is\n" +
@@ -33,6 +33,9 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 				return err
 			}
 			defer d.Close()
+			if job && salvage {
+				return fmt.Errorf("%w: --salvage cannot be combined with --job", exit.ErrUsage)
+			}
 			if job {
 				return exportJob(c, r, d, args, format)
 			}
@@ -42,9 +45,13 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 			}
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
+			if salvage {
+				return errors.Join(salvagePoint(c, d, args[0], sink, b), sink.Close())
+			}
 			return errors.Join(exportPoint(c, d, args[0], sink, b), sink.Close())
 		},
 	}
+	c.Flags().BoolVar(&salvage, "salvage", false, "write zeroes in place of lost blocks of one volume, list them, and keep the image")
 	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`")
 	c.Flags().BoolVar(&job, "job", false, "let the daemon write FILE at its machine, as a job; for admins")
 	return withMomentForm(c, "with a NAME and a folder: all volumes in the moment of these `GROUPS`", exportMoment(r, &format))
@@ -80,6 +87,23 @@ func newSink(c *cobra.Command, file, format string) (export.SinkCloser, error) {
 		return s, existsError(err)
 	}
 	return nil, fmt.Errorf("%w: format %q is neither raw nor qcow2", exit.ErrUsage, format)
+}
+
+// salvagePoint is like exportPoint, but continues after lost blocks. It then lists them in its error.
+func salvagePoint(c *cobra.Command, d *client.Client, what string, to export.Sink, b *output.Bar) error {
+	at, err := lookup.Read(c, d, what)
+	if err != nil {
+		return err
+	}
+	lost, err := export.SalvagePoint(c.Context(), d, at.Group, at.Point, at.Volume, to, b.Report)
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	var list []byte
+	for _, r := range lost {
+		list = fmt.Appendf(list, "\n  %d bytes at %d", r.Len, r.Off)
+	}
+	return fmt.Errorf("%w: the image was written, but has zeroes in place of these lost ranges:%s", api.ErrDiffers, list)
 }
 
 // existsError adds advice to the error for a file that already exists.

@@ -133,7 +133,7 @@ func scrubError(r api.ScrubResult) error {
 	switch {
 	case r.Sound:
 		return nil
-	case slices.ContainsFunc(r.Nodes, func(n api.ScrubNode) bool { return len(n.Damages) > 0 }),
+	case slices.ContainsFunc(r.Nodes, func(n api.ScrubNode) bool { return len(n.Damages) > 0 || n.DisksFailed > 0 }), len(r.Clones) > 0,
 		slices.ContainsFunc(r.Volumes, func(v api.ScrubVolume) bool { return v.LostBytes > 0 }):
 		return fmt.Errorf("%w: see above", api.ErrDiffers)
 	}
@@ -150,17 +150,26 @@ func showScrub(p *output.Printer, r api.ScrubResult) {
 			p.Line("  lost: %d bytes at %d", lost.Len, lost.Off)
 		}
 	}
+	for _, fault := range r.Clones {
+		p.Line("%s", fault)
+	}
 	for _, n := range r.Nodes {
 		verdict := "sound"
 		switch {
 		case n.Error != "":
 			verdict = "NOT READ"
-		case len(n.Damages) > 0:
+		case len(n.Damages) > 0 || n.DisksFailed > 0:
 			verdict = "DAMAGED"
 		}
 		p.Row("node "+n.Node, fmt.Sprintf("%d packs", n.Packs), output.USize(n.Bytes), verdict)
 		if n.Repaired > 0 {
 			p.Line("  %s were damaged and are repaired from another replica", output.USize(n.Repaired))
+		}
+		if n.DisksRepaired > 0 {
+			p.Line("  %s of standby disks were damaged, and were written again", output.USize(n.DisksRepaired))
+		}
+		if n.DisksFailed > 0 {
+			p.Line("  standby disks that cannot be read or differ from their points: %d; see weir disk list", n.DisksFailed)
 		}
 		if n.Mended > 0 {
 			p.Line("  %s were damaged and are stored anew from the gateway's own content", output.USize(n.Mended))
