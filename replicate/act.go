@@ -81,6 +81,11 @@ func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 		if volumes[i].Partial && !ident.IsIncoming(volumes[i].Name) {
 			return fmt.Errorf("%w: volume %s: delete it here and add it anew, or restore", chain.ErrPartial, volumes[i].Name)
 		}
+	}
+	if stuck := s.resync.stuck(); stuck != nil { // the head cannot be read
+		return s.packResync(ctx, term, stuck, s.overwriting.head)
+	}
+	for i := range volumes {
 		if err := s.compare(ctx, &volumes[i], was[volumes[i].ID]); err != nil {
 			return fmt.Errorf("volume %s: comparing with %s: %w", volumes[i].Name, s.overwriting.head, err)
 		}

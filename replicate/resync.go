@@ -100,6 +100,7 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 	states := make(map[ident.VolumeID]leaf.State, len(volumes))
 	for i := range volumes {
 		v := &volumes[i]
+		v.Compare = false // the comparison with base replaces that with the previous point, which cannot be read
 		v.Compare = false // the comparison below replaces that with the previous point
 		err := inBackground(func() (err error) {
 			v.Extents, states[v.ID], err = differences(ctx, readableContent{s.resync.provider}, base, v, sizes[v.ID])
