@@ -68,7 +68,9 @@ func (s *Service) serveHere(server Server, ctx context.Context, r *rpc.ServeClon
 	}
 	eachPlace := func(do func(disk.Spec) error) (err error) {
 		for _, place := range r.GetPlaces() {
-			err = errors.Join(err, do(disk.Spec{Group: group, Kind: disk.Raw, Place: filepath.Clean(place)}))
+			if place != "" {
+				err = errors.Join(err, do(disk.Spec{Group: group, Kind: disk.Raw, Place: filepath.Clean(place)}))
+			}
 		}
 		return err
 	}
