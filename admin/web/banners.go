@@ -2,8 +2,9 @@ package web
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
+
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -30,7 +31,7 @@ func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
 	return out
 }
 
-// systemBanners returns one banner for each problem. If there is none, it says how many groups are ready for a failover.
+// systemBanners returns one banner for each problem. If there is none, it says whether the groups are ready for a failover.
 func systemBanners(st api.Status) banners {
 	h := st.Health
 	if h.State == api.HealthOK && len(st.Alerts) == 0 && len(st.Groups) > 0 {
@@ -45,29 +46,27 @@ func systemBanners(st api.Status) banners {
 	case h.State == api.HealthStopping:
 		out.Summary = stateLabel{Mark: "busy", Text: "Shutting down"}
 	case len(out.Notices) == 0:
-		out.Summary = stateLabel{Mark: "ok", Text: "No problems" + readiness(st.Groups)}
+		out.Summary = stateLabel{Mark: "ok", Text: "No problems." + readiness(st.Groups)}
 	}
 	return out
 }
 
-func readiness(groups []api.Group) string {
-	ready, all := 0, 0
+// readiness says how much protection the groups have, when none has a problem.
+func readiness(groups []api.Group) (text string) {
+	count := map[string]int{}
 	for _, g := range groups {
-		switch g.Recovery.State {
-		case "", api.RecoveryNotNeeded:
-		case api.RecoveryReady:
-			ready, all = ready+1, all+1
-		default:
-			all++
-		}
+		count[g.Recovery.State]++
 	}
-	switch {
-	case all == 0:
-		return ""
-	case ready == all:
-		return ". Every group is ready for a failover."
+	if n := count[api.RecoveryPointsOnly]; n > 0 {
+		text += " " + english.Plural(n, "group has", "groups have") + " recovery points, but no standby disks."
 	}
-	return fmt.Sprintf(". Groups that are ready for a failover: %d of %d.", ready, all)
+	if n := count[api.RecoveryUnknown]; n > 0 {
+		text += " The state of " + english.Plural(n, "group", "") + " is not known at the moment."
+	}
+	if text == "" && count[api.RecoveryReady] > 0 {
+		return " Every group is ready for a failover."
+	}
+	return text
 }
 
 // groupBanners returns one banner for each problem of a group.
