@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/pointtime"
 	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -150,35 +151,14 @@ func (x revertRun) choose(ctx context.Context, in api.RevertRequest) (*rpc.Point
 	case !errors.Is(err, api.ErrNotFound):
 		return p, err
 	case in.Time.IsZero():
-		return nil, api.Advise(err, "give a name or an end from weir snapshot list, or a time: %s", revert.TimeForms)
+		return nil, api.Advise(err, "give a name or an end from weir snapshot list, or a time: %s", pointtime.Forms)
 	}
 	return x.newestBy(ctx, in.Time)
 }
 
 // newestBy returns the newest point that is not after t.
 func (x revertRun) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, error) {
-	text := func(u time.Time) string { return u.In(t.Location()).Format("2006-01-02 15:04:05 -0700") }
-	if now := x.g.Proc.Clock.Now(); t.Truncate(time.Second).After(now) {
-		return nil, api.Advise(fmt.Errorf("%w: %s lies ahead: it is %s", api.ErrInvalid, text(t), text(now)), `for another day say so: "yesterday 14:00"`)
-	}
-	var oldest *rpc.PointInfo
-	for more := true; more; {
-		page, err := cluster.PointsBefore(ctx, x.g.Cluster.Calls, x.g.Path.ID(), oldest.GetNumber(), cluster.PointsMax, false)
-		if err != nil {
-			return nil, apierr.FromCluster(err)
-		}
-		for _, oldest = range page.Points {
-			if !time.Unix(0, oldest.GetTime()).After(t) {
-				return oldest, nil
-			}
-		}
-		more = page.More && len(page.Points) > 0
-	}
-	if oldest == nil {
-		return nil, fmt.Errorf("%w: the group has no point yet", api.ErrNotFound)
-	}
-	return nil, api.Advise(fmt.Errorf("%w: no point is as old as %s: the oldest is of %s", api.ErrNotFound, text(t), text(time.Unix(0, oldest.GetTime()))),
-		"choose one from weir snapshot list; weir snapshot retention keeps more from now on")
+	return cluster.PointAt(ctx, x.g.Cluster.Calls, x.g.Path.ID(), t, x.g.Proc.Clock.Now())
 }
 
 // pin pins a point until release is called, and waits until the provider can read it.
@@ -252,7 +232,7 @@ func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept repli
 		name = at.Format("before-revert-20060102-150405")
 		_, err = x.find(ctx, name)
 	}
-	if _, err := x.g.MakePoint(ctx, name, x.g.Path.Seal); err != nil {
+	if _, err := x.g.MakeSafetyPoint(ctx, name); err != nil {
 		return "", kept, fmt.Errorf("nothing was reverted: keeping the present state: %w", err)
 	}
 	p, err := x.find(ctx, name)

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -11,7 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/shell"
-	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/appliance/pointtime"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -25,9 +26,8 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 	var now time.Time // by the gateway's clock
 	c := &cobra.Command{
 		Use: "revert VOLUME@POINT", Short: "Bring a volume, or the whole group, back to a point or a time", Args: cobra.MinimumNArgs(1),
-		Long: "POINT is a point's name or end, or a time, which means the newest point that is not after it:\n" + revert.TimeForms + ".\n" +
-			"Times are in this machine's zone. Where a point has that name, the name wins.\n\n" +
-			"Hosts must have detached the volume. Its present state is kept as a point, later points stay, and standby disks follow.\n" +
+		Long: lookup.PointHelp + "\n\n" +
+			"Hosts must have detached the volume. Its present state is kept as a snapshot for 30 days, later points stay, and standby disks follow.\n" +
 			"Keeping the present state means sending all unsent writes first. After a ransomware attack, skip that with --discard-unsent.",
 		Example: "  weir volume revert web@14:00 --dry-run\n  weir volume revert \"web@10 minutes ago\"\n  weir volume revert db@before-upgrade --all-volumes",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Revert, error) {
@@ -40,7 +40,8 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 				return api.Revert{}, err
 			}
 			now = st.Now.Local()
-			in.Time, _ = revert.ParseTime(in.Point, now)
+			var badTime error // matters only if no point has this name
+			in.Time, badTime = lookup.Time(st, in.Point)
 			group := api.DefaultGroup
 			if len(st.Groups) > 1 || strings.Contains(in.Volume, "/") {
 				if group, err = lookup.GroupOfVolume(c.Context(), d, in.Volume, ""); err != nil {
@@ -55,8 +56,12 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 			}
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
-			return d.Revert(c.Context(), group, in, b.Report)
-		}, func(p *output.Printer, v api.Revert) { showRevert(p, v, now) }),
+			out, err := d.Revert(c.Context(), group, in, b.Report)
+			if errors.Is(err, api.ErrNotFound) && errors.Is(badTime, api.ErrInvalid) {
+				err = badTime
+			}
+			return out, err
+		}, func(p *output.Printer, v api.Revert) { showRevert(p, in, v, now) }),
 	}
 	f := c.Flags()
 	f.BoolVar(&all, "all-volumes", false, "revert all volumes of the group, as they were together")
@@ -66,12 +71,16 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 	return c
 }
 
-func showRevert(p *output.Printer, v api.Revert, now time.Time) {
+func showRevert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time) {
 	did, differ := "reverted", "written"
 	if v.DryRun {
 		did, differ = "would revert", "differ"
 	}
-	p.Line("%s to point %s of %s, %s ago", did, cmp.Or(v.To.Name, fmt.Sprint(v.To.Point.End)), output.Time(v.To.Time), now.Sub(v.To.Time).Round(time.Second))
+	age := fmt.Sprintf("%s ago", now.Sub(v.To.Time).Round(time.Second))
+	if !in.Time.IsZero() && v.To.Name != in.Point {
+		age += ", " + pointtime.Gap(v.To.Time, in.Time)
+	}
+	p.Line("%s to point %s of %s, %s", did, cmp.Or(v.To.Name, fmt.Sprint(v.To.Point.End)), output.Time(v.To.Time), age)
 	for _, x := range v.Volumes {
 		p.Line("  %s: %s %s", x.Name, output.Size(x.Bytes), differ)
 		if x.Deleted {
