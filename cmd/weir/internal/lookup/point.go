@@ -15,6 +15,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/pointtime"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
@@ -126,9 +128,24 @@ func (f *Found) chooseByTime(ctx context.Context, d *client.Client, st api.Statu
 		}
 	}
 	if err == nil {
+		err = refuseTimeIfLockedElsewhere(ctx, d, st, volume, f.Group)
+	}
+	if err == nil {
 		f.Point, err = exactLabel(ctx, d, f.Group, f.Snapshot)
 	}
 	return err
+}
+
+// refuseTimeIfLockedElsewhere returns api.ErrConflict if another group has locked points of a volume with this name, because the time
+// could mean one of those.
+func refuseTimeIfLockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volume, group string) error {
+	locked, err := lockedElsewhere(ctx, d, st, volume, VolumePoint{Group: group})
+	if err != nil || len(locked) == 0 {
+		return err
+	}
+	_, name := SplitVolume(volume)
+	return api.Advise(fmt.Errorf("%w: group %s also has locked points of a volume called %s", api.ErrConflict, locked[0].FullName(), name),
+		"name the volume as %s for those, or as %s for the other", shell.Word(locked[0].ID+"/"+name), shell.Word(group+"/"+name))
 }
 
 // newestElsewhere searches the gateway's other groups for the point that f asks for. It returns nil if none contains the volume.
@@ -138,7 +155,7 @@ func newestElsewhere(ctx context.Context, d *client.Client, st api.Status, f Fou
 		return nil, err
 	}
 	for _, g := range st.Groups {
-		if g.ID == present.ID || !sameGateway(g, present) {
+		if g.ID == present.ID || gatewayOf(g) != gatewayOf(present) {
 			continue
 		}
 		p, err := client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: g.ID, Time: f.Asked})
@@ -193,19 +210,13 @@ func isEarlier(st api.Status, p api.Snapshot, v api.SnapshotVolume) (earlier boo
 		return false
 	}
 	for _, present := range st.Volumes {
-		if present.Name != v.Name || !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Has(present) && sameGateway(g, own) }) {
+		if present.Name != v.Name || !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Has(present) && gatewayOf(g) == gatewayOf(own) }) {
 			continue
 		}
-		if sameVolume(present.ID, v.ID) {
+		if appliance.SameVolume(present.ID, v.ID) {
 			return false
 		}
 		earlier = true
 	}
 	return earlier
-}
-
-func sameVolume(a, b string) bool { return a == b }
-
-func sameGateway(a, b api.Group) bool {
-	return (a.Gateway == nil) == (b.Gateway == nil) && (a.Gateway == nil || a.Gateway.Name == b.Gateway.Name)
 }
