@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 const (
@@ -171,25 +172,30 @@ func takeScheduled(ctx context.Context, g *group.Group, sch group.Schedule, now 
 	if err != nil {
 		return err
 	}
-	name := sch.Name + now.UTC().Format(stampLayout)
-	release, err := g.PreparePoint(ctx, name)
-	if err != nil {
-		return err
-	}
-	end, err := g.Seal(ctx, name, sch.Consistent, group.Lifetime{Keep: time.Duration(sch.ExpireSeconds) * time.Second, Schedule: sch.Name})
-	if end == 0 {
-		release()
-		return err
-	}
-	err = cmp.Or(err, changeSchedules(g, func(list []group.Schedule) []group.Schedule {
-		if i, found := indexOf(list, sch.Name); found {
-			list[i].Since, list[i].Last = now.UTC(), name
+	ctx, stopWaiting := context.WithCancel(ctx)
+	defer stopWaiting()
+	life := group.Lifetime{Keep: time.Duration(sch.ExpireSeconds) * time.Second, Schedule: sch.Name}
+	sealed, patience := false, time.AfterFunc(commitPatience, stopWaiting)
+	defer patience.Stop()
+	_, err = g.MakePoint(ctx, sch.Name+now.UTC().Format(stampLayout), func(ctx context.Context, name string) (ident.Seq, error) {
+		patience.Stop() // the hooks have their own time limit
+		defer patience.Reset(commitPatience)
+		end, err := g.Seal(ctx, name, sch.Consistent, life)
+		if end == 0 {
+			return 0, err
 		}
-		return list
-	}))
-	ctx, cancel := context.WithTimeout(ctx, commitPatience)
-	defer cancel()
-	_, _ = g.AwaitPoint(ctx, name, end, nil, release)
+		err = cmp.Or(err, changeSchedules(g, func(list []group.Schedule) []group.Schedule {
+			if i, found := indexOf(list, sch.Name); found {
+				list[i].Since, list[i].Last = now.UTC(), name
+			}
+			return list
+		}))
+		sealed = err == nil
+		return end, err
+	})
+	if sealed && ctx.Err() != nil {
+		return nil
+	}
 	return err
 }
 

@@ -158,7 +158,7 @@ func newestElsewhere(ctx context.Context, d *client.Client, st api.Status, f Fou
 		return nil, err
 	}
 	for _, g := range st.Groups {
-		if g.ID == present.ID || gatewayOf(g) != gatewayOf(present) {
+		if g.ID == present.ID || !sameGateway(g, present) {
 			continue
 		}
 		p, err := client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: g.ID, Time: f.Asked})
@@ -213,7 +213,7 @@ func isEarlier(st api.Status, p api.Snapshot, v api.SnapshotVolume) (earlier boo
 		return false
 	}
 	for _, present := range st.Volumes {
-		if present.Name != v.Name || !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Has(present) && gatewayOf(g) == gatewayOf(own) }) {
+		if present.Name != v.Name || !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Has(present) && sameGateway(g, own) }) {
 			continue
 		}
 		if appliance.SameVolume(present.ID, v.ID) {
@@ -222,4 +222,8 @@ func isEarlier(st api.Status, p api.Snapshot, v api.SnapshotVolume) (earlier boo
 		earlier = true
 	}
 	return earlier
+}
+
+func sameGateway(a, b api.Group) bool {
+	return (a.Gateway == nil) == (b.Gateway == nil) && (a.Gateway == nil || a.Gateway.Name == b.Gateway.Name)
 }
