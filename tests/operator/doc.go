@@ -8,7 +8,7 @@
 //   - No acknowledged write, volume or snapshot is gone or changed, unless a command names it.
 //   - A command that succeeds has done what it says. For example, the disks of a cutover hold every acknowledged write.
 //   - At most one site accepts a group's writes.
-//   - If a gateway's status is ok, a failover would yield every volume with its content.
+//   - If the status of either site is ok, a failover would yield every volume with its content.
 //
 // The model does not predict whether a command succeeds. Any subsequence of a sequence is therefore valid too, so a failing sequence
 // is shrunk by replaying parts of it. The result is printed as command lines.

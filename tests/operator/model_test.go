@@ -446,7 +446,7 @@ func (m *model) probeVolume(ctx context.Context, s *state, v *volume) (accepted 
 	return true, nil
 }
 
-// checkStatus checks that a gateway which uses standby disks is ok only if the provider has a disk for each of its volumes.
+// checkStatus checks that neither site is ok unless the provider has a disk for each volume of a gateway that uses standby disks.
 // probeVolume has compared the disks' content. The status may lag behind by a poll.
 func (m *model) checkStatus(ctx context.Context) error {
 	s := m.now
@@ -464,16 +464,17 @@ func (m *model) checkStatus(ctx context.Context) error {
 func (s *state) unrecoverable() error {
 	for _, v := range s.sortedVolumes() {
 		st := s.status[v.gateway]
-		if st.Health.State != api.HealthOK || readOnly(s.group(v.gateway, v.GroupID)) {
-			continue
-		}
 		i := slices.IndexFunc(s.failovers, func(f api.Failover) bool { return f.ID == v.GroupID })
-		if i < 0 {
+		gatewayOK, nodeOK := st.Health.State == api.HealthOK, i >= 0 && s.status[node].Health.State == api.HealthOK
+		switch {
+		case readOnly(s.group(v.gateway, v.GroupID)) || !gatewayOK && !nodeOK:
+			continue
+		case i < 0:
 			return violated(ruleStatus, "the provider has no point of %s", v.key())
 		}
 		onDisk := slices.ContainsFunc(s.failovers[i].Disks, func(d api.Disk) bool { return d.VolumeID == v.ID })
 		if !onDisk && (len(st.Disks) > 0 || !slices.Contains(s.failovers[i].Lacking, v.Name)) {
-			return violated(ruleStatus, "%s has no usable standby disk: %+v", v.key(), s.failovers[i])
+			return violated(ruleStatus, "%s has no usable standby disk; the gateway is ok: %v, the node: %v; %+v", v.key(), gatewayOK, nodeOK, s.failovers[i])
 		}
 	}
 	return nil
