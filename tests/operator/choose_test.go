@@ -144,13 +144,17 @@ func (c *chooser) volumeCommands(s *state, at target) []alternative {
 	}
 	back := api.RevertRequest{Volume: pick(c, []string{"", volume, volume, name}), Point: c.snapshotOf(s, at), Yes: c.percent(30), DiscardUnsent: c.percent(40)}
 	writable := when(readOnly(at.Group), 1, 4)
+	point, known := s.snapshots[snapshotKey{at.ID, back.Point}]
+	if len(point.Volumes) > 0 && back.Volume != "" && c.percent(80) {
+		back.Volume = pick(c, point.Volumes).Name
+	}
 	return []alternative{
 		{writable * when(len(at.Volumes) == 0, 6, 2), createVolume(gw, group, name)},
 		{writable, importVolume(gw, group, name, c.newFile(), c.percent(50))},
 		{writable, resizeVolume(gw, volume, int64(volumeBlocks+c.rng.IntN(8)-1)*blockBytes)},
 		{writable * 2, deleteVolume(gw, volume, c.percent(50))},
 		{writable * 3, moveVolume(gw, volume, prefer(c, groupNames[:2], groupNames))},
-		{writable * 5, revert(gw, group, back)},
+		{writable * when(known, 6, 1), revert(gw, group, back)},
 		{1, setWrites(gw, volume, pick(c, []string{api.WritesCached, api.WritesStable, "never"}))},
 		{1, setAccess(gw, volume)},
 		{writable * when(hasDisk, 1, 6), addDisk(gw, volume, file, pick(c, []string{"refuse", "resync"}))},

@@ -265,15 +265,15 @@ func (m *model) checkSnapshots(ctx context.Context, after *state, scope []comman
 	}
 	reread := true
 	for key, point := range after.snapshots { // in random order
-		known := m.points[pointID(point)]
-		if known != nil && !reread || !slices.Contains(snapshotNames, key.name) { // the names of automatic snapshots need not be unique
+		known, gateway := m.points[pointID(point)], after.reader(key.group)
+		if known != nil && !reread || gateway == "" || !slices.Contains(snapshotNames, key.name) { // the names of automatic snapshots need not be unique
 			continue
 		}
 		reread = reread && known == nil
 		found := map[string]content{}
 		for _, v := range point.Volumes {
 			var err error
-			if found[v.Name], err = m.w.readPoint(ctx, key.group, point, v); err != nil {
+			if found[v.Name], err = m.w.readPoint(ctx, gateway, key.group, point, v); err != nil {
 				return violated(ruleSnapshots, "%s@%s cannot be read: %v", v.Name, key.name, err)
 			}
 		}

@@ -147,10 +147,13 @@ func (w *world) attach(ctx context.Context, v *volume) (conn *nbd.Client, err er
 	return conn, nil
 }
 
-// readPoint reads a volume of a recovery point at the provider.
-func (w *world) readPoint(ctx context.Context, group string, point api.Snapshot, v api.SnapshotVolume) (c content, err error) {
+// readPoint reads a volume of a snapshot through a gateway. It reads as an export does, so that the gateway unpins the point again.
+func (w *world) readPoint(ctx context.Context, gateway, group string, point api.Snapshot, v api.SnapshotVolume) (c content, err error) {
 	err = eventually(ctx, func() error {
-		r, err := w.api(node).PointContent(ctx, group, point.Name, v.Name, 0, v.Size)
+		if _, err := w.api(gateway).PointRanges(ctx, group, point.Name, v.Name, 0); err != nil {
+			return err
+		}
+		r, err := w.api(gateway).PointContent(ctx, group, point.Name, v.Name, 0, v.Size)
 		if err != nil {
 			return err
 		}
@@ -160,4 +163,14 @@ func (w *world) readPoint(ctx context.Context, group string, point api.Snapshot,
 		return err
 	})
 	return c, err
+}
+
+// reader returns a gateway that has a group, preferably the one that may write to it, or "" if there is none.
+func (s *state) reader(group string) (found string) {
+	for _, gw := range gateways {
+		if g := s.group(gw, group); g.ID != "" && g.Health.State != api.HealthFailed && (found == "" || !readOnly(g)) {
+			found = gw
+		}
+	}
+	return found
 }
