@@ -77,7 +77,15 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 	if g, err := s.groups.Find(group); err == nil {
 		group = g.Path.ID().String() // after a restore, the name may refer to another group
 	}
-	r, err := s.readings.get(group+"/"+volume+"@"+point, func() (*reading, error) {
+	key := group + "/" + volume + "@" + point
+	if cluster.NewestAt(point) == point { // a name, which may have moved to another point since the last read
+		info, err := s.findPoint(ctx, group, point)
+		if err != nil {
+			return nil, err
+		}
+		key += "/" + string(info.GetPoint().GetDigest())
+	}
+	r, err := s.readings.get(key, func() (*reading, error) {
 		d, _, err := s.volumeAt(ctx, group, point, volume)
 		if err != nil {
 			return nil, err
