@@ -19,6 +19,6 @@ func TestContentFollowsTheName(t *testing.T) {
 		if err := content.ReadAt(got, 0); err != nil || got[0] != byte(i+1) {
 			t.Errorf("snapshot number %d holds %d: %v", i+1, got[0], err)
 		}
-		ok(s.points.NameSnapshot(ctx, "main", "latest", older))
+		ok(s.points.NameSnapshot(ctx, "main", "latest", api.SnapshotName{Name: older}))
 	}
 }
