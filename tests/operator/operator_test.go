@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -61,11 +62,18 @@ func TestRandomOperator(t *testing.T) {
 	}
 	tally := map[string]*outcomes{}
 	for ; left > 0 && !t.Failed(); left -= sequenceSteps {
-		choices := &chooser{rng: rand.New(rand.NewPCG(testenv.Seed(t), 0))}
-		n := min(left, sequenceSteps)
-		done, err := play(t, binary, tally, func(now *state, i int) (step, bool) { return choices.step(now, i), i < n })
+		operator, n, w := &chooser{rng: rand.New(rand.NewPCG(testenv.Seed(t), 0))}, min(left, sequenceSteps), &world{binary: binary}
+		done, err := w.play(t.Context(), n, operator.step, func(i int, s step, results []result) {
+			for i, r := range results {
+				count(tally, s.commands[i], r)
+			}
+			testenv.Progress(t, "%3d %v: %q", i+1, s, results)
+		})
 		if err != nil {
-			report(t, binary, done, err)
+			t.Errorf("step %d: %v\nthe logs and data directories are in %s", len(done), err, w.dir)
+			t.Errorf("the shortest sequence found that does this:\n%s", shortest(t, binary, done, err))
+		} else if err := os.RemoveAll(w.dir); err != nil {
+			t.Error(err)
 		}
 	}
 	for _, verb := range slices.Sorted(maps.Keys(tally)) {
@@ -76,36 +84,22 @@ func TestRandomOperator(t *testing.T) {
 // outcomes counts how the commands of one kind have ended, to show what a run has covered.
 type outcomes struct{ done, refused, other int }
 
-// play starts new daemons and runs the steps that next returns, until it returns false or a rule is violated. It returns the steps
-// that it has run.
-func play(t *testing.T, binary string, tally map[string]*outcomes, next func(now *state, i int) (step, bool)) (done []step, err error) {
-	w := &world{}
-	defer func() { err = w.close(err) }()
-	if err := w.start(t.Context(), binary); err != nil {
+// play starts the daemons, runs the n steps that next returns, and kills the daemons. It stops early if a rule is violated. It calls
+// ran after each step, and returns the steps that it has run.
+func (w *world) play(ctx context.Context, n int, next func(now *state, i int) step, ran func(i int, s step, results []result)) (done []step, err error) {
+	defer func() { err = errors.Join(err, w.stop()) }()
+	if err := w.start(ctx); err != nil {
 		return nil, err
 	}
 	m := newModel(w)
-	if m.now, err = w.observe(t.Context()); err != nil {
-		return nil, err
+	m.now, err = w.observe(ctx)
+	for i := 0; i < n && err == nil; i++ {
+		var results []result
+		done = append(done, next(m.now, i))
+		results, err = m.run(ctx, done[i])
+		ran(i, done[i], results)
 	}
-	for {
-		s, more := next(m.now, len(done))
-		if !more {
-			return done, nil
-		}
-		done = append(done, s)
-		began := time.Now()
-		results, err := m.run(t.Context(), s)
-		var texts []string
-		for i, r := range results {
-			texts = append(texts, r.String())
-			count(tally, s.commands[i], r)
-		}
-		testenv.Progress(t, "%3d %v: %s (%d ms)", len(done), s, strings.Join(texts, " & "), time.Since(began).Milliseconds())
-		if err != nil {
-			return done, err
-		}
-	}
+	return done, err
 }
 
 func count(tally map[string]*outcomes, c command, r result) {
@@ -122,15 +116,15 @@ func count(tally map[string]*outcomes, c command, r result) {
 	}
 }
 
-// report shrinks a sequence that has failed with err, and fails the test with the result.
-func report(t *testing.T, binary string, steps []step, err error) {
-	t.Errorf("step %d: %v", len(steps), err)
+// shortest shrinks a sequence that has failed with err, and returns its command lines.
+func shortest(t *testing.T, binary string, steps []step, err error) string {
 	ctx, cancel := context.WithTimeout(t.Context(), *shrinkTime)
 	defer cancel()
-	var first violation
-	if errors.As(err, &first) {
+	if first := (violation{}); errors.As(err, &first) {
 		steps = shrink(ctx, steps, func(part []step) []step {
-			done, err := play(t, binary, map[string]*outcomes{}, func(_ *state, i int) (step, bool) { return part[min(i, len(part)-1)], i < len(part) })
+			w := &world{binary: binary}
+			done, err := w.play(t.Context(), len(part), func(_ *state, i int) step { return part[i] }, func(int, step, []result) {})
+			testenv.Progress(t, "a replay of %d steps: %v", len(part), errors.Join(err, os.RemoveAll(w.dir)))
 			if again := (violation{}); errors.As(err, &again) && again.rule == first.rule {
 				return done
 			}
@@ -141,5 +135,5 @@ func report(t *testing.T, binary string, steps []step, err error) {
 	for _, s := range steps {
 		lines = append(lines, "    "+s.String())
 	}
-	t.Errorf("the shortest sequence found that does this:\n%s", strings.Join(lines, "\n"))
+	return strings.Join(lines, "\n")
 }

@@ -20,11 +20,12 @@ var gateways = []string{"gw1", "gw2"}
 
 // world is the daemons of one sequence. They are replaced only while no command runs.
 type world struct {
+	binary  string
 	dir     string // also has the disks and images that commands name
 	daemons map[string]*harness.Daemon
 }
 
-func (w *world) start(ctx context.Context, binary string) (err error) {
+func (w *world) start(ctx context.Context) (err error) {
 	w.daemons = map[string]*harness.Daemon{}
 	if w.dir, err = os.MkdirTemp("", "weir-operator-"); err != nil {
 		return err
@@ -46,7 +47,7 @@ func (w *world) start(ctx context.Context, binary string) (err error) {
 		if _, err := authority.Issue(w.path(name+".certs"), role, name, time.Now()); err != nil {
 			return err
 		}
-		spec := harness.Spec{Binary: binary, Args: append(args, "--admin", free, "--certs", w.path(name+".certs")), Data: w.path(name),
+		spec := harness.Spec{Binary: w.binary, Args: append(args, "--admin", free, "--certs", w.path(name+".certs")), Data: w.path(name),
 			Log: w.path(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + w.path("cache")}, MayFail: true}
 		d, err := spec.Start(ctx)
 		if err != nil {
@@ -80,8 +81,8 @@ func (w *world) restart(ctx context.Context, name string) error {
 	return w.awaitProvider(ctx)
 }
 
-// close kills the daemons. It removes their files unless the sequence has failed with err, which it then returns with their location.
-func (w *world) close(err error) error {
+// stop kills the daemons. It returns an error for each that has ended by itself.
+func (w *world) stop() (err error) {
 	for name, d := range w.daemons {
 		if !d.Alive() {
 			err = errors.Join(err, fmt.Errorf("%s has ended:\n%s", name, d.LogTail()))
@@ -89,10 +90,7 @@ func (w *world) close(err error) error {
 		d.Client.Close()
 		_ = d.Kill() // fails only if it has ended
 	}
-	if err != nil {
-		return fmt.Errorf("%w\nthe logs and data directories are in %s", err, w.dir)
-	}
-	return os.RemoveAll(w.dir)
+	return err
 }
 
 func (w *world) api(daemon string) *client.Client { return w.daemons[daemon].Client }

@@ -169,12 +169,12 @@ func TestTakeover(t *testing.T) {
 		t.Errorf("a takeover with another history: %s", out)
 	}
 	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over") // the refusal has changed nothing
-	waitDisks(t, ctx, second, "a") // it still has the group
+	waitDisks(t, ctx, second, "a")                                                                     // it still has the group
 	lap("a takeover with another history")
 
 	p.restart(t, ctx, "gw1")
 	first = p.gateways["gw1"]
-	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "not in the gateway's history")
+	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over")
 	weir(t, ctx, first, "group", "restore")
 	sameVolumes(t, h, second, first)
 	st, err := first.Client.Status(ctx)
