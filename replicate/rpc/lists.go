@@ -38,6 +38,9 @@ var listLimits = map[string]int{
 	"TogetherReply.groups":      MaxGroups,
 	"ReportReply.calls":         MaxGroups,
 	"GatewayCall.more":          MaxGatewayGroups,
+	"GatewayCall.policies":      MaxPolicyEntries,
+	"CallPolicy.exempt":         MaxPolicyEntries,
+	"GroupPolicy.exempt":        MaxPolicyEntries,
 	"PlacementReply.moving":     MaxGroups,
 	"DisksReply.disks":          1 << 16,
 	"GroupReport.pinned":        1 << 16,
@@ -55,6 +58,7 @@ var listLimits = map[string]int{
 	"EnrollReply.addresses":     2 * listedNodes, // a node that has moved may be listed twice
 	"HereReply.addresses":       2 * listedNodes,
 	"OpenSessionReply.volumes":  listedVolumes,
+	"Stuck.volumes":             listedVolumes,
 	"PointInfo.volumes":         listedVolumes,
 	"GroupStatus.volumes":       listedVolumes,
 	"ExplainPointReply.volumes": listedVolumes,
@@ -68,6 +72,7 @@ var listLimits = map[string]int{
 var cutLimits = map[string]int{
 	"RuleReply.drops":               1 << 14,
 	"GroupReport.gaps":              1 << 10,
+	"GroupReport.damaged":           1 << 10,
 	"NodeStatus.shortfalls":         1 << 4,
 	"NodeScrub.damages":             1 << 12,
 	"MendReply.damages":             1 << 12,
