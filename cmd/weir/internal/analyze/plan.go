@@ -19,11 +19,10 @@ func PlanCommand() *cobra.Command {
 	var asJSON bool
 	opt := plan.Options{}
 	c := &cobra.Command{
-		Use: "plan --trace FILE --link SPEED,...", Short: "What recorded work would do over links of other speeds", Args: cobra.NoArgs,
-		Long: "Takes a trace (weir trace record) with the sizes that packaging really made of each epoch, and says for each link what\n" +
-			"the lag would have been: the age of the oldest write of an epoch at its commit. Epochs are not merged in this, as they are\n" +
-			"in a gateway that lags, so a link that is too slow looks worse than it is. WHOLE BLOCKS is the longest lag if the\n" +
-			"blocks that hosts wrote were sent as they are.",
+		Use: "plan --trace FILE --link SPEED,...", Short: "Estimate the replication lag of a recorded workload at several link speeds", Args: cobra.NoArgs,
+		Long: "Reads a trace from weir trace record, and estimates the lag for each link: the age of an epoch's oldest write when the\n" +
+			"epoch is committed. A lagging gateway merges epochs and this estimate does not, so a link that is too slow looks worse\n" +
+			"than it is. WHOLE BLOCKS is the longest lag if the written blocks were sent unchanged.",
 		Example: "  weir plan --trace work.trace --link 10mbit,100mbit,1gbit --rpo 30s",
 		RunE: func(c *cobra.Command, _ []string) error {
 			answers, err := plan.File(file, links, opt)
@@ -37,11 +36,11 @@ func PlanCommand() *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&file, "trace", "", "the recorded work")
-	f.StringSliceVar(&links, "link", []string{"10mbit", "100mbit", "1gbit"}, "speeds of links")
-	f.DurationVar(&opt.Interval, "epoch", time.Second, "interval of sealing when the trace was recorded")
+	f.StringVar(&file, "trace", "", "trace `FILE` from weir trace record")
+	f.StringSliceVar(&links, "link", []string{"10mbit", "100mbit", "1gbit"}, "link speeds to compare")
+	f.DurationVar(&opt.Interval, "epoch", time.Second, "length of an epoch when the trace was recorded")
 	f.DurationVar(&opt.Objective, "rpo", 0, "recovery point objective (default: none)")
-	f.DurationVar(&opt.RoundTrip, "rtt", 0, "round trip of the link")
+	f.DurationVar(&opt.RoundTrip, "rtt", 0, "round-trip time of the link")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	_ = c.MarkFlagRequired("trace")
 	return c

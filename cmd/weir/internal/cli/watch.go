@@ -37,7 +37,7 @@ func addDefaultWatch(c *cobra.Command) {
 // AddWatch gives a command the flag --watch.
 func AddWatch(c *cobra.Command) {
 	w := &watcher{command: c.RunE, every: watchDefault}
-	c.Flags().DurationVarP(&w.every, "watch", "w", watchDefault, "show it again and again, after this `TIME` (default 2s), until interrupted; with --json one line each")
+	c.Flags().DurationVarP(&w.every, "watch", "w", watchDefault, "repeat at intervals of this `TIME` (default 2s) until interrupted; with --json, print one line each time")
 	f := c.Flags().Lookup("watch")
 	f.NoOptDefVal, f.DefValue = watchDefault.String(), "0s"
 	c.RunE = w.run

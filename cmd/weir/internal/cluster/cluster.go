@@ -25,7 +25,7 @@ import (
 // Command returns weir cluster.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "cluster", Short: "The provider cluster: init, join, status, remove"}
+	c := &cobra.Command{Use: "cluster", Short: "Manage the provider cluster"}
 	c.AddCommand(clusterInit(), clusterToken(), clusterJoin(), clusterTransfer(), clusterReplace(), clusterPlacement(), clusterAutopilot(), bucketCommand(&cli.Remote{}),
 		cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetCluster, nil, showCluster, &cobra.Command{Use: "status", Short: "Show the cluster and its nodes"})),
 		clusterRemove(r), clusterRevoke(), clusterCertificates(),
@@ -35,11 +35,11 @@ func Command() *cobra.Command {
 
 func clusterRemove(r *cli.Remote) *cobra.Command {
 	var in calls.RemoveNodeIn
-	c := cli.WithRemoteFlags(r, cli.FromCall(r, calls.RemoveNode, &in, showCluster, &cobra.Command{Use: "remove", Short: "Remove a provider from the cluster",
-		Long: "Removes a provider from the cluster. It is refused until enough of the other nodes have taken in what was committed:\n" +
-			"with --force, points that they lack may be lost with the next node that fails. Its certificate ends, except that the\n" +
-			"node may join again with it for an hour; weir cluster revoke ends that too."}))
-	c.Flags().BoolVar(&in.Force, "force", false, "even though too few other nodes have what it stores")
+	c := cli.WithRemoteFlags(r, cli.FromCall(r, calls.RemoveNode, &in, showCluster, &cobra.Command{Use: "remove", Short: "Remove a node from the cluster",
+		Long: "The command is refused until enough other nodes have ingested all committed data. With --force, recovery points that\n" +
+			"they lack can be lost when the next node fails.\n\n" +
+			"The node's certificate is revoked, but it can still be used to rejoin for an hour. To prevent that, use weir cluster revoke."}))
+	c.Flags().BoolVar(&in.Force, "force", false, "remove the node even if too few other nodes have its data")
 	return c
 }
 
@@ -56,11 +56,11 @@ func clusterInit() *cobra.Command {
 	var nodes, gateways []string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "init --data DIR --name NAME | --out DIR --nodes a,b,c", Short: "Begin a cluster: its authority and first certificates", Args: cobra.NoArgs,
-		Long: "With --data: makes DIR/certs for the first node of a new cluster, with the authority. Start it with\n" +
-			"weir provider --bootstrap; the other machines come in by weir cluster token and weir cluster join.\n\n" +
-			"With --out: makes DIR/ca with the authority of a new cluster, and DIR/NAME with the certificate of each node and\n" +
-			"gateway. Bring each machine its own folder and give it as --certs; keep DIR/ca offline, it is only needed to issue more.",
+		Use: "init --data DIR --name NAME | --out DIR --nodes a,b,c", Short: "Create the authority and the first certificates of a new cluster", Args: cobra.NoArgs,
+		Long: "With --data, the command creates DIR/certs for the first node, including the authority. Start that node with\n" +
+			"weir provider --bootstrap. Other nodes and gateways join through weir cluster token and weir cluster join.\n\n" +
+			"With --out, it creates the authority in DIR/ca, and a certificate in DIR/NAME for each node and gateway. Copy each\n" +
+			"directory to its computer and pass it as --certs. Keep DIR/ca offline; you need it only to issue and renew certificates.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if data != "" {
 				return initFirstNode(c, data, name, asJSON)
@@ -151,7 +151,7 @@ func showCluster(p *output.Printer, c api.Cluster) {
 
 // bucketCommand returns weir cluster bucket.
 func bucketCommand(r *cli.Remote) *cobra.Command {
-	return cli.WithRemoteFlags(r, &cobra.Command{Use: "bucket", Short: "Show the bucket of the store packs, and how a provider gets on with it", Args: cobra.NoArgs,
+	return cli.WithRemoteFlags(r, &cobra.Command{Use: "bucket", Short: "Show a node's S3 bucket, with its usage and errors", Args: cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (*api.Bucket, error) {
 			st, err := d.Status(c.Context())
 			if err != nil {

@@ -29,9 +29,9 @@ func clusterReplace() *cobra.Command {
 	r := &cli.Remote{}
 	var force, wait bool
 	c := &cobra.Command{
-		Use: "replace NODE", Short: "Remove a dead node and have other nodes take in what it had", Args: cobra.ExactArgs(1),
-		Long: "Removes a node that does not answer from the cluster. Its groups move to other nodes where there are enough; a machine\n" +
-			"that takes its place enters by weir cluster token and weir cluster join, under the same name or another.",
+		Use: "replace NODE", Short: "Remove a failed node, and copy its replicas to other nodes", Args: cobra.ExactArgs(1),
+		Long: "Removes an unreachable node from the cluster. Its groups move to other nodes, if there are enough. A replacement joins\n" +
+			"through weir cluster token and weir cluster join, under the same name or a new one.",
 		RunE: func(c *cobra.Command, args []string) error {
 			var p api.Placement
 			err := r.Do(func(d *client.Client) (err error) {
@@ -50,14 +50,14 @@ func clusterReplace() *cobra.Command {
 		},
 	}
 	r.AddFlags(c)
-	c.Flags().BoolVar(&force, "force", false, "even though it answers, or too few other nodes have what it stores")
-	c.Flags().BoolVar(&wait, "wait", false, "return when all groups are where they should be")
+	c.Flags().BoolVar(&force, "force", false, "remove the node even if it is online, or too few other nodes have its data")
+	c.Flags().BoolVar(&wait, "wait", false, "wait until all groups have their replicas")
 	return c
 }
 
 func clusterPlacement() *cobra.Command {
 	r := &cli.Remote{}
-	return cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetPlacement, nil, showPlacement, &cobra.Command{Use: "placement", Short: "Show the groups that are not yet on the nodes on which they should be"}))
+	return cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetPlacement, nil, showPlacement, &cobra.Command{Use: "placement", Short: "Show the groups whose replicas are still moving between nodes"}))
 }
 
 func showPlacement(p *output.Printer, v api.Placement) {
@@ -79,9 +79,9 @@ func clusterAutopilot() *cobra.Command {
 	var keep int64
 	c := &cobra.Command{
 		Use: "autopilot [--cleanup on|off] [--grace 1h] [--keep N]", Args: cobra.NoArgs,
-		Short: "Show or set whether nodes that do not answer are removed by themselves",
-		Long: "With cleanup on, the leader removes a node that has not answered for the grace time, as weir cluster replace does, as long\n" +
-			"as enough nodes that answer are left. It is off until it is set.",
+		Short: "Show or set the automatic removal of unreachable nodes",
+		Long: "With cleanup on, the leader removes a node that has been unreachable for the grace period, as weir cluster replace does,\n" +
+			"provided that enough online nodes remain. Cleanup is off by default.",
 	}
 	c.RunE = cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Autopilot, error) {
 		now, err := d.Autopilot(c.Context(), nil)
@@ -112,8 +112,8 @@ func clusterAutopilot() *cobra.Command {
 		p.Row("keep", fmt.Sprintf("%d nodes at least", a.Keep))
 	})
 	r.AddFlags(c)
-	c.Flags().StringVar(&cleanup, "cleanup", "", "on or off")
-	c.Flags().DurationVar(&grace, "grace", 0, "how long a node must not have answered")
-	c.Flags().Int64Var(&keep, "keep", 0, "nodes that are left at least; 0: as many as a group has replicas")
+	c.Flags().StringVar(&cleanup, "cleanup", "", "remove unreachable nodes automatically: on or off")
+	c.Flags().DurationVar(&grace, "grace", 0, "how long a node must be unreachable before it is removed")
+	c.Flags().Int64Var(&keep, "keep", 0, "minimum number of nodes to keep; 0 means the number of replicas")
 	return c
 }

@@ -34,19 +34,19 @@ const (
 
 // Command returns weir appliance.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "appliance", Short: "What the appliance's image does: set-up, console, updates",
-		Long: "What the appliance's image does at its start and at its console. For the image only."}
+	c := &cobra.Command{Use: "appliance", Short: "Set up and update the appliance image",
+		Long: "The appliance image runs these commands at boot and on its console. Only key and sign are useful on other systems."}
 	add := func(use, short, long string, args cobra.PositionalArgs, run func(ctx context.Context, c *cobra.Command, args []string) error) {
 		c.AddCommand(&cobra.Command{Use: use, Short: short, Long: long, Args: args,
 			RunE: func(c *cobra.Command, args []string) error { return run(c.Context(), c, args) }})
 	}
-	add("setup", "Take the data disk and the settings", "Reads a NoCloud seed, mounts the disk labelled weir-data below /var/lib/weir (formats one that is empty if the seed\n"+
-		"agrees), and leaves the settings where the services of the roles find them.", cobra.NoArgs, setUp)
-	add("welcome", "Ask by browser what the appliance shall be", "Serves the page of the first set-up at port 8480, and prints its address.", cobra.NoArgs, welcomePage)
-	add("console", "Talk to the person at the console", "Shows addresses and state on standard output, and does what is typed.", cobra.NoArgs, serveConsole)
-	add("confirm", "Keep the version on trial once its services are up", "Waits until the services are up, and makes the version that runs the current one. Restarts the machine, with the\n"+
-		"version before, if they are not up within ten minutes.", cobra.NoArgs, confirmVersion)
-	add("rollback", "Go back to the version before", "Makes the version before the current one; it runs after the next start.", cobra.NoArgs, rollBack)
+	add("setup", "Mount the data disk and install the settings", "Reads a NoCloud seed, mounts the disk labelled weir-data below /var/lib/weir (or formats an empty one, if the seed\n"+
+		"allows it), and installs the settings for the services.", cobra.NoArgs, setUp)
+	add("welcome", "Serve the web page for the first setup", "Serves the setup page on port 8480, and prints its address.", cobra.NoArgs, welcomePage)
+	add("console", "Run the console menu", "Shows the addresses and the status, and runs the commands that you type.", cobra.NoArgs, serveConsole)
+	add("confirm", "Confirm a new version once its services are up", "Waits until the services are up, and makes the running version permanent. If they are not up within ten\n"+
+		"minutes, it reboots into the previous version.", cobra.NoArgs, confirmVersion)
+	add("rollback", "Return to the previous version", "Selects the previous version for the next boot.", cobra.NoArgs, rollBack)
 	c.AddCommand(updateCommand(), keyCommand(), signCommand())
 	return c
 }

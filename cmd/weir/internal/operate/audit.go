@@ -22,7 +22,7 @@ func AuditCommand() *cobra.Command {
 	var since time.Duration
 	var failed bool
 	limit := 50
-	c := &cobra.Command{Use: "audit", Short: "Who changed what, from where; the newest first", Args: cobra.NoArgs,
+	c := &cobra.Command{Use: "audit", Short: "Show the audit log of changes, newest first", Args: cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.AuditEntry, error) {
 			q := url.Values{}
 			for name, v := range map[string]string{"who": who, "action": action, "target": target} {
@@ -41,12 +41,12 @@ func AuditCommand() *cobra.Command {
 	r.AddFlags(c)
 	cli.AddWatch(c)
 	p := c.Flags()
-	p.StringVar(&who, "who", "", "only of this user or token")
-	p.StringVar(&action, "action", "", "only this operation, for example createVolume")
-	p.StringVar(&target, "target", "", "only where the path contains this")
-	p.DurationVar(&since, "since", 0, "only of the last so long, for example 24h")
-	p.BoolVar(&failed, "failed", false, "only what was refused or failed, or has no outcome")
-	p.IntVar(&limit, "limit", limit, "how many")
+	p.StringVar(&who, "who", "", "show only entries of this user or token")
+	p.StringVar(&action, "action", "", "show only this operation, for example createVolume")
+	p.StringVar(&target, "target", "", "show only entries whose API path contains this text")
+	p.DurationVar(&since, "since", 0, "show only entries that are newer than this, for example 24h")
+	p.BoolVar(&failed, "failed", false, "show only operations that were refused, failed, or have no recorded result")
+	p.IntVar(&limit, "limit", limit, "maximum number of entries")
 	return c
 }
 
@@ -74,7 +74,7 @@ func EventsCommand() *cobra.Command {
 	var group string
 	c := &cobra.Command{
 		Use:   "events",
-		Short: "Follow what happens, until interrupted",
+		Short: "Print events as they happen, until interrupted",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			d, err := r.Connect()
@@ -105,6 +105,6 @@ func EventsCommand() *cobra.Command {
 		},
 	}
 	r.AddFlags(c)
-	c.Flags().StringVar(&group, "group", "", "only what concerns this `GROUP`")
+	c.Flags().StringVar(&group, "group", "", "show only the events of this `GROUP`")
 	return c
 }

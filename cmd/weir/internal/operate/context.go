@@ -15,10 +15,11 @@ import (
 
 // ContextCommand returns weir context.
 func ContextCommand() *cobra.Command {
-	c := &cobra.Command{Use: "context", Short: "Names for daemons that you steer: list, use, add, remove",
-		Long: "A context is the address of a daemon, how its certificate is known, and the file with your token for it. They are in\n" +
-			"weir/contexts.yaml in your configuration folder, mode 0600. What a command talks to is, in this order: --context;\n" +
-			"--admin or --data; WEIR_CONTEXT; WEIR_ADMIN or WEIR_DATA; the current context; the daemon on this machine."}
+	c := &cobra.Command{Use: "context", Short: "Manage saved connections to daemons",
+		Long: "A context holds a daemon's address, its certificate or fingerprint, and the path of your token file. Contexts are stored in\n" +
+			"weir/contexts.yaml in your configuration directory.\n\n" +
+			"A command uses the first of these that is set: --context; --admin or --data; WEIR_CONTEXT; WEIR_ADMIN or WEIR_DATA;\n" +
+			"the current context; the daemon on this computer."}
 	c.AddCommand(contextList(), contextUse(), contextAdd(), contextRemove())
 	return c
 }
@@ -80,7 +81,7 @@ func contextUse() *cobra.Command {
 			}
 			return withContexts(true, func(s *contexts.Set) error { return s.Use(name) })
 		}}
-	c.Flags().BoolVar(&none, "none", false, "have no current context")
+	c.Flags().BoolVar(&none, "none", false, "unset the current context")
 	return c
 }
 
@@ -88,9 +89,9 @@ func contextAdd() *cobra.Command {
 	var in contexts.Context
 	var replace, use bool
 	c := &cobra.Command{Use: "add NAME --admin ADDRESS [--fingerprint SHA256 | --ca FILE] [--token-file FILE]",
-		Short: "Give a daemon a name", Args: cobra.ExactArgs(1),
-		Long: "Give a daemon a name. The first context that is added becomes the current one. The daemon is not asked: try it with\n" +
-			"weir status --context NAME.",
+		Short: "Save a daemon's address and credentials under a name", Args: cobra.ExactArgs(1),
+		Long: "Saves a daemon's address and credentials under a name. The first context that you add becomes the current one.\n" +
+			"The command does not contact the daemon. To test the context, run: weir status --context NAME",
 		RunE: func(_ *cobra.Command, args []string) error {
 			in.Name = args[0]
 			for _, file := range []*string{&in.CAFile, &in.TokenFile} {
@@ -117,17 +118,17 @@ func contextAdd() *cobra.Command {
 		}}
 	f := c.Flags()
 	f.StringVar(&in.Admin, "admin", "", "`ADDRESS` of the daemon: HOST:PORT or a URL")
-	f.StringVar(&in.Fingerprint, "fingerprint", "", "`SHA256` of its certificate, as it prints it at its start")
-	f.StringVar(&in.CAFile, "ca", "", "`FILE` with its certificate, or that of an authority, instead")
+	f.StringVar(&in.Fingerprint, "fingerprint", "", "`SHA256` fingerprint of the daemon's certificate, which it prints at startup")
+	f.StringVar(&in.CAFile, "ca", "", "`FILE` with the daemon's certificate or its CA, instead of --fingerprint")
 	f.StringVar(&in.TokenFile, "token-file", "", "`FILE` with your token")
-	f.BoolVar(&replace, "replace", false, "take it instead of one of the same name")
+	f.BoolVar(&replace, "replace", false, "replace a context of the same name")
 	f.BoolVar(&use, "use", false, "make it the current one")
 	_ = c.MarkFlagRequired("admin") // the flag exists
 	return c
 }
 
 func contextRemove() *cobra.Command {
-	return &cobra.Command{Use: "remove CONTEXT", Short: "Forget a context; its token file stays", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "remove CONTEXT", Short: "Remove a context, but not its token file", Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return withContexts(true, func(s *contexts.Set) error { return s.Remove(args[0]) })
 		}}

@@ -23,10 +23,10 @@ func DoctorCommand() *cobra.Command {
 	var asJSON, strict bool
 	opt := doctor.Options{}
 	c := &cobra.Command{
-		Use: "doctor", Short: "Look at this machine: kernel, limits, ports, clock, disk, certificates, permissions", Args: cobra.NoArgs,
-		Long: "Looks at the machine that it runs on, whether a daemon runs or not; run it as the daemon's user. It writes a small file\n" +
-			"beside the data, to see how fast the disk syncs, and removes it. Exits with 1 when something is wrong that Weir can not\n" +
-			"work with, with --strict also for warnings.",
+		Use: "doctor", Short: "Check this computer's kernel, limits, ports, clock, disk, certificates and permissions", Args: cobra.NoArgs,
+		Long: "Run it as the daemon's user. The daemon does not have to be running. To measure how fast the disk syncs, the command\n" +
+			"writes a small file in the data directory and removes it again.\n\n" +
+			"The exit code is 1 if it finds an error, and with --strict also if it finds a warning.",
 		Example: "  weir doctor --data /var/lib/weir --peer p1.example:8480",
 		RunE: func(c *cobra.Command, _ []string) error {
 			opt.Config = config.Default()
@@ -78,7 +78,7 @@ func SupportCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var to string
 	c := &cobra.Command{
-		Use: "support-bundle", Short: "Gather state, configuration, events, metrics and goroutines into one archive, without secrets", Args: cobra.NoArgs,
+		Use: "support-bundle", Short: "Collect status, configuration, events, metrics and stack traces in an archive without secrets", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			d, err := r.Connect()
 			if err != nil {

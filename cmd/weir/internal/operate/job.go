@@ -18,7 +18,7 @@ import (
 // JobCommand returns weir job.
 func JobCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "job", Short: "Long work that goes on by itself: start, list, show, wait, cancel"}
+	c := &cobra.Command{Use: "job", Short: "Manage long operations that run in the daemon"}
 	r.AddFlags(c)
 	c.AddCommand(jobStart(r), jobWait(r),
 		&cobra.Command{Use: "list", Short: "List jobs, the newest first", Args: cobra.NoArgs,
@@ -26,7 +26,7 @@ func JobCommand() *cobra.Command {
 				return d.Jobs(c.Context())
 			}, showJobs)},
 		cli.FromCall(r, calls.GetJob, nil, showJob, &cobra.Command{Use: "show", Short: "Show a job with its log"}),
-		&cobra.Command{Use: "cancel JOB", ValidArgsFunction: cli.Complete(cli.RunningJobs), Short: "Ask a job to end", Args: cobra.ExactArgs(1),
+		&cobra.Command{Use: "cancel JOB", ValidArgsFunction: cli.Complete(cli.RunningJobs), Short: "Cancel a job", Args: cobra.ExactArgs(1),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
 				return d.CancelJob(c.Context(), args[0])
 			}, func(p *output.Printer, j api.Job) { p.Line("job %s is asked to end", j.ID) })})
@@ -36,7 +36,7 @@ func JobCommand() *cobra.Command {
 func jobStart(r *cli.Remote) *cobra.Command {
 	query := map[string]*string{}
 	c := &cobra.Command{Use: "start verify|scrub|verify-disk|fill|diff|import|cutover [OF]",
-		Short: "Begin long work and print its job: OF is a volume, disk, clone or group", Args: cobra.RangeArgs(1, 2),
+		Short: "Start a job and print its ID; OF is a volume, disk, clone or group", Args: cobra.RangeArgs(1, 2),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
 			of := ""
 			if len(args) > 1 {
@@ -56,15 +56,15 @@ func jobStart(r *cli.Remote) *cobra.Command {
 			}
 			return d.Background(c.Context(), args[0], of, q)
 		}, func(p *output.Printer, j api.Job) { p.Line("%s", j.ID) })}
-	for name, doc := range map[string]string{"from": "diff: the earlier point", "to": "diff: the later point (default: now)", "rate": "scrub: bytes per second",
-		"source": "import: NBD URI or path at the gateway", "group": "import: `GROUP` of the volume"} {
+	for name, doc := range map[string]string{"from": "diff: the earlier recovery point", "to": "diff: the later recovery point (default: now)", "rate": "scrub: bytes per second",
+		"source": "import: NBD URI, or path on the gateway", "group": "import: `GROUP` of the volume"} {
 		query[name] = c.Flags().String(name, "", doc)
 	}
 	return c
 }
 
 func jobWait(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "wait JOB", ValidArgsFunction: cli.Complete(cli.RunningJobs), Short: "Wait for a job; the exit code says how it ended", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "wait JOB", ValidArgsFunction: cli.Complete(cli.RunningJobs), Short: "Wait for a job, and exit with the code of its result", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			var j api.Job

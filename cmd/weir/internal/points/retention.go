@@ -21,9 +21,10 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 	var week bool
 	c := &cobra.Command{
 		Use: "retention [VOLUME]", Short: "Show the retention rule of a volume's group, or set it", Args: cobra.MaximumNArgs(1),
-		Long: "Without a --keep flag, shows the rule. With any, replaces the whole rule: what is not given is 0. All 0 keeps every\n" +
-			"point. A point stays if one part of the rule keeps it; named and locked points, the head, and points that a disk shows or that\n" +
-			"are served stay anyway. Hours, days, weeks (from Monday), months and years are those of UTC.",
+		Long: "Without a --keep flag, the command shows the rule. With one, it replaces the whole rule, and the other counts become 0.\n" +
+			"If all are 0, every recovery point is kept.\n\n" +
+			"A recovery point stays if any part of the rule keeps it. Snapshots, locked and served points, the newest point, and points\n" +
+			"that a standby disk holds always stay. Hours, days, weeks (from Monday), months and years are in UTC.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.RetentionPlan, error) {
 			group, err := lookup.GroupByVolume(c, d, args)
 			if err != nil {
@@ -47,15 +48,15 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 	f := c.Flags()
 	f.String("group", "", cli.GroupHelp)
 	k := &in.Retention
-	f.Uint32Var(&k.Last, "keep-last", 0, "keep the newest `N` points")
-	f.Uint32Var(&k.Minutely, "keep-minutely", 0, "keep the newest point of each of the newest `N` minutes that have any")
-	f.Uint32Var(&k.Hourly, "keep-hourly", 0, "the same for hours")
-	f.Uint32Var(&k.Daily, "keep-daily", 0, "the same for days")
-	f.Uint32Var(&k.Weekly, "keep-weekly", 0, "the same for weeks")
-	f.Uint32Var(&k.Monthly, "keep-monthly", 0, "the same for months")
-	f.Uint32Var(&k.Yearly, "keep-yearly", 0, "the same for years")
+	f.Uint32Var(&k.Last, "keep-last", 0, "keep the newest `N` recovery points")
+	f.Uint32Var(&k.Minutely, "keep-minutely", 0, "keep one recovery point for each of the last `N` minutes that have any")
+	f.Uint32Var(&k.Hourly, "keep-hourly", 0, "keep one recovery point for each of the last `N` hours that have any")
+	f.Uint32Var(&k.Daily, "keep-daily", 0, "keep one recovery point for each of the last `N` days that have any")
+	f.Uint32Var(&k.Weekly, "keep-weekly", 0, "keep one recovery point for each of the last `N` weeks that have any")
+	f.Uint32Var(&k.Monthly, "keep-monthly", 0, "keep one recovery point for each of the last `N` months that have any")
+	f.Uint32Var(&k.Yearly, "keep-yearly", 0, "keep one recovery point for each of the last `N` years that have any")
 	f.BoolVar(&week, "default", false, "set the default rule, which reaches back a week")
-	f.BoolVar(&in.DryRun, "dry-run", false, "only show which points the rule would drop")
+	f.BoolVar(&in.DryRun, "dry-run", false, "only show which recovery points the rule would delete")
 	return c
 }
 

@@ -44,7 +44,7 @@ func WaitCommand() *cobra.Command {
 		}
 	})
 	c := &cobra.Command{
-		Use: "wait VOLUME | wait --group GROUP | wait --all", Short: "Wait until what was written so far is committed and on every disk", Args: cobra.MaximumNArgs(1),
+		Use: "wait VOLUME | wait --group GROUP | wait --all", Short: "Wait until all earlier writes are committed and on every standby disk", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch group := c.Flags().Changed("group"); {
 			case len(args) == 1 && !all && !group:
@@ -58,7 +58,7 @@ func WaitCommand() *cobra.Command {
 	r.AddFlags(c)
 	c.Flags().DurationVar(&limit, "timeout", 0, "give up after this time (default: never)")
 	c.Flags().String("group", "", "wait for all volumes of this `GROUP`")
-	c.Flags().BoolVar(&all, "all", false, "wait for all volumes, but for those of groups that were cut over")
+	c.Flags().BoolVar(&all, "all", false, "wait for all volumes, except those of groups that were cut over")
 	return c
 }
 

@@ -31,11 +31,11 @@ type attachFlags struct {
 func attachCommand(r *cli.Remote) *cobra.Command {
 	f := &attachFlags{}
 	c := &cobra.Command{
-		Use: "attach VOLUME|VOLUME@POINT [--device /dev/nbdN|auto]", Short: "Make a volume a block device of this machine, or say how other machines attach it", Args: cobra.ExactArgs(1),
-		Long: "With --device, the Linux kernel of this machine attaches the volume through its NBD client; that takes root and the\n" +
-			"module nbd. The device stays when the command ends. With --stay the command goes on, and connects again what breaks:\n" +
-			"then requests wait for a gateway that is restarted.\n\n" +
-			"Without --device, it is printed how Linux, QEMU, Windows and ESXi attach the volume.",
+		Use: "attach VOLUME|VOLUME@POINT [--device /dev/nbdN|auto]", Short: "Attach a volume to this host, or print how other hosts attach it", Args: cobra.ExactArgs(1),
+		Long: "Without --device, the command prints how to attach the volume from Linux, QEMU, Windows and ESXi.\n\n" +
+			"With --device, it attaches the volume through the NBD client of the Linux kernel, which needs root and the module nbd.\n" +
+			"The device remains after the command ends. With --stay, the command keeps running and restores broken connections,\n" +
+			"so that requests wait while the gateway restarts.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if f.Device == "" {
 				return cli.Call(r, attachInstructions, showInstructions)(c, args)
@@ -44,12 +44,12 @@ func attachCommand(r *cli.Remote) *cobra.Command {
 		},
 	}
 	p := c.Flags()
-	p.StringVar(&f.Device, "device", "", "`/dev/nbdN`, or auto for one that is free")
-	p.StringVar(&f.address, "nbd", "", "`ADDRESS` of the NBD server: HOST:PORT or unix:/PATH (default: what the daemon says)")
-	p.IntVar(&f.Connections, "connections", 4, "connections, 1 to 16")
-	p.DurationVar(&f.Timeout, "timeout", 30*time.Second, "for a request on one connection, whole seconds; then it is sent on another")
-	p.DurationVar(&f.Reconnect, "reconnect", 5*time.Minute, "that requests wait for a new connection when none is left, whole seconds; then they fail")
-	p.BoolVar(&f.stay, "stay", false, "go on, and connect again what breaks")
+	p.StringVar(&f.Device, "device", "", "`/dev/nbdN`, or auto for the first free device")
+	p.StringVar(&f.address, "nbd", "", "`ADDRESS` of the NBD server: HOST:PORT or unix:/PATH (default: ask the daemon)")
+	p.IntVar(&f.Connections, "connections", 4, "number of connections, 1 to 16")
+	p.DurationVar(&f.Timeout, "timeout", 30*time.Second, "time after which a request is resent on another connection, in whole seconds")
+	p.DurationVar(&f.Reconnect, "reconnect", 5*time.Minute, "how long requests wait for a new connection before they fail, in whole seconds")
+	p.BoolVar(&f.stay, "stay", false, "keep running, and restore broken connections")
 	return c
 }
 
@@ -132,11 +132,11 @@ func attachError(err error) error {
 func detachCommand() *cobra.Command {
 	var force bool
 	c := &cobra.Command{
-		Use: "detach /dev/nbdN", Short: "End a block device of this machine that weir volume attach has made", Args: cobra.ExactArgs(1),
-		Long: "What was written to the device is on stable storage before it ends. A device that is mounted is refused.",
+		Use: "detach /dev/nbdN", Short: "Remove a block device that weir volume attach created on this host", Args: cobra.ExactArgs(1),
+		Long: "The command flushes all writes to the device first. It refuses a device that is mounted.",
 		RunE: func(_ *cobra.Command, args []string) error { return attachError(attach.Detach(args[0], force)) },
 	}
-	c.Flags().BoolVar(&force, "force", false, "even if it is mounted; what is not written yet is lost")
+	c.Flags().BoolVar(&force, "force", false, "detach the device even if it is mounted; unwritten data is lost")
 	return c
 }
 
