@@ -131,6 +131,10 @@ func (s *Store) LowerPriority() {
 		return
 	}
 	runtime.LockOSThread()
+	// The system call returns 20 minus the niceness. A process that was started with a lower priority keeps it.
+	if priority, err := unix.Getpriority(unix.PRIO_PROCESS, unix.Gettid()); err == nil && 20-priority >= s.Opt.Nice {
+		return
+	}
 	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), s.Opt.Nice); err != nil {
 		s.Opt.Logger.Warn("replica: lower the priority of a worker", "err", err)
 	}
