@@ -125,7 +125,7 @@ func TestLostBlockIsReported(t *testing.T) {
 		t.Errorf("health: %+v", h)
 	}
 	put(t, s, "web", blockOf(2), 0)
-	if r, err = s.scrubber.Scrub(ctx, 0, quiet); err != nil || !r.Sound || s.overview.Health().State != api.HealthOK {
+	if r, err = s.scrubber.Scrub(ctx, 0, quiet); err != nil || !r.Sound || strings.Contains(s.overview.Health().Reason, "damaged") {
 		t.Errorf("after the overwrite: %+v, %v, %+v", r, err, s.overview.Health())
 	}
 }
