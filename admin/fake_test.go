@@ -107,7 +107,7 @@ func (f *fake) Status() api.Status {
 	defer f.mu.Unlock()
 	s := api.Status{Version: "1", Role: api.RoleAll, Now: time.Now(), Health: h,
 		Groups: []api.Group{{Name: "main", ID: "g1", Replication: "on", LagSeconds: 1.5,
-			Wire: api.Wire{HostBytes: 1 << 20, SentBytes: 1 << 12}, Committed: api.Point{End: 7}}}}
+			Wire: api.Wire{HostBytes: 1 << 20, CommittedBytes: 1 << 20, SentBytes: 1 << 12, PackBytes: 1 << 12}, Committed: api.Point{End: 7}}}}
 	for _, v := range f.volumes {
 		s.Volumes = append(s.Volumes, v)
 	}

@@ -415,7 +415,7 @@ func TestPage(t *testing.T) {
 	f := newFake()
 	s, h := start(t, f, true)
 	body := get(t, h.URL+"/")
-	if !strings.Contains(body, "Make the first one") || !strings.Contains(body, "256.0\u00a0:\u00a01") {
+	if !strings.Contains(body, "Create the first one") || !strings.Contains(body, "256.0\u00a0:\u00a01") {
 		t.Errorf("page of an empty system lacks the next step or the ratio: %s", body)
 	}
 	f.mu.Lock()
