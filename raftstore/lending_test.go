@@ -41,7 +41,7 @@ func (c *testCluster) borrowingGateway(name string, size int64, change func(*own
 		c.t.Fatal(err)
 	}
 	c.t.Cleanup(func() { _ = client.Close() })
-	remote := &ownGroup{replicate.NewRemote(client), ident.NewUUID().String(), name}
+	remote := &ownGroup{replicate.NewRemote(client), "g-" + ident.NewUUID().String(), name}
 	var provider replicate.Provider = remote
 	if change != nil {
 		provider = change(remote)

@@ -50,8 +50,7 @@ func mayOpen(s *meta.State, c Call) error {
 	if r.GetGatewayName() != name {
 		return fmt.Errorf("%w: gateway %s asks for a session as %.64q", rpc.ErrDenied, name, r.GetGatewayName())
 	}
-	id, err := ident.ParseUUID(r.GetGroupName())
-	if err == nil && string(id[:]) != string(r.GetGroup()) || strings.Contains(r.GetGroupName(), "/") {
+	if _, err := ident.ParseUUID(r.GetGroupName()); err == nil || strings.Contains(r.GetGroupName(), "/") {
 		return fmt.Errorf("%w: the group name %.64q could be mistaken for another group's UUID or full name", rpc.ErrDenied, r.GetGroupName())
 	}
 	g, err := findGroup(s, r.GetGroup())

@@ -34,7 +34,7 @@ func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
 
 func TestGroupNameCannotPassForAnotherGroup(t *testing.T) {
 	id := ident.NewUUID()
-	for name, want := range map[string]error{"main": ErrNoObject, id.String(): ErrNoObject, "gb/main": rpc.ErrDenied, ident.NewUUID().String(): rpc.ErrDenied} {
+	for name, want := range map[string]error{"main": ErrNoObject, "gb/main": rpc.ErrDenied, id.String(): rpc.ErrDenied} {
 		c := Call{Caller: meta.Subject{Role: Gateway, Name: "a"}, Request: &rpc.OpenSessionRequest{Group: id[:], GatewayName: "a", GroupName: name}}
 		if err := mayOpen(meta.New(), c); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", name, err, want)
