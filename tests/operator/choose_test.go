@@ -211,7 +211,8 @@ func (c *chooser) siteCommands(s *state, at target) []alternative {
 	for _, name := range at.Volumes {
 		places[name] = c.newFile()
 	}
-	idle := plan.State != "" && plan.State != api.FailoverStandby // no gateway has the group
+	there := s.group(other, at.ID)
+	idle := failedOver(plan) || at.Moved && (there.ID == "" || readOnly(there)) // no gateway has the group
 	lost, migrating := readOnly(at.Group), at.Migration == "following" || at.Migration == "fenced"
 	restore := api.GroupAct{Act: api.ActRestore, From: full, Disks: c.disksOf(plan)}
 	return []alternative{

@@ -372,7 +372,7 @@ func (m *model) probe(ctx context.Context, s *state) error {
 		refusing = nil
 		writers := map[string]string{}
 		for _, f := range s.failovers {
-			if f.State != api.FailoverStandby {
+			if failedOver(f) {
 				writers[f.ID] = "the standby site"
 			}
 		}
@@ -465,7 +465,8 @@ func (s *state) unrecoverable() error {
 	for _, v := range s.sortedVolumes() {
 		st := s.status[v.gateway]
 		i := slices.IndexFunc(s.failovers, func(f api.Failover) bool { return f.ID == v.GroupID })
-		gatewayOK, nodeOK := st.Health.State == api.HealthOK, i >= 0 && s.status[node].Health.State == api.HealthOK
+		// The node cannot know of a volume whose creation is held up by a quota, until the group's lag exceeds its RPO.
+		gatewayOK, nodeOK := st.Health.State == api.HealthOK, i >= 0 && s.status[node].Health.State == api.HealthOK && !overQuota(s.group(node, v.GroupID))
 		switch {
 		case readOnly(s.group(v.gateway, v.GroupID)) || !gatewayOK && !nodeOK:
 			continue

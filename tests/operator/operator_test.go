@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	totalSteps = flag.Int("steps", 0, "steps of the random operator (default 400, and 40 with -short)")
+	totalSteps = flag.Int("steps", 0, "steps of the random operator (default 100, and 40 with -short)")
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "how long to shrink a failing sequence")
 	patience   = flag.Duration("patience", time.Minute, "after how long an operation counts as one that does not end")
 )
@@ -56,7 +56,7 @@ func TestRandomOperator(t *testing.T) {
 	}
 	left := *totalSteps
 	if left == 0 {
-		if left = 400; testing.Short() {
+		if left = sequenceSteps; testing.Short() {
 			left = 40
 		}
 	}

@@ -97,6 +97,11 @@ func (s *state) group(daemon, id string) api.Group {
 
 func readOnly(g api.Group) bool { return len(g.Choices) > 0 }
 
+// failedOver does not count a cutover, which the provider shows only after the gateway's next report.
+func failedOver(f api.Failover) bool {
+	return f.State == api.FailoverFenced || f.State == api.FailoverDone
+}
+
 // overQuota reports whether a quota may hold up the commits of a group.
 func overQuota(g api.Group) bool { return g.Quota != nil && g.Quota.Bytes > 0 }
 
@@ -116,7 +121,7 @@ func (s *state) facts() (facts []string) {
 		exists[v.GroupID+v.ID] = exists[v.GroupID+v.ID] || !readOnly(s.group(v.gateway, v.GroupID))
 	}
 	for _, f := range s.failovers {
-		add("the provider has %s as %s, in state %s, with a quota: %v", f.ID, f.Name, f.State, overQuota(s.group(node, f.ID)))
+		add("the provider has %s as %s, failed over: %v, with a quota: %v", f.ID, f.Name, failedOver(f), overQuota(s.group(node, f.ID)))
 		for key, point := range s.snapshots {
 			if key.group == f.ID {
 				add("snapshot %s of %s is point %d", key.name, f.Name, point.Point.End)

@@ -81,7 +81,11 @@ func (s *Service) detachDisks(ctx context.Context, g *group.Group, v *intercept.
 	if !slices.ContainsFunc(disks, func(d api.Disk) bool { return d.VolumeID == v.ID().String() }) {
 		return err
 	}
-	if _, err := g.SealAndCommit(ctx); err != nil {
+	err = g.UnlessRefused(ctx, func(ctx context.Context) error {
+		_, err := g.SealAndCommit(ctx)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	if _, err := g.Cluster.Refresh(ctx); err != nil {
