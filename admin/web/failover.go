@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -25,6 +26,11 @@ type gatewayFailover struct {
 	Open          []failoverView // those that can still be failed over
 	NeedsForce    bool
 	Admin         bool
+}
+
+// HasChoice reports whether the form can fail over any group. The others need a new disk first.
+func (g gatewayFailover) HasChoice() bool {
+	return slices.ContainsFunc(g.Open, func(f failoverView) bool { return len(f.Blocking()) == 0 })
 }
 
 // failoverView is a group on the failover page.

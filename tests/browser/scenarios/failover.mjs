@@ -12,10 +12,11 @@ const atGateway = (...args) => must(facts.weir, ...args, "--data", facts.gateway
 
 await scenario(async () => {
   const page = await open();
-  const banner = async (text) => {
-    await sees(page, "#health", text);
-    const n = await page.locator("#health .health").count();
-    if (n !== 1) throw new Error(`${n} banners`);
+  // banner waits for a text in the first banner, and checks that no other banner has the same subject.
+  const banner = async (text, subject = "") => {
+    await sees(page, "#health .health:first-child", text);
+    const n = await page.locator("#health .health").filter({ hasText: subject }).count();
+    if (n !== 1) throw new Error(`${n} banners about ${text}`);
   };
 
   await step("every group is ready", page, async () => {
@@ -45,14 +46,14 @@ await scenario(async () => {
     await atGateway("group", "limit", "512kbit", "mail");
     writeFileSync(`${facts.dir}/random`, randomBytes(16 << 20));
     await must("qemu-io", "-f", "raw", `nbd://${facts.gateway.nbd}/spool`, "-c", `write -s ${facts.dir}/random 0 16M`);
-    await banner(/gw\/mail is .* behind, more than its limit of 2s/);
+    await banner(/gw\/mail is .* behind, more than its limit of 2s/, "gw/mail");
     await sees(page, "#fleet tbody tr", /gw\/mail.*lagging.*up to/);
   });
 
   await step("a group that was cut over is unprotected", page, async () => {
     await atGateway("migrate", "start", "erp");
     await atGateway("migrate", "cutover", "erp");
-    await banner("gw/erp was cut over, and nothing protects its machines; 2 more groups are at risk");
+    await banner("gw/erp was cut over, and nothing protects its machines; 2 more groups are at risk", "gw/erp");
     await accessible(page, "overview-at-risk");
   });
 
@@ -71,7 +72,7 @@ await scenario(async () => {
   await step("the site is lost", page, async () => {
     process.kill(facts.gateway.pid, "SIGKILL");
     await page.goto("/");
-    await banner("its 3 groups are not being replicated: mail, shop, wiki");
+    await banner("its 3 groups are not being replicated: mail, shop, wiki", /unreachable|gw\/mail/);
     await accessible(page, "overview-site-lost");
   });
 

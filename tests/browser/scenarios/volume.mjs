@@ -71,7 +71,7 @@ await scenario(async () => {
     await accessible(page, "overview-busy");
   });
 
-  await step("when the host stops, the group is in step without a reload", page, async () => {
+  await step("when the host stops, the group is in sync without a reload", page, async () => {
     fio.child.kill("SIGINT");
     await fio.done;
     await sees(page, ".word", "In sync");
