@@ -20,9 +20,7 @@ func TestReusedNameDoesNotHideALockedPoint(t *testing.T) {
 	locked := s.points()[0]
 	weir(t, s.ctx, node, "group", "lock", "main", "30", "--quota", "250M")
 
-	later := time.Now().Add(2 * time.Second).Truncate(time.Second)
-	timeLike := later.Format("2006-01-02T15:04:05")
-	testenv.Until(t, "the time is in the past", func() bool { return time.Now().After(later) })
+	timeLike := passSecond(t).Format("2006-01-02T15:04:05")
 	s.write(3)
 	s.weir("snapshot", "create", "web@"+timeLike)
 	if out, err := harness.Run(s.ctx, weirBinary, "snapshot", "export", "web@"+timeLike, image, "--admin", node.Addresses.Admin); err == nil ||
@@ -53,13 +51,18 @@ func TestReusedNameDoesNotHideALockedPoint(t *testing.T) {
 			t.Errorf("snapshot %s: %v\n%s", args, err, out)
 		}
 	}
-	later = time.Now().Add(time.Second).Truncate(time.Second)
-	testenv.Until(t, "the time is in the past", func() bool { return time.Now().After(later) })
-	now := later.Format(time.DateTime)
+	now := passSecond(t).Format(time.DateTime)
 	if out, err := harness.Run(s.ctx, weirBinary, "snapshot", "export", "web@"+now, image, "--admin", node.Addresses.Admin); err == nil ||
 		!strings.Contains(out, "for the locked point") {
 		t.Errorf("a time after both groups' points: %v\n%s", err, out)
 	}
 	weir(t, s.ctx, node, "snapshot", "export", byUUID, image)
 	run(t, s.ctx, "qemu-io", "-f", "raw", "-c", "read -P 1 0 1M", image)
+}
+
+// passSecond returns the present second once it has ended. As a POINT, that time selects the newest point made so far, and no later one.
+func passSecond(t *testing.T) time.Time {
+	second := time.Now().Truncate(time.Second)
+	testenv.Until(t, "the second has ended", func() bool { return time.Since(second) > time.Second })
+	return second
 }
