@@ -22,6 +22,7 @@ type Source interface {
 	MigrationReader
 	Status(ctx context.Context) (api.Status, error)
 	StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error)
+	AbortMigration(ctx context.Context, group string) (api.Migration, error)
 	Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error)
 }
 
@@ -158,7 +159,7 @@ func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 		fb.reportText("gateway " + f.Holder + " hands the group over")
 		fb.handoverBegan, fb.handoverFrom = time.Now(), f.Holder
 		if err := handOver(ctx, fb.source, f.Group); err != nil {
-			return fmt.Errorf("handing over at gateway %s: %w", f.Holder, err)
+			return fmt.Errorf("this gateway keeps following the group, but the handover at gateway %s has failed: %w", f.Holder, err)
 		}
 		_, _ = fb.gateway.StartFailback(ctx, fb.group, api.FailbackStart{}) // makes the gateway check now, not at its next poll
 	}
@@ -189,18 +190,22 @@ func checkSource(ctx context.Context, source Source, f api.Failback) error {
 }
 
 // handOver cuts over the group with this UUID without a destination, so that another gateway can take it. It resumes a handover that
-// has already begun.
+// has already begun, and aborts one that it has started if the cutover is rolled back.
 func handOver(ctx context.Context, source Source, group string) error {
 	m, err := source.Migration(ctx, group)
+	started := false
 	switch {
 	case errors.Is(err, api.ErrNotFound), err == nil && (m.State == "done" || m.State == "aborted"):
 		_, err = source.StartMigration(ctx, group, api.MigrationStart{Handover: true})
+		started = true
 	case err == nil && !m.Handover:
 		return api.Advise(fmt.Errorf("%w: another migration is active there", api.ErrConflict), "end it there first: weir migrate abort")
 	}
 	if err != nil {
 		return err
 	}
-	_, err = source.Cutover(ctx, group, nil)
+	if _, err = source.Cutover(ctx, group, nil); err != nil && started {
+		_, _ = source.AbortMigration(ctx, group) // refused if the cutover has passed its point of no return, or is still running
+	}
 	return err
 }

@@ -16,6 +16,7 @@ type sites struct {
 	migration    *api.Migration
 	cutOver      bool
 	stopped      bool
+	refusal      error // of the cutover
 }
 
 type home struct{ *sites }
@@ -65,7 +66,12 @@ func (s standby) StartMigration(_ context.Context, _ string, in api.MigrationSta
 }
 
 func (s standby) Cutover(context.Context, string, func(api.Progress)) (api.Migration, error) {
-	s.cutOver = true
+	s.cutOver = s.refusal == nil
+	return *s.migration, s.refusal
+}
+
+func (s standby) AbortMigration(context.Context, string) (api.Migration, error) {
+	s.migration.State = "aborted"
 	return *s.migration, nil
 }
 
@@ -104,6 +110,16 @@ func TestFailbackRefusesWrongCutover(t *testing.T) {
 		}
 		if want := s.standbyGroup == "other"; s.stopped != want {
 			t.Errorf("%s: the failback was stopped: %v, want %v", name, s.stopped, want)
+		}
+	}
+}
+
+// A handover that is rolled back leaves no migration at the source, unless an operator had started it there.
+func TestFailbackAbortsItsOwnMigration(t *testing.T) {
+	for want, before := range map[string]*api.Migration{"aborted": nil, "following": {Handover: true, State: "following"}} {
+		s := &sites{standbyGroup: "moved", migration: before, refusal: api.ErrConflict}
+		if _, _, err := failBack(t, s); !errors.Is(err, api.ErrConflict) || s.migration.State != want {
+			t.Errorf("error %v, and the migration is %q, want %q", err, s.migration.State, want)
 		}
 	}
 }

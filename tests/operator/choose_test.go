@@ -213,7 +213,7 @@ func (c *chooser) siteCommands(s *state, at target) []alternative {
 	}
 	there := s.group(other, at.ID)
 	idle := failedOver(plan) || at.Moved && (there.ID == "" || readOnly(there)) // no gateway has the group
-	lost, migrating := readOnly(at.Group), at.Migration == "following" || at.Migration == "fenced"
+	lost, migrating := readOnly(at.Group), migrating(at.Group)
 	restore := api.GroupAct{Act: api.ActRestore, From: full, Disks: c.disksOf(plan)}
 	return []alternative{
 		{when(migrating || lost, 1, 10), startMigration(gw, group, start)},

@@ -97,6 +97,8 @@ func (s *state) group(daemon, id string) api.Group {
 
 func readOnly(g api.Group) bool { return len(g.Choices) > 0 }
 
+func migrating(g api.Group) bool { return g.Migration == "following" || g.Migration == "fenced" }
+
 // failedOver does not count a cutover, which the provider shows only after the gateway's next report.
 func failedOver(f api.Failover) bool {
 	return f.State == api.FailoverFenced || f.State == api.FailoverDone
@@ -112,8 +114,8 @@ func (s *state) facts() (facts []string) {
 	exists := map[string]bool{}
 	for _, gw := range gateways {
 		for _, g := range s.status[gw].Groups {
-			add("group %s/%s is %s, read-only %v, migration %q, mode %s, weight %d", gw, g.Name, g.ID, readOnly(g) && len(g.Volumes) > 0,
-				g.Migration, g.Mode.Mode, g.Weight)
+			add("group %s/%s is %s, read-only %v, migrating %v, mode %s, weight %d", gw, g.Name, g.ID, readOnly(g) && len(g.Volumes) > 0,
+				migrating(g), g.Mode.Mode, g.Weight)
 		}
 	}
 	for _, v := range s.volumes {
