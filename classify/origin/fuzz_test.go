@@ -3,7 +3,9 @@ package origin
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/weirstor/weir/classify/fs"
@@ -82,6 +84,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, which byte, patches []byte) {
 		view := images[int(which)%len(images)].patched(patches)
 		checkUnused(t, view)
+		checkWalk(t, view)
 		tree, err := Read(context.Background(), view, int64(len(view)))
 		if err != nil {
 			t.Fatal(err)
@@ -121,5 +124,44 @@ func checkUnused(t *testing.T, view memView) {
 		if outside := unused.Without(fs.Ranges{{Len: int64(len(view))}}); err != nil || len(outside) > 0 {
 			t.Fatalf("unused beyond the volume: %v, %v", outside, err)
 		}
+	}
+}
+
+// reader is a Visitor that reads the metadata and the first byte of each file.
+type reader struct{}
+
+func (reader) Skip(string, error) {}
+
+func (reader) Visit(name string, file *FileAt) error {
+	if !filepath.IsLocal(name) {
+		return fmt.Errorf("%q leads outside the tree", name)
+	}
+	if _, err := file.Xattrs(); err != nil || file.Inode.Type == fs.Dir {
+		return err
+	}
+	if file.Inode.Type == fs.Symlink {
+		_, err := file.Readlink()
+		return err
+	}
+	c, err := file.Content()
+	if err != nil || len(c.DataRanges()) == 0 {
+		return err
+	}
+	return c.ReadAt(make([]byte, 1), c.DataRanges()[0].Off)
+}
+
+// checkWalk requires that damage makes Walk skip files, and never fail.
+func checkWalk(t *testing.T, view memView) {
+	files, err := OpenFiles(t.Context(), view, int64(len(view)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	files.IgnoreJournal = true
+	root, err := files.Find(t.Context(), "/")
+	if root != nil {
+		err = files.Walk(t.Context(), root, reader{})
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }
