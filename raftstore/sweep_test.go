@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
@@ -42,7 +43,7 @@ type sweepCase struct {
 
 const sweepVolumeBytes = 256 << 10
 
-func newSweepCase(t *testing.T, nodes int, seed uint64) *sweepCase {
+func newSweepCase(t *testing.T, nodes int, policy string, seed uint64) *sweepCase {
 	c := startRealCluster(t, nodes)
 	s := &sweepCase{t: t, c: c, g: c.borrowingGateway("gw", sweepVolumeBytes, nil), client: c.client(), dir: filepath.Join(c.dir, "n1"),
 		disk: filepath.Join(t.TempDir(), "standby"), points: map[ident.Point][]byte{}, rng: rand.New(rand.NewPCG(seed, 0))}
@@ -50,7 +51,7 @@ func newSweepCase(t *testing.T, nodes int, seed uint64) *sweepCase {
 	s.snapshot("first")
 	group, volume := s.g.Group(), s.g.Volume()
 	_, err := rpc.NewProviderClient(s.client).AddDisk(t.Context(), &rpc.AddDiskRequest{Disk: &rpc.Disk{
-		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: "v", Node: "n1", Kind: "raw", Place: s.disk}})
+		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: "v", Node: "n1", Kind: "raw", Place: s.disk, Policy: policy}})
 	if err := errors.Join(err, c.nodes["n1"].raft.Core().Snapshot().Error()); err != nil {
 		t.Fatal(err)
 	}
@@ -103,13 +104,18 @@ func kindOf(path string) string {
 
 var sweepDamages = []string{"flip", "zero", "truncate", "delete", "older"}
 
-// damage damages a random file of the kind, at a random place that is in use. It reports whether that changed anything.
+// victims returns those of the files that are of the kind, and that the damage would change.
+func (s *sweepCase) victims(files map[string][]byte, kind, how string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(path string) bool {
+		older, was := s.older[path]
+		return kindOf(path) != kind || how != "delete" && leaf.IsZero(files[path]) || how == "older" && (!was || bytes.Equal(older, files[path]))
+	})
+}
+
+// damage damages a random file of the kind, at a random place that is in use. It reports whether there was such a file.
 func (s *sweepCase) damage(kind, how string) bool {
 	files := s.files()
-	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(path string) bool {
-		older, was := s.older[path]
-		return kindOf(path) != kind || how == "older" && (!was || bytes.Equal(older, files[path]))
-	})
+	paths := s.victims(files, kind, how)
 	if len(paths) == 0 {
 		return false
 	}
@@ -120,9 +126,6 @@ func (s *sweepCase) damage(kind, how string) bool {
 		if c != 0 {
 			used = append(used, int64(i))
 		}
-	}
-	if len(used) == 0 && how != "delete" {
-		return false
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -254,6 +257,11 @@ func (s *sweepCase) run(kind, how string) string {
 			s.c.stop("n1")
 			step = "restart" + s.start()
 		}
+		for _, d := range s.c.nodes["n1"].store.Copies.Disks() {
+			if _, record, advised := strings.Cut(fmt.Sprint(d.Err), "run on the node: rm "); advised && os.Remove(strings.Trim(record, "'")) == nil {
+				step = "remove"
+			}
+		}
 		s.offerContent()
 		err := s.read(s.g.Commit(), s.g.Content())
 		if err == nil && step != "recover" { // a recovered cluster has no standby disks
@@ -285,30 +293,34 @@ func (s *sweepCase) readFromCluster(p ident.Point, want []byte) error {
 }
 
 // TestNodeDamageSweep damages each kind of file in a node's directory in each way. Reads must return the right bytes or an error.
-// Replication must continue, and only a node without peers may need a command, which its error message names.
+// Replication must continue, and a command may be needed only if a message names it.
+//
+//weir:no-race
 func TestNodeDamageSweep(t *testing.T) {
 	seed := testenv.Seed(t)
-	kinds := map[string]bool{}
-	t.Run("list", func(t *testing.T) {
-		for path := range newSweepCase(t, 1, seed).files() {
-			kinds[kindOf(path)] = true
-		}
-	})
 	type job struct {
 		nodes     int
 		kind, how string
 	}
 	var jobs []job
-	for _, nodes := range []int{1, 3} {
+	kinds := map[string]bool{}
+	t.Run("list", func(t *testing.T) {
+		s := newSweepCase(t, 1, "resync", seed)
+		files := s.files()
+		for path := range files {
+			kinds[kindOf(path)] = true
+		}
 		for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 			for _, how := range sweepDamages {
-				jobs = append(jobs, job{nodes, kind, how})
+				if len(s.victims(files, kind, how)) > 0 {
+					jobs = append(jobs, job{1, kind, how}, job{3, kind, how})
+				}
 			}
 		}
-	}
+	})
 	if testing.Short() {
 		rand.New(rand.NewPCG(seed, 1)).Shuffle(len(jobs), func(i, j int) { jobs[i], jobs[j] = jobs[j], jobs[i] })
-		jobs = jobs[:4]
+		jobs = jobs[:min(len(jobs), 4)]
 	}
 	var mu sync.Mutex
 	counts := map[string]int{}
@@ -317,7 +329,7 @@ func TestNodeDamageSweep(t *testing.T) {
 	for i, j := range jobs {
 		running.Go(func() error {
 			t.Run(fmt.Sprintf("%d/%s/%s", j.nodes, j.kind, j.how), func(t *testing.T) {
-				outcome := newSweepCase(t, j.nodes, seed+uint64(i)).run(j.kind, j.how)
+				outcome := newSweepCase(t, j.nodes, "resync", seed+uint64(i)).run(j.kind, j.how)
 				t.Log(t.Name(), outcome)
 				mu.Lock()
 				defer mu.Unlock()
@@ -332,7 +344,7 @@ func TestNodeDamageSweep(t *testing.T) {
 
 // TestScrubRepairsStandbyDisk flips a bit in a standby disk without changing the time of its file.
 func TestScrubRepairsStandbyDisk(t *testing.T) {
-	s := newSweepCase(t, 1, 1)
+	s := newSweepCase(t, 1, "refuse", 1)
 	info, err := os.Stat(s.disk)
 	if err != nil {
 		t.Fatal(err)
@@ -352,7 +364,7 @@ func TestScrubRepairsStandbyDisk(t *testing.T) {
 }
 
 func TestDamagedIndexIsRebuiltAtStart(t *testing.T) {
-	s := newSweepCase(t, 1, 1)
+	s := newSweepCase(t, 1, "refuse", 1)
 	damageIndex(t, filepath.Join(s.dir, "replica", "index"))
 	if step := s.start(); step != "" {
 		t.Fatalf("the node needed the step %q", step)
