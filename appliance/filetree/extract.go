@@ -23,16 +23,20 @@ type Result struct {
 	Warnings []string
 }
 
-// Extract creates the archive's top entry at the path to, which must not exist, and the other entries below it. With plain, it
+// ErrNeedsPreserve reports an entry that is created only together with metadata: a device, or a top entry that is neither a file nor
+// a directory. A script that expects a file would otherwise read whatever the guest has pointed it to on this machine.
+var ErrNeedsPreserve = errors.New("only --preserve restores it")
+
+// Extract creates the archive's top entry at the path to, which must not exist, and the other entries below it. Without preserve, it
 // restores only names, content and links, and the files are private to the caller. The files are on stable storage when it returns
 // without an error. After an error, the files that are complete remain, in a directory that is private to the caller.
-func Extract(r *Reader, to string, plain bool) (Result, error) {
+func Extract(r *Reader, to string, preserve bool) (Result, error) {
 	to = filepath.Clean(to)
 	parent, err := os.OpenFile(filepath.Dir(to), unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return Result{}, err
 	}
-	x := &extractor{archive: r, to: to, plain: plain, buf: make([]byte, copyBytes)}
+	x := &extractor{archive: r, to: to, preserve: preserve, buf: make([]byte, copyBytes)}
 	err = x.run(parent)
 	for _, d := range x.open {
 		err = errors.Join(err, d.file.Close())
@@ -47,7 +51,7 @@ func Extract(r *Reader, to string, plain bool) (Result, error) {
 type extractor struct {
 	archive  *Reader
 	to       string
-	plain    bool
+	preserve bool
 	buf      []byte
 	top      string    // Path of the top entry
 	open     []openDir // from the top down to the current directory
@@ -106,7 +110,7 @@ func (x *extractor) add(e *Entry) error {
 	}
 	err := x.create(x.open[len(x.open)-1].file, name, e)
 	if e.Type != Dir && unsupported(err) {
-		x.result.Skipped = append(x.result.Skipped, fmt.Sprintf("%q: cannot be created here: %v", x.local(e), err))
+		x.result.Skipped = append(x.result.Skipped, fmt.Sprintf("%q: not created: %v", x.local(e), err))
 		return nil
 	}
 	return err
@@ -117,7 +121,7 @@ func validName(name string) bool { return name != "" && name != "." && name != "
 // unsupported reports whether an error concerns only one file, such as a device that needs root, or a name that the target
 // file system does not allow or does not distinguish from another.
 func unsupported(err error) bool {
-	for _, errno := range []error{unix.EPERM, unix.EACCES, unix.EOPNOTSUPP, unix.ENAMETOOLONG, unix.EILSEQ, unix.EINVAL, unix.EEXIST, unix.ENOENT, unix.EMLINK, unix.EFBIG} {
+	for _, errno := range []error{ErrNeedsPreserve, unix.EPERM, unix.EACCES, unix.EOPNOTSUPP, unix.ENAMETOOLONG, unix.EILSEQ, unix.EINVAL, unix.EEXIST, unix.ENOENT, unix.EMLINK, unix.EFBIG} {
 		if errors.Is(err, errno) {
 			return true
 		}
@@ -135,7 +139,7 @@ func (x *extractor) leave() error {
 }
 
 func (x *extractor) restoreMetadata(f *os.File, e *Entry) {
-	if !x.plain {
+	if x.preserve {
 		x.metadata.apply(f, e, x.local(e))
 	}
 }
@@ -181,7 +185,7 @@ func (x *extractor) createDir(dir *os.File, name string, e *Entry) error {
 
 // dropInherited removes the ACLs that the top entry has inherited from its directory, and would pass on to the others.
 func (x *extractor) dropInherited(f *os.File) {
-	if len(x.open) == 0 && !x.plain {
+	if len(x.open) == 0 && x.preserve {
 		removeACLs(f)
 	}
 }
@@ -244,6 +248,10 @@ var nodeTypes = map[Type]uint32{CharDevice: unix.S_IFCHR, BlockDevice: unix.S_IF
 // createSpecial creates a symbolic link, a device or a FIFO.
 func (x *extractor) createSpecial(dir *os.File, name string, e *Entry) (err error) {
 	switch kind, known := nodeTypes[e.Type]; {
+	case !x.preserve && e.Type == Symlink && len(x.open) == 0:
+		err = fmt.Errorf("it is a symbolic link to %q, and %w", e.Link, ErrNeedsPreserve)
+	case !x.preserve && known && (e.Type != FIFO || len(x.open) == 0):
+		err = fmt.Errorf("it is a device or a FIFO, and %w", ErrNeedsPreserve)
 	case e.Type == Symlink:
 		err = unix.Symlinkat(e.Link, int(dir.Fd()), name)
 	case !known:

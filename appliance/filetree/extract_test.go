@@ -42,7 +42,7 @@ func TestExtractStaysInside(t *testing.T) {
 				t.Fatal(err)
 			}
 			before, _ := os.Stat(secret)
-			result, err := Extract(NewReader(bytes.NewReader(encode(t, entries...))), filepath.Join(dir, "out"), false)
+			result, err := Extract(NewReader(bytes.NewReader(encode(t, entries...))), filepath.Join(dir, "out"), true)
 			if err == nil && len(result.Skipped) == 0 {
 				t.Errorf("nothing is reported: %+v", result)
 			}
@@ -58,11 +58,11 @@ func TestExtractStaysInside(t *testing.T) {
 func TestExtractReplacesNothingAndLeavesNoPartialFile(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "out")
 	archive := encode(t, Entry{Path: "f", Type: File, Mode: 0o4755, Size: 4096, Data: []target.Range{{Len: 4096}}})
-	if _, err := Extract(NewReader(bytes.NewReader(archive[:2048])), to, true); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, err := Extract(NewReader(bytes.NewReader(archive[:2048])), to, false); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("a truncated archive gives %v", err)
 	}
 	for _, want := range []error{nil, os.ErrExist} {
-		if _, err := Extract(NewReader(bytes.NewReader(archive)), to, true); !errors.Is(err, want) {
+		if _, err := Extract(NewReader(bytes.NewReader(archive)), to, false); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
@@ -81,7 +81,7 @@ func TestMemoryDoesNotGrowWithFiles(t *testing.T) {
 		w := NewWriter(out)
 		out.CloseWithError(errors.Join(w.Add(Entry{Path: "f", Type: File, Size: size, Data: []target.Range{{Off: size / 2, Len: data}}}, letters{}), w.Close()))
 	}()
-	result, err := Extract(NewReader(in), to, true)
+	result, err := Extract(NewReader(in), to, false)
 	in.Close()
 	runtime.ReadMemStats(&after)
 	if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || result.Bytes != data || allocated > data/8 {
@@ -89,5 +89,21 @@ func TestMemoryDoesNotGrowWithFiles(t *testing.T) {
 	}
 	if info, err := os.Stat(to); err != nil || info.Size() != size || info.Sys().(*syscall.Stat_t).Blocks*512 > 2*data {
 		t.Errorf("the file is %+v, %v", info, err)
+	}
+}
+
+// Without preserve, no device is created, and the top entry never leads to another file.
+func TestSpecialFilesNeedPreserve(t *testing.T) {
+	to := filepath.Join(t.TempDir(), "out")
+	for _, kind := range []Type{Symlink, CharDevice, BlockDevice, FIFO} {
+		_, err := Extract(NewReader(bytes.NewReader(encode(t, Entry{Path: "f", Type: kind, Link: "other"}))), to, false)
+		if _, statErr := os.Lstat(to); !errors.Is(err, ErrNeedsPreserve) || statErr == nil {
+			t.Fatalf("type %c gives %v", kind, err)
+		}
+	}
+	tree := encode(t, Entry{Path: "d", Type: Dir, Mode: 0o777}, Entry{Path: "d/device", Type: CharDevice}, Entry{Path: "d/link", Type: Symlink, Link: "other"})
+	result, err := Extract(NewReader(bytes.NewReader(tree)), to, false)
+	if info, statErr := os.Stat(to); err != nil || statErr != nil || result.Files != 2 || len(result.Skipped) != 1 || info.Mode().Perm() != 0o700 {
+		t.Errorf("restored %+v as %+v: %v, %v", result, info, err, statErr)
 	}
 }

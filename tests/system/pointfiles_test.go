@@ -53,6 +53,9 @@ func TestPointFiles(t *testing.T) {
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the file has %d bytes, want the %d that were written: %v", len(got), len(want), err)
 	}
+	if info, err := os.Stat(to); err != nil || info.Mode() != 0o600 {
+		t.Errorf("without --preserve the file is %+v, %v", info, err)
+	}
 
 	if out := weir(t, ctx, d, "snapshot", "ls", "-l", "v@before", "/home"); !regexp.MustCompile(`(?s)-rwxr-xr-- .* caf\\xe9\n.*link -> with space`).MatchString(out) {
 		t.Errorf("the long list is:\n%s", out)
@@ -61,7 +64,7 @@ func TestPointFiles(t *testing.T) {
 		t.Errorf("the listed name leads to %q", out)
 	}
 	home, archive := filepath.Join(dir, "home"), filepath.Join(dir, "home.tar")
-	weir(t, ctx, d, "snapshot", "get", "v@before", "/home", "--out", home)
+	weir(t, ctx, d, "snapshot", "get", "v@before", "/home", "--preserve", "--out", home)
 	got, err = os.ReadFile(filepath.Join(home, "link", "report.pdf"))
 	if info, statErr := os.Stat(filepath.Join(home, "caf\xe9")); err != nil || statErr != nil || !bytes.Equal(got, want) || info.Mode() != 0o754 {
 		t.Errorf("the restored directory has %d bytes and %+v: %v, %v", len(got), info, err, statErr)

@@ -213,7 +213,7 @@ func TestRestoredTreeEqualsOriginal(t *testing.T) {
 			want := describeTree(t, filepath.Join(mounted, "top"), withUnix)
 
 			restored := filepath.Join(target, c.name)
-			result, err := filetree.Extract(filetree.NewReader(bytes.NewReader(archive)), restored, false)
+			result, err := filetree.Extract(filetree.NewReader(bytes.NewReader(archive)), restored, true)
 			if err != nil || result.Files != len(want) || len(result.Skipped)+len(result.Warnings) > 0 {
 				t.Fatalf("restored %+v of %d files: %v", result, len(want), err)
 			}
@@ -255,7 +255,7 @@ func TestUnreadableFilesAreListed(t *testing.T) {
 
 	restored := filepath.Join(t.TempDir(), "restored")
 	archive := archiveOf(t, image, "/")
-	result, err := filetree.Extract(filetree.NewReader(bytes.NewReader(archive)), restored, true)
+	result, err := filetree.Extract(filetree.NewReader(bytes.NewReader(archive)), restored, false)
 	must(t, err)
 	want := []string{`"/broken": entries are missing`, `"/cleared": cannot be read`, `"/data": the machine mounts "/dev/sdb1"`,
 		`"/encrypted": cannot be read: it is encrypted`, `"/loop/again": cannot be read`, `"/names": entries are missing`}

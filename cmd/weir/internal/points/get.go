@@ -23,9 +23,9 @@ import (
 
 // getFlags holds the flags of weir snapshot get.
 type getFlags struct {
-	remote                    *cli.Remote
-	out                       string
-	tar, plain, ignoreJournal bool
+	remote                       *cli.Remote
+	out                          string
+	tar, preserve, ignoreJournal bool
 }
 
 // restored is the result of weir snapshot get.
@@ -41,11 +41,12 @@ func getFileCommand(r *cli.Remote) *cobra.Command {
 	g := &getFlags{remote: r}
 	c := &cobra.Command{
 		Use: "get VOLUME@POINT PATH", ValidArgsFunction: cli.Complete(cli.PointNames, cli.FreeText), Short: "Restore a file or a directory from a point",
-		Long: "Restores a file or a directory tree to --out, which must not exist yet. From ext4 and XFS it restores owners, modes, times,\n" +
-			"links, holes, devices, ACLs and extended attributes; owners and devices need root. From NTFS it restores content and times.\n\n" +
+		Long: "Restores a file or a directory tree to --out, which must not exist yet. The files belong to you, and only you can read them.\n" +
+			"With --preserve they get their original owners, modes, times, ACLs and extended attributes; owners and devices need root.\n" +
+			"From NTFS, only the times are preserved. A tar archive always has all metadata.\n\n" +
 			"Files that are encrypted, compressed or damaged are skipped and listed, and the exit code is then 1. Mount a clone of the\n" +
 			"point to get them.\n\n" + lookup.PointHelp,
-		Example: "  weir snapshot get web@monday /etc/nginx\n  weir snapshot get web@14:00 /etc/motd --out -\n" +
+		Example: "  weir snapshot get web@monday /etc/nginx --preserve\n  weir snapshot get web@14:00 /etc/motd --out -\n" +
 			"  weir snapshot get web@monday /var/www --tar --out www.tar",
 		Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -55,15 +56,12 @@ func getFileCommand(r *cli.Remote) *cobra.Command {
 	f := c.Flags()
 	f.StringVarP(&g.out, "out", "o", "", "`FILE|DIR` to create, or - for the standard output (default: the same name in the current directory)")
 	f.BoolVar(&g.tar, "tar", false, "write a tar archive")
-	f.BoolVar(&g.plain, "no-preserve", false, "do not restore owners, modes, times and extended attributes; the files are private to you")
+	f.BoolVarP(&g.preserve, "preserve", "p", false, "also restore owners, modes, times, devices and extended attributes")
 	f.BoolVar(&g.ignoreJournal, "ignore-journal", false, "read even if the file system's journal cannot be replayed; recently changed files may be wrong")
 	return c
 }
 
 func (g *getFlags) run(c *cobra.Command, d *client.Client, args []string) error {
-	if g.tar && g.plain {
-		return fmt.Errorf("%w: --no-preserve does not apply to --tar", exit.ErrUsage)
-	}
 	at, err := lookup.Read(c, d, args[0])
 	if err != nil {
 		return err
@@ -115,7 +113,7 @@ func (g *getFlags) defaultOut(volume, file string) string {
 func (g *getFlags) save(c *cobra.Command, archive io.Reader, out string) (filetree.Result, error) {
 	switch {
 	case !g.tar:
-		return filetree.Extract(filetree.NewReader(archive), out, g.plain)
+		return filetree.Extract(filetree.NewReader(archive), out, g.preserve)
 	case out == "-":
 		return filetree.Copy(c.OutOrStdout(), archive)
 	}
@@ -132,6 +130,9 @@ func (g *getFlags) save(c *cobra.Command, archive io.Reader, out string) (filetr
 
 // incomplete explains what a failed restore has left behind.
 func (g *getFlags) incomplete(out string, err error) error {
+	if errors.Is(err, filetree.ErrNeedsPreserve) {
+		return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = fmt.Errorf("the daemon ended the transfer early, and its log says why: %w", err)
 	}
