@@ -91,6 +91,8 @@ func Recovery(g api.Group, p Protection) api.Recovery {
 			"start the gateway with --replication on")
 	case g.Replication != "on" || len(g.Choices) > 0:
 		return set(api.RecoveryUnprotected, api.RuleReadOnly, "replication of group "+name+" has stopped", g.Health.Action)
+	case g.Quota != nil && g.Quota.Full:
+		return set(api.RecoveryUnprotected, api.RuleQuota, "group "+name+" has reached its quota, so the provider accepts no new points", api.QuotaAction(name))
 	case unreadable:
 		return set(api.RecoveryUnprotected, api.FaultNodeLacks, "the newest recovery points of group "+name+" cannot be read, because data at the provider is damaged",
 			api.Step("check the disks of the provider nodes; the gateway resends the affected blocks automatically. To repair from other nodes", "weir scrub"))

@@ -53,6 +53,7 @@ func TestRecoveryAtAProvider(t *testing.T) {
 		"swap is exempt":        {func(s *site) { s.disks, s.shop.Contact.Policy.Exempt = s.disks[:1], [][]byte{testID(4)} }, api.RecoveryReady, "", "nothing", "ready"},
 		"a disk in conflict":    {func(s *site) { s.disks[0].State = "conflict" }, api.RecoveryStandbyFailed, api.RuleConflict, "nothing", "1/2"},
 		"unreadable points":     {func(s *site) { s.shop.Number, s.shop.Stuck = 9, &rpc.Stuck{Number: 7, Known: 9} }, api.RecoveryUnprotected, api.FaultNodeLacks, unknown, "ready"},
+		"at its quota":          {func(s *site) { s.shop.QuotaBytes, s.shop.HeldBytes = 1, 1 }, api.RecoveryUnprotected, api.RuleQuota, "nothing", "ready"},
 		"first sync":            {func(s *site) { s.shop.Volumes[0].Partial = true }, api.RecoveryFirstSync, api.RuleUnprotected, "nothing", "ready"},
 		"cut over":              {func(s *site) { s.contact("moved", 0, 0) }, api.RecoveryUnprotected, api.RuleUnprotected, unknown, "-"},
 		"cut over for good":     {func(s *site) { s.contact("moved", 0, 0); s.shop.Contact.Policy.Standby = "none" }, api.RecoveryNotNeeded, "", unknown, "-"},
