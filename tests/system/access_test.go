@@ -25,7 +25,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// authority signs certificates, in files as libnbd wants them.
+// authority is a test CA that writes certificates in the file layout that libnbd expects.
 type authority struct {
 	t    *testing.T
 	cert *x509.Certificate
@@ -39,7 +39,7 @@ func newAuthority(t *testing.T) *authority {
 	return a
 }
 
-// sign makes a key and a certificate; the first one signs itself.
+// sign creates a key and a certificate. The first certificate is self-signed.
 func (a *authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -83,7 +83,7 @@ func (a *authority) issue(dir, file, name string) {
 	}
 }
 
-// fails runs a program that has to fail and returns what it printed.
+// fails runs a program that must fail and returns its output.
 func fails(t *testing.T, ctx context.Context, args ...string) string {
 	t.Helper()
 	out, err := harness.Run(ctx, args...)
@@ -93,7 +93,7 @@ func fails(t *testing.T, ctx context.Context, args ...string) string {
 	return out
 }
 
-// wants checks that a message says what it shall.
+// wants checks that message contains all parts.
 func wants(t *testing.T, message string, parts ...string) {
 	t.Helper()
 	for _, p := range parts {
@@ -103,7 +103,7 @@ func wants(t *testing.T, message string, parts ...string) {
 	}
 }
 
-// logOf returns what a process of ours has logged; events are in it.
+// logOf returns a daemon's log, which includes its events.
 func logOf(t *testing.T, d *harness.Daemon) string {
 	t.Helper()
 	b, err := os.ReadFile(d.Log)
@@ -113,8 +113,8 @@ func logOf(t *testing.T, d *harness.Daemon) string {
 	return string(b)
 }
 
-// TLS at the NBD frontend: who has no certificate of the authority stays outside, names are let in volume by volume, and
-// certificates are read again when their files change.
+// The NBD frontend rejects TLS clients without a certificate from the CA, allows client names per volume, and reloads certificates when
+// their files change.
 func TestTLS(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
@@ -147,7 +147,7 @@ func TestTLS(t *testing.T) {
 	ca.issue(reader, "client", "backup")
 	run(t, ctx, "nbdinfo", "--is", "read-only", uri(reader))
 
-	next := newAuthority(t) // the frontend gets a certificate of another authority, and asks for clients of that
+	next := newAuthority(t) // switch the server certificate and the required client certificates to another CA
 	next.issue(dir, "server", "gateway")
 	fails(t, ctx, "nbdinfo", "--size", uri(reader))
 	next.issue(dir, "client", "web")
@@ -155,11 +155,11 @@ func TestTLS(t *testing.T) {
 	if err := os.WriteFile(at("server-cert.pem"), []byte("not a certificate"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run(t, ctx, "nbdinfo", "--size", uri(dir)) // the frontend goes on with what it has
+	run(t, ctx, "nbdinfo", "--size", uri(dir)) // the frontend keeps its current certificates
 	wants(t, logOf(t, d), "the NBD server goes on with the certificates that it has")
 }
 
-// A frontend without certificates of its own makes one, which a client can trust.
+// A frontend without configured certificates generates its own, which a client can trust.
 func TestOwnCertificate(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "qemu-img")
 	ctx := testContext(t, 2*time.Minute)
@@ -183,8 +183,8 @@ const (
 	targetSecret = "battery staple 2"
 )
 
-// CHAP with initiators that others wrote, one-way and mutual; no secret is on disk, in the log or in an answer in clear;
-// the rules, and a reservation that is to be kept, outlive a kill.
+// One-way and mutual CHAP work with third-party initiators. No secret appears in clear text on disk, in the log or in a response. The
+// access rules and a persistent reservation survive a kill.
 func TestCHAP(t *testing.T) {
 	testenv.Need(t, "iscsi-ls", "iscsi-inq", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
@@ -264,7 +264,7 @@ func reserveAndKeep(t *testing.T, i *initiator.Session) {
 	}
 }
 
-// inClear looks for a secret in the data folder, volumes included, and in the log.
+// inClear fails the test if secret appears in clear text in the data directory or in the log.
 func inClear(t *testing.T, d *harness.Daemon, secret string) {
 	t.Helper()
 	look := func(path string) error {
@@ -288,7 +288,7 @@ func inClear(t *testing.T, d *harness.Daemon, secret string) {
 	}
 }
 
-// A second writer, at either frontend, is refused and told what to do; that helps.
+// A second writer is refused at either frontend, and the advice in the error message works.
 func TestSecondWriterIsTold(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "nbdcopy", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
@@ -305,7 +305,7 @@ func TestSecondWriterIsTold(t *testing.T) {
 	told := fails(t, ctx, "qemu-img", "info", "-f", "raw", nbdURI(d, "v"))
 	wants(t, told, "in use for writing by initiator", "weir session drop", "weir volume access set v --sharing on")
 	fails(t, ctx, "nbdinfo", "--map", nbdURI(d, "v"))
-	run(t, ctx, "nbdinfo", "--list", "nbd://"+d.Addresses.NBD) // to look is not to attach
+	run(t, ctx, "nbdinfo", "--list", "nbd://"+d.Addresses.NBD) // listing exports does not attach
 
 	var list []api.Session
 	if err := json.Unmarshal([]byte(weir(t, ctx, d, "session", "list", "--json")), &list); err != nil || len(list) != 1 || list[0].Door != "iscsi" {

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A block device with a file system becomes a volume: refused while it is mounted, with where; then its files are on the
-// disk that follows, and the device has what was written to the volume.
+// Adopting a block device is refused while it is mounted, and the error names the mount point. After adoption its files reach the standby
+// disk, and writes to the volume reach the device.
 func TestAdoptDevice(t *testing.T) {
 	testenv.NeedRoot(t, "mount file systems")
 	testenv.Need(t, "mkfs.ext4", "losetup", "e2fsck")
@@ -57,7 +57,7 @@ func TestAdoptDevice(t *testing.T) {
 	if err := d.Stop(); err != nil {
 		t.Error(err)
 	}
-	if d, err = d.Restart(ctx); err != nil { // it is known again
+	if d, err = d.Restart(ctx); err != nil { // the device is recognized after a restart
 		t.Fatal(err)
 	}
 	verified(t, ctx, d)

@@ -30,7 +30,7 @@ func timeServer(t *testing.T) {
 				return
 			}
 			if n >= 48 {
-				_, _ = c.WriteTo(timeAnswer(q[:48], time.Now()), from) // one that is lost is asked for again
+				_, _ = c.WriteTo(timeAnswer(q[:48], time.Now()), from) // the client retries if a reply is lost
 			}
 		}
 	}()
@@ -41,10 +41,10 @@ func timeServer(t *testing.T) {
 }
 
 func timeAnswer(q []byte, now time.Time) []byte {
-	const since1900 = 2208988800 // seconds, to 1970
+	const since1900 = 2208988800 // seconds from 1900 to 1970
 	stamp := uint64(now.Unix()+since1900)<<32 | uint64(now.Nanosecond())<<32/1e9
 	a := make([]byte, 48)
-	a[0], a[1], a[2], a[3] = 4<<3|4, 1, 6, 0xec // version 4, server; a clock of its own; polled each 64 s; good to a microsecond
+	a[0], a[1], a[2], a[3] = 4<<3|4, 1, 6, 0xec // version 4, server; stratum 1; 64 s poll interval; microsecond precision
 	copy(a[12:], "LOCL")
 	binary.BigEndian.PutUint64(a[16:], stamp)
 	copy(a[24:32], q[40:48])
@@ -53,7 +53,7 @@ func timeAnswer(q []byte, now time.Time) []byte {
 	return a
 }
 
-// TestApplianceSetsItsClock starts an appliance whose clock is a day late, with the time server that its seed names.
+// TestApplianceSetsItsClock boots an appliance whose clock is a day behind. It must set the clock from the time server in its seed.
 func TestApplianceSetsItsClock(t *testing.T) {
 	image := applianceImage(t)
 	timeServer(t)

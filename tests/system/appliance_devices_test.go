@@ -15,17 +15,17 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// networkCards are QEMU's models of what QEMU, Proxmox, VMware and VirtualBox offer.
+// networkCards are QEMU's models of the network cards that QEMU, Proxmox, VMware and VirtualBox offer.
 var networkCards = []string{"virtio-net-pci", "vmxnet3", "e1000", "e1000-82544gc", "e1000-82545em", "e1000e", "pcnet", "rtl8139",
 	"i82557b", "i82559er", "ne2k_pci", "tulip"}
 
-// diskControllers are its models of their controllers, each with its kind of disk; "": it is both.
+// diskControllers maps QEMU's disk controller models to their disk devices. "" means that the controller is also the disk.
 var diskControllers = map[string]string{"virtio-blk-pci": "", "nvme": "", "ahci": "ide-hd", "virtio-scsi-pci": "scsi-hd",
 	"pvscsi": "scsi-hd", "lsi53c895a": "scsi-hd", "lsi53c810": "scsi-hd", "mptsas1068": "scsi-hd,wwn=0x5000c50015ea71ac", "megasas": "scsi-hd",
 	"megasas-gen2": "scsi-hd", "am53c974": "scsi-hd", "qemu-xhci": "usb-storage", "usb-ehci": "usb-storage"}
 
-// marksDisks answers on each disk that asks for it. It ends before udev begins, so that it has the drivers of the initramfs alone: a
-// disk that it reaches could be the system disk.
+// marksDisks writes "pong" to each disk that starts with "ping". It finishes before udev starts, so only the initramfs drivers are loaded:
+// any disk that it reaches could be the system disk.
 var marksDisks = map[string]string{
 	"etc/mark.sh": fmt.Sprintf(`left=%d
 for round in $(seq 20); do
@@ -43,20 +43,20 @@ done
 
 const servesVolume = "weir:\n  format_data_disk: true\n  roles:\n    up: {nbd: \"0.0.0.0:10809\", volumes: [{name: v, size: 32M}]}\n"
 
-// bareQEMU is a machine without disks and network, but for the seed.
+// bareQEMU returns the arguments for a VM with no network and no disk except the seed.
 func (m *machine) bareQEMU() []string {
 	return []string{"-accel", "tcg", "-cpu", "max", "-m", "1024", "-nodefaults", "-display", "none", "-no-reboot",
 		"-serial", "file:" + filepath.Join(m.dir, "console"), "-drive", "if=ide,index=2,format=raw,file=" + filepath.Join(m.dir, "seed")}
 }
 
-// networkCard is in a network of its own, from which nothing can be reached; address leads to the NBD server behind it.
+// networkCard returns the arguments for a card in its own isolated network. address is forwarded to the guest's NBD server.
 func networkCard(model string, n int, address string) []string {
 	return []string{"-netdev", fmt.Sprintf("user,id=n%d,restrict=on,net=10.0.%[1]d.0/24,hostfwd=tcp:%s-:10809", n+2, address),
 		"-device", fmt.Sprintf("%s,netdev=n%d,romfile=", model, n+2)}
 }
 
-// TestApplianceDevices starts one appliance, from IDE, with all network cards and disk controllers: each card gets an address and
-// carries a write to a volume, and a disk at each controller is read and written.
+// TestApplianceDevices boots one appliance from IDE with all network cards and disk controllers. Each card must get an address and carry a
+// write to a volume, and a disk on each controller must be readable and writable.
 func TestApplianceDevices(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 30*time.Minute)
@@ -101,7 +101,7 @@ func (m *machine) takesWrite(t *testing.T, address string) {
 	}
 }
 
-// TestApplianceOVA starts the disks of the OVA, by UEFI, on the devices that its description names.
+// TestApplianceOVA boots the OVA's disks with UEFI, on the devices that its descriptor names.
 func TestApplianceOVA(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 30*time.Minute)

@@ -20,22 +20,22 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// machine is the appliance in QEMU, with a data disk whose own write cache a power cut loses: nbdkit's cache filter holds what
-// was not flushed, and is killed together with QEMU.
+// machine is the appliance running in QEMU. A power cut loses the write cache of its data disk: nbdkit's cache filter holds the unflushed
+// data and is killed together with QEMU.
 type machine struct {
 	dir     string
 	image   string
-	forward string // of QEMU's user network
-	calls   bool   // servers of the test; else its network leads nowhere
+	forward string // port forwards of QEMU's user network
+	calls   bool   // may reach the test's servers; otherwise its network is isolated
 	uefi    bool
-	keeps   bool          // its own disk over starts; else that is as new each time
-	reboots bool          // by itself; else it stays off then
-	late    time.Duration // of its clock, at power-on
-	disks   []string      // raw ones beside those for data and seed, read-only
+	keeps   bool          // keeps its system disk across boots; otherwise the disk is reset
+	reboots bool          // may reboot itself; otherwise a reboot powers it off
+	late    time.Duration // how far its clock is behind at power-on
+	disks   []string      // read-only raw disks in addition to the data and seed disks
 	cmds    []*exec.Cmd
 }
 
-// applianceImage is what `make image` has built.
+// applianceImage returns the path of the image that `make image` built.
 func applianceImage(t *testing.T) string {
 	t.Helper()
 	if !*vm {
@@ -53,7 +53,7 @@ func applianceImage(t *testing.T) string {
 	return image
 }
 
-// newMachine makes an appliance with an empty data disk, and ports of this machine for ports of it.
+// newMachine creates an appliance with an empty data disk. ports maps guest ports to the local addresses that forward to them.
 func newMachine(t *testing.T, image string, ports map[int]string) *machine {
 	t.Helper()
 	m := &machine{dir: t.TempDir(), image: image}
@@ -71,7 +71,7 @@ func newMachine(t *testing.T, image string, ports map[int]string) *machine {
 	return m
 }
 
-// seed makes the disk that says what the appliance shall be.
+// seed creates the disk that holds the appliance's configuration.
 func (m *machine) seed(t *testing.T, ctx context.Context, user string) {
 	t.Helper()
 	for name, content := range map[string]string{"user-data": user, "meta-data": "instance-id: test\nlocal-hostname: weir-test\n"} {
@@ -143,7 +143,7 @@ func (m *machine) cpu() float64 {
 	return ticks / perSecond
 }
 
-// cut is a power cut: QEMU first, then the cache of its disk.
+// cut simulates a power cut: it kills QEMU first, then the disk cache.
 func (m *machine) cut() {
 	for i := len(m.cmds) - 1; i >= 0; i-- {
 		_ = m.cmds[i].Process.Kill()
@@ -154,7 +154,7 @@ func (m *machine) cut() {
 	m.cmds = nil
 }
 
-// console is what the appliance shows.
+// console returns the appliance's console output.
 func (m *machine) console() string {
 	b, _ := os.ReadFile(filepath.Join(m.dir, "console"))
 	return string(b)
@@ -181,12 +181,12 @@ func waits(t *testing.T, ctx context.Context, what string, try func() error) {
 	}
 }
 
-// TestAppliance boots the image with a seed, by BIOS, cuts its power in the middle of a stamped workload, and boots it again by
-// UEFI and without the seed: the volume holds a prefix of the writes with all that was flushed, and goes on.
+// TestAppliance boots the image with a seed and BIOS, cuts the power during a stamped workload, and boots again with UEFI and no seed. The
+// volume must hold a prefix of the writes that includes all flushed ones, and accept new writes.
 func TestAppliance(t *testing.T) {
 	image := applianceImage(t)
 	rng := newRand(t)
-	ctx := testContext(t, 40*time.Minute) // on a machine that is busy a boot takes minutes
+	ctx := testContext(t, 40*time.Minute) // a boot takes minutes on a busy machine
 	frontend := testenv.Address(t)
 	m := newMachine(t, image, map[int]string{10809: frontend})
 	m.seed(t, ctx, "weir:\n  format_data_disk: true\n  roles:\n    up:\n      nbd: 0.0.0.0:10809\n      epoch: 200ms\n      volumes:\n        - {name: v, size: 32M}\n")
@@ -225,7 +225,7 @@ func TestAppliance(t *testing.T) {
 	}
 }
 
-// cutWithin cuts the power under a workload.
+// cutWithin cuts the power while a workload is running.
 func cutWithin(t *testing.T, ctx context.Context, h *stamp.History, rng *rand.Rand, c *client.Client, m *machine) {
 	t.Helper()
 	timer := time.AfterFunc(time.Duration(1000+rng.IntN(4000))*time.Millisecond, m.cut)
@@ -237,7 +237,7 @@ func cutWithin(t *testing.T, ctx context.Context, h *stamp.History, rng *rand.Ra
 	_ = c.Close()
 }
 
-// TestAppliances has one appliance serve a volume and a second one receive it, which writes it to a disk of its.
+// TestAppliances serves a volume from one appliance and replicates it to a second, which writes it to a standby disk.
 func TestAppliances(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 40*time.Minute)
@@ -285,7 +285,7 @@ func TestAppliances(t *testing.T) {
 	})
 }
 
-// files are the certificates of a machine, as a seed has them.
+// files returns a machine's certificates in the seed's YAML format.
 func files(t *testing.T, dir, name string) string {
 	t.Helper()
 	out := "  files:\n"

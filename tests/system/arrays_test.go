@@ -25,7 +25,7 @@ var arraysScript string
 
 var updateArrays = flag.Bool("update-arrays", false, "TestArrayMembers writes the fixtures of classify/fs/layout anew")
 
-// arraysRecipe is a machine with mdadm.
+// arraysRecipe describes a guest with mdadm.
 var arraysRecipe = guest.Recipe{
 	Kernel:   guest.Default.Kernel,
 	Modules:  []string{"virtio_pci", "virtio_blk", "virtio-rng", "raid1", "crc32c-intel"},
@@ -36,10 +36,10 @@ var arraysRecipe = guest.Recipe{
 // arrayVersions are the formats of MD's metadata, in the order of the script.
 var arrayVersions = []string{"0.90", "1.0", "1.1", "1.2"}
 
-// arrayBytes is the size of a member, bytes: no power of two, so that metadata at the end is not where a guess would have it.
+// arrayBytes is the size of a member. It is not a power of two, so that a guess cannot find metadata stored at the end.
 const arrayBytes = 8<<20 + 136<<10
 
-// TestArrayMembers has Linux make mirrors with each place that MD's metadata may have: the files are found on both members.
+// TestArrayMembers creates Linux mirrors with each possible location of the MD metadata. The files must be found on both members.
 //
 //weir:full-only
 func TestArrayMembers(t *testing.T) {

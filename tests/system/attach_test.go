@@ -21,8 +21,8 @@ import (
 //go:embed testdata/attach.sh
 var attachScript string
 
-// weir volume attach gives a volume to a Linux kernel, which works on it; its connections break in the middle of the
-// work, and nothing is lost. A frontend that requires TLS is refused by name, a mounted device is not detached.
+// weir volume attach connects a volume to a Linux kernel, and no data is lost when the connections break under load. A frontend that
+// requires TLS is refused with that reason, and a mounted device is not detached.
 //
 //weir:full-only
 func TestVolumeAttach(t *testing.T) {
@@ -67,7 +67,7 @@ func TestVolumeAttach(t *testing.T) {
 	run(t, ctx, "e2fsck", "-fn", disk)
 }
 
-// breakSessions drops the session that has written most, again and again, until ctx ends, and returns how many.
+// breakSessions repeatedly drops the session that has written the most, until ctx ends. It returns the number of drops.
 func breakSessions(ctx context.Context, d *harness.Daemon) int {
 	n := 0
 	tick := time.NewTicker(2 * time.Second)

@@ -16,11 +16,10 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// Nothing that a stranger sends to a port ends the process, makes it take much memory, or disturbs others
-// (guarantee G11).
+// No input on any port crashes the process, makes it use much memory, or disturbs other clients (guarantee G11).
 func TestBadInput(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
-	// The attacks aim at v, and a spoiled request may still be a sound one that changes it; nothing may reach the other.
+	// The bad input addresses v, and a corrupted request may still be a valid write to it. The other volume must not change.
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--volume", "untouched:64M"))
 	good := dialNBD(t, d, "untouched")
 	want := bytes.Repeat([]byte("weir"), 1<<10)
@@ -51,7 +50,7 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// badInputs are random bytes, sound beginnings cut short or spoiled, and lengths beyond reason.
+// badInputs returns random bytes, truncated or corrupted valid requests, and requests with absurd lengths.
 func badInputs(rng *rand.Rand, port string) [][]byte {
 	var all [][]byte
 	for range 40 {
@@ -74,7 +73,7 @@ func badInputs(rng *rand.Rand, port string) [][]byte {
 	return all
 }
 
-// soundInputs are what a client could send, some of it with lengths that no server should believe.
+// soundInputs returns well-formed client requests, some with lengths that a server must not trust.
 func soundInputs(port string) [][]byte {
 	switch port {
 	case "nbd":
@@ -149,7 +148,7 @@ func iscsiInputs() [][]byte {
 	return all
 }
 
-// throw sends in, reads what comes back within a moment, and hangs up.
+// throw sends in, briefly reads the response, and closes the connection.
 func throw(t *testing.T, addr string, in []byte) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
@@ -159,13 +158,13 @@ func throw(t *testing.T, addr string, in []byte) {
 	defer func() { _ = conn.Close() }()
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
 	if _, err := conn.Write(in); err != nil {
-		return // the server hung up on it
+		return // the server closed the connection
 	}
 	_ = conn.(*net.TCPConn).CloseWrite()
 	_, _ = io.Copy(io.Discard, io.LimitReader(conn, 1<<20))
 }
 
-// residentBytes returns the memory of the process.
+// residentBytes returns the resident memory size of the process.
 func residentBytes(t *testing.T, d *harness.Daemon) int64 {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", d.PID()))

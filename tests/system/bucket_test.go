@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// bucketSettings writes a file of settings for a node with the bucket of s.
+// bucketSettings writes a node configuration file that uses the bucket of s.
 func bucketSettings(t *testing.T, s *buckettest.Server) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "provider.yaml")
@@ -30,10 +30,9 @@ func bucketSettings(t *testing.T, s *buckettest.Server) string {
 	return file
 }
 
-// TestBucket moves the store packs of a cluster of three into the bucket of a real S3 server while hosts write: the nodes
-// are given the bucket one after the other, one loses its disk, the bucket goes away and comes back. No host sees an
-// error, what was written is there, a snapshot reads back equal, nothing of the nodes' own content is left, and no key is
-// in any log or support bundle.
+// TestBucket moves the store packs of a three-node cluster to a real S3 server while hosts write. The bucket is configured on one node
+// after another, one node loses its disk, and the bucket has an outage. Hosts must see no error, the written data and a snapshot must read
+// back correctly, no content may remain on the nodes, and no key may appear in a log or support bundle.
 //
 //weir:full-only
 func TestBucket(t *testing.T) {
@@ -66,7 +65,7 @@ func TestBucket(t *testing.T) {
 	}
 	weir(t, ctx, c.gateway, "snapshot", "create", volume+"@kept")
 	c.waitInBucket(t, ctx)
-	for _, name := range c.names { // so that memory holds none of it
+	for _, name := range c.names { // restart to empty the memory caches
 		c.again(t, ctx, name)
 	}
 	c.readsKept(t, ctx, volume)
@@ -79,7 +78,7 @@ func TestBucket(t *testing.T) {
 	}
 }
 
-// loseDisk kills a node, removes its folder and starts it again as an empty machine.
+// loseDisk kills a node, removes its data directory and starts it again empty.
 func (c *cluster) loseDisk(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	if err := c.nodes[name].Kill(); err != nil {
@@ -93,7 +92,7 @@ func (c *cluster) loseDisk(t *testing.T, ctx context.Context, name string) {
 	testenv.Eventually(t, "the empty node is a member", func() error { return c.voters(ctx, len(c.names)) })
 }
 
-// again restarts a node as it is, while nobody writes.
+// again restarts a node unchanged while there are no writes.
 func (c *cluster) again(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	if err := c.nodes[name].Stop(); err != nil {
@@ -115,7 +114,7 @@ func (c *cluster) committing(t *testing.T, ctx context.Context) {
 	})
 }
 
-// bucketOf returns what a node says of its bucket.
+// bucketOf returns a node's bucket status.
 func bucketOf(ctx context.Context, d *harness.Daemon) (*api.Bucket, error) {
 	st, err := d.Client.Status(ctx)
 	if err != nil {
@@ -144,7 +143,7 @@ func (c *cluster) anyBucketFails(ctx context.Context) error {
 	return fmt.Errorf("all nodes are content with the bucket")
 }
 
-// waitInBucket waits until no node has content of its own.
+// waitInBucket waits until every node has uploaded all its content.
 func (c *cluster) waitInBucket(t *testing.T, ctx context.Context) {
 	t.Helper()
 	for name, d := range c.nodes {
@@ -158,7 +157,7 @@ func (c *cluster) waitInBucket(t *testing.T, ctx context.Context) {
 	}
 }
 
-// readsKept compares the point @kept of a volume with the volume, to which nobody has written since.
+// readsKept compares the snapshot @kept with its volume, which has not been written since.
 func (c *cluster) readsKept(t *testing.T, ctx context.Context, volume string) {
 	t.Helper()
 	read := func(name string) []byte {

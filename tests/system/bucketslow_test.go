@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestBucketIsASlowDisk has hosts read a point and a clone whose content is in a bucket that says "slow down", and then refuses the keys,
-// for more tries than a node makes. They wait and get it. A host that waits holds up neither the deletion of a clone nor the daemon's end.
+// TestBucketIsASlowDisk reads a point and a clone from a bucket that first answers "slow down" and then rejects the keys, for more attempts
+// than a node makes. Hosts must wait and then get the data. A waiting host blocks neither clone deletion nor daemon shutdown.
 func TestBucketIsASlowDisk(t *testing.T) {
 	s := buckettest.StartServer(t)
 	ctx := testContext(t, 5*time.Minute)
@@ -47,7 +47,7 @@ func TestBucketIsASlowDisk(t *testing.T) {
 		}
 		return err
 	})
-	if err := d.Stop(); err != nil { // so that memory holds none of it
+	if err := d.Stop(); err != nil { // restart to empty the memory caches
 		t.Fatal(err)
 	}
 	d = start(t, ctx, d.Spec)

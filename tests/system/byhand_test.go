@@ -24,7 +24,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// says waits until the console shows what matches, behind the first n bytes, and returns the groups of the match.
+// says waits until the console output after the first n bytes matches want, and returns the submatches.
 func (m *machine) says(t *testing.T, ctx context.Context, n int, want string) []string {
 	t.Helper()
 	r := regexp.MustCompile(want)
@@ -39,7 +39,7 @@ func (m *machine) says(t *testing.T, ctx context.Context, n int, want string) []
 	return found
 }
 
-// types types a line at the prompt of the console, and then each other line after what asks for it.
+// types enters the first line at the console prompt, and each further line after its own prompt appears.
 func (m *machine) types(t *testing.T, ctx context.Context, first string, prompted ...string) {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", filepath.Join(m.dir, "serial.sock"))
@@ -47,7 +47,7 @@ func (m *machine) types(t *testing.T, ctx context.Context, first string, prompte
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	go func() { _, _ = io.Copy(io.Discard, conn) }() // what it shows is in the log too
+	go func() { _, _ = io.Copy(io.Discard, conn) }() // the output is also in the log
 	seen := len(m.console())
 	enter := func(line string) {
 		t.Helper()
@@ -57,7 +57,7 @@ func (m *machine) types(t *testing.T, ctx context.Context, first string, prompte
 	}
 	tick := time.NewTicker(3 * time.Second)
 	defer tick.Stop()
-	for !strings.Contains(m.console()[seen:], "weir> ") { // nobody listens before the console has started
+	for !strings.Contains(m.console()[seen:], "weir> ") { // input is lost until the console has started
 		enter("")
 		select {
 		case <-ctx.Done():
@@ -76,10 +76,10 @@ func (m *machine) types(t *testing.T, ctx context.Context, first string, prompte
 		seen = len(m.console())
 		enter(line)
 	}
-	m.says(t, ctx, seen, "\n") // its echo: the port has taken it
+	m.says(t, ctx, seen, "\n") // the echo shows that the port received the line
 }
 
-// posts sends settings to the page of the first set-up, which shows the certificate that the console names.
+// posts sends settings to the first-boot setup page, which must present the certificate whose fingerprint is on the console.
 func posts(t *testing.T, ctx context.Context, address, token, print, body string) (int, string) {
 	t.Helper()
 	c := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
@@ -106,8 +106,7 @@ func posts(t *testing.T, ctx context.Context, address, token, print, body string
 	return resp.StatusCode, string(text)
 }
 
-// updateOf makes an update file to version of the one that was built: the same parts but for those that are given. With a key, in a
-// file, it is signed.
+// updateOf copies the built update file with a new version, replacing the parts in other. If key names a file, it signs the update.
 func updateOf(t *testing.T, image, version, key string, other map[string][]byte) string {
 	t.Helper()
 	f, err := os.Open(filepath.Join(filepath.Dir(image), "weir.update"))
@@ -169,11 +168,11 @@ func updateOf(t *testing.T, image, version, key string, other map[string][]byte)
 	return path
 }
 
-// TestApplianceByHand sets an appliance up by what a browser sends, updates it from an attached disk with a version that is signed, goes
-// back, and updates it, since a person wants it unsigned and older, to a version that does not start: each time it comes up by itself with its settings and what was written.
+// TestApplianceByHand sets up an appliance with a browser's requests, installs a signed update from an attached disk, and rolls back. It
+// then forces an unsigned, older update that does not start. Each time, the appliance must come up unaided with its settings and data.
 func TestApplianceByHand(t *testing.T) {
 	image := applianceImage(t)
-	ctx := testContext(t, 80*time.Minute) // six starts, each some minutes on a machine that is busy
+	ctx := testContext(t, 80*time.Minute) // six boots, each taking minutes on a busy machine
 	key := filepath.Join(t.TempDir(), "key")
 	public, err := slots.NewKey(key)
 	if err != nil {
@@ -230,7 +229,7 @@ func TestApplianceByHand(t *testing.T) {
 	t.Logf("version 9.0.0 does not start, and %s does again", own)
 }
 
-// holds reads back what was written.
+// holds checks that the volume contains want.
 func (m *machine) holds(t *testing.T, ctx context.Context, frontend string, want []byte) {
 	t.Helper()
 	c := m.dial(t, ctx, frontend, "v")

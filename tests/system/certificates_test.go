@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// enrolled is a cluster whose machines have entered by token, each with a clock of its own: nodes, and gateway gw with volume v.
+// enrolled is a cluster whose members joined by token and have separate clocks: the nodes, and gateway gw with volume v.
 type enrolled struct {
 	*cluster
 	t   *testing.T
@@ -75,7 +75,7 @@ func (e enrolled) stop(daemons ...*harness.Daemon) {
 	}
 }
 
-// servesAlone waits until the gateway gives a reason why it does not replicate, and writes to it.
+// servesAlone waits until the gateway reports why replication is off, and checks that it still serves writes.
 func (e enrolled) servesAlone(reason string) {
 	e.t.Helper()
 	testenv.Eventually(e.t, "the gateway tells why", func() error {
@@ -90,7 +90,7 @@ func (e enrolled) servesAlone(reason string) {
 	reads(e.t, e.gateway, pattern(9, 4096), 4096)
 }
 
-// TestCertificatesRenewThemselves: at half of their life while all runs, and after their end when all was off.
+// Certificates are renewed at half their lifetime while the cluster runs, and after expiry if everything was switched off.
 func TestCertificatesRenewThemselves(t *testing.T) {
 	const day = 24 * time.Hour
 	ctx := testContext(t, 4*time.Minute)
@@ -106,7 +106,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 			return err
 		})
 	}
-	after(740 * day) // the first ones have ended: new connections need the second, of a node that was not restarted
+	after(740 * day) // the first certificates have expired: new connections need the renewed ones, without a node restart
 	e.stop(e.gateway)
 	e.gateway = restarted(t, ctx, e.gateway)
 	e.replicates(e.gateway, 2)
@@ -179,7 +179,7 @@ func TestGuideCertificates(t *testing.T) {
 	t.Log(weir(t, ctx, p1, "audit"))
 }
 
-// TestGroupOfARunningGateway stays with it, until a provider grants it to another one.
+// A group stays with its running gateway until a provider grants it to another one.
 func TestGroupOfARunningGateway(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:16M")

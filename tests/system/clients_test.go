@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// sampleImage writes a file with data that compresses, data that does not, and holes.
+// sampleImage writes a file with compressible data, incompressible data and holes.
 func sampleImage(t *testing.T, size int64) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "sample")
@@ -45,7 +45,7 @@ func sampleImage(t *testing.T, size int64) string {
 	return path
 }
 
-// Clients that others wrote find, read and write volumes through both frontends, and the disks follow.
+// Third-party clients discover, read and write volumes through both frontends, and the standby disks receive the writes.
 func TestForeignClients(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	dir := t.TempDir()
@@ -120,7 +120,7 @@ func TestForeignClients(t *testing.T) {
 	t.Run("fio", func(t *testing.T) { fioVerify(t, d, disk("a")) })
 }
 
-// fioVerify lets fio write with checksums and read them back, through NBD.
+// fioVerify runs fio over NBD to write checksummed blocks and verify them.
 func fioVerify(t *testing.T, d *harness.Daemon, disk string) {
 	t.Helper()
 	testenv.Need(t, "fio")

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// clockFaults is the harm that is done to clocks. They stay wrong until the next such harm.
+// clockFaults are the faults that change clocks. A clock stays wrong until the next such fault.
 var clockFaults = []fault{
 	{"the clock of a node jumps", func(n *nemesis, t *testing.T, ctx context.Context) { n.skew(t, ctx, n.node()) }},
 	{"the clock of the gateway jumps", func(n *nemesis, t *testing.T, ctx context.Context) { n.skew(t, ctx, gatewayClock) }},
@@ -20,19 +20,19 @@ var clockFaults = []fault{
 
 const gatewayClock = "gateway"
 
-// Certificates are good for two years, and from an hour before they were made: a clock that is further off keeps its machine
-// from speaking with others, as it has to.
+// Certificates are valid for two years, starting an hour before they are issued. A larger clock error correctly keeps a machine from
+// communicating with the others.
 const (
 	clockBack    = 55 * time.Minute
 	clockForward = 180 * 24 * time.Hour
 )
 
-// clockFile is what says how wrong the clock of a process is.
+// clockFile returns the path of the file that holds a process's clock offset.
 func (c *cluster) clockFile(name string) string { return filepath.Join(c.dir, name+".clock") }
 
 func (c *cluster) setClock(t *testing.T, name string, off time.Duration) {
 	t.Helper()
-	next := c.clockFile(name) + ".next" // so that nobody reads half of it
+	next := c.clockFile(name) + ".next" // so that no reader sees a partial file
 	if err := os.WriteFile(next, []byte(off.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -41,13 +41,13 @@ func (c *cluster) setClock(t *testing.T, name string, off time.Duration) {
 	}
 }
 
-// mayFollow reports whether a point may have the time next behind one of the time before. Only the clock of a leader leads back;
-// the gateway's never does.
+// mayFollow reports whether a point with time next may follow one with time before. Only a jump of the leader's clock can make point times
+// go backwards; a jump of the gateway's clock cannot.
 func (n *nemesis) mayFollow(before, next time.Time) bool {
 	return next.After(before) || n.nodeClockJumped
 }
 
-// skew has the clock of a process jump there and elsewhere, and the process tell that time.
+// skew makes a process's clock jump twice, and waits each time until the process reports the new time.
 func (n *nemesis) skew(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	n.nodeClockJumped = n.nodeClockJumped || name != gatewayClock

@@ -19,18 +19,18 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// cluster is some providers and a gateway, each a process of its own with its own certificate.
+// cluster is a set of providers and a gateway, each a separate process with its own certificate.
 type cluster struct {
-	binary string // that nodes and gateway begin with; "": weirBinary
+	binary string // initial binary of the nodes and the gateway; "" means weirBinary
 
 	gateway *harness.Daemon
 	nodes   map[string]*harness.Daemon
-	names   []string // of the nodes
+	names   []string // node names
 	dir     string
-	net     *harness.Network // on whose machines the nodes run; nil: all on this one
+	net     *harness.Network // simulated machines for the nodes; nil runs all on this one
 
-	proxies map[string]*harness.Proxy // through which each node is reached; nil: directly
-	clocks  bool                      // each process has a clock that can be set wrong, by clockFile
+	proxies map[string]*harness.Proxy // the proxy in front of each node; nil for direct connections
+	clocks  bool                      // each process's clock can be offset through clockFile
 }
 
 var nodeNames = []string{"p1", "p2", "p3"}
@@ -41,7 +41,7 @@ func startCluster(t *testing.T, ctx context.Context) *cluster {
 	return startClusterOn(t, ctx, t.TempDir(), nodeNames, nil)
 }
 
-// startClusterOn starts a cluster of the nodes named, each of them a replica of every group, in folder dir.
+// startClusterOn starts a cluster of the named nodes in directory dir. Every node is a replica of every group.
 func startClusterOn(t *testing.T, ctx context.Context, dir string, names []string, net *harness.Network) *cluster {
 	t.Helper()
 	c := &cluster{dir: dir, names: names, net: net}
@@ -77,7 +77,7 @@ func (c *cluster) start(t *testing.T, ctx context.Context) {
 	c.gateway = start(t, ctx, c.spec("gateway", args))
 }
 
-// placeOf returns where a node listens for others, where they reach it, and where it listens for administrators.
+// placeOf returns a node's listen address, advertised address and admin address.
 func (c *cluster) placeOf(t *testing.T, name string) (listen, addr, admin string) {
 	t.Helper()
 	switch {
@@ -113,7 +113,7 @@ func (c *cluster) spec(name string, args []string) harness.Spec {
 	return s
 }
 
-// leader returns the name of the leader, asking until there is one among the nodes that live.
+// leader waits until a running node is the leader, and returns its name.
 func (c *cluster) leader(t *testing.T, ctx context.Context) string {
 	t.Helper()
 	name := ""
@@ -133,8 +133,8 @@ func (c *cluster) leader(t *testing.T, ctx context.Context) string {
 	return name
 }
 
-// Three providers lose their leader and then a follower while the gateway is written to. Hosts notice nothing, every
-// point that was committed is still there, and the disks at the nodes come to equal the volumes (guarantees G4, G10).
+// Three providers lose their leader and then a follower while hosts write. Hosts notice nothing, every committed point survives, and the
+// standby disks on the nodes catch up with the volumes (guarantees G4, G10).
 func TestCluster(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 4*time.Minute+time.Duration(*clusterRounds)*time.Minute)
@@ -186,7 +186,7 @@ func TestCluster(t *testing.T) {
 	lap("weir verify")
 }
 
-// follower returns one of the nodes that do not lead.
+// follower returns a random node other than the leader.
 func (c *cluster) follower(t *testing.T, ctx context.Context, rng *rand.Rand) string {
 	t.Helper()
 	leader := c.leader(t, ctx)
@@ -194,8 +194,7 @@ func (c *cluster) follower(t *testing.T, ctx context.Context, rng *rand.Rand) st
 	return others[rng.IntN(len(others))]
 }
 
-// lose kills a node after a point was committed, waits until points are committed without it and that point is still
-// known, and brings the node back.
+// lose commits a point and kills a node. It waits for more commits, checks that the point still exists, and restarts the node.
 func (c *cluster) lose(t *testing.T, ctx context.Context, name, point string) {
 	t.Helper()
 	snapshot, err := c.gateway.Client.CreateSnapshot(ctx, c.group(t, ctx).Name, point)

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestConflictIsResolved writes to disks behind Weir's back: the health names the way out, nothing is overwritten before
-// the operator decides, and then the content that was chosen stays, and what was replaced is saved.
+// TestConflictIsResolved writes to standby disks outside Weir. The health report says how to resolve the conflict, and nothing is
+// overwritten until the operator decides. The chosen content is then kept, and the replaced content is saved.
 func TestConflictIsResolved(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	ours, theirs := filepath.Join(t.TempDir(), "ours"), filepath.Join(t.TempDir(), "theirs")
@@ -83,7 +83,7 @@ func writeBlock(t *testing.T, d *harness.Daemon, value byte) {
 	}
 }
 
-// putAt changes the first block of a file that others follow.
+// putAt overwrites the first block of a standby disk's file.
 func putAt(t *testing.T, place string, p []byte) {
 	t.Helper()
 	f, err := os.OpenFile(place, os.O_WRONLY, 0)

@@ -14,14 +14,14 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// asPostgres runs commands as the user of the database, with its programs found.
+// asPostgres runs a script as the postgres user, with the PostgreSQL programs in PATH.
 func asPostgres(t *testing.T, ctx context.Context, script string) string {
 	t.Helper()
 	return strings.TrimSpace(run(t, ctx, "setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "sh", "-c",
 		`cd /; export HOME=/tmp PATH="$(ls -d /usr/lib/postgresql/*/bin | tail -1):$PATH"; `+script))
 }
 
-// sample installs a sample of the package as hooks, with settings.
+// sample installs one of the package's example scripts as the given hooks, with settings.
 func sample(t *testing.T, d *harness.Daemon, name, settings string, hooks ...string) {
 	t.Helper()
 	root, err := harness.Root()
@@ -33,9 +33,8 @@ func sample(t *testing.T, d *harness.Daemon, name, settings string, hooks ...str
 	}
 }
 
-// TestConsistentPoint lets the samples of hooks bring a file system, and PostgreSQL under load on it, to rest for a point: the point
-// is a clean file system, whose database has what was committed before, and the source goes on. A hook that fails makes no
-// point, and leaves nothing frozen.
+// TestConsistentPoint uses the example hooks to quiesce a file system and a loaded PostgreSQL for a snapshot. The snapshot must be a clean
+// file system with all earlier transactions, and the source must resume. A failing hook creates no snapshot and leaves nothing frozen.
 //
 //weir:full-only
 func TestConsistentPoint(t *testing.T) {
@@ -97,7 +96,7 @@ func TestConsistentPoint(t *testing.T) {
 
 	settings := "export RUN='sh -c' MOUNTS=" + m.Dir + " PSQL='setpriv --reuid=postgres --regid=postgres --init-groups psql -h " + socket + " postgres';"
 	sample(t, d, "freeze-fsfreeze", settings+" MOUNTS=\"$MOUNTS "+socket+"/none\";", "freeze", "thaw")
-	declined(t, ctx, d, 1, "snapshot", "create", "v@half", "--consistent") // the second can not be frozen
+	declined(t, ctx, d, 1, "snapshot", "create", "v@half", "--consistent") // the second mount cannot be frozen
 	goesOn()
 	for _, name := range []string{"freeze-fsfreeze", "freeze-postgresql"} {
 		sample(t, d, name, settings, "freeze", "thaw")
@@ -116,7 +115,7 @@ func TestConsistentPoint(t *testing.T) {
 	}
 }
 
-// databaseOn starts the database on an image, checks its sums, and returns the number of its transactions.
+// databaseOn starts the database on an image, checks its sums, and returns its number of transactions.
 func databaseOn(t *testing.T, ctx context.Context, image string) int {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "weir-pg-")

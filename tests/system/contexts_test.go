@@ -14,7 +14,7 @@ type mapped struct {
 	Type           uint32
 }
 
-// Clients of others read our contexts: what has changed since a point, and the class of the last change.
+// Third-party clients can read Weir's NBD metadata contexts: the blocks changed since a point, and the class of the last change.
 func TestOwnContexts(t *testing.T) {
 	testenv.Need(t, "nbdinfo")
 	ctx := testContext(t, 2*time.Minute)
@@ -32,7 +32,7 @@ func TestOwnContexts(t *testing.T) {
 	}
 	write(1<<20, 64<<10)
 	weir(t, ctx, d, "snapshot", "create", "v@monday")
-	write(200<<20, 8192) // in another window of the server than the first
+	write(200<<20, 8192) // in a different server window than the first write
 	check := func(export, name string, want ...mapped) {
 		t.Helper()
 		var got []mapped

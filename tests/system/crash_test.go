@@ -14,7 +14,7 @@ import (
 
 const crashVolumeBytes = 32 << 20
 
-// crashVolumes are written together; they share one order of writes. The number is the one in the stamps.
+// crashVolumes share one write order. A volume's index is its number in the stamps.
 var crashVolumes = []string{"a", "b"}
 
 // hit writes the stamped workload to d and calls strike after a random time; the workload ends when the server dies.
@@ -44,8 +44,8 @@ func stateOf(t *testing.T, h *stamp.History, d *harness.Daemon) stamp.State {
 	return s
 }
 
-// After kill -9 at any moment the volumes hold a prefix of the writes, with everything that was acknowledged in it, and
-// the disks come to hold the same (guarantees G1, G2). The volumes are in one group, and in two, by turns.
+// After kill -9 at any moment, the volumes hold a prefix of the writes that includes all acknowledged ones, and the standby disks catch up
+// (guarantees G1, G2). The volumes alternate between one group and two.
 func TestCrash(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute+time.Duration(*rounds)*15*time.Second)
@@ -83,12 +83,12 @@ func TestCrash(t *testing.T) {
 	verified(t, ctx, d)
 }
 
-// again starts d anew. Now and then the new process is killed too, while it recovers.
+// again restarts d. Sometimes it also kills the new process during recovery.
 func again(t *testing.T, ctx context.Context, d *harness.Daemon, rng *rand.Rand) *harness.Daemon {
 	t.Helper()
 	for rng.IntN(3) == 0 {
 		early, cancel := context.WithTimeout(ctx, time.Duration(rng.IntN(400))*time.Millisecond)
-		next, err := d.Restart(early) // kills what is not ready in time
+		next, err := d.Restart(early) // kills the process if it is not ready in time
 		cancel()
 		if err == nil {
 			_ = next.Kill()

@@ -17,15 +17,15 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestCutoverIsKilled kills the gateway, and the provider whose node has the disk, at each step of a cutover. Before the
-// fence the source goes on with everything, behind it the same command finishes; the disk holds what was acknowledged, and
-// one side at most takes writes.
+// TestCutoverIsKilled kills the gateway, and the provider with the standby disk, at each step of a cutover. Before the fence, the source
+// resumes with all its data; after it, repeating the command finishes the cutover. The disk holds all acknowledged writes, and at most one
+// side accepts writes.
 func TestCutoverIsKilled(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
 	k := &killed{site: startSite(t, ctx, "--volume", "v:64M"), top: t, ctx: ctx, content: make([]byte, 8<<20)}
 	for _, step := range []string{"drain", "quiesce", "hold", "commit", "verify", "fence", "promote", "start"} {
 		for _, who := range []string{"gateway", "provider"} {
-			if step == "start" && who == "provider" { // nothing is asked of it any more
+			if step == "start" && who == "provider" { // the provider has no part in this step
 				continue
 			}
 			if !t.Run(who+" at "+step, func(t *testing.T) {
@@ -40,15 +40,15 @@ func TestCutoverIsKilled(t *testing.T) {
 
 type killed struct {
 	*site
-	top     *testing.T // to whose end daemons run
-	t       *testing.T // of the step
+	top     *testing.T // daemons run until this test ends
+	t       *testing.T // the current step's subtest
 	ctx     context.Context
-	content []byte // of the volume's beginning, acknowledged
+	content []byte // acknowledged content at the start of the volume
 	round   int
 	disk    string
 }
 
-// kill begins a migration, ends a process at a step of its cutover, and sees to the end of it.
+// kill starts a migration, kills a process at the given cutover step, and completes the migration.
 func (k *killed) kill(step, who string) {
 	t, ctx := k.t, k.ctx
 	k.round++
@@ -61,10 +61,10 @@ func (k *killed) kill(step, who string) {
 	m := k.migration()
 	t.Logf("after the end of the %s it is %s: %+v %s", who, m.State, m.Steps, m.Error)
 	switch m.State {
-	case "following": // undone
+	case "following": // rolled back
 		k.holds()
 		k.write(1)
-		if step == "promote" || step == "start" { // at the fence it may be undone, as long as it was not noted that it is to come
+		if step == "promote" || step == "start" { // the fence step may roll back until its intent is recorded
 			t.Errorf("a cutover that was behind its point of no return was undone at %s", step)
 		}
 	case "fenced", "done":
@@ -88,11 +88,11 @@ func (k *killed) kill(step, who string) {
 	if out := weir(t, ctx, k.gateway, "disk", "list"); strings.Contains(out, k.disk) {
 		t.Errorf("the disk follows still: %s", out)
 	}
-	weir(t, ctx, k.gateway, "group", "takeover", "main") // back to where it was, for the next round
+	weir(t, ctx, k.gateway, "group", "takeover", "main") // move the group back for the next round
 	k.holds()
 }
 
-// cutUntil cuts over and kills when the step is told. It returns when everything runs again.
+// cutUntil starts a cutover and kills the process when the step is reported. It returns when all processes are running again.
 func (k *killed) cutUntil(step, who string) {
 	t, ctx := k.t, k.ctx
 	victim := k.gateway
@@ -158,7 +158,7 @@ func (k *killed) write(half int) {
 	}
 }
 
-// holds checks that the source has everything.
+// holds checks that the source has all acknowledged writes.
 func (k *killed) holds() {
 	k.t.Helper()
 	c := k.attach()

@@ -14,13 +14,12 @@ type cut int
 
 const (
 	cutBoth   cut = iota // both sides see a reset
-	cutClient            // the client sees a reset; the server is not told
-	cutNone              // neither is told: nothing passes any more
+	cutClient            // the client sees a reset; the server sees nothing
+	cutNone              // neither side sees a reset; traffic just stops
 	cutKinds
 )
 
-// cutter passes TCP connections on to a server, and cuts some of them after a number of bytes from the client, in the
-// middle of whatever they carry.
+// cutter is a TCP proxy that cuts some connections after a number of bytes from the client, regardless of message boundaries.
 type cutter struct {
 	listener net.Listener
 	wg       sync.WaitGroup
@@ -30,12 +29,11 @@ type cutter struct {
 	rnd    *rand.Rand
 	left   int // connections still to be cut
 	done   [cutKinds]int
-	down   bool // nobody gets through
+	down   bool // all connections are refused
 	conns  []net.Conn
 }
 
-// newCutter cuts the first n connections to server, each in the next of the three ways after 0.5 to 3.5 MiB. It ends with
-// the test.
+// newCutter cuts the first n connections to server after 0.5 to 3.5 MiB, cycling through the three kinds of cut. It stops with the test.
 func newCutter(t *testing.T, server string, n int, rnd *rand.Rand) *cutter {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -57,7 +55,7 @@ func (p *cutter) cuts() [cutKinds]int {
 	return p.done
 }
 
-// setDown ends all connections and lets none through, or lets them through again.
+// setDown(true) closes all connections and refuses new ones; setDown(false) accepts them again.
 func (p *cutter) setDown(down bool) {
 	p.mu.Lock()
 	p.down = down
@@ -67,7 +65,7 @@ func (p *cutter) setDown(down bool) {
 	p.mu.Unlock()
 }
 
-// lead has connections from now on go to another server.
+// lead sends new connections to another server.
 func (p *cutter) lead(server string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,7 +115,7 @@ func (p *cutter) accept() {
 	}
 }
 
-// forward carries what the client sends, and cuts after that many bytes; -1: never.
+// forward copies from the client to the server, and cuts the connection after the given number of bytes (-1 for never).
 func (p *cutter) forward(server, client net.Conn, after int64, how cut) {
 	if after < 0 {
 		_, _ = io.Copy(server, client)
@@ -125,7 +123,7 @@ func (p *cutter) forward(server, client net.Conn, after int64, how cut) {
 		return
 	}
 	if _, err := io.CopyN(server, client, after); err != nil {
-		_ = server.Close() // the client left before
+		_ = server.Close() // the client disconnected first
 		return
 	}
 	p.mu.Lock()
@@ -140,14 +138,14 @@ func (p *cutter) forward(server, client net.Conn, after int64, how cut) {
 	}
 }
 
-// back carries what the server sends, until either side ends.
+// back copies from the server to the client until either side closes.
 func (p *cutter) back(client, server net.Conn) {
 	if _, err := io.Copy(client, server); err == nil || !errors.Is(err, net.ErrClosed) {
 		_ = client.Close()
 	}
 }
 
-// reset closes c as a machine does that knows nothing of the connection.
+// reset closes c with a TCP reset.
 func reset(c net.Conn) {
 	_ = c.(*net.TCPConn).SetLinger(0)
 	_ = c.Close()

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// lateFlush is a device whose flush ends when answer is closed.
+// lateFlush is a device whose flush blocks until answer is closed.
 type lateFlush struct {
 	target.Device
 	asked  context.CancelFunc
@@ -31,7 +31,7 @@ func (l lateFlush) Flush() error {
 	return nil
 }
 
-// A host that falls silent loses its sessions within a minute, whatever they were doing, and one that is only idle keeps them.
+// An unreachable host loses its sessions within a minute, whatever their state. An idle host keeps them.
 //
 //weir:full-only
 func TestDeadHostFreesItsVolumes(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 //go:embed testdata/deb.sh
 var debScript string
 
-// TestDebianPackage installs the package, upgrades it, goes back, removes, installs and purges it, in a copy of this machine:
-// settings and data stay as long as they should, and each version goes on with the data of the one before.
+// TestDebianPackage installs, upgrades, downgrades, removes, reinstalls and purges the package in a copy of this machine. Settings and data
+// are kept as long as they should be, and each version opens the previous version's data.
 //
 //weir:full-only
 func TestDebianPackage(t *testing.T) {
@@ -26,7 +26,7 @@ func TestDebianPackage(t *testing.T) {
 	installs(t, ctx)
 }
 
-// TestDebianPackageAlone does the same in a Debian that has nothing but what the package asks for, and what looks at it.
+// TestDebianPackageAlone does the same in a minimal Debian with only the package's dependencies and the tools that the test needs.
 func TestDebianPackageAlone(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads a Debian; run by make test-vm")

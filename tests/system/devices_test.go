@@ -58,7 +58,7 @@ func (d iscsiDevice) WriteZeroes(off, n int64) error {
 	return iscsiLost(err)
 }
 
-// iscsiLost tells an answer of the target from the end of the connection.
+// iscsiLost wraps err in errLost unless it is a response from the target.
 func iscsiLost(err error) error {
 	var answered *initiator.StatusError
 	if err == nil || errors.As(err, &answered) {
@@ -67,7 +67,7 @@ func iscsiLost(err error) error {
 	return fmt.Errorf("%w: %w", errLost, err)
 }
 
-// onlyLost reports whether err, the errors of a workload joined, holds at least one error and no other than errLost.
+// onlyLost reports whether err, the joined errors of a workload, is non-empty and consists only of errLost.
 func onlyLost(err error) bool {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {
@@ -81,7 +81,7 @@ func onlyLost(err error) bool {
 	return true
 }
 
-// connections attaches each crash volume twice: by two NBD connections the first, by NBD and iSCSI the others.
+// connections attaches each crash volume twice: the first over two NBD connections, the others over NBD and iSCSI.
 func connections(t *testing.T, ctx context.Context, d *harness.Daemon) (devs []stamp.Device, numbers []uint32, closeAll func()) {
 	t.Helper()
 	var closers []func() error
@@ -114,7 +114,7 @@ func connections(t *testing.T, ctx context.Context, d *harness.Daemon) (devs []s
 	}
 }
 
-// share lets several clients write to a volume at a time: each session of ours is one.
+// share allows several concurrent writers on a volume, because each test session counts as a separate client.
 func share(t *testing.T, ctx context.Context, d *harness.Daemon, volume string) {
 	t.Helper()
 	rules, err := d.Client.Access(ctx, volume)

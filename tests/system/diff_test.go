@@ -13,8 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// What is done to the files of a mounted ext4 between two points is what the comparison of the points names, although
-// much of it lies in the journal only.
+// A diff of two points lists the file changes made on a mounted ext4 between them, even though many are only in the journal.
 func TestSnapshotDiff(t *testing.T) {
 	testenv.Need(t, "nbdfuse", "mkfs.ext4")
 	testenv.NeedRoot(t, "mount file systems")

@@ -17,9 +17,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-const fullNodeBytes = 320 << 20 // of the file system with the node's data
+const fullNodeBytes = 320 << 20 // size of the file system with the node's data
 
-// hog takes all the space that a file system has.
+// hog is a file that takes all free space of a file system.
 type hog struct {
 	t    *testing.T
 	path string
@@ -51,7 +51,7 @@ func (h *hog) fill() {
 	}
 }
 
-// free gives all of it back.
+// free releases the space.
 func (h *hog) free() {
 	h.t.Helper()
 	if err := h.f.Truncate(0); err != nil {
@@ -79,9 +79,8 @@ func readExport(t *testing.T, d *harness.Daemon, name string) []byte {
 	return b
 }
 
-// Another program takes all the space of the disk under a node, again and again, so that what the node keeps back goes too.
-// Hosts notice nothing, the gateway is told why it is behind, the same process answers and shows its points, and goes on
-// when there is space, after a kill -9 on the full disk too.
+// Another program repeatedly fills a node's disk, so that the node's reserve is used up too. Hosts notice nothing, the gateway learns why
+// it lags, and the node still responds and lists its points. It resumes when there is space, also after a kill -9 on the full disk.
 //
 //weir:full-only
 func TestFullDiskOfProvider(t *testing.T) {
@@ -138,8 +137,7 @@ func TestFullDiskOfProvider(t *testing.T) {
 	})
 }
 
-// fillNode takes all the space again and again until the gateway has been told that the node is full, and for some more
-// points after that.
+// fillNode keeps the disk full until the gateway reports that the node is full, and for a few more points after that.
 func (c *cluster) fillNode(t *testing.T, ctx context.Context, h *hog) {
 	t.Helper()
 	told := 0

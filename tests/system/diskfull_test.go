@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	fullDiskBytes   = 112 << 20 // of the file system with the data folder, of which the provider keeps 34 MiB back
-	fullVolumeBytes = 160 << 20 // more than it has room for, also when the test has made it a quarter larger
+	fullDiskBytes   = 112 << 20 // size of the data directory's file system; the provider reserves 34 MiB of it
+	fullVolumeBytes = 160 << 20 // larger than the file system, even after the test grows that by a quarter
 )
 
-// smallDisk mounts a file system in memory that holds little.
+// smallDisk mounts a small tmpfs.
 func smallDisk(t *testing.T, ctx context.Context) string {
 	t.Helper()
 	testenv.NeedRoot(t, "mount file systems")
@@ -40,7 +40,7 @@ func smallDisk(t *testing.T, ctx context.Context) string {
 	return dir
 }
 
-// filling is a gateway without replication on a small disk, and what was written to it.
+// filling is a gateway without replication on a small disk, with the history of its writes.
 type filling struct {
 	t       *testing.T
 	ctx     context.Context
@@ -59,7 +59,7 @@ func newFilling(t *testing.T, dir string) *filling {
 	return &filling{t: t, ctx: ctx, d: start(t, ctx, spec), history: stamp.NewHistory(rng.Uint64()), seed: rng.Uint64()}
 }
 
-// write does requests of each of 8 writers, all of them if n is 0, and returns the errors that ended them.
+// write sends n requests from each of 8 writers, without a limit if n is 0, and returns the errors that stopped them.
 func (f *filling) write(n int) error {
 	c, err := client.Dial(f.d.Addresses.NBD, "v")
 	if err != nil {
@@ -71,7 +71,7 @@ func (f *filling) write(n int) error {
 	return w.Run(f.ctx, f.history, []stamp.Device{nbdDevice{c}}, []uint32{0})
 }
 
-// fill writes until the client is told that there is no room, and nothing else.
+// fill writes until the client gets ENOSPC. Any other error fails the test.
 func (f *filling) fill() {
 	f.t.Helper()
 	began := time.Now()
@@ -93,7 +93,7 @@ func (f *filling) fill() {
 	}
 }
 
-// goOn checks that writes are taken again, without a restart, and that all that was ever acknowledged is there.
+// goOn checks that writes are accepted again without a restart, and that all acknowledged writes are present.
 func (f *filling) goOn(what string) {
 	f.t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; {
@@ -121,8 +121,8 @@ func (f *filling) check(what string) {
 	}
 }
 
-// The disk under the base runs full: hosts wait, are told that there is no room, and can read; with room again the same
-// process goes on, and what was acknowledged is there, after a kill -9 on the full disk too.
+// When the disk under the base is full, writes wait and then fail with ENOSPC, and reads still work. The same process resumes once there is
+// space. Acknowledged writes survive, also after a kill -9 on the full disk.
 func TestFullDiskOfBase(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t, testContext(t, time.Minute))
@@ -145,8 +145,7 @@ func TestFullDiskOfBase(t *testing.T) {
 	f.goOn("started anew, with more room")
 }
 
-// Another program takes all the room before the log has its segments: hosts wait, are told, and go on when that program
-// gives it back.
+// Another program fills the disk before the log has allocated its segments. Writes wait, fail, and resume when the space is freed.
 func TestFullDiskOfLog(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t, testContext(t, time.Minute))

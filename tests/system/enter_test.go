@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestEnterByToken founds a cluster on one machine and has two nodes and a gateway enter by token, each in another of the
-// ways that the guide names, with no certificate carried by hand. Then it commits, and refuses a used token.
+// TestEnterByToken creates a cluster and joins two nodes and a gateway by token, each in a different way from the guide, without copying
+// certificates. The cluster must then commit points and refuse a used token.
 func TestEnterByToken(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	c := &cluster{nodes: map[string]*harness.Daemon{}, dir: t.TempDir()}

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// standIns take the place of programs that would reach another machine, or change this one. Those that note their arguments do so in
-// $CALLS. QEMU is the real one: it opens its disks, lists them and ends.
+// standIns replace programs that would contact another machine or change this one. Some record their arguments in $CALLS. QEMU is the real
+// program: it opens its disks, lists them and exits.
 var standIns = map[string]string{
 	"ssh": `for last; do :; done; exec sh -c "$last"`,
 	// systemd.service(5), "Command lines": ${NAME} is replaced, and $$ is one $.
@@ -25,7 +25,7 @@ var standIns = map[string]string{
 
 const noteCall = `printf '%s\0' "$@" >>"$CALLS"`
 
-// runExample returns what an example has printed, and the arguments that were noted.
+// runExample returns an example's output and the arguments that the stand-ins recorded.
 func runExample(t *testing.T, ctx context.Context, env []string, command ...string) (out string, calls []string, err error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -35,11 +35,11 @@ func runExample(t *testing.T, ctx context.Context, env []string, command ...stri
 		}
 	}
 	out, err = harness.Run(ctx, slices.Concat([]string{"env", "-C", dir, "PATH=" + dir + ":" + os.Getenv("PATH"), "CALLS=calls"}, env, command)...)
-	noted, _ := os.ReadFile(filepath.Join(dir, "calls")) // there is none without a call
+	noted, _ := os.ReadFile(filepath.Join(dir, "calls")) // the file is missing if there was no call
 	return out, strings.FieldsFunc(string(noted), func(r rune) bool { return r == 0 }), err
 }
 
-// TestExamplesKeepText runs each example of the package with names that hold blanks, quotes, commands, commas and line ends.
+// TestExamplesKeepText runs each packaged example with names that contain spaces, quotes, commands, commas and newlines.
 func TestExamplesKeepText(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64")
 	ctx := testContext(t, 2*time.Minute)
@@ -69,7 +69,7 @@ func TestExamplesKeepText(t *testing.T) {
 			calls("quiesce", "--freeze", dir, "--freeze", mount)
 		case "quiesce-postgresql":
 			calls("quiesce", "stop", "postgresql")
-		case "start-qemu": // places have no line ends
+		case "start-qemu": // disk paths contain no newlines
 			a, b := filepath.Join(dir, oddName), filepath.Join(dir, "`echo b`,readonly=on ")
 			run(t, ctx, "truncate", "-s", "1M", a, b)
 			out, _, err := runExample(t, ctx, []string{"MEMORY=16", "WEIR_NBD=", "WEIR_DISKS=a=" + a + "\nb=" + b}, example)

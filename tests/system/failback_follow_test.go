@@ -17,16 +17,16 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestFailbackFollows brings a volume back with one command while the gateway that holds it is written to without a stop:
-// the old content is used where its hash is right, parts of it that were changed behind our back are found and fetched,
-// little else travels, a kill -9 on the way changes nothing, and every write that was acknowledged over there is here.
+// TestFailbackFollows fails a volume back with one command while its current gateway receives continuous writes. Old local content is
+// reused if its hash matches, parts changed outside Weir are detected and fetched, and little else is transferred. A kill -9 during the
+// failback does no harm, and every write that the other gateway acknowledged arrives.
 //
 //weir:full-only
 func TestFailbackFollows(t *testing.T) {
 	ctx := testContext(t, 6*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:320M", "--volume", "w:16M")
 	first := s.gateway
-	const at = 256 << 20 // behind what the writer reaches, however fast it is
+	const at = 256 << 20 // beyond the range that the writer uses
 	content := pattern(1, 48<<20)
 	for off := 0; off < len(content); off += 4 << 20 {
 		write(t, first, content[off:off+4<<20], int64(at+off))
@@ -62,7 +62,7 @@ func TestFailbackFollows(t *testing.T) {
 		t.Fatal(err)
 	}
 	first = restarted(t, ctx, first)
-	failbackAfter(t, ctx, first, 1) // it goes on by itself
+	failbackAfter(t, ctx, first, 1) // the failback resumes by itself
 	w.goesOn(t, ctx)
 
 	hook(t, first, "returned", "touch "+filepath.Join(first.Data, "is-back"))
@@ -92,7 +92,7 @@ func TestFailbackFollows(t *testing.T) {
 	declined(t, ctx, first, 4, "migrate", "failback", "--status")
 }
 
-// TestFailbackIsStopped ends a return, and brings another one back from a gateway that is gone.
+// TestFailbackIsStopped cancels a failback, then fails back from a gateway that no longer runs.
 func TestFailbackIsStopped(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:64M")
@@ -123,8 +123,8 @@ func TestFailbackIsStopped(t *testing.T) {
 	write(t, first, pattern(4, 1<<20), 0)
 }
 
-// behindTheBack changes the base of a gateway's volume v, as a person who mounts it would, and returns how many bytes of
-// blocks that hold something are not right any more.
+// behindTheBack modifies the base of volume v outside Weir, as mounting it would. It returns the size of the non-zero blocks that it
+// changed.
 func behindTheBack(t *testing.T, ctx context.Context, d *harness.Daemon, at int64) int {
 	t.Helper()
 	base := ""
@@ -153,11 +153,11 @@ func behindTheBack(t *testing.T, ctx context.Context, d *harness.Daemon, at int6
 	})
 	writeFile(t, base, pattern(77, 300<<10), at+20<<20)
 	writeFile(t, base, []byte("x"), at+40<<20)
-	writeFile(t, base, pattern(78, 1<<20), 1<<20) // where the volume is zero: nothing is to be fetched, and it must not stay
+	writeFile(t, base, pattern(78, 1<<20), 1<<20) // the volume is zero here: this must be erased without a fetch
 	return 300<<10 + 4096
 }
 
-// failbackAfter returns the failback of a gateway once it has taken in so many points.
+// failbackAfter waits until a gateway's failback has completed the given number of rounds, and returns its status.
 func failbackAfter(t *testing.T, ctx context.Context, d *harness.Daemon, rounds int) (f api.Failback) {
 	t.Helper()
 	testenv.Eventually(t, fmt.Sprintf("%d rounds of the failback", rounds), func() error {
@@ -173,7 +173,7 @@ func failbackAfter(t *testing.T, ctx context.Context, d *harness.Daemon, rounds 
 	return f
 }
 
-// restarted starts a daemon anew that has ended.
+// restarted restarts a daemon that has exited.
 func restarted(t *testing.T, ctx context.Context, d *harness.Daemon) *harness.Daemon {
 	t.Helper()
 	next, err := d.Restart(ctx)
@@ -184,7 +184,7 @@ func restarted(t *testing.T, ctx context.Context, d *harness.Daemon) *harness.Da
 	return next
 }
 
-// holdsWrites checks that each block of the volume holds the newest number that the writer was told of.
+// holdsWrites checks that each block of the volume holds its newest acknowledged write.
 func holdsWrites(t *testing.T, d *harness.Daemon, acked uint64) {
 	t.Helper()
 	c, err := client.Dial(d.Addresses.NBD, "v")

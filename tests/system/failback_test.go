@@ -16,9 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestFailback moves a volume to a disk, which is written to there without Weir, then through a second gateway that goes on
-// with the disk, and back to the gateway that it came from. Only what differs travels either way, and a block that rotted at
-// the source meanwhile is not believed.
+// TestFailback migrates a volume to a disk, writes to the disk without Weir, serves it from a second gateway, and fails back to the first.
+// Only differences are transferred in each direction, and a block that was corrupted at the source meanwhile is detected.
 func TestFailback(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:64M")
@@ -71,7 +70,7 @@ func TestFailback(t *testing.T) {
 	weir(t, ctx, first, "migrate", "failback")
 	told := logged(t, s, "gw1", "was filled from point")
 	t.Logf("handed over in %.2f s; %s", m.Downtime, told)
-	if !strings.Contains(told, ": 2052 KiB were fetched") { // two changes and the block that rotted
+	if !strings.Contains(told, ": 2052 KiB were fetched") { // two changes and the corrupted block
 		t.Errorf("the way back: %s", told)
 	}
 	for off := 0; off < len(content); off += 4 << 20 {
@@ -96,7 +95,7 @@ func writeFile(t *testing.T, path string, p []byte, off int64) {
 	}
 }
 
-// baseOf is the base of a gateway's only volume.
+// baseOf returns the path of the base file of a gateway's only volume.
 func baseOf(t *testing.T, d *harness.Daemon) string {
 	t.Helper()
 	bases, err := filepath.Glob(filepath.Join(d.Data, "groups", "main", "base-*.raw"))
@@ -106,7 +105,7 @@ func baseOf(t *testing.T, d *harness.Daemon) string {
 	return bases[0]
 }
 
-// rot changes a byte of that.
+// rot corrupts one byte of the base file.
 func rot(t *testing.T, d *harness.Daemon, off int64) {
 	t.Helper()
 	f, err := os.OpenFile(baseOf(t, d), os.O_RDWR, 0)
@@ -124,7 +123,7 @@ func rot(t *testing.T, d *harness.Daemon, off int64) {
 	}
 }
 
-// travelled is what travelled between a gateway and the cluster.
+// travelled returns the bytes transferred between a gateway and the cluster in both directions.
 func travelled(t *testing.T, ctx context.Context, d *harness.Daemon) float64 {
 	t.Helper()
 	total := 0.0
@@ -138,7 +137,7 @@ func travelled(t *testing.T, ctx context.Context, d *harness.Daemon) float64 {
 	return total
 }
 
-// logged returns the newest line of a daemon's log that holds a text.
+// logged returns the last line of a daemon's log that contains text.
 func logged(t *testing.T, s *site, name, text string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(s.dir, name+".log"))

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestWrongHolder names a gateway that has another group: its hosts go on.
+// TestWrongHolder asks to fail back from a gateway that has a different group. That gateway's hosts must not be disturbed.
 func TestWrongHolder(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:16M")
@@ -29,13 +29,13 @@ func TestWrongHolder(t *testing.T) {
 	weir(t, ctx, third, "wait", "v")
 	declined(t, ctx, first, 5, "migrate", "failback", "--from", third.Addresses.Admin)
 	write(t, third, pattern(4, 1<<20), 0)
-	declined(t, ctx, third, 4, "migrate", "status") // nothing was begun there
+	declined(t, ctx, third, 4, "migrate", "status") // no migration was started there
 	weir(t, ctx, first, "migrate", "failback", "--from", second.Addresses.Admin)
 	reads(t, first, pattern(1, 1<<20), 0)
 }
 
-// TestHandoverRepeated has a handover whose end the gateway did not note before it died: the gateway that has the group by then
-// keeps it when the command is given again.
+// TestHandoverRepeated simulates a gateway that died before recording the end of a handover. Repeating the command must not take the group
+// from its new gateway.
 func TestHandoverRepeated(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:16M")
@@ -71,8 +71,8 @@ func TestHandoverRepeated(t *testing.T) {
 	verified(t, ctx, second)
 }
 
-// TestReturnComesTooLate: a gateway has brought the group back and starts anew with it, and another one has taken the group meanwhile.
-// That one keeps it, and the late one takes no writes.
+// A gateway restarts after a failback, but another gateway has taken the group meanwhile. The other gateway keeps the group, and the
+// restarted one accepts no writes.
 func TestReturnComesTooLate(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:16M")
@@ -94,7 +94,7 @@ func TestReturnComesTooLate(t *testing.T) {
 	if err := json.Unmarshal(b, &file); err != nil {
 		t.Fatal(err)
 	}
-	file["act"] = "restored" // as a failback leaves it for the process that comes next
+	file["act"] = "restored" // the state that a failback leaves for the next process
 	b, err = json.Marshal(file)
 	if err = errors.Join(err, os.WriteFile(path, b, 0o600)); err != nil {
 		t.Fatal(err)

@@ -17,8 +17,7 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// A real file system with a real workload over NBD ends on the disk as it was: the bytes, the file system's own check,
-// and every file.
+// After a real workload on a real file system over NBD, the standby disk matches the volume byte for byte, passes fsck, and has every file.
 //
 //weir:full-only
 func TestFileSystemOverNBD(t *testing.T) {
@@ -44,7 +43,7 @@ func TestFileSystemOverNBD(t *testing.T) {
 	sameFiles(t, files, filesOn(t, ctx, disk, "ext4"))
 }
 
-// runWorkload makes ext4 on the export, runs the wire workload there and returns the sums of all files.
+// runWorkload creates ext4 on the export, runs the wire workload there and returns the checksums of all files.
 func runWorkload(t *testing.T, ctx context.Context, uri string) map[string]string {
 	t.Helper()
 	m, err := harness.Attach(ctx, uri)

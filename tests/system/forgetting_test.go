@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// BenchmarkForgetting says how much processor time an epoch takes in `weir up` with 25 volumes when some 100 points have been
-// forgotten, and when 20,000 have. In mode sync each forced write is an epoch.
+// BenchmarkForgetting measures the CPU time per epoch in `weir up` with 25 volumes, after about 100 points have expired and after 20,000
+// have. In sync mode each FUA write is an epoch.
 func BenchmarkForgetting(b *testing.B) {
 	must := func(err error) {
 		b.Helper()
@@ -41,7 +41,7 @@ func BenchmarkForgetting(b *testing.B) {
 			binary.LittleEndian.PutUint64(sector, uint64(written))
 			must(c.WriteAt(sector, written%200*4096, true))
 		}
-		_, err = harness.Run(ctx, weirBinary, "verify", "--admin", d.Addresses.Admin) // the provider has taken them in
+		_, err = harness.Run(ctx, weirBinary, "verify", "--admin", d.Addresses.Admin) // waits until the provider has ingested the points
 		must(err)
 		after, err := d.Metric(ctx, "process_cpu_seconds_total", nil)
 		must(err)

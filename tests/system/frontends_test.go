@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// targets are devices in memory behind the iSCSI frontend.
+// targets are in-memory devices behind the iSCSI frontend.
 type targets struct {
 	infos []iscsi.TargetInfo
 	devs  map[string]target.Device
@@ -30,7 +30,7 @@ func (s *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 
 func (s *targets) List() []iscsi.TargetInfo { return s.infos }
 
-const deviceBytes = 4 << 20 // of each device behind a bare frontend
+const deviceBytes = 4 << 20 // size of each device behind a standalone frontend
 
 // add makes a target called name.
 func (s *targets) add(name string, access iscsi.Access) {
@@ -42,7 +42,7 @@ func (s *targets) add(name string, access iscsi.Access) {
 	s.infos, s.devs[info.IQN] = append(s.infos, info), memory.New(deviceBytes, 512)
 }
 
-// serve serves them until the test ends.
+// serve serves the targets until the test ends.
 func (s *targets) serve(t *testing.T, opt iscsi.Options) (*iscsi.Server, string) {
 	t.Helper()
 	l := listen(t)
@@ -75,7 +75,7 @@ func portOf(t *testing.T, addr string) string {
 	return port
 }
 
-// export is a device in memory behind the NBD frontend. It counts the clients that attach.
+// export is an in-memory device behind the NBD frontend. It counts the clients that attach.
 type export struct {
 	target.Device
 	readOnly bool
@@ -84,7 +84,7 @@ type export struct {
 
 func (e *export) ReadOnly() bool { return e.readOnly }
 
-// exports are exports by name.
+// exports maps names to exports.
 type exports map[string]*export
 
 func (s exports) Export(name string) (target.Device, nbd.ExportInfo, error) {
@@ -104,7 +104,7 @@ func (s exports) List() []nbd.ExportInfo {
 	return list
 }
 
-// serve serves them until the test ends.
+// serve serves the exports until the test ends.
 func (s exports) serve(t *testing.T, opt nbd.Options) (*nbd.Server, string) {
 	t.Helper()
 	return serveNBD(t, s, opt)

@@ -25,19 +25,19 @@ var goesOnScript string
 
 const (
 	goesOnVolume = 2 << 20
-	goesOnDisk   = 512 << 20 // of the file system with the data folder
+	goesOnDisk   = 512 << 20 // size of the data directory's file system
 )
 
-// goingOn is a gateway in a guest and the host that uses it from here.
+// goingOn is a gateway in a guest, with the test acting as its host.
 type goingOn struct {
 	frozen     *guest.Frozen
-	nbd, iscsi int // ports here
+	nbd, iscsi int // local ports
 	history    *stamp.History
 	rng        *rand.Rand
 }
 
-// The gateway's machine loses its power under hosts that go on, over NBD and over iSCSI. When it is back they flush, which
-// succeeds, and all that was ever answered is there, though it was not flushed before (G1).
+// The gateway's machine loses power while its NBD and iSCSI hosts keep running. After the reboot their flush succeeds, and every
+// acknowledged write is present even though it had not been flushed (G1).
 //
 //weir:full-only
 func TestHostGoesOn(t *testing.T) {
@@ -66,7 +66,7 @@ func TestHostGoesOn(t *testing.T) {
 	lap("losses of power")
 }
 
-// round checks what the last loss of power has left and, unless it was the last of all, goes on writing and cuts the power.
+// round checks the state after the previous power cut. Unless it is the last round, it then writes more and cuts the power again.
 func (g *goingOn) round(t *testing.T, ctx context.Context, round int) {
 	t.Helper()
 	machine, err := g.frozen.Thaw(ctx, "FLAGS=", map[int]int{10809: g.nbd, 3260: g.iscsi})
@@ -100,7 +100,7 @@ func (g *goingOn) round(t *testing.T, ctx context.Context, round int) {
 	}
 }
 
-// cutAfter cuts the power when so many writes are answered: on a busy machine a time would leave nothing to lose.
+// cutAfter cuts the power after the given number of acknowledged writes. With a timer, a busy machine might have written nothing yet.
 func (g *goingOn) cutAfter(ctx context.Context, writes int, cut func()) {
 	for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick {
 		if _, answered := g.history.Ops(); answered >= writes {
@@ -110,7 +110,7 @@ func (g *goingOn) cutAfter(ctx context.Context, writes int, cut func()) {
 	}
 }
 
-// check flushes as a host does that knows of nothing, and compares.
+// check flushes like a host that is unaware of the power cut, and compares the volumes with the history.
 func (g *goingOn) check(t *testing.T, round int, n *client.Client, i *initiator.Session) {
 	t.Helper()
 	if err := n.Flush(); err != nil {

@@ -18,8 +18,8 @@ import (
 //go:embed testdata/guest.sh
 var guestScript string
 
-// A Linux kernel attaches one volume over iSCSI and one over NBD, makes ext4 and XFS, and works on them; afterwards the
-// disks hold the same files.
+// A Linux kernel attaches one volume over iSCSI and one over NBD, and uses them with ext4 and XFS. Afterwards the standby disks hold the
+// same files.
 func TestLinuxKernel(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.ext4", "mkfs.xfs", "sqlite3", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideGroups follows the page. One group goes to another gateway and comes back, and hosts of the others at both keep their connections.
+// TestGuideGroups follows groups.md. One group moves to another gateway and back, while hosts of the other groups at both gateways stay
+// connected.
 func TestGuideGroups(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 4*time.Minute)

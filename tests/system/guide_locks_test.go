@@ -41,7 +41,7 @@ func (s lockSite) weir(args ...string) string {
 	return run(s.t, s.ctx, slices.Concat([]string{weirBinary}, args, []string{"--data", s.gateway.Data})...)
 }
 
-// write fills the beginning of web with a byte, and returns the point that has it.
+// write fills the start of web with byte b, and returns the point that contains the write.
 func (s lockSite) write(b int) api.Snapshot {
 	s.t.Helper()
 	run(s.t, s.ctx, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("write -P %d 0 1M", b), "nbd://"+s.gateway.Addresses.NBD+"/web")
@@ -68,7 +68,8 @@ func (s lockSite) thinnedTo(most int) {
 	})
 }
 
-// TestGuideLocks follows the page. In between the source does its worst, both clocks jump past the lock, and the node loses Raft's folder.
+// TestGuideLocks follows locks.md. Between the steps, the gateway tries to destroy points, both clocks jump past the lock's expiry, and the
+// node loses its Raft directory.
 func TestGuideLocks(t *testing.T) {
 	s := startLockSite(t)
 	good, node := s.write(1), s.nodes["p1"]
@@ -117,7 +118,8 @@ func TestGuideLocks(t *testing.T) {
 	})
 }
 
-// TestGuideRetention follows that section of points.md. Then three hours pass, and the gateway's clock alone goes through many more, ahead and behind.
+// TestGuideRetention follows the Retention section of points.md. Then three hours pass, and the gateway's clock alone jumps many hours
+// forwards and backwards.
 func TestGuideRetention(t *testing.T) {
 	s := startLockSite(t)
 	s.write(1)

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideRegroup follows groups.md through the move of a volume and a moment of two groups.
+// TestGuideRegroup follows the sections of groups.md on moving a volume and on a common point of two groups.
 func TestGuideRegroup(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 3*time.Minute)

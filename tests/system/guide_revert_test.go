@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideRevert follows revert.md: a folder is deleted from a file system, and is back in the volume and on its standby disk.
+// TestGuideRevert follows revert.md: a deleted directory is restored in the volume and on its standby disk.
 func TestGuideRevert(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "debugfs", "nbdcopy", "qemu-img")
 	ctx := testContext(t, 5*time.Minute)
@@ -35,7 +35,7 @@ func TestGuideRevert(t *testing.T) {
 	run(t, ctx, "nbdcopy", at("good.img"), nbdURI(d, "web"))
 	waitDisks(t, ctx, d, "web")
 	good := time.Now()
-	time.Sleep(time.Second) // times are given to the second
+	time.Sleep(time.Second) // times have a resolution of one second
 	run(t, ctx, "nbdcopy", at("bad.img"), nbdURI(d, "web"))
 	qemuBlock(t, ctx, "write", nbdURI(d, "db"), 0, 7)
 	waitDisks(t, ctx, d, "web")
@@ -56,7 +56,7 @@ func TestGuideRevert(t *testing.T) {
 	before := regexp.MustCompile(`before-revert-\S+`).FindString(page.Run("revert web@14:00"))
 	shows("good.img", 7)
 
-	// How long the command takes to start is not known, so it goes back to a moment behind which nothing has changed.
+	// The command's startup time is unknown, so revert to a time after which nothing has changed.
 	time.Sleep(time.Second)
 	page.Aside(`gw$ weir volume revert "web@1 second ago" --all-volumes`, 0, "reverted to point 1 of …", "web: 0 B written", "db: 0 B written", "…")
 	shows("good.img", 7)
@@ -68,7 +68,7 @@ func TestGuideRevert(t *testing.T) {
 	verified(t, ctx, d)
 }
 
-// qemuBlock has QEMU "write" a block of one byte to a file or export, or "read" and check it.
+// qemuBlock uses QEMU to "write" a block filled with b to a file or export, or to "read" and check it.
 func qemuBlock(t *testing.T, ctx context.Context, do, place string, block int, b byte) {
 	t.Helper()
 	run(t, ctx, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("%s -P %d %d 4k", do, b, block<<12), place)

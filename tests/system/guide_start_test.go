@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// upAsShown starts the weir up that is the page's next command, with free ports and the data folder data.
+// upAsShown starts the page's next `weir up` command, with free ports and the given data directory.
 func upAsShown(t *testing.T, ctx context.Context, page *guide.Reader, data string) {
 	t.Helper()
 	spec := upSpec(t, page.Take("weir up")[2:]...)
@@ -21,7 +21,7 @@ func upAsShown(t *testing.T, ctx context.Context, page *guide.Reader, data strin
 	page.Replace("nbd://127.0.0.1/web", nbdURI(d, "web"))
 }
 
-// TestGuideFirstMigration follows README.md: the disk has what the host wrote.
+// TestGuideFirstMigration follows README.md: the disk must hold the host's writes.
 func TestGuideFirstMigration(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 2*time.Minute)
@@ -37,7 +37,7 @@ func TestGuideFirstMigration(t *testing.T) {
 	run(t, ctx, "qemu-io", "-f", "raw", "-c", "read -P 7 0 16M", filepath.Join(page.Dir, "weir/web.img"))
 }
 
-// TestGuideQuickstart follows quickstart.md: the standby disk ends as the image that was imported.
+// TestGuideQuickstart follows quickstart.md: in the end the standby disk equals the imported image.
 func TestGuideQuickstart(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "qemu-io")
 	ctx := testContext(t, 2*time.Minute)
@@ -49,7 +49,7 @@ func TestGuideQuickstart(t *testing.T) {
 	run(t, ctx, "cmp", filepath.Join(page.Dir, "old.img"), filepath.Join(page.Dir, "standby.img"))
 }
 
-// TestGuideCluster follows cluster.md: the gateway that has joined commits.
+// TestGuideCluster follows cluster.md: the gateway joins and commits points.
 func TestGuideCluster(t *testing.T) {
 	m := newMachinePark(t, testContext(t, 2*time.Minute), "cluster.md", "Set it up", "Keep the authority's key offline")
 	m.at("p1").Run("cluster init")

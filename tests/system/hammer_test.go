@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/guest"
 )
 
-// bootGuest runs script in a guest of that recipe, with the hammer in it.
+// bootGuest runs script in a guest built from recipe, with the hammer program installed.
 func bootGuest(t *testing.T, ctx context.Context, recipe guest.Recipe, script string) string {
 	t.Helper()
 	image := imageOf(t, ctx, recipe)
@@ -38,7 +38,7 @@ func sumsOf(out string) map[string]string {
 	return sums
 }
 
-// holdsSum checks that dev holds what the guest has written.
+// holdsSum checks that dev holds the data that the guest wrote.
 func holdsSum(t *testing.T, name string, dev target.Device, sum string) {
 	t.Helper()
 	p := make([]byte, dev.Size())

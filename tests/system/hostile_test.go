@@ -22,12 +22,12 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// siege is hostile load on both frontends, until its context ends.
+// siege puts hostile load on both frontends until its context ends.
 type siege struct {
 	ctx        context.Context
 	nbd, iscsi string // addresses
 	wg         sync.WaitGroup
-	acts       atomic.Int64 // things done, to show that there was an attack
+	acts       atomic.Int64 // counts actions, to prove that there was load
 
 	mu    sync.Mutex
 	conns []net.Conn
@@ -44,7 +44,7 @@ func (s *siege) dial(addr string) (net.Conn, error) {
 	return c, err
 }
 
-// keep repeats act until the siege ends. What the server does with it does not matter.
+// keep repeats act until the siege ends. The server's response does not matter.
 func (s *siege) keep(act func()) {
 	s.wg.Go(func() {
 		for s.ctx.Err() == nil {
@@ -54,7 +54,7 @@ func (s *siege) keep(act func()) {
 	})
 }
 
-// halfOpen holds n connections that say nothing, and opens the next one when there are enough.
+// halfOpen holds n silent connections, and keeps replacing the oldest.
 func (s *siege) halfOpen(addr string, n int) {
 	held := make([]net.Conn, n)
 	i := 0
@@ -77,7 +77,7 @@ func (s *siege) halfOpen(addr string, n int) {
 	})
 }
 
-// pause waits for d or the end.
+// pause waits for d or until the siege ends.
 func (s *siege) pause(d time.Duration) {
 	select {
 	case <-s.ctx.Done():
@@ -85,7 +85,7 @@ func (s *siege) pause(d time.Duration) {
 	}
 }
 
-// rubbish sends what no client should, over and over.
+// rubbish repeatedly sends invalid input.
 func (s *siege) rubbish(addr string, inputs [][]byte) {
 	i := 0
 	s.keep(func() {
@@ -102,7 +102,7 @@ func (s *siege) rubbish(addr string, inputs [][]byte) {
 	})
 }
 
-// floods logs in and out as fast as it goes, and asks for targets that are not there.
+// floods logs in and out as fast as possible, and requests targets that do not exist.
 func (s *siege) floods() {
 	s.keep(func() {
 		if c, err := client.Dial(s.nbd, "bad"); err == nil {
@@ -168,7 +168,7 @@ func enterISCSI(i int, op, flags byte, n int) []byte {
 	return b
 }
 
-// deaf asks for much and takes nothing of it.
+// deaf requests a lot of data and reads none of it.
 func (s *siege) deaf(i int) {
 	if c, err := s.dial(s.nbd); err == nil {
 		_, _ = c.Write(append(enterNBD("bad"), bytes.Repeat(nbdRequest(0, 0, 4<<20), 100)...))
@@ -194,7 +194,7 @@ func (s *siege) slow(i int) {
 	})
 }
 
-// lay begins the siege.
+// lay starts the siege.
 func (s *siege) lay(rnd *rand.Rand) {
 	s.halfOpen(s.nbd, 1000)
 	s.halfOpen(s.iscsi, 1000)
@@ -207,7 +207,7 @@ func (s *siege) lay(rnd *rand.Rand) {
 	}
 }
 
-// lift joins everything.
+// lift waits for all goroutines and closes the connections.
 func (s *siege) lift() {
 	s.wg.Wait()
 	s.mu.Lock()
@@ -217,7 +217,7 @@ func (s *siege) lift() {
 	}
 }
 
-// goodInitiator writes blocks and reads them back until ctx ends. It returns how often.
+// goodInitiator writes blocks and reads them back until ctx ends. It returns the number of rounds.
 func goodInitiator(ctx context.Context, s *initiator.Session, rnd *rand.Rand) (rounds int, err error) {
 	p, got := make([]byte, 16<<10), make([]byte, 16<<10)
 	for ; ctx.Err() == nil; rounds++ {
@@ -235,8 +235,8 @@ func goodInitiator(ctx context.Context, s *initiator.Session, rnd *rand.Rand) (r
 	return rounds, nil
 }
 
-// Thousands of half-open connections, floods of logins, clients that take no answers, that send a byte at a time or
-// rubbish, on both frontends at once: fio over NBD, which checks all that it reads, and a good initiator notice nothing.
+// Both frontends face thousands of half-open connections, login floods, and clients that read no replies, send one byte at a time or send
+// garbage. A verifying fio over NBD and a well-behaved initiator must be unaffected.
 func TestHostileClients(t *testing.T) {
 	testenv.Need(t, "fio")
 	ctx := testContext(t, 5*time.Minute)

@@ -27,7 +27,7 @@ func nbdkit(t *testing.T, args ...string) string {
 	}
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	_ = l.Close()
-	ready := filepath.Join(t.TempDir(), "pid") // is there once it listens; one that is only dialled may end by that
+	ready := filepath.Join(t.TempDir(), "pid") // appears once nbdkit listens; probing by connecting can make it exit
 	cmd := exec.Command("nbdkit", append([]string{"--foreground", "--ipaddr=127.0.0.1", "--port=" + port, "--pidfile=" + ready, "--readonly"}, args...)...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func nbdkit(t *testing.T, args ...string) string {
 	return "127.0.0.1:" + port
 }
 
-// Content comes in from images and servers of others, and is what it was; holes are not fetched.
+// Imports from third-party images and servers preserve the content, and holes are not fetched.
 func TestImport(t *testing.T) {
 	testenv.Need(t, "qemu-img", "qemu-nbd", "nbdkit")
 	ctx := testContext(t, 4*time.Minute)
@@ -78,7 +78,7 @@ func TestImport(t *testing.T) {
 	weir(t, ctx, d, "volume", "import", "over", over, "--with-backing")
 	sameContent(t, d, "over", sample)
 	weir(t, ctx, d, "disk", "add", "qcow2", "raw", disk)
-	for name := range sources { // only a volume whose first sync is through can be verified
+	for name := range sources { // a volume can be verified only after its initial sync
 		waitDisks(t, ctx, d, name)
 	}
 	waitDisks(t, ctx, d, "over")
@@ -90,7 +90,7 @@ func TestImport(t *testing.T) {
 	}
 }
 
-// fetchedOf sums what a log of nbdkit's filter says was read.
+// fetchedOf sums the reads recorded by nbdkit's log filter.
 func fetchedOf(t *testing.T, path string) (reads int, bytes int64) {
 	t.Helper()
 	f, err := os.Open(path)
@@ -116,7 +116,7 @@ func fetchedOf(t *testing.T, path string) (reads int, bytes int64) {
 	return reads, bytes
 }
 
-// sameContent compares a volume with the image that it comes from.
+// sameContent compares a volume with its source image.
 func sameContent(t *testing.T, d *harness.Daemon, volume, image string) {
 	t.Helper()
 	disk := filepath.Join(t.TempDir(), "image")
@@ -135,8 +135,8 @@ func sameContent(t *testing.T, d *harness.Daemon, volume, image string) {
 	_ = os.Remove(disk)
 }
 
-// An import whose connection breaks goes on; one that is cancelled, or whose gateway is killed, leaves nothing, and there is
-// no volume before all of it is there.
+// An import resumes after its connection breaks. One that is cancelled, or whose gateway is killed, leaves nothing behind. The volume
+// appears only when it is complete.
 func TestImportIsCutOff(t *testing.T) {
 	testenv.Need(t, "nbdkit")
 	ctx := testContext(t, 4*time.Minute)
@@ -144,8 +144,7 @@ func TestImportIsCutOff(t *testing.T) {
 	d := start(t, ctx, upSpec(t, "--volume", "other:1M"))
 	rng := newRand(t)
 	var slow *cutter
-	// nbdkit of Debian 12 does not always survive a client that goes while it answers many requests: after each such moment there is
-	// another one.
+	// Debian 12's nbdkit can crash when a client disconnects with many requests in flight, so each attempt starts a new one.
 	begin := func() string {
 		slow = newCutter(t, nbdkit(t, "--filter=delay", "file", sample, "delay-read=200ms"), 0, rng)
 		id := strings.TrimSpace(weir(t, ctx, d, "volume", "import", "v", "nbd://"+slow.addr(), "--background"))
@@ -187,7 +186,7 @@ func TestImportIsCutOff(t *testing.T) {
 	sameContent(t, d, "v", sample)
 }
 
-// noImport says what is left of an import.
+// noImport returns an error if anything is left of an import.
 func noImport(ctx context.Context, d *harness.Daemon) error {
 	names, err := filepath.Glob(filepath.Join(d.Data, "groups", "main", "import-*"))
 	if err != nil || len(names) > 0 {
@@ -209,7 +208,7 @@ func noImport(ctx context.Context, d *harness.Daemon) error {
 	return err
 }
 
-// With --trim, what a deleted file has left in free space does not cross the link, and the file system on the standby disk is whole.
+// With --trim, a deleted file's data is not replicated, and the file system on the standby disk is intact.
 func TestImportTrims(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "debugfs", "e2fsck")
 	ctx := testContext(t, 4*time.Minute)
@@ -217,7 +216,7 @@ func TestImportTrims(t *testing.T) {
 	image, kept, deleted, disk := filepath.Join(dir, "image"), filepath.Join(dir, "kept"), filepath.Join(dir, "deleted"), filepath.Join(dir, "disk")
 	for path, n := range map[string]int{kept: 1 << 20, deleted: 32 << 20} {
 		b := make([]byte, n)
-		_, _ = rand.Read(b) // it does not fail
+		_, _ = rand.Read(b) // never fails
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}

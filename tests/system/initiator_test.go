@@ -14,8 +14,8 @@ import (
 //go:embed testdata/initiator.sh
 var initiatorScript string
 
-// The Linux initiator works through the iSCSI frontend without and with CHAP, one-way and mutual, with both digests, and
-// over connections that are cut in the middle of writes. It loses nothing, and nothing of a cut session comes late.
+// The Linux initiator works with no, one-way and mutual CHAP, with both digests, and over connections that are cut during writes. No data
+// is lost, and no write from a cut session is applied late.
 //
 //weir:full-only
 func TestLinuxInitiator(t *testing.T) {

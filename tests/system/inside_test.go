@@ -16,7 +16,7 @@ import (
 //go:embed testdata/inside.sh
 var insideScript string
 
-// exposureMax is the worst score of systemd-analyze security that a role may have; 10 is a service without any protection.
+// exposureMax is the worst `systemd-analyze security` score allowed for a role. An unprotected service scores 10.
 const exposureMax = 2.2
 
 const insideUnit = `[Unit]
@@ -28,7 +28,7 @@ StandardOutput=tty
 TTYPath=/dev/ttyS1
 `
 
-// withExtra returns a raw copy of the image in which files are laid over the root file system.
+// withExtra returns a raw copy of the image with files overlaid on the root file system.
 func withExtra(t *testing.T, ctx context.Context, image string, files map[string]string) string {
 	t.Helper()
 	raw := filepath.Join(t.TempDir(), "image.raw")
@@ -45,8 +45,8 @@ func withExtra(t *testing.T, ctx context.Context, image string, files map[string
 	return raw
 }
 
-// TestApplianceInside sets an appliance up at its console, by typing at the serial port, and looks inside: what its units, settings
-// and limits promise is in force, and a service that hangs is started anew.
+// TestApplianceInside sets up an appliance through its serial console and inspects it from the inside. Its units, settings and limits must
+// be in effect, and a hung service must be restarted.
 func TestApplianceInside(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 40*time.Minute)

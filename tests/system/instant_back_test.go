@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestInstantCutoverIsTakenBack stops an instant cutover behind its fence, with its destination served and written to: the
-// source does not take the group back beside it, but does when the clone was deleted.
+// TestInstantCutoverIsTakenBack stops an instant cutover after the fence, while the destination clone is served and written to. The source
+// may take the group back only after the clone is deleted.
 func TestInstantCutoverIsTakenBack(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:64M")
@@ -42,7 +42,7 @@ func TestInstantCutoverIsTakenBack(t *testing.T) {
 	if err := c.Close(); err != nil {
 		t.Error(err)
 	}
-	declined(t, ctx, d, 5, "group", "takeover", "main") // what it wrote would be lost
+	declined(t, ctx, d, 5, "group", "takeover", "main") // the host's writes would be lost
 	weir(t, ctx, s.provider, "clone", "delete", m.Clone.Name, "--force")
 	weir(t, ctx, d, "group", "takeover", "main")
 	testenv.Eventually(t, "the source takes writes again", func() error {

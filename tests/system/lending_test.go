@@ -14,11 +14,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// secondServer is what the servers of TestSecondServer have on their disks, below the root of Go's installation:
-// WEIR_TEST_TREE names another folder.
+// secondServer is the directory below GOROOT that TestSecondServer puts on its servers' disks. WEIR_TEST_TREE overrides it.
 const secondServer = "src/cmd/compile"
 
-// serverImage makes an image with an ext4 file system that holds tree, behind what the server has for itself.
+// serverImage creates an ext4 image that holds a file unique to the server, followed by tree.
 func serverImage(t *testing.T, ctx context.Context, path, tree, own, size string) {
 	t.Helper()
 	root := path + ".root"
@@ -35,7 +34,7 @@ func serverImage(t *testing.T, ctx context.Context, path, tree, own, size string
 	}
 }
 
-// wireBytes is what has gone over the wire of a gateway that rests, in both directions. Metrics may be a moment old.
+// wireBytes returns a gateway's traffic in both directions. It waits for the counter to settle, because metrics may lag.
 func wireBytes(t *testing.T, ctx context.Context, d *harness.Daemon) (n float64) {
 	t.Helper()
 	var since time.Time
@@ -52,9 +51,9 @@ func wireBytes(t *testing.T, ctx context.Context, d *harness.Daemon) (n float64)
 	return n
 }
 
-// Two servers with the same system, on file systems of different sizes, begin to replicate through gateways of their own to one
-// provider. The first sends its content, the second little more than what it has for itself; so it is when both get the same
-// update. Disks of the second are what its volume is, and with lending off everything is sent.
+// Two servers with the same files, on file systems of different sizes, replicate through separate gateways to one provider. The first sends
+// all its content and the second little more than its unique data; the same holds when both get the same update. The second's standby disks
+// equal its volume. With deduplication off, everything is sent.
 //
 //weir:full-only
 func TestSecondServer(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// libvirt starts a machine with the disk that is printed, and a write of that machine waits for a gateway that is restarted. It is the
-// libvirt of the next Debian release, which knows <reconnect>, with its driver for QEMU inside virsh: no daemon is needed.
+// libvirt starts a VM with the printed disk XML, and a write of that VM waits for a gateway restart. The test uses the next Debian
+// release's libvirt, which supports <reconnect>, with the QEMU driver embedded in virsh so that no daemon is needed.
 //
 //weir:full-only
 func TestPrintedDiskOfLibvirt(t *testing.T) {
@@ -46,7 +46,7 @@ func TestPrintedDiskOfLibvirt(t *testing.T) {
 				return put(t, volume+".xml", `<domain type="qemu"><name>m</name><memory unit="MiB">64</memory><os><type arch="x86_64">hvm</type></os><devices>`+
 					strings.Join(recipe(t, d, volume, "libvirt"), "\n")+"</devices></domain>")
 			}
-			// As a user it wants no account for QEMU, and in a PID namespace no QEMU outlives it.
+			// As a non-root user libvirt needs no QEMU account, and the PID namespace ensures that no QEMU outlives it.
 			cmd := exec.CommandContext(ctx, "unshare", "--pid", "--kill-child", "--mount-proc", "--map-user=65534", "--map-group=65534",
 				"sh", "-c", `"$@"; exit`, "sh", virsh, "-c", "qemu:///embed?root="+root)
 			var said strings.Builder

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// A limit holds what is sent, is shown, and is lifted at once, for what is on its way too.
+// A bandwidth limit throttles replication and appears in the status. Lifting it takes effect at once, also for transfers in progress.
 func TestLimitOfLink(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--limit", "else 512kbit", "--limit-zone", "UTC"))
-	const size = 8 << 20 // more than two minutes of the limit
+	const size = 8 << 20 // takes more than two minutes at the limit
 	content := make([]byte, size)
 	_, _ = rand.Read(content)
 	c := dialNBD(t, d, "v")

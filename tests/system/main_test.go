@@ -24,7 +24,7 @@ var (
 	clusterRounds = flag.Int("cluster-rounds", 1, "rounds of the cluster test, each with two kills")
 )
 
-// weirBinary is the path of the program under test, built from the tree as it is.
+// weirBinary is the path of the program under test, built from the working tree.
 var weirBinary string
 
 func TestMain(m *testing.M) {
@@ -70,7 +70,7 @@ func stopwatch(t *testing.T) func(stage string) {
 	}
 }
 
-// progressLog logs each line that is written to it as progress of the test.
+// progressLog logs each line written to it as test progress.
 type progressLog struct {
 	t      *testing.T
 	source string
@@ -92,7 +92,7 @@ func newRand(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(testenv.Seed(t), 1))
 }
 
-// run runs a program that has to succeed.
+// run runs a program that must succeed.
 func run(t *testing.T, ctx context.Context, args ...string) string {
 	t.Helper()
 	out, err := harness.Run(ctx, args...)
@@ -112,7 +112,7 @@ func upSpec(t *testing.T, flags ...string) harness.Spec {
 	}
 }
 
-// start starts a process of ours; a process that still runs when the test ends has to end properly then.
+// start starts a daemon. If it is still running when the test ends, it must shut down cleanly.
 func start(t *testing.T, ctx context.Context, spec harness.Spec) *harness.Daemon {
 	t.Helper()
 	d, err := spec.Start(ctx)
@@ -135,7 +135,7 @@ func checkEnd(t *testing.T, d *harness.Daemon) {
 	}
 }
 
-// weir runs a command of ours against d.
+// weir runs a weir command against d.
 func weir(t *testing.T, ctx context.Context, d *harness.Daemon, args ...string) string {
 	t.Helper()
 	return run(t, ctx, append(append([]string{weirBinary}, args...), "--admin", d.Addresses.Admin)...)
@@ -206,7 +206,7 @@ func sameAsVolume(t *testing.T, d *harness.Daemon, volume, disk string) {
 	}
 }
 
-// verified lets the program compare both sides itself.
+// verified runs Weir's own comparison of gateway and provider, which must find no difference.
 func verified(t *testing.T, ctx context.Context, d *harness.Daemon) {
 	t.Helper()
 	result, err := d.Client.Verify(ctx, "", nil)

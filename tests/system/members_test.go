@@ -8,7 +8,7 @@ import (
 
 var errSame = errors.New("the same as before")
 
-// voters returns nil when so many nodes vote and all answer.
+// voters returns nil if exactly want voters are reachable.
 func (c *cluster) voters(ctx context.Context, want int) error {
 	status, err := c.gateway.Client.Cluster(ctx)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestMendedBySchedule has a provider that stands alone scrub itself: the gateway learns what that has found and mends it, with
-// nobody asking, and tells of it.
+// TestMendedBySchedule runs scheduled scrubs on a single provider. The gateway learns of the damage, repairs it automatically and reports
+// it.
 func TestMendedBySchedule(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "100ms", "--scrub-every", "1s")
@@ -44,8 +44,8 @@ func TestMendedBySchedule(t *testing.T) {
 	verified(t, ctx, d)
 }
 
-// A provider that stands alone has damaged packs. A scrub mends from the gateway's own content what the head has, and names, by
-// point and range, what only an older point had (guarantee G9).
+// A single provider has damaged packs. A scrub repairs the head's data from the gateway, and reports by point and range the data that only
+// an older point had (guarantee G9).
 func TestMendedFromGateway(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "100ms")

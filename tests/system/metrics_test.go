@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The metrics that others rely on are there, and count what was done.
+// The metrics that users rely on exist and count correctly.
 func TestMetrics(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M"))

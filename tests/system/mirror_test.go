@@ -18,7 +18,7 @@ import (
 //go:embed testdata/mirror.sh
 var mirrorScript string
 
-// mirrorRecipe is a machine with open-iscsi, device-mapper and LVM.
+// mirrorRecipe describes a guest with open-iscsi, device-mapper and LVM.
 var mirrorRecipe = guest.Recipe{
 	Kernel:   guest.Default.Kernel,
 	Modules:  append([]string{"dm-mod", "dm-mirror"}, guest.Default.Modules...),
@@ -26,8 +26,8 @@ var mirrorRecipe = guest.Recipe{
 	Packages: append([]string{"dmsetup", "lvm2"}, guest.Default.Packages...),
 }
 
-// TestMirrorsLocalDisk lets the helper script bring the local disks of a guest onto volumes, under a file system that is written
-// to all the time; the guest then runs on the volumes alone, and the disks that follow hold its file systems.
+// TestMirrorsLocalDisk uses the helper script to mirror a guest's local disks onto volumes under continuous writes. The guest then runs on
+// the volumes alone, and the standby disks hold its file systems.
 //
 //weir:full-only
 func TestMirrorsLocalDisk(t *testing.T) {

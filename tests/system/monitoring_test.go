@@ -31,11 +31,11 @@ scrape_configs:
     static_configs: [{targets: [%q]}]
 `
 
-// mayBeEmpty are metrics of the dashboard that only some systems have, with the reason.
+// mayBeEmpty lists the dashboard metrics that only some systems have, with the reason.
 var mayBeEmpty = map[string]string{"weir_lag_objective_seconds": "nobody has set an objective for the group"}
 
-// TestPrometheus: Debian's Prometheus scrapes a running system, evaluates every query of the dashboard and finds samples,
-// loads every rule, and fires the alert that tells of Weir's own. What is scraped is what docs/metrics.md lists.
+// Debian's Prometheus scrapes a running system, finds samples for every dashboard query, loads every rule, and fires the alert that relays
+// Weir's own alerts. The scraped metrics match docs/metrics.md.
 func TestPrometheus(t *testing.T) {
 	testenv.Need(t, "prometheus", "fio")
 	ctx := testContext(t, 4*time.Minute)
@@ -54,7 +54,7 @@ func TestPrometheus(t *testing.T) {
 	}
 	defer func() {
 		stop()
-		_ = c.Wait() // it was ended
+		_ = c.Wait() // it was killed
 	}()
 	p := &prometheus{base}
 	for _, x := range dashboardQueries(t) {
@@ -74,7 +74,7 @@ func writeText(t *testing.T, path, text string) {
 	}
 }
 
-// monitoringFile is a file that users get.
+// monitoringFile returns the path of a file shipped in docs.
 func monitoringFile(t *testing.T, name string) string {
 	t.Helper()
 	root, err := harness.Root()
@@ -84,7 +84,7 @@ func monitoringFile(t *testing.T, name string) string {
 	return filepath.Join(root, "docs", name)
 }
 
-// startPrometheus returns its address. It ends with the test.
+// startPrometheus starts a server that runs until the test ends, and returns its address.
 func startPrometheus(t *testing.T, ctx context.Context, dir string, d *harness.Daemon) string {
 	t.Helper()
 	addr := testenv.Address(t)
@@ -101,10 +101,10 @@ func startPrometheus(t *testing.T, ctx context.Context, dir string, d *harness.D
 	}
 	t.Cleanup(func() {
 		_ = c.Process.Signal(syscall.SIGTERM)
-		_ = c.Wait() // it was asked to end
+		_ = c.Wait() // it was told to exit
 		_ = log.Close()
 		if t.Failed() {
-			b, _ := os.ReadFile(log.Name()) // what there is of it
+			b, _ := os.ReadFile(log.Name()) // a partial log is fine
 			t.Logf("%s", b[max(0, len(b)-4000):])
 		}
 	})
@@ -114,7 +114,7 @@ func startPrometheus(t *testing.T, ctx context.Context, dir string, d *harness.D
 	return "http://" + addr
 }
 
-// query is what a panel of the dashboard asks for, and how it names what comes.
+// query is a dashboard panel's expression and legend format.
 type query struct{ panel, expr, legend string }
 
 // dashboardQueries are the queries of the dashboard with its variables filled in.
@@ -156,7 +156,7 @@ type prometheus struct{ base string }
 
 var errNoSamples = errors.New("no samples")
 
-// until tries check again while there are no samples yet.
+// until retries check while there are no samples yet.
 func (p *prometheus) until(t *testing.T, ctx context.Context, what string, check func() error) {
 	t.Helper()
 	waits(t, ctx, what, func() error {
@@ -182,7 +182,7 @@ func (p *prometheus) get(ctx context.Context, path string, data any) error {
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode == http.StatusServiceUnavailable {
-		return fmt.Errorf("%w: %s", errNoSamples, resp.Status) // it starts
+		return fmt.Errorf("%w: %s", errNoSamples, resp.Status) // still starting
 	}
 	var answer struct {
 		Status, Error string
@@ -203,7 +203,7 @@ type series struct {
 	Value  [2]any // time, and the number as text
 }
 
-// values evaluates an expression and wants samples.
+// values evaluates an expression. An empty result is errNoSamples.
 func (p *prometheus) values(ctx context.Context, expr string) ([]series, error) {
 	var v struct{ Result []series }
 	if err := p.get(ctx, "/api/v1/query?query="+url.QueryEscape(expr), &v); err != nil {
@@ -222,7 +222,7 @@ func (p *prometheus) has(ctx context.Context, expr string) error {
 
 var legendLabel = regexp.MustCompile(`\{\{(\w+)\}\}`)
 
-// shows wants what a panel can draw: a number at least, and the labels that its legend names on every series.
+// shows checks that a panel can draw the query: at least one value is a number, and every series has the labels of the legend.
 func (p *prometheus) shows(ctx context.Context, x query) error {
 	list, err := p.values(ctx, x.expr)
 	for metric := range mayBeEmpty {
@@ -250,7 +250,7 @@ func (p *prometheus) shows(ctx context.Context, x query) error {
 	return nil
 }
 
-// checkRules wants every rule of the file to have been evaluated without an error.
+// checkRules checks that every rule in the file was evaluated without an error.
 func (p *prometheus) checkRules(t *testing.T, ctx context.Context) {
 	t.Helper()
 	var v struct {
@@ -273,7 +273,7 @@ func (p *prometheus) checkRules(t *testing.T, ctx context.Context) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(monitoringFile(t, "metrics.md")) // which is held to what a running system tells
+	page, err := os.ReadFile(monitoringFile(t, "metrics.md")) // checkScrape compares this page with a running system
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,16 +287,16 @@ func (p *prometheus) checkRules(t *testing.T, ctx context.Context) {
 	}
 }
 
-// onlyAtTimes are metrics that a healthy system with a provider and a disk does not have; those of a bucket it has neither.
+// onlyAtTimes are the metrics that a healthy system with a provider and a disk lacks. It also lacks the bucket metrics.
 var onlyAtTimes = map[string]bool{"weir_first_sync_left_bytes": true, "weir_lag_objective_seconds": true, "weir_group_quota_bytes": true,
-	"weir_gateway_silent": true, "weir_gateway_unheard_seconds": true, "weir_point_age_seconds": true} // of the role provider alone
+	"weir_gateway_silent": true, "weir_gateway_unheard_seconds": true, "weir_point_age_seconds": true} // provider role only
 
 // usedMetric finds the metrics that the rules name.
 var usedMetric = regexp.MustCompile(`\bweir_[a-z_]+[a-z]\b`)
 
 var documentedMetric = regexp.MustCompile("(?m)^\\| `(weir_[a-z_]+)` ")
 
-// checkScrape compares what a running system tells with the page that lists it.
+// checkScrape compares the metrics of a running system with docs/metrics.md.
 func checkScrape(t *testing.T, ctx context.Context, d *harness.Daemon) {
 	t.Helper()
 	page, err := os.ReadFile(monitoringFile(t, "metrics.md"))

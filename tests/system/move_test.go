@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestAllNodesMoveAtOnce stops all nodes and brings them back elsewhere, each told of one other at most: they find one another.
-// The gateway can not know, and says what to do; told of one it finds all, also when it starts with the old addresses later.
+// TestAllNodesMoveAtOnce restarts all nodes at new addresses, each knowing at most one other, and they find each other. The gateway cannot
+// find them and says what to do. Given one address it finds all, even when later started with the old addresses.
 //
 //weir:full-only
 func TestAllNodesMoveAtOnce(t *testing.T) {
@@ -58,7 +58,7 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 	verified(t, ctx, c.gateway)
 }
 
-// moveAll stops all nodes and starts them at other addresses. The first is told of none, the others of it.
+// moveAll restarts all nodes at new addresses. The first gets no peer address, and the others get the first's.
 func (c *cluster) moveAll(t *testing.T, ctx context.Context) {
 	t.Helper()
 	first := ""

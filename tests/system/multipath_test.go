@@ -24,7 +24,7 @@ var vm = flag.Bool("vm", false, "also run the tests that need another kernel pac
 //go:embed testdata/multipath.sh
 var multipathScript string
 
-// multipathRecipe is the default image with Debian's full kernel, since the one for clouds lacks the ALUA handler.
+// multipathRecipe is the default image with Debian's full kernel, since the cloud kernel lacks the ALUA handler.
 func multipathRecipe(t *testing.T) guest.Recipe {
 	t.Helper()
 	r := guest.Default
@@ -55,7 +55,7 @@ func (d *counted) WriteAt(p []byte, off int64, fua bool) error {
 	return d.Device.WriteAt(p, off, fua)
 }
 
-// await polls until ok, which a guest brings about.
+// await polls until the guest has made ok true.
 func await(t *testing.T, what string, ok func() bool) bool {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -72,8 +72,7 @@ func await(t *testing.T, what string, ok func() bool) bool {
 	return err == nil
 }
 
-// breakPaths takes one path after the other away, and gives each back: first work goes on without it, then over it
-// alone.
+// breakPaths breaks and restores each path in turn. Writes must continue without the path, and later over it alone.
 func breakPaths(t *testing.T, srv *iscsi.Server, dev *counted, paths []*cutter) {
 	t.Helper()
 	more := func() bool {
@@ -95,8 +94,8 @@ func breakPaths(t *testing.T, srv *iscsi.Server, dev *counted, paths []*cutter) 
 	}
 }
 
-// dm-multipath with the ALUA handler takes two portals of a target for two paths to one volume, goes on when either
-// breaks, takes it back, and loses nothing.
+// dm-multipath with the ALUA handler treats a target's two portals as two paths to one volume. It survives the loss of either path,
+// reinstates it, and loses no data.
 func TestLinuxMultipath(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads Debian's full kernel and takes a minute; run by make test-vm")
@@ -125,7 +124,7 @@ func TestLinuxMultipath(t *testing.T) {
 	holdsSum(t, "v", dev, sumsOf(out)["v"])
 }
 
-// answerDone tells whoever connects whether all is done.
+// answerDone answers each connection with the state of done.
 func answerDone(l net.Listener, done *atomic.Bool) {
 	for {
 		c, err := l.Accept()

@@ -15,8 +15,7 @@ import (
 //go:embed testdata/nbdclient.sh
 var nbdClientScript string
 
-// The NBD client of the Linux kernel works over one connection and over four at a time, and loses nothing; it takes a
-// read-only export as one.
+// The Linux kernel's NBD client loses no data over one connection or four, and recognizes a read-only export.
 //
 //weir:full-only
 func TestLinuxNBDClient(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// lostParts are what a node loses of DATA/provider, each by itself.
+// lostParts are the parts of DATA/provider that a node loses, one at a time.
 var lostParts = []string{"node.json", "raft", "raft/log", "raft/snapshots", "packs", "replica", "."}
 
-// folderFaults take away what a node has stored, while another one is down.
+// folderFaults destroy a node's stored data while another node is down.
 func folderFaults() []fault {
 	all := []fault{{"a node goes back to an earlier state", (*nemesis).putBack}}
 	for _, part := range lostParts {
@@ -24,7 +24,7 @@ func folderFaults() []fault {
 	return all
 }
 
-// putBack has a node go back to an earlier state of its folder.
+// putBack rolls a node's data directory back to an earlier state.
 func (n *nemesis) putBack(t *testing.T, ctx context.Context) {
 	lossy := n.lossy(t, ctx)
 	folder, before := filepath.Join(n.dir, lossy, "provider"), filepath.Join(t.TempDir(), "before")
@@ -42,7 +42,7 @@ func (n *nemesis) putBack(t *testing.T, ctx context.Context) {
 	})
 }
 
-// lossy returns a node that does not lead, was not told to begin a cluster, and has room for what is put aside.
+// lossy returns a node that is not the leader, did not bootstrap the cluster, and has space for the data that is set aside.
 func (n *nemesis) lossy(t *testing.T, ctx context.Context) string {
 	t.Helper()
 	leader := n.leader(t, ctx)
@@ -62,8 +62,8 @@ func (n *nemesis) kill(t *testing.T, name string) {
 	}
 }
 
-// loseFolder has a node lose what it stores while another one, which lacks the last points, comes back, and the leader is being rebooted. The
-// two may elect nobody without those points.
+// loseFolder makes a node lose its data while the leader reboots and a third node, which lacks the latest points, comes back. Those two
+// must not elect a leader that lacks these points.
 func (n *nemesis) loseFolder(t *testing.T, ctx context.Context, lossy string, lose func() error) {
 	t.Helper()
 	leader := n.leader(t, ctx)
@@ -78,7 +78,7 @@ func (n *nemesis) loseFolder(t *testing.T, ctx context.Context, lossy string, lo
 	n.tookEffect()
 	n.again(t, ctx, away)
 	n.again(t, ctx, lossy)
-	time.Sleep(2 * time.Second) // so that they elect one of them, if they can
+	time.Sleep(2 * time.Second) // give the two time to elect a leader, if they can
 	n.again(t, ctx, leader)
 	n.advance(t, ctx, 100)
 }

@@ -26,22 +26,22 @@ var (
 	nemesisOnly   = flag.String("nemesis-only", "", "do only harm whose name has this in it")
 )
 
-// nemesis does harm to a cluster of providers and a gateway, and knows what must have survived it.
+// nemesis injects faults into a cluster of providers and a gateway, and tracks the data that must survive them.
 type nemesis struct {
 	*cluster
-	small   string // node whose disk is a small one; empty: none
+	small   string // the node with a small disk, if any
 	rng     *rand.Rand
 	history *stamp.History
-	points  map[string]api.Point // by name, all that were ever committed
-	took    bool                 // the harm of this round was seen to be done
+	points  map[string]api.Point // all points ever committed, by name
+	took    bool                 // this round's fault had an observed effect
 
 	nodeClockJumped bool
 }
 
-// tookEffect notes that harm was seen to be done, not only ordered.
+// tookEffect records that the fault was observed to take effect, not only requested.
 func (n *nemesis) tookEffect() { n.took = true }
 
-// fault is one kind of harm. It returns when the harm is over; the processes run again then.
+// fault is one kind of failure. Its do function returns when the failure is over and all processes are running again.
 type fault struct {
 	name string
 	do   func(n *nemesis, t *testing.T, ctx context.Context)
@@ -63,12 +63,12 @@ var faults = []fault{
 	}},
 }
 
-// TestNemesis lets a stamped workload run while processes are killed and paused, connections are reset, the network is
-// parted, a disk fills, stored bits flip, and a node loses what it has stored, or goes back. After each round the volumes hold a prefix of the writes with all that was
-// acknowledged, every point that was committed before the fault is there, once, and reads as a prefix with all that was
-// answered before it was made, points are in the order of their times; in the end both sides and the disks are equal (guarantees
-// G1 to G5, G9). As root it has three nodes and then five, each on a machine of its own, made of network namespaces; else
-// three, and only the harm to connections that a proxy can do, and none to disks. A round in which no harm was seen fails.
+// TestNemesis runs a stamped workload while processes are killed and paused, connections are reset, the network is partitioned, a disk
+// fills, stored bits flip, and a node's data is lost or rolled back. After each round, the volumes hold a prefix of the writes that
+// includes all acknowledged ones. Every point committed before the fault exists exactly once and is a prefix with all writes acknowledged
+// before it, and points are in time order. In the end gateway, providers and disks are equal (guarantees G1 to G5, G9). As root the test
+// runs three nodes and then five, each in its own network namespace. Otherwise it runs three, with no disk faults and only the network
+// faults that a proxy can inject. A round fails if its fault had no observed effect.
 func TestNemesis(t *testing.T) {
 	five := []string{"p1", "p2", "p3", "p4", "p5"}
 	net := harness.InHub(five...)
@@ -89,7 +89,7 @@ func TestNemesis(t *testing.T) {
 		kinds = slices.DeleteFunc(kinds, func(f fault) bool { return f.name == leaderAndFollower })
 	}
 	dealt := deal(rng, kinds, *nemesisRounds)
-	few, many := dealt, []fault(nil) // what is done to three nodes, and to five
+	few, many := dealt, []fault(nil) // the faults for three nodes and for five
 	if fiveNodes {
 		few, many = parted(dealt)
 	}
@@ -101,7 +101,7 @@ func TestNemesis(t *testing.T) {
 	}
 }
 
-// parted gives a third of the harm to three nodes, none of it such that takes five.
+// parted assigns a third of the faults to the three-node cluster, excluding those that need five nodes.
 func parted(dealt []fault) (three, five []fault) {
 	for _, f := range dealt {
 		if len(three) < len(dealt)/3 && f.name != leaderAndFollower {
@@ -113,7 +113,7 @@ func parted(dealt []fault) (three, five []fault) {
 	return three, five
 }
 
-// deal returns harm for so many rounds, in random order: all kinds before one comes again.
+// deal returns one fault per round in random order. Every kind occurs before any repeats.
 func deal(rng *rand.Rand, kinds []fault, rounds int) []fault {
 	var out []fault
 	for len(out) < rounds {
@@ -124,7 +124,7 @@ func deal(rng *rand.Rand, kinds []fault, rounds int) []fault {
 	return out[:rounds]
 }
 
-// nemesisRun does harm to a cluster of these nodes, one round for each fault, and counts what was done.
+// nemesisRun runs one round per fault on a cluster of the named nodes, and counts the faults in done.
 func nemesisRun(t *testing.T, rng *rand.Rand, net *harness.Network, names []string, faults []fault, done map[string]int) {
 	if len(faults) == 0 {
 		return
@@ -141,7 +141,7 @@ func nemesisRun(t *testing.T, rng *rand.Rand, net *harness.Network, names []stri
 		n.setClock(t, name, 0)
 	}
 	n.start(t, ctx)
-	weir(t, ctx, n.gateway, "snapshot", "retention", "a", "--keep-last", "20") // so that points go while a node catches up
+	weir(t, ctx, n.gateway, "snapshot", "retention", "a", "--keep-last", "20") // so that points expire while a node catches up
 	disks := n.addDisks(t, ctx)
 	for round, f := range faults {
 		began := time.Now()
@@ -169,7 +169,8 @@ func (n *nemesis) nothingLacks(ctx context.Context) error {
 	return err
 }
 
-// addDisks has a disk follow volume a at each node whose disk is not a small one. A node that has lost what it knew of its disk compares all of it.
+// addDisks adds a standby disk for volume a on each node except the small one. A node that loses its record of the disk compares the whole
+// disk.
 func (n *nemesis) addDisks(t *testing.T, ctx context.Context) []string {
 	t.Helper()
 	var places []string
@@ -186,7 +187,7 @@ func (n *nemesis) addDisks(t *testing.T, ctx context.Context) []string {
 	return places
 }
 
-// round makes a point, does one kind of harm under load, and checks what is left.
+// round creates a point, injects one fault under load, and checks the result.
 func (n *nemesis) round(t *testing.T, ctx context.Context, round int, f fault) {
 	t.Helper()
 	working, stop := context.WithCancel(ctx)
@@ -227,7 +228,7 @@ func (n *nemesis) round(t *testing.T, ctx context.Context, round int, f fault) {
 	n.history.Continue(now)
 }
 
-// advance waits until so many more sequences are committed.
+// advance waits until by more sequence numbers are committed.
 func (n *nemesis) advance(t *testing.T, ctx context.Context, by uint64) {
 	t.Helper()
 	from := n.group(t, ctx).Committed.End
@@ -253,7 +254,7 @@ func (n *nemesis) stateAt(t *testing.T, point string) stamp.State {
 	return s
 }
 
-// checkPoints holds the kept points to those that were made: none is missing, none is there twice.
+// checkPoints compares the retained points with those created: none may be missing or duplicated.
 func (n *nemesis) checkPoints(t *testing.T, ctx context.Context) {
 	t.Helper()
 	kept, err := n.gateway.Client.Snapshots(ctx, "main")
@@ -282,7 +283,7 @@ func (n *nemesis) checkPoints(t *testing.T, ctx context.Context) {
 	}
 }
 
-// again brings a node back that was killed.
+// again restarts a killed node.
 func (n *nemesis) again(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	next, err := n.nodes[name].Restart(ctx)
@@ -303,7 +304,7 @@ func (n *nemesis) killNode(t *testing.T, ctx context.Context, name string) {
 	n.again(t, ctx, name)
 }
 
-// pause stops a node until the others go on without it.
+// pause suspends a node until the others make progress without it.
 func (n *nemesis) pause(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	pid := n.nodes[name].PID()
@@ -316,7 +317,7 @@ func (n *nemesis) pause(t *testing.T, ctx context.Context, name string) {
 	n.advance(t, ctx, 100)
 }
 
-// standsStill looks into the status of a process (proc(5)).
+// standsStill returns nil if the process is stopped, according to its status file (proc(5)).
 func standsStill(pid int) error {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err == nil && !strings.Contains(string(b), "State:\tT") {
@@ -325,7 +326,7 @@ func standsStill(pid int) error {
 	return err
 }
 
-// reset ends all connections of a node with a reset (ss(8), -K), some times.
+// reset resets all connections of a node several times (ss(8), -K).
 func (n *nemesis) reset(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	for range 5 {

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// nextClient returns the path of a client of the Debian release after the one that the tests are made for.
+// nextClient returns the path of a client program from the Debian release after the one that the tests target.
 func nextClient(t *testing.T, program string) string {
 	t.Helper()
 	root, err := harness.Root()
@@ -30,8 +30,8 @@ func nextClient(t *testing.T, program string) string {
 	return path
 }
 
-// Clients of the next release, which agree on more of the protocol, do over NBD what those of this one do, and go on when the
-// gateway starts again under load.
+// The next Debian release's NBD clients, which negotiate more protocol features, work like the current ones and survive a gateway restart
+// under load.
 //
 //weir:full-only
 func TestNextClientsOverNBD(t *testing.T) {
@@ -62,7 +62,7 @@ func TestNextClientsOverNBD(t *testing.T) {
 	restartUnder(t, ctx, d, qemu)
 }
 
-// restartUnder ends the gateway in order and starts it again while QEMU always has 64 writes in flight, which may fail none.
+// restartUnder restarts the gateway cleanly while QEMU keeps 64 writes in flight. No write may fail.
 func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu string) {
 	t.Helper()
 	host, port, _ := net.SplitHostPort(d.Addresses.NBD)
@@ -91,7 +91,7 @@ func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu str
 
 var eachTest = flag.Bool("each-scsi-test", false, "TestNextSuiteOverISCSI runs each test of libiscsi by itself, of this Debian release too")
 
-// The suite of libiscsi 1.20 against a gateway, family by family. docs/iscsi.md says why some are left out.
+// The libiscsi 1.20 test suite runs against a gateway, one family at a time. docs/iscsi.md says why some are skipped.
 //
 //weir:full-only
 func TestNextSuiteOverISCSI(t *testing.T) {
@@ -108,7 +108,7 @@ func TestNextSuiteOverISCSI(t *testing.T) {
 	})
 }
 
-// suiteOverISCSI runs what a suite lists with names of a pattern, each in a process of its own, but for those that begin with without.
+// suiteOverISCSI runs each test whose name matches pattern in its own process, except those with the prefix without.
 func suiteOverISCSI(t *testing.T, cu, pattern, without string) {
 	ctx := testContext(t, 40*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:512M", "--nbd", "off"))

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// machinePark is the machines of a page of the guide about a cluster: gw with the volume web, p1, p2 and p3.
+// machinePark holds the machines of a guide page about a cluster: p1, p2, p3, and gw with the volume web.
 type machinePark struct {
 	*guide.Reader
 	t       *testing.T
@@ -52,7 +52,7 @@ func (m *machinePark) must(errs ...error) {
 	}
 }
 
-// at makes the page's data folder that of a machine.
+// at maps the page's data directory to that of the named machine.
 func (m *machinePark) at(name string) *machinePark {
 	m.Replace("/var/lib/weir", m.data[name])
 	return m
@@ -66,7 +66,7 @@ func (m *machinePark) boot(name string, args ...string) {
 		args = append(args, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--log-budget", "64M", "--epoch-bytes", "8M")
 	}
 	m.daemons[name] = start(m.t, m.ctx, harness.Spec{Binary: weirBinary, Args: args, Data: m.data[name], Log: filepath.Join(m.Dir, name+".log"),
-		MayFail: true}) // a removed node may know that before it is first asked
+		MayFail: true}) // a removed node may exit before the first request
 }
 
 // bootAsShown starts the daemon that is the page's next command.
@@ -75,7 +75,7 @@ func (m *machinePark) bootAsShown(name, words string) {
 	m.boot(name, m.at(name).Take(words)[1:]...)
 }
 
-// join starts a node with a token that a member makes.
+// join starts a node with a token that member creates.
 func (m *machinePark) join(name, member string) {
 	m.t.Helper()
 	token := lastWordOf(m.prints(member, "on the new node", "cluster", "token"))
@@ -102,19 +102,19 @@ func (m *machinePark) prints(name, want string, args ...string) (out string) {
 	return out
 }
 
-// noteDisk makes the one standby disk that of the page.
+// noteDisk substitutes the ID of the only standby disk for the page's DISK_ID.
 func (m *machinePark) noteDisk() {
 	m.Replace("DISK_ID", lastWordOf(m.prints("gw", "clean", "disk", "list")))
 }
 
-// moveDisk replaces the disk that was noted by vm-web.img at a node.
+// moveDisk replaces the disk recorded by noteDisk with vm-web.img on a node.
 func (m *machinePark) moveDisk(node string) {
 	m.t.Helper()
 	m.Aside("gw$ weir disk detach DISK_ID", 0)
 	m.Aside("gw$ weir disk add web raw /srv/vm/web.img --node "+node, 0, "…")
 }
 
-// write has a host write something new.
+// write writes new data to the volume.
 func (m *machinePark) write() {
 	m.t.Helper()
 	m.writes++
@@ -131,7 +131,7 @@ func (m *machinePark) keep() {
 	m.prints("gw", "", "wait", "web")
 }
 
-// nothingLost compares the point before-upgrade with what it was, and a standby disk with the volume.
+// nothingLost checks that the point before-upgrade is unchanged and that a standby disk equals the volume.
 func (m *machinePark) nothingLost(disk string) {
 	m.t.Helper()
 	if !bytes.Equal(readExport(m.t, m.daemons["gw"], "web@before-upgrade"), m.kept) {
@@ -140,7 +140,7 @@ func (m *machinePark) nothingLost(disk string) {
 	sameAsVolume(m.t, m.daemons["gw"], "web", filepath.Join(m.Dir, disk))
 }
 
-// TestGuideNodeFailures follows the page: one cluster suffers all that it describes, while a host writes.
+// TestGuideNodeFailures follows node-failures.md: one cluster goes through every failure on the page while a host writes.
 func TestGuideNodeFailures(t *testing.T) {
 	s3 := buckettest.StartServer(t)
 	ctx := testContext(t, 6*time.Minute)
@@ -257,7 +257,7 @@ func TestGuideGrowing(t *testing.T) {
 	m.Await("weir cluster placement", 0)
 	m.prints("gw", `"replicas": 3`, "cluster", "placement", "--json")
 
-	// It needs its address from now on, but not the other nodes, to serve hosts.
+	// From now on it needs its listen address to serve hosts, but not the other nodes.
 	m.must(m.daemons["p1"].Kill(), m.daemons["p2"].Kill(), m.daemons["gw"].Kill())
 	if d, err := private.Start(m.ctx); err == nil {
 		t.Fatalf("it starts without --listen; stopped: %v", d.Kill())

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// oddName holds what shells, systemd, QEMU's options and URIs give a meaning to.
+// oddName contains characters that are special to shells, systemd, QEMU options and URIs.
 const oddName = `a b'c"d;e$(echo f)${g},h=i&j#k%41+\n*`
 
 // restartWith stops a daemon, and starts it with more flags.
@@ -92,7 +92,7 @@ func diskSays(ctx context.Context, d *harness.Daemon, id, words string) error {
 	return errors.Join(err, errors.New("the disk does not say: "+words))
 }
 
-// TestClonesAtANodeFollowTheRules: behind an instant cutover, behind a change, and when the gateway is gone.
+// Clones served by a node enforce the volume's access rules: after an instant cutover, after a rule change, and when the gateway is gone.
 func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "iscsi-inq")
 	ctx := testContext(t, 3*time.Minute)
@@ -164,7 +164,7 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	inClear(t, node, secret)
 }
 
-// servedBy returns the volumes of the clone whose name begins so.
+// servedBy returns the volumes of the clone whose name has the given prefix.
 func servedBy(t *testing.T, ctx context.Context, node *harness.Daemon, clone string) map[string]api.CloneVolume {
 	t.Helper()
 	clones, err := node.Client.Clones(ctx)
@@ -182,12 +182,12 @@ func servedBy(t *testing.T, ctx context.Context, node *harness.Daemon, clone str
 	return out
 }
 
-// TestFilesAreTheOwners starts each role with umask 000, and looks at every file that it makes.
+// TestFilesAreTheOwners starts each role with umask 000, and checks the permissions of every file that it creates.
 func TestFilesAreTheOwners(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	root, other := t.TempDir(), t.TempDir()
 	run(t, ctx, weirBinary, "cluster", "init", "--out", other+"/certs", "--nodes", "p1", "--gateways", "gw")
-	var given []string // by the test
+	var given []string // paths that the test chose
 	lax := func(role string, flags ...string) *harness.Daemon {
 		data := filepath.Join(root, role)
 		given = append(given, data)
@@ -227,11 +227,11 @@ func TestFilesAreTheOwners(t *testing.T) {
 	t.Logf("%d files and folders", files)
 }
 
-// TestSocketInURI: other programs find a socket with any name by the URI that Weir tells.
+// Other programs can connect to a socket with any name through the URI that Weir prints.
 func TestSocketInURI(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "qemu-img")
 	ctx := testContext(t, time.Minute)
-	socket := filepath.Join(t.TempDir(), strings.ReplaceAll(oddName, ",", "\n")) // commas part the addresses
+	socket := filepath.Join(t.TempDir(), strings.ReplaceAll(oddName, ",", "\n")) // commas separate addresses
 	d := start(t, ctx, upSpec(t, "--volume", "v:4M", "--nbd", "unix:"+socket))
 	v, err := d.Client.Volume(ctx, "v")
 	if err != nil {

@@ -37,7 +37,7 @@ type ordered struct {
 	sessions   func() int // of both frontends together
 }
 
-// newOrdered makes one whose log is soon full.
+// newOrdered creates a volume whose log fills quickly.
 func newOrdered(t *testing.T) *ordered {
 	t.Helper()
 	g, err := intercept.Create(filepath.Join(t.TempDir(), "g"),
@@ -63,7 +63,7 @@ func newOrdered(t *testing.T) *ordered {
 		sessions: func() int { return len(first.Sessions()) + len(second.Sessions()) }}
 }
 
-// settle ends all connections, and returns when the frontends do nothing any more.
+// settle closes all connections and waits until the frontends are idle.
 func (o *ordered) settle(t *testing.T, ctx context.Context, lines ...*line) {
 	t.Helper()
 	for _, n := range lines {
@@ -72,9 +72,9 @@ func (o *ordered) settle(t *testing.T, ctx context.Context, lines ...*line) {
 	testenv.Until(t, "all sessions have ended", func() bool { return o.sessions() == 0 })
 }
 
-// A write keeps the place in which it came. Clients lose their connections, in ways that the server hears of and in others,
-// and send again by another path what was not answered, while writes are held, hosts are slowed down and the log runs full.
-// What was answered last is what the volume holds.
+// Writes are applied in arrival order. Clients lose their connections, with and without the server noticing, and resend unacknowledged
+// requests over another path, while writes are held, hosts are throttled and the log fills. The volume must hold the last acknowledged
+// data.
 func TestOrderOfWrites(t *testing.T) {
 	for _, frontends := range []string{"NBD", "iSCSI", "both"} {
 		t.Run(frontends, func(t *testing.T) {
@@ -122,8 +122,8 @@ func TestOrderOfWrites(t *testing.T) {
 	}
 }
 
-// Writes are held when a client loses its connection. It sends again by another path what was not answered, and then newer
-// content, which stays whatever becomes of the first connection.
+// A client loses its connection while writes are held. It resends the unacknowledged write over another path and then writes newer data,
+// which must survive whatever happens to the first connection.
 func TestSentAgainWhileHeld(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute)
@@ -148,9 +148,9 @@ func TestSentAgainWhileHeld(t *testing.T) {
 			for i := range int64(blocks) {
 				one := dial()
 				o.g.Hold()
-				silently, beside := i%2 == 0, int64(100) // what else waits: more than the NBD frontend takes in at a time
+				silently, beside := i%2 == 0, int64(100) // more pending writes than the NBD frontend accepts at once
 				if silently {
-					beside = 20 // the line's own system acknowledges all, so the frontend would believe in a client
+					beside = 20 // the proxy's TCP stack acknowledges all data, so the client would seem alive
 				}
 				for at := range beside {
 					all.Go(func() { _ = one.WriteAt(block(9), (blocks+at)*4096, at%3 == 0) })
@@ -184,7 +184,7 @@ func TestSentAgainWhileHeld(t *testing.T) {
 	}
 }
 
-// trouble runs work for a while, has writes wait meanwhile and cuts the lines. It returns how often.
+// trouble runs work for a while, meanwhile holding writes and cutting the lines. It returns the number of cuts.
 func trouble(t *testing.T, ctx context.Context, g *intercept.Group, lines []*line, rng *rand.Rand, work func(context.Context)) (cuts int) {
 	ctx, stop := context.WithTimeout(ctx, time.Duration(300+rng.IntN(500))*time.Millisecond)
 	defer stop()
@@ -215,7 +215,7 @@ func trouble(t *testing.T, ctx context.Context, g *intercept.Group, lines []*lin
 	return cuts
 }
 
-// commit commits what is sealed, now and then so late that the log runs full.
+// commit commits sealed epochs, sometimes so late that the log fills.
 func commit(t *testing.T, ctx context.Context, g *intercept.Group, rng *rand.Rand) {
 	for {
 		e, err := g.Next(ctx)

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRootLeavesFilesToTheService: what root makes in the folder of a service's user is that user's.
+// Files that root creates in a service user's directory belong to that user.
 func TestRootLeavesFilesToTheService(t *testing.T) {
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, time.Minute)

@@ -21,10 +21,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// leaderAndFollower are a quorum of three nodes.
+// leaderAndFollower names the fault that cuts off two nodes, which would be the quorum of a three-node cluster.
 const leaderAndFollower = "cut the leader and a follower off together"
 
-// partFaults is the harm that takes machines of their own.
+// partFaults are the faults that need a separate machine for each node.
 var partFaults = []fault{
 	{"reset the leader's connections", func(n *nemesis, t *testing.T, ctx context.Context) { n.reset(t, ctx, n.leader(t, ctx)) }},
 	{"throttle a node", func(n *nemesis, t *testing.T, ctx context.Context) { n.throttle(t, ctx, n.node()) }},
@@ -39,10 +39,10 @@ var partFaults = []fault{
 	{"bits flip in packs", func(n *nemesis, t *testing.T, ctx context.Context) { n.flipBits(t, ctx, n.follower(t, ctx, n.rng)) }},
 }
 
-// parentLimit bounds a test that runs in a network, with any number of rounds.
+// parentLimit is the time limit of a test that runs in its own network, for any number of rounds.
 const parentLimit = 12 * time.Hour
 
-// partsNetworks reports whether this machine can make networks of its own.
+// partsNetworks reports whether the test can create network namespaces.
 func partsNetworks(t *testing.T) bool {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -53,7 +53,7 @@ func partsNetworks(t *testing.T) bool {
 	return true
 }
 
-// inNetwork runs the test that calls it anew in the hub of a network of machines, and passes on what it says.
+// inNetwork reruns the calling test in the hub of a network of machines, and forwards its output.
 func inNetwork(t *testing.T, machines []string) {
 	t.Helper()
 	ctx := testContext(t, parentLimit)
@@ -97,10 +97,10 @@ func inNetwork(t *testing.T, machines []string) {
 	}
 }
 
-// message matches what a test says, but for the headings of logs, under which the reason of a failure gets buried.
+// message matches a test's log messages, except the headings of log dumps, which would bury the reason for a failure.
 var message = regexp.MustCompile(`^ +\w+_test\.go:\d+: .*[^:]$`)
 
-// memoryDisk mounts a file system of memory, of the size of a small disk, at dir.
+// memoryDisk mounts a small tmpfs at dir.
 func memoryDisk(t *testing.T, ctx context.Context, dir string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -114,7 +114,7 @@ func memoryDisk(t *testing.T, ctx context.Context, dir string) {
 	})
 }
 
-// others are the addresses of all machines but those named; the hub, with the gateway, is one of them.
+// others returns the addresses of all machines except those named, including the hub, where the gateway runs.
 func (n *nemesis) others(names ...string) []string {
 	l := []string{harness.HubAddress}
 	for _, name := range n.names {
@@ -125,7 +125,7 @@ func (n *nemesis) others(names ...string) []string {
 	return l
 }
 
-// part cuts nodes off from all others and from the gateway until the others go on without them.
+// part cuts nodes off from the other nodes and the gateway until those make progress without them.
 func (n *nemesis) part(t *testing.T, ctx context.Context, names ...string) {
 	t.Helper()
 	for _, name := range names {
@@ -137,11 +137,11 @@ func (n *nemesis) part(t *testing.T, ctx context.Context, names ...string) {
 	n.heal(t, ctx, names...)
 }
 
-// throttle has a node hear and say little, until the others have gone on and something had to wait.
+// throttle limits a node's bandwidth until the others have made progress and some traffic was delayed.
 func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	kbit, sequences := 500+n.rng.IntN(8000), uint64(100)
-	if name == n.leader(t, ctx) { // its line carries each pack once for every node: what hosts write during one commit can take minutes
+	if name == n.leader(t, ctx) { // the leader sends each pack to every node, so one commit can take minutes
 		sequences = 1
 	}
 	t.Logf("%s gets %d kbit/s", name, kbit)
@@ -162,7 +162,7 @@ func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 	}
 }
 
-// heal ends the cuts of nodes. That each has kept something from passing is seen first.
+// heal reconnects nodes, after checking that each cut has dropped some packets.
 func (n *nemesis) heal(t *testing.T, ctx context.Context, names ...string) {
 	t.Helper()
 	for _, name := range names {
@@ -180,7 +180,8 @@ func (n *nemesis) heal(t *testing.T, ctx context.Context, names ...string) {
 	n.tookEffect()
 }
 
-// deafen has a node hear no other node until the others go on; the gateway still reaches it, and it is heard.
+// deafen drops packets from other nodes to this one until the others make progress. The node can still send, and the gateway still reaches
+// it.
 func (n *nemesis) deafen(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	nodes := slices.DeleteFunc(n.others(name), func(a string) bool { return a == harness.HubAddress })
@@ -191,7 +192,7 @@ func (n *nemesis) deafen(t *testing.T, ctx context.Context, name string) {
 	n.heal(t, ctx, name)
 }
 
-// isolate keeps the gateway from all nodes until it is behind. Hosts go on.
+// isolate cuts the gateway off from all nodes until it lags. Hosts keep writing.
 func (n *nemesis) isolate(t *testing.T, ctx context.Context) {
 	t.Helper()
 	for _, name := range n.names {
@@ -204,7 +205,7 @@ func (n *nemesis) isolate(t *testing.T, ctx context.Context) {
 	n.advance(t, ctx, 100)
 }
 
-// untilBehind waits until hosts have gone on and the gateway can not.
+// untilBehind waits until hosts have written data that the gateway cannot replicate.
 func (n *nemesis) untilBehind(t *testing.T, ctx context.Context) {
 	t.Helper()
 	before := n.group(t, ctx)
@@ -217,8 +218,8 @@ func (n *nemesis) untilBehind(t *testing.T, ctx context.Context) {
 	})
 }
 
-// fillDisk leaves the node with the small disk no space until the others have gone on, and has it come back. It may end
-// of that; it must not lose anything.
+// fillDisk fills the small node's disk until the others have made progress, and then brings the node back. The node may exit, but must not
+// lose data.
 func (n *nemesis) fillDisk(t *testing.T, ctx context.Context) {
 	t.Helper()
 	filler := filepath.Join(n.dir, n.small, "filler")
@@ -232,7 +233,7 @@ func (n *nemesis) fillDisk(t *testing.T, ctx context.Context) {
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
-	_ = f.Close() // it reports that there is no space
+	_ = f.Close() // fails with ENOSPC
 	n.tookEffect()
 	n.advance(t, ctx, 200)
 	if err := os.Remove(filler); err != nil {
@@ -261,7 +262,7 @@ func (n *nemesis) answers(ctx context.Context, name string) error {
 	return fmt.Errorf("%s does not answer: %+v", name, status.Nodes)
 }
 
-// flipBits changes bits in what a node stores, while it is down, and has the cluster find and repair that.
+// flipBits corrupts a node's stored data while it is down, and checks that the cluster detects and repairs the damage.
 func (n *nemesis) flipBits(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	if err := n.nodes[name].Kill(); err != nil {

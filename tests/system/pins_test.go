@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// The folder of a clone is lost: its pin is listed with what it was for, an operator releases it, and the point can be deleted.
-// While the clone is there, the pin can not be released. A diff leaves no pins behind.
+// When a clone's directory is lost, its pin is listed with its purpose; an operator can release it and delete the point. The pin of an
+// existing clone cannot be released. A diff leaves no pins behind.
 func TestPinsOfLostClones(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	spec := upSpec(t, "--volume", "v:16M", "--epoch", "100ms")

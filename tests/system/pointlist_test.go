@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// weir snapshot list goes on where it says.
+// weir snapshot list prints a --before value that continues the list.
 func TestListOfPointsInPages(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:4M"))

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestPointNamesFromCron gives points the names that date(1), sanoid and Windows make. Each is found by commands, over NBD and over iSCSI.
+// TestPointNamesFromCron uses snapshot names as date(1), sanoid and Windows generate them. Each must work in commands, over NBD and over
+// iSCSI.
 func TestPointNamesFromCron(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "iscsi-readcapacity16")
 	ctx := testContext(t, 3*time.Minute)

@@ -45,9 +45,8 @@ func postgresImage(t *testing.T, ctx context.Context) string {
 	return image
 }
 
-// TestPostgresMoves cuts over a server whose database, PostgreSQL on a volume over iSCSI, is under load: it was imported as an
-// image, and runs on from the promoted disk. There it finds every transaction that the source was told is committed, its sums
-// agree, and its own check of tables and indexes finds nothing.
+// TestPostgresMoves imports a PostgreSQL server as an image, runs it under load over iSCSI, and cuts it over. On the promoted disk, the
+// database must have every acknowledged transaction, consistent sums, and no errors in its own check of tables and indexes.
 //
 //weir:full-only
 func TestPostgresMoves(t *testing.T) {
@@ -81,8 +80,8 @@ func TestPostgresMoves(t *testing.T) {
 	t.Logf("%d transactions told, %d there, %d of pgbench; downtime of the cutover %.2f s", acked, rows, moved, m.Downtime)
 }
 
-// TestPostgresReturns cuts a server with a database over, has it go on at another gateway, on the promoted disk, and brings it back
-// while it works there: it finds each transaction of both places.
+// TestPostgresReturns cuts a database server over, runs it from the promoted disk at another gateway, and fails back under load. The
+// database must have all transactions from both sites.
 //
 //weir:full-only
 func TestPostgresReturns(t *testing.T) {
@@ -126,7 +125,7 @@ func TestPostgresReturns(t *testing.T) {
 		here.rows.Load(), there.rows.Load(), rows, moved, done.Failback.Fetched>>10, done.Downtime)
 }
 
-// postgresGuest returns the image of the guests that a system with PostgreSQL runs in.
+// postgresGuest returns the guest image in which the PostgreSQL system runs.
 func postgresGuest(t *testing.T, ctx context.Context) *guest.Image {
 	t.Helper()
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "mkfs.ext4", "pgbench", "busybox")
@@ -134,8 +133,8 @@ func postgresGuest(t *testing.T, ctx context.Context) *guest.Image {
 	return imageOf(t, ctx, guest.Default)
 }
 
-// postgresUnderLoad runs the system on volume v of a gateway, over iSCSI, and returns when it has told of a hundred transactions. The
-// guest ends with the test, or when it loses the volume.
+// postgresUnderLoad runs the system on a gateway's volume v over iSCSI, and returns once it has reported a hundred transactions. The guest
+// stops with the test, or when it loses the volume.
 func postgresUnderLoad(t *testing.T, ctx context.Context, image *guest.Image, d *harness.Daemon) *rowsTold {
 	t.Helper()
 	told := listenRows(t)
@@ -157,7 +156,7 @@ func postgresUnderLoad(t *testing.T, ctx context.Context, image *guest.Image, d 
 	return told
 }
 
-// awaitRows returns when so many transactions were told; a source that ends before is an error.
+// awaitRows waits until n transactions were reported. It fails if the source stops earlier.
 func awaitRows(t *testing.T, ctx context.Context, told *rowsTold, ended <-chan error, n int64) {
 	t.Helper()
 	seen := told.rows.Load()
@@ -178,7 +177,7 @@ func awaitRows(t *testing.T, ctx context.Context, told *rowsTold, ended <-chan e
 	})
 }
 
-// postgresSays reads what the destination prints, and returns the rows of its table and the transactions of pgbench.
+// postgresSays parses the destination's output, and returns its numbers of table rows and pgbench transactions.
 func postgresSays(t *testing.T, out string) (rows, moved int64) {
 	t.Helper()
 	lines := strings.Split(strings.TrimSpace(out), "\n")

@@ -33,11 +33,11 @@ var powerLossScript string
 
 const (
 	powerVolumeBytes = 8 << 20
-	powerDiskBytes   = 512 << 20 // of the file system with the data folder
-	powerLogBytes    = 32 << 30  // of the record, sparse
+	powerDiskBytes   = 512 << 20 // size of the data directory's file system
+	powerLogBytes    = 32 << 30  // size of the sparse write log
 )
 
-// powerLossRecipe has dm-log-writes, which the kernel for clouds lacks.
+// powerLossRecipe includes dm-log-writes, which the cloud kernel lacks.
 var powerLossRecipe = guest.Recipe{
 	Kernel:   "linux-image-amd64",
 	Modules:  []string{"crc32c_generic", "virtio_pci", "virtio_net", "virtio_blk", "virtio-rng", "ext4", "dm-log-writes"},
@@ -45,9 +45,9 @@ var powerLossRecipe = guest.Recipe{
 	Packages: []string{"busybox-static", "e2fsprogs", "dmsetup", "libc6"},
 }
 
-// Power is lost under a data folder on ext4 on a disk with a volatile cache: at flushes, at writes with FUA and between
-// them, with any of the writes lost that no flush covers, or torn at sectors. The file system comes back, the volumes
-// hold a prefix of the writes, what an answered flush covers is in it, and the provider agrees (G1, G2, G3).
+// Power is lost under a data directory on ext4 on a disk with a volatile cache: at flushes, at FUA writes and between them. Any unflushed
+// write may be lost or torn at a sector boundary. The file system must recover, the volumes must hold a prefix of the writes that includes
+// all flushed ones, and the provider must agree (G1, G2, G3).
 func TestPowerLoss(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads Debian's full kernel and takes some minutes; run by make test-vm")
@@ -65,14 +65,14 @@ func TestPowerLoss(t *testing.T) {
 	lap("losses of power")
 }
 
-// power is a record of a gateway's disk, and what was written to the gateway meanwhile.
+// power holds the write log of a gateway's disk, and the history of host writes during the recording.
 type power struct {
 	dir     string
 	history *stamp.History
 	log     *logwrites.Log
-	disk    *os.File // holds the first applied entries of the record
+	disk    *os.File // has the log entries up to applied
 	applied int
-	seed    uint64 // of what is lost
+	seed    uint64 // selects the writes that are lost
 }
 
 // recordPower runs a gateway in a guest under a stamped workload.
@@ -92,7 +92,7 @@ func recordPower(t *testing.T, ctx context.Context, rng *rand.Rand) *power {
 		Forward: map[int]int{10809: nbd, 3260: iscsi}, MemoryMiB: 1536,
 		Args: []string{"-drive", "if=virtio,format=raw,cache=unsafe,file=" + disk, "-drive", "if=virtio,format=raw,cache=unsafe,file=" + record},
 	})
-	_ = control.Close() // ends a workload that waits for a guest that is gone
+	_ = control.Close() // stops a workload that is waiting for a dead guest
 	if err := errors.Join(err, <-worked); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -149,8 +149,7 @@ func freePort(t *testing.T) int {
 	return port
 }
 
-// work waits for the guest, writes to its volumes over both frontends, and marks the record again and again with the moments
-// of the history.
+// work waits for the guest, writes to its volumes over both frontends, and repeatedly marks the write log with the history's current tick.
 func (p *power) work(ctx context.Context, control net.Listener, nbd, iscsi int, seed uint64) error {
 	conn, err := control.Accept()
 	if err != nil {
@@ -217,8 +216,8 @@ func dialPorts(ctx context.Context, nbd, iscsi int) (devs []stamp.Device, number
 	return devs, numbers, closeAll, nil
 }
 
-// moments are numbers of entries behind which power is lost, in order: after the file system was mounted, up to the last
-// mark. A third are right behind a flush or a write with FUA.
+// moments returns the sorted log positions at which power is lost, between the mount and the last mark. A third of them directly follow a
+// flush or FUA write.
 func (p *power) moments(rng *rand.Rand) []int {
 	first, last := 0, 0
 	var barriers []int
@@ -254,7 +253,7 @@ func (p *power) moments(rng *rand.Rand) []int {
 	return at
 }
 
-// lose checks what is left when power is lost behind the first at entries of the record; at never falls.
+// lose checks the state after a power loss at log position at. Successive calls must not decrease at.
 func (p *power) lose(t *testing.T, ctx context.Context, n, at int) {
 	t.Helper()
 	what := fmt.Sprintf("loss %d, at entry %d", n, at)
@@ -283,7 +282,7 @@ func (p *power) lose(t *testing.T, ctx context.Context, n, at int) {
 	run(t, ctx, "e2fsck", "-fn", image)
 }
 
-// left makes image what a loss of power behind the first at entries leaves; the same whenever it is called.
+// left writes to image the disk content after a power loss at log position at. The result is deterministic.
 func (p *power) left(t *testing.T, ctx context.Context, at int, image string) {
 	t.Helper()
 	run(t, ctx, "cp", "--sparse=always", p.disk.Name(), image)
@@ -296,7 +295,7 @@ func (p *power) left(t *testing.T, ctx context.Context, at int, image string) {
 	}
 }
 
-// keep keeps, when the test has failed, the image that it failed on.
+// keep saves the disk image if the test has failed.
 func (p *power) keep(t *testing.T, at int) {
 	if !t.Failed() {
 		return
@@ -310,7 +309,7 @@ func (p *power) keep(t *testing.T, at int) {
 	t.Logf("the file system that it failed on is in %s", dir)
 }
 
-// durableAt is the last moment of the history that was marked before entry at.
+// durableAt returns the last history tick that was marked before entry at.
 func (p *power) durableAt(at int) stamp.Tick {
 	for i := at - 1; i >= 0; i-- {
 		if tick := p.moment(i); tick > 0 {
@@ -320,7 +319,7 @@ func (p *power) durableAt(at int) stamp.Tick {
 	return 0
 }
 
-// moment is the moment of the history that entry i marks; 0: none.
+// moment returns the history tick that entry i marks, or 0.
 func (p *power) moment(i int) stamp.Tick {
 	tick, err := strconv.ParseUint(p.log.Entries[i].Mark, 10, 64)
 	if err != nil {
@@ -329,7 +328,7 @@ func (p *power) moment(i int) stamp.Tick {
 	return stamp.Tick(tick)
 }
 
-// recover starts the gateway on what is left and checks it.
+// recover starts the gateway on the surviving data and checks it.
 func (p *power) recover(t *testing.T, ctx context.Context, what, mount string, durable stamp.Tick) {
 	t.Helper()
 	spec := upSpec(t, "--epoch", "300ms", "--log-budget", "64M", "--epoch-bytes", "2M", "--volume", "a:8M", "--volume", "b:8M")

@@ -37,8 +37,8 @@ func recipe(t *testing.T, d *harness.Daemon, volume, on string) []string {
 	return nil
 }
 
-// QEMU starts with the options that are printed, over TCP, over TLS with the certificates of Weir's making, and over a Unix
-// socket whose path has what a shell could take for something else.
+// QEMU starts with the printed options over TCP, over TLS with Weir's generated certificates, and over a Unix socket whose path contains
+// shell metacharacters.
 func TestPrintedOptionsOfQEMU(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64")
 	ctx := testContext(t, 5*time.Minute)
@@ -76,8 +76,8 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 	}
 }
 
-// The Linux kernel attaches volumes by the commands that are printed, over NBD, and over iSCSI without CHAP, with CHAP one way
-// and both ways, and a point. The guest reaches this machine at 10.0.2.2.
+// The printed commands attach volumes to a Linux kernel over NBD and over iSCSI with no, one-way and mutual CHAP, and also attach a point.
+// The guest reaches this machine at 10.0.2.2.
 //
 //weir:full-only
 func TestPrintedCommandsOfLinux(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRecoverFromBucket loses the only provider node with all that it has but its certificates, which lie elsewhere. What makes a cluster
-// of the bucket again is killed again and again at random moments, and then let through: the gateway goes on where it was, a
-// snapshot reads back equal, and new writes are committed. Then the index is made anew under the running daemon.
+// TestRecoverFromBucket loses all data of the only provider node except its certificates, which are stored elsewhere. Recovery from the
+// bucket is killed repeatedly at random times and then allowed to finish. The gateway must resume, a snapshot must read back correctly, and
+// new writes must commit. Then the index is rebuilt while the daemon runs.
 func TestRecoverFromBucket(t *testing.T) {
 	s := buckettest.StartServer(t)
 	ctx := testContext(t, 6*time.Minute)

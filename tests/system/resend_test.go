@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/tests/stamp"
 )
 
-// line is a TCP proxy whose connections can be cut. The server hears of that, or keeps a connection that is half open.
+// line is a TCP proxy whose connections can be cut. The server either notices or is left with a half-open connection.
 type line struct {
 	l      net.Listener
 	server string
@@ -47,7 +47,7 @@ func newLine(t *testing.T, server string) *line {
 	return n
 }
 
-// join passes on what c and the server say until c is cut.
+// join forwards traffic between c and the server until c is cut.
 func (n *line) join(c net.Conn) {
 	s, err := net.Dial("tcp", n.server)
 	if err != nil {
@@ -65,13 +65,13 @@ func (n *line) join(c net.Conn) {
 	_, _ = io.Copy(s, c)
 }
 
-// cut ends all connections for their clients. The server is told, unless silently.
+// cut closes the client side of all connections, and also the server side unless silently is set.
 func (n *line) cut(silently bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range n.stale {
-		_ = s.SetWriteDeadline(time.Unix(1, 0)) // what is on its way in the line is lost
-		_, _ = s.Write(nil)                     // returns behind a write that has begun
+		_ = s.SetWriteDeadline(time.Unix(1, 0)) // data in transit is lost
+		_, _ = s.Write(nil)                     // waits for a write in progress
 	}
 	for _, c := range n.open {
 		_ = c.Close()
@@ -82,7 +82,7 @@ func (n *line) cut(silently bool) {
 	}
 }
 
-// forget ends connections to the server that have no client any more, and others with them.
+// forget closes all connections to the server, including those without a client.
 func (n *line) forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -96,13 +96,13 @@ func (n *line) forgetLocked() {
 	n.stale = nil
 }
 
-// path is one way to a volume.
+// path is one connection to a volume.
 type path interface {
 	stamp.Device
 	Close() error
 }
 
-// resender is a client that does not give up: what a broken connection has not answered it sends again by another path.
+// resender is a client that resends a broken connection's unacknowledged requests over another path.
 type resender struct {
 	t     *testing.T
 	ctx   context.Context
@@ -121,7 +121,7 @@ func dialNBDPath(addr string) func(context.Context, *rand.Rand) (path, error) {
 	}
 }
 
-// dialISCSIPath logs in as another port of the same initiator each time, as over another path.
+// dialISCSIPath logs in as a new port of the same initiator each time, as multipathing does.
 func dialISCSIPath(addr string) func(context.Context, *rand.Rand) (path, error) {
 	return func(ctx context.Context, rng *rand.Rand) (path, error) {
 		isid := [6]byte{0x80, byte(rng.Uint32()), byte(rng.Uint32()), byte(rng.Uint32()), byte(rng.Uint32()), byte(rng.Uint32())}
@@ -130,7 +130,7 @@ func dialISCSIPath(addr string) func(context.Context, *rand.Rand) (path, error) 
 	}
 }
 
-// path returns the path in use, a new one if lost is.
+// path returns the current path, replacing it first if it equals lost.
 func (r *resender) path(lost path) path {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,8 +23,8 @@ const (
 	resizeTo   = 24 << 20
 )
 
-// Volumes grow while a Linux kernel has them. Over iSCSI it is told at its next command (SBC-3, section 4.2.3) and sees
-// the new size when it looks; over NBD, which has no word for it, when it attaches anew. Both can write to the new end.
+// Volumes grow while attached to a Linux kernel. Over iSCSI the kernel is notified at its next command (SBC-3, section 4.2.3) and sees the
+// new size on a rescan. NBD has no such notification, so the kernel must attach again. Both can write to the new end.
 //
 //weir:full-only
 func TestLinuxSeesResize(t *testing.T) {
@@ -39,7 +39,7 @@ func TestLinuxSeesResize(t *testing.T) {
 	image := imageOf(t, ctx, guest.Default)
 	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: fmt.Sprintf("ISCSI=%s NBD=%s RESIZE=%s\n%s", portOf(t, d.Addresses.ISCSI),
 		portOf(t, d.Addresses.NBD), portOf(t, call.Addr().String()), resizeScript)})
-	_ = call.Close() // the guest may never have called
+	_ = call.Close() // the guest may never have connected
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestLinuxSeesResize(t *testing.T) {
 	}
 }
 
-// resizeOnCall makes both volumes larger when the guest calls.
+// resizeOnCall grows both volumes when the guest connects.
 func resizeOnCall(ctx context.Context, call net.Listener, d *harness.Daemon) error {
 	c, err := call.Accept()
 	if err != nil {

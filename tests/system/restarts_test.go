@@ -22,11 +22,11 @@ var restarts = flag.Int("restarts", 4, "orderly restarts of the gateway that Tes
 //go:embed testdata/restarts.sh
 var restartsScript string
 
-// restartVolumes are those of the kernel's NBD client, of its iSCSI initiator, and of QEMU.
+// restartVolumes are the volumes for the kernel's NBD client, its iSCSI initiator, and QEMU.
 var restartVolumes = []string{"k", "i", "q"}
 
-// An orderly restart of the gateway costs no client an error: Linux over NBD and iSCSI, and QEMU over NBD, work on while it is
-// started anew again and again, and the first two check each block that they read.
+// A clean gateway restart causes no client error. Linux over NBD and iSCSI, and QEMU over NBD, keep working through repeated restarts, and
+// the Linux clients verify each block that they read.
 //
 //weir:full-only
 func TestRestartsUnderLoad(t *testing.T) {
@@ -50,7 +50,7 @@ func TestRestartsUnderLoad(t *testing.T) {
 	}
 	linux, qemu := make(chan result, 1), make(chan error, 1)
 	go func() {
-		defer func() { _ = control.Close() }() // ends what waits for a guest that is gone
+		defer func() { _ = control.Close() }() // stops goroutines that wait for a dead guest
 		out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"},
 			Script: fmt.Sprintf("NBD=%d ISCSI=%d CONTROL=%s\n%s", nbd, iscsi, portOf(t, control.Addr().String()), restartsScript),
 			Files:  map[string]string{"weir": weirBinary, "hammer": hammer}})
@@ -110,7 +110,7 @@ func worked(t *testing.T, ctx context.Context, d *harness.Daemon) {
 	})
 }
 
-// benchQEMU lets QEMU's NBD client write, until working is done.
+// benchQEMU writes with QEMU's NBD client until working is done.
 func benchQEMU(working, ctx context.Context, port int) error {
 	image := fmt.Sprintf("driver=nbd,host=127.0.0.1,port=%d,export=q,reconnect-delay=300,open-timeout=300", port)
 	for working.Err() == nil {

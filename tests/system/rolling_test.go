@@ -19,8 +19,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRollingRestart restarts each of three nodes in turn, as for an update, under a stamped load: no host sees an error, what
-// the gateway has not sent yet comes down to nothing, and both sides are equal.
+// TestRollingRestart restarts each of three nodes in turn under a stamped load, as for an update. No host sees an error, the gateway's
+// backlog drains, and gateway and providers end up equal.
 //
 //weir:full-only
 func TestRollingRestart(t *testing.T) {
@@ -84,8 +84,8 @@ func rollingUpgrade(t *testing.T, old, gateway string) {
 	}
 }
 
-// TestAllAddressesChange brings each of three nodes back at another address, one after the other, under a stamped load, so that in
-// the end none is where the gateway was told: it has learnt where they are.
+// TestAllAddressesChange restarts three nodes at new addresses, one at a time under a stamped load. In the end no configured address is
+// valid, and the gateway must have learned the new ones.
 //
 //weir:full-only
 func TestAllAddressesChange(t *testing.T) {
@@ -112,8 +112,7 @@ func TestAllAddressesChange(t *testing.T) {
 	}
 }
 
-// restartAt stops a node, starts it with args, and returns when all nodes vote and answer, where they are now, and points
-// are committed again.
+// restartAt restarts a node with args. It waits until all nodes vote and are reachable at their current addresses, and commits resume.
 func (c *cluster) restartAt(t *testing.T, ctx context.Context, name string, args []string) {
 	t.Helper()
 	testenv.Progress(t, "restarting %s", name)
@@ -135,7 +134,7 @@ func (c *cluster) restartAt(t *testing.T, ctx context.Context, name string, args
 	})
 }
 
-// whereTheyAre reports whether the gateway knows the address that each node has now.
+// whereTheyAre returns nil if the gateway knows the current address of each node.
 func (c *cluster) whereTheyAre(ctx context.Context) error {
 	status, err := c.gateway.Client.Cluster(ctx)
 	if err != nil {
@@ -149,7 +148,7 @@ func (c *cluster) whereTheyAre(ctx context.Context) error {
 	return nil
 }
 
-// underLoad does work while hosts write, and holds what is left to what they wrote.
+// underLoad runs work while hosts write, and then checks the volumes against the written data.
 func (c *cluster) underLoad(t *testing.T, ctx context.Context, work func()) {
 	t.Helper()
 	seed := newRand(t).Uint64()

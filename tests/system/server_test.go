@@ -23,15 +23,15 @@ import (
 //go:embed testdata/server.sh
 var serverScript string
 
-// destinationScript runs what is on the promoted disk, and nothing of its own.
+// destinationScript runs only the programs on the promoted disk.
 const destinationScript = `
 mount -t ext4 /dev/vda /mnt
 mount -t proc proc /mnt/proc
 exec chroot /mnt /usr/bin/sqlite3 /db 'pragma integrity_check; select count(*) || " " || max(n) from t'
 `
 
-// TestServerMoves cuts a running server over: a guest with a system of its own and a database under load on a volume. The guest
-// that runs from the promoted disk finds the database whole, with every transaction that the source was told is committed.
+// TestServerMoves cuts over a running guest that has its own system and a loaded database on a volume. The guest that runs from the
+// promoted disk must find the database intact, with every acknowledged transaction.
 //
 //weir:full-only
 func TestServerMoves(t *testing.T) {
@@ -92,7 +92,7 @@ func TestServerMoves(t *testing.T) {
 		acked, field[1], m.Downtime, took.Seconds())
 }
 
-// rowsTold counts the transactions that the source tells, each by the number of its row.
+// rowsTold counts the transactions that the source reports by row number.
 type rowsTold struct {
 	port string
 	rows atomic.Int64

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A named point keeps what was there when it was named, and is read through both frontends; nothing writes to it.
+// A snapshot keeps its content, is readable through both frontends, and rejects writes.
 func TestSnapshotIsServed(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--epoch", "100ms"))

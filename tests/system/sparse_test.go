@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// What compares all of a volume passes over holes, and finds a block in the middle of them. Reading these 8 TiB would take hours.
+// Full comparisons of a volume must skip holes, yet find a block among them. Reading these 8 TiB would take hours.
 const (
 	sparseBytes = 8 << 40
 	strayBlock  = 5<<40 + 4096

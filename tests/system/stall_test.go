@@ -9,11 +9,11 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// stallTime is how long the follower stands still.
+// stallTime is how long the follower is suspended.
 const stallTime = 30 * time.Second
 
-// TestStalledFollower lets a follower stand still for 30 s under a stamped load: its connections stay open and answer nothing.
-// Hosts see no error, points are committed all the while, and the follower catches up.
+// TestStalledFollower suspends a follower for 30 s under a stamped load, so that its connections stay open but silent. Hosts see no error,
+// commits continue, and the follower catches up.
 //
 //weir:full-only
 func TestStalledFollower(t *testing.T) {

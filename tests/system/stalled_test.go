@@ -16,10 +16,10 @@ import (
 
 var stalledContent = bytes.Repeat([]byte{1}, 4096)
 
-// stalling is a listener whose readers can lose the processor just when they have read a write.
+// stalling is a listener whose readers can be stalled right after they have read a write request.
 type stalling struct {
 	net.Listener
-	next    atomic.Bool // the next one does
+	next    atomic.Bool // stall the next reader
 	stalled chan struct{}
 	resume  chan struct{}
 }
@@ -46,7 +46,7 @@ func (c stallingConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A server has read a write and gets no processor, while its client connects again, repeats it, and writes newer content (G12).
+// A server stalls after reading a write, while its client reconnects, repeats the write, and writes newer data (G12).
 func TestSentAgainWhileStalled(t *testing.T) {
 	o := newOrdered(t)
 	var s targets

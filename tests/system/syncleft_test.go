@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// In mode sync a host that leaves while its flush, or its write with FUA, waits for a provider that is away does not keep its session,
-// and with that its volume.
+// In sync mode, a host may disconnect while its flush or FUA write waits for an unreachable provider. Its session must end and release the
+// volume.
 func TestHostLeavesWhileWaitingForCommit(t *testing.T) {
 	ctx := testContext(t, time.Minute)
 	o := newOrdered(t)

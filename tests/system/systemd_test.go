@@ -13,8 +13,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// Sockets that a service manager has opened are taken over by their names, and it is told when the frontends are open and
-// when they close.
+// The daemon takes over the service manager's sockets by name, and notifies the manager when the frontends open and close.
 func TestSocketActivation(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})

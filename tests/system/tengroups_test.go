@@ -29,9 +29,9 @@ const (
 	tenVolumeBytes = 512 << 10
 )
 
-// Ten groups are written to. In each round two volumes move, one group is cut over, one reverted, and two get a moment, all at a time,
-// while gateway or provider is killed, or neither. No answered write is lost, points are prefixes of their volumes' writes, standby disks
-// follow, and no host notices what is done to another group (G1 to G3, G20 to G23).
+// Ten groups receive writes. In each round, concurrently, two volumes move, one group is cut over, one is reverted, and two get a common
+// point, while the gateway, the provider or neither is killed. No acknowledged write is lost, points are prefixes of their volumes' writes,
+// standby disks catch up, and no host is affected by an operation on another group (G1 to G3, G20 to G23).
 func TestTenGroups(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute+time.Duration(*groupRounds)*time.Minute)
 	f := &fleet{t: t, ctx: ctx, rng: newRand(t), seen: map[string]uint64{}}
@@ -53,7 +53,7 @@ func TestTenGroups(t *testing.T) {
 	verified(t, ctx, f.gateway)
 }
 
-// fleet is the site of TestTenGroups, and what it must have.
+// fleet is the site of TestTenGroups and its expected state.
 type fleet struct {
 	*site
 	t     *testing.T
@@ -61,9 +61,9 @@ type fleet struct {
 	rng   *rand.Rand
 	h     *stamp.History
 	round int
-	took  time.Duration // by the acts of the latest round without a kill
+	took  time.Duration // duration of the acts in the latest round without a kill
 
-	home  [tenVolumes]string // groups
+	home  [tenVolumes]string // each volume's group
 	disks [tenVolumes]string
 	seen  map[string]uint64 // number of each group's newest point when the round began
 }
@@ -103,7 +103,7 @@ func (f *fleet) volumesOf(groups ...string) (list []uint32) {
 	return list
 }
 
-// read returns the state of volumes now, or at "@POINT".
+// read returns the state of volumes, either current or at "@POINT".
 func (f *fleet) read(at string, volumes []uint32) stamp.State {
 	s := stamp.State{}
 	for _, v := range volumes {
@@ -118,7 +118,7 @@ func (f *fleet) read(at string, volumes []uint32) stamp.State {
 	return s
 }
 
-// host attaches a volume by either protocol, and returns what writes to it.
+// host attaches a volume by a random protocol, and returns a function that writes to it.
 func (f *fleet) host(v uint32, ops int) func(context.Context) error {
 	var dev interface {
 		stamp.Device
@@ -168,7 +168,7 @@ func (f *fleet) play(victim string) {
 	f.rest()
 }
 
-// storm runs hosts and acts, kills meanwhile, and returns how each host ended.
+// storm runs the hosts and acts, kills victim meanwhile, and returns each host's final error.
 func (f *fleet) storm(volumes []uint32, acts []*act, victim string) (ended [tenVolumes]error) {
 	var hosts, acting sync.WaitGroup
 	writing, stop := context.WithCancel(f.ctx)
@@ -216,7 +216,7 @@ func (f *fleet) move(from, to string) *act {
 	there := f.volumesOf(from)
 	v := there[f.rng.IntN(len(there))]
 	if len(there) == 1 {
-		to = from // which is no error
+		to = from // not an error
 	}
 	look := func() api.Volume {
 		var got api.Volume
@@ -298,7 +298,7 @@ func (f *fleet) checkPoints(group string) {
 	}
 }
 
-// rest waits for the standby disks, compares them, and begins the next round.
+// rest waits for the standby disks, compares them with the volumes, and begins the next round.
 func (f *fleet) rest() {
 	for v, group := range f.home {
 		name := volumeName(uint32(v))

@@ -34,8 +34,8 @@ func (c *cluster) behindProxy(t *testing.T, name, at, node string) string {
 	return p.Addr()
 }
 
-// wireFaults is the harm that the proxies do. Where all run on one machine no proxy knows whose a connection is: there it is
-// done to those that are made to a node.
+// wireFaults are the faults that the proxies inject. On a single machine a proxy cannot identify a connection's origin, so the faults apply
+// to a node's incoming connections.
 var wireFaults = []fault{
 	{"delay a node", func(n *nemesis, t *testing.T, ctx context.Context) {
 		n.trouble(t, ctx, n.node(), n.delays(), harness.Trouble{})
@@ -71,17 +71,17 @@ var wireFaults = []fault{
 	}},
 }
 
-// node is any node.
+// node returns a random node.
 func (n *nemesis) node() string { return n.names[n.rng.IntN(len(n.names))] }
 
-// delays is lateness of up to a sixth of what Raft takes for an absence, each way.
+// delays returns a delay in each direction of up to a sixth of Raft's timeout.
 func (n *nemesis) delays() harness.Trouble {
 	most := 5 + n.rng.IntN(75)
 	return harness.Trouble{Delay: time.Duration(n.rng.IntN(most)) * time.Millisecond, Jitter: time.Duration(most) * time.Millisecond}
 }
 
-// trouble has connections to a node suffer one trouble and those that it makes another, until the others have gone on. No
-// name: it is the gateway's connections, and unless they are only late nothing is committed before they are well again.
+// trouble applies to to a node's incoming connections and from to its outgoing ones, until the others make progress. An empty name selects
+// the gateway; unless its traffic is only delayed, nothing is committed until the fault ends.
 func (n *nemesis) trouble(t *testing.T, ctx context.Context, name string, to, from harness.Trouble) {
 	t.Helper()
 	source := harness.HubAddress

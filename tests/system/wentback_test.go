@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// TestProviderPutBack puts the provider's part of a data folder back to an earlier state, as a backup or the snapshot of a virtual machine does.
-// Hosts go on writing, the provider has all of it again, and it is told what happened.
+// TestProviderPutBack rolls the provider's part of a data directory back, as restoring a backup or a VM snapshot does. Hosts keep writing,
+// the provider gets all data again, and the rollback is reported.
 func TestProviderPutBack(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	dir := t.TempDir()
