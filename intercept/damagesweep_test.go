@@ -30,6 +30,8 @@ import (
 
 // TestDamageSweep damages one file of a group at a time, in every way and in several states. Reads, extent maps and recovery
 // points must then have the right bytes or fail, and files that hold no host data must be repaired (G8, G9).
+//
+//weir:no-race
 func TestDamageSweep(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
