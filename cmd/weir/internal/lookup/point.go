@@ -15,7 +15,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/pointtime"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -104,7 +103,7 @@ func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool)
 			err = api.Advise(notFound, "give a name or an END from weir snapshot list, or a time: %s", pointtime.Forms)
 		}
 	}
-	if err == nil && formerGroups {
+	if err == nil && (formerGroups || !f.Asked.IsZero()) {
 		err = refuseIfTimeMayBeLocked(ctx, d, st, s, f)
 	}
 	if v := VolumeIn(f.Snapshot, f.Volume); v != nil && v.Name == f.Volume {
@@ -131,24 +130,9 @@ func (f *Found) chooseByTime(ctx context.Context, d *client.Client, st api.Statu
 		}
 	}
 	if err == nil {
-		err = refuseTimeIfLockedElsewhere(ctx, d, st, volume, f.Group)
-	}
-	if err == nil {
 		f.Point, err = exactLabel(ctx, d, f.Group, f.Snapshot)
 	}
 	return err
-}
-
-// refuseTimeIfLockedElsewhere returns api.ErrConflict if another group has locked points of a volume with this name, because the time
-// could mean one of those.
-func refuseTimeIfLockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volume, group string) error {
-	locked, err := lockedElsewhere(ctx, d, st, volume, VolumePoint{Group: group})
-	if err != nil || len(locked) == 0 {
-		return err
-	}
-	_, name := SplitVolume(volume)
-	return api.Advise(fmt.Errorf("%w: group %s also has locked points of a volume called %s", api.ErrConflict, locked[0].FullName(), name),
-		"name the volume as %s for those, or as %s for the other", shell.Word(locked[0].ID+"/"+name), shell.Word(group+"/"+name))
 }
 
 // newestElsewhere searches the gateway's other groups for the point that f asks for. It returns nil if none contains the volume.
