@@ -46,7 +46,7 @@ func rule(t *testing.T, s *System, a api.Access) {
 	}
 }
 
-// A writer at one frontend keeps writers at the other out; what the second is told names the first; an operator ends it.
+// A writer at one frontend excludes writers at the other. The refusal names the first writer, and an operator can end its session.
 func TestSecondWriter(t *testing.T) {
 	s := oneVolumeSystem(t)
 	n := dial(t, s, "v")
@@ -91,7 +91,7 @@ func TestSecondWriter(t *testing.T) {
 	_ = c.Close()
 }
 
-// CHAP, names and rights of a volume, changed while it is in use.
+// A volume's CHAP users, initiator names and permissions can be changed while it is in use.
 func TestAccessRules(t *testing.T) {
 	s := oneVolumeSystem(t)
 	const secret = "a secret of the test"
@@ -117,7 +117,7 @@ func TestAccessRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, err := login(t, s, initiator.Options{Name: hostTwo, User: "alice", Secret: secret}) // a reader is no second writer
+	two, err := login(t, s, initiator.Options{Name: hostTwo, User: "alice", Secret: secret}) // a reader does not count as a second writer
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func TestAccessRules(t *testing.T) {
 	}
 }
 
-// Rules outlive a restart, and those of a volume hold for its points.
+// Rules survive a restart, and a volume's rules also apply to its points.
 func TestRulesOfPoints(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
@@ -180,7 +180,7 @@ func TestRulesOfPoints(t *testing.T) {
 	}
 }
 
-// A volume is not deleted under clients unless that is asked for; then their sessions end.
+// Deleting a volume with attached clients requires force, which ends their sessions.
 func TestDeleteAttached(t *testing.T) {
 	s := oneVolumeSystem(t)
 	n := dial(t, s, "v")
@@ -199,7 +199,7 @@ func TestDeleteAttached(t *testing.T) {
 	}
 }
 
-// Frontends at several places, of which one is a Unix socket that a killed process has left.
+// Frontends listen on several addresses, including a stale Unix socket left by a killed process.
 func TestListeners(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
@@ -239,7 +239,7 @@ func TestListeners(t *testing.T) {
 	}
 }
 
-// Discovery tells the portals that are set instead of where the frontend listens.
+// Discovery reports the configured portals instead of the listen addresses.
 func TestAdvertisedPortals(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 )
 
-// TestAdminFingerprint: what is printed is what a command can trust, and nothing else.
+// A client that pins a fingerprint connects with the printed one, and with no other.
 func TestAdminFingerprint(t *testing.T) {
 	c := testConfig(t)
 	c.AdminTLS = "on"
@@ -48,8 +48,7 @@ func TestAdminFingerprint(t *testing.T) {
 	}
 }
 
-// TestAdminCertificateIsReadAgain: a certificate that is replaced is used for the next connection, and commands on the
-// machine go on; one that is not understood changes nothing.
+// A replaced certificate is used for the next connection, and local commands keep working. An invalid certificate file is ignored.
 func TestAdminCertificateIsReadAgain(t *testing.T) {
 	c := testConfig(t)
 	dir := t.TempDir()
@@ -100,7 +99,7 @@ func TestAdminCertificateIsReadAgain(t *testing.T) {
 	}
 }
 
-// served returns the fingerprint of what the admin port shows now.
+// served returns the fingerprint of the admin port's current certificate.
 func served(t *testing.T, s *System) string {
 	t.Helper()
 	conn, err := tls.Dial("tcp", s.Addresses().Admin, &tls.Config{InsecureSkipVerify: true})
@@ -112,7 +111,7 @@ func served(t *testing.T, s *System) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// TestSetupLink: the link that is printed shows the form with the token, until somebody is set up.
+// The printed setup link shows the form with the token until the first user is created.
 func TestSetupLink(t *testing.T) {
 	c := testConfig(t)
 	s := start(t, api.RoleAll, c)

@@ -13,8 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestAlertsOfASystem: a verification that finds a difference reaches a webhook, the list and the events, and a later one
-// that does not ends it.
+// A verification mismatch raises an alert that reaches a webhook, the alert list and the events. A later clean verification resolves it.
 func TestAlertsOfASystem(t *testing.T) {
 	got := make(chan alerts.Message, 8)
 	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

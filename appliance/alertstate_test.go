@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestMessagesOverRestart: a receiver that was away until the gateway stopped is told by the next process, once.
+// A receiver that was unreachable until the gateway stopped gets the message from the next process, exactly once.
 func TestMessagesOverRestart(t *testing.T) {
 	var away atomic.Bool
 	tried, got := make(chan struct{}, 100), make(chan alerts.Message, 100)
@@ -59,8 +59,7 @@ func TestMessagesOverRestart(t *testing.T) {
 	}
 }
 
-// TestAlertsOverRestart: what fires, since when, and what is silenced is known after a restart; a file that is damaged is
-// put aside and told of.
+// Firing alerts, their start times and silences survive a restart. A damaged state file is set aside and reported.
 func TestAlertsOverRestart(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
-// TestBackupMakesTheSame: a system that begins with the backup of another is the same one to others, by its certificate.
+// A system restored from a backup has the original's certificate, and so the same identity.
 func TestBackupMakesTheSame(t *testing.T) {
 	c := testConfig(t)
 	certificate := func() []byte {

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 )
 
-// After the machine went down under a gateway, and only then, operators hear which volumes may miss answered writes.
+// After a machine crash, and only then, an event lists the volumes that may have lost acknowledged writes.
 func TestLostMemoryIsTold(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "fast", Size: 1 << 20, BlockSize: 512}, {Name: "safe", Size: 1 << 20, BlockSize: 512}}

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// put writes p at off of an export over NBD, flushed, and get reads.
+// put writes p to an export at off over NBD and flushes.
 func put(t *testing.T, s *System, export string, p []byte, off int64) {
 	t.Helper()
 	n := dial(t, s, export)
@@ -37,7 +37,7 @@ func get(t *testing.T, s *System, export string, off int64, n int) []byte {
 	return p
 }
 
-// getISCSI reads through the other frontend.
+// getISCSI reads from an export over iSCSI.
 func getISCSI(t *testing.T, s *System, export string, off int64, n int) []byte {
 	t.Helper()
 	i, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, iscsi.IQN(export), initiator.Options{})
@@ -51,7 +51,7 @@ func getISCSI(t *testing.T, s *System, export string, off int64, n int) []byte {
 	return p
 }
 
-// TestClones serves a point of two volumes several times, writes to the clones, outlives retention and a restart, and
+// TestClones creates several clones of a point with two volumes and writes to them. They survive retention and a restart, and deleting them
 // leaves nothing behind.
 func TestClones(t *testing.T) {
 	c := testConfig(t)
@@ -69,7 +69,7 @@ func TestClones(t *testing.T) {
 	if err != nil || len(list) == 0 {
 		t.Fatalf("points: %v, %v", list, err)
 	}
-	point := list[0] // the head: nothing but the clones keeps it
+	point := list[0] // the head: only the clones will keep it
 	end := pointText(point)
 	both, err := s.clones.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "both", Writable: true})
 	if err != nil || len(both.Volumes) != 2 {
@@ -148,7 +148,7 @@ func cloneRefusals(t *testing.T, s *System, end string) {
 	}
 }
 
-// deleteClones removes all clones; then nothing of them is left, and the point goes too.
+// deleteClones removes all clones, and checks that nothing is left of them and that their point expires.
 func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 	t.Helper()
 	attached := dial(t, s, "v@both")
@@ -168,7 +168,7 @@ func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 		}
 	}
 	left, err := os.ReadDir(filepath.Join(data, "clones"))
-	if err != nil || len(left) != 1 || left[0].Name() != "folder.id" { // the identity of the folder stays
+	if err != nil || len(left) != 1 || left[0].Name() != "folder.id" { // the directory's identity file stays
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 	testenv.Until(t, "the point of the clones is deleted", func() bool {
@@ -192,7 +192,7 @@ func cloneAtProvider(t *testing.T, p *System, end string) {
 		t.Error("the clone holds something else")
 	}
 	attached := dial(t, p, "v@c")
-	if err := attached.Flush(); err != nil { // what is answered is attached
+	if err := attached.Flush(); err != nil { // a reply proves that the session is attached
 		t.Fatal(err)
 	}
 	if err := p.clones.DeleteClone(t.Context(), "c", false); !errors.Is(err, api.ErrConflict) {

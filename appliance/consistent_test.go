@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 )
 
-// TestOneRestAtATime: while the applications are at rest for one point no other one freezes, and above all none thaws them.
+// While applications are quiesced for one snapshot, no other snapshot may freeze them or, above all, thaw them.
 func TestOneRestAtATime(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}

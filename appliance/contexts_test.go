@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// flagsOf asks a context for the status of every block of 4 KiB of [0, size).
+// flagsOf returns a context's status for every 4 KiB block in [0, size).
 func flagsOf(t *testing.T, s *System, export, name string, size int64) []uint32 {
 	t.Helper()
 	_, info, err := s.frontends.VolumeExports().Export(export)
@@ -41,8 +41,8 @@ func flagsOf(t *testing.T, s *System, export, name string, size int64) []uint32 
 	return out
 }
 
-// What weir:dirty says holds at every stage of a write: in the log, sealed, committed; nothing that has changed is called
-// clean, and what was not written is not called dirty.
+// weir:dirty is correct at every stage of a write: logged, sealed and committed. No changed block is reported clean, and no unwritten block
+// dirty.
 func TestDirtyContext(t *testing.T) {
 	const size, blocks = 4 << 20, 4 << 20 / 4096
 	c := testConfig(t)
@@ -110,7 +110,7 @@ func TestDirtyContext(t *testing.T) {
 	}
 }
 
-// scribble writes at random places and returns them: offset and length.
+// scribble writes at random places and returns their offsets and lengths.
 func scribble(t *testing.T, rng *rand.Rand, v *intercept.Volume, size int64) (written [][2]int64) {
 	t.Helper()
 	for range 20 {
@@ -132,10 +132,10 @@ func scribble(t *testing.T, rng *rand.Rand, v *intercept.Volume, size int64) (wr
 	return written
 }
 
-// weir:class tells the class of the last change, first as a guess of the path, then as committed.
+// weir:class reports the class of the last change: first the write path's estimate, then the committed class.
 func TestClassContext(t *testing.T) {
 	c := testConfig(t)
-	c.Epoch = config.Duration(1e12) // sealed only when asked
+	c.Epoch = config.Duration(1e12) // seal only on request
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// What the pages note each second is what the status says, for a part of its cost.
+// The cheap counters that the web pages sample each second agree with the full status.
 func TestCountersAreThoseOfTheStatus(t *testing.T) {
 	s := start(t, api.RoleAll, withGroups(testConfig(t)))
 	defer stop(t, s)

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// TestRepairDisk writes to a disk behind Weir's back: verify names the range, repair writes it again and keeps what was
-// there, and the disk follows on.
+// TestRepairDisk writes to a standby disk outside Weir. Verify reports the range, repair rewrites it and saves the foreign data, and the
+// disk continues to receive writes.
 func TestRepairDisk(t *testing.T) {
 	c := testConfig(t)
 	place := filepath.Join(t.TempDir(), "disk.img")

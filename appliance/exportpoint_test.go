@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// TestExportPoint: an image at the machine of the daemon has the content of the point; it is refused inside the data
-// folder and over another file, and nothing stays of one that is cancelled.
+// An image exported on the daemon's machine has the point's content. Exports into the data directory or over an existing file are refused,
+// and a cancelled one leaves nothing behind.
 func TestExportPoint(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}
@@ -33,7 +33,7 @@ func TestExportPoint(t *testing.T) {
 	reports := 0
 	out, err := s.pointReader.ExportPoint(t.Context(), api.DefaultGroup, "first", in, func(p api.Progress) {
 		reports++
-		if list, err := s.clones.Clones(t.Context()); err != nil || len(list) != 0 { // a process that is killed now would leave it
+		if list, err := s.clones.Clones(t.Context()); err != nil || len(list) != 0 { // a kill now would leak such a clone
 			t.Errorf("clones during an export: %v, %v", list, err)
 		}
 		if list, err := s.pins.Pins(t.Context()); err != nil || len(list) != 1 {

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/appliance/doctor"
 )
 
-// TestOpenVolumesAreTold by event, doctor and page. The system listens on loopback, and is only said to listen everywhere.
+// Volumes open to everybody are reported in an event, by doctor and on the page. The system listens on loopback only, and the test fakes a
+// wildcard address.
 func TestOpenVolumesAreTold(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "open", Size: 1 << 20}, {Name: "ruled", Size: 1 << 20}}
@@ -54,7 +55,7 @@ func volumePage(t *testing.T, s *System, volume string) string {
 	return string(b)
 }
 
-// TestHugeVolumesAreRefusedPlainly, where they are refused: as the caller's mistake, and without a path of the machine.
+// If a huge volume is refused, the error is ErrInvalid and reveals no local path.
 func TestHugeVolumesAreRefusedPlainly(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes, c.Replication = []config.Volume{{Name: "v", Size: 1 << 20}}, false

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
-// TestPlaces: no disk in the data folder, no relative path of an unknown folder, and one name for one file.
+// A standby disk cannot be in the data directory or have an unresolvable relative path, and one file cannot be added under two names.
 func TestPlaces(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}, {Name: "w", Size: 1 << 20, BlockSize: 512}}
@@ -48,7 +48,7 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// TestStartErrors: what keeps a role from starting is told with what to do about it.
+// An error that prevents a role from starting says what to do about it.
 func TestStartErrors(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
@@ -78,7 +78,7 @@ func TestStartErrors(t *testing.T) {
 	}
 }
 
-// TestSnapshotNames: of two points of one name that are made at a time, one is.
+// Of several concurrent snapshots with the same name, exactly one succeeds.
 func TestSnapshotNames(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// An image becomes a volume while the system runs: it is served at once, its first sync is visible until the provider
-// has all of it, and a disk gets exactly its content. It stays the volume's base over a restart.
+// An image adopted at run time is served at once, its initial sync is shown until the provider has all data, and a standby disk gets
+// exactly its content. The image remains the volume's base after a restart.
 func TestAdoptImage(t *testing.T) {
 	c := testConfig(t)
 	dir := t.TempDir()
@@ -77,7 +77,7 @@ func TestAdoptImage(t *testing.T) {
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	deadline := time.Now().Add(time.Minute)
-	for removed := false; !removed; { // a session may be counted until its connection is seen to be gone
+	for removed := false; !removed; { // a session may count until the server notices the disconnect
 		err := s.volumes.DeleteVolume(t.Context(), "v", false)
 		if removed = err == nil; !removed && time.Now().After(deadline) {
 			t.Fatal(err)

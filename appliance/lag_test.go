@@ -19,19 +19,19 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// pacer is a link between a gateway and a provider that carries so many bytes a second.
+// pacer is a rate-limited link between a gateway and a provider.
 type pacer struct {
 	listener net.Listener
 	wg       sync.WaitGroup
 	mu       struct {
 		sync.Mutex
-		rate  int // bytes per second; 0: as fast as it goes
+		rate  int // bytes per second; 0 for unlimited
 		conns []net.Conn
 		to    string
 	}
 }
 
-// startPacer listens on loopback; its sockets hold little, so that what it has not carried waits at the sender.
+// startPacer listens on loopback. Its socket buffers are small, so that the backlog stays at the sender.
 func startPacer(t *testing.T) *pacer {
 	t.Helper()
 	conf := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
@@ -111,7 +111,7 @@ func (p *pacer) carry(to, from net.Conn) {
 	}
 }
 
-// certificates issues folders for nodes and a gateway named g.
+// issued creates certificate directories for the nodes and for a gateway named g.
 func issued(t *testing.T, nodes ...string) string {
 	t.Helper()
 	pki := t.TempDir()
@@ -131,7 +131,7 @@ func issued(t *testing.T, nodes ...string) string {
 	return pki
 }
 
-// lagUntil writes until the group is behind for a reason.
+// lagUntil writes until the group lags with the bottleneck want.
 func lagUntil(t *testing.T, s *System, want string) api.Lag {
 	t.Helper()
 	v, err := s.main().Volume("v")
@@ -162,7 +162,7 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 	return l
 }
 
-// caughtUp waits until everything is committed and nothing holds the group up.
+// caughtUp waits until everything is committed and the group has no bottleneck.
 func caughtUp(t *testing.T, s *System) {
 	t.Helper()
 	testenv.Eventually(t, "replication catches up", func() error {
@@ -227,7 +227,7 @@ func TestLagNamesTheQuorum(t *testing.T) {
 	}
 }
 
-// waitForNodes waits until so many nodes vote and answer.
+// waitForNodes waits until want voters are reachable.
 func waitForNodes(t *testing.T, s *System, want int) {
 	t.Helper()
 	testenv.Eventually(t, "all nodes vote", func() error {

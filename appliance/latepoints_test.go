@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestLatePoint gives up waiting for a named point while the provider takes in nothing. Its name stays taken, and events say what becomes
-// of it: made once there is room, not made when replication has ended.
+// TestLatePoint stops waiting for a snapshot while the provider accepts no data. The name stays reserved, and events report the outcome:
+// created once there is space, or not created if replication stops.
 func TestLatePoint(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 8 << 20, BlockSize: 512}}

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// The limit of the link is shown, holds over restarts, follows the clock, and goes back to what is configured.
+// The bandwidth limit is shown, survives restarts, follows its schedule, and can be reset to the configured value.
 func TestLimit(t *testing.T) {
 	c := testConfig(t)
 	c.Limit, c.LimitZone = "unlimited", "UTC"
@@ -33,7 +33,7 @@ func TestLimit(t *testing.T) {
 	}
 }
 
-// The objective that was set is what the alert of the lag is held against, at once and over restarts.
+// The lag alert uses the group's RPO as its limit, immediately and after restarts.
 func TestObjective(t *testing.T) {
 	c := testConfig(t)
 	limitOfLag := func(s *System) float64 {

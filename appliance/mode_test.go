@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGroupMode changes the mode of a running gateway, flushes in it, loses the provider and starts again.
+// TestGroupMode changes the mode of a running gateway, flushes in that mode, loses the provider and restarts.
 func TestGroupMode(t *testing.T) {
 	c := testConfig(t)
 	c.Epoch = config.Duration(time.Hour) // only a flush seals
@@ -50,7 +50,7 @@ func TestGroupMode(t *testing.T) {
 	if m := s.overview.Status().Groups[0].Mode; m.Mode != api.ModeSync {
 		t.Errorf("after a restart: %+v", m)
 	}
-	// Without its provider the gateway ends all the same, and the flush that waits fails.
+	// The gateway stops even without its provider, and the waiting flush fails.
 	if err := s.clusterNode.Raft.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func benchFlush(b *testing.B, mode string) {
 	}
 }
 
-// A gateway that is started without replication says that mode sync, which was set before, does not hold.
+// A gateway started without replication reports a previously set sync mode as degraded.
 func TestSyncWithoutReplication(t *testing.T) {
 	c := testConfig(t)
 	file, err := group.OpenGatewayFile(c.Data)

@@ -30,7 +30,7 @@ const (
 // withoutGroups are the archives from before 0.2.0, which lack what addOldGroup stores.
 var withoutGroups = []string{"2026-11.tar.zst", "2026-12.tar.zst", "0.1.0.tar.zst"}
 
-// oldContent is what a volume of such a folder holds, for points one and two: half of it does not compress.
+// oldContent returns the volume content for points one and two in an archived data directory. Half of it is incompressible.
 func oldContent(seed byte) []byte {
 	b := bytes.Repeat([]byte{seed, seed + 1, seed + 2, seed + 3}, 16<<10)
 	x := uint32(seed)
@@ -41,7 +41,7 @@ func oldContent(seed byte) []byte {
 	return b
 }
 
-// oldConfig is the configuration of such a folder.
+// oldConfig returns the configuration of an archived data directory.
 func oldConfig(t *testing.T, data string) config.Config {
 	c := testConfig(t)
 	c.Data = data
@@ -49,7 +49,7 @@ func oldConfig(t *testing.T, data string) config.Config {
 	return c
 }
 
-// oldEncrypted is the same, encrypting; point two of a folder is of it.
+// oldEncrypted is oldConfig with encryption. Point two was written with it.
 func oldEncrypted(t *testing.T, data string) config.Config {
 	c := oldConfig(t, data)
 	c.Encryption.KeyFile = filepath.Join(t.TempDir(), "wrapping.key")
@@ -59,7 +59,7 @@ func oldEncrypted(t *testing.T, data string) config.Config {
 	return c
 }
 
-// makeOld fills a folder: point one in the clear, point two encrypted, a clone of point one that was written to.
+// makeOld fills a data directory: point one unencrypted, point two encrypted, and a modified clone of point one.
 func makeOld(t *testing.T, data string) {
 	s := start(t, api.RoleAll, oldConfig(t, data))
 	put(t, s, "v", oldContent(1), 0)
@@ -189,7 +189,7 @@ func readOld(t *testing.T, s *System, export string, off int64, want []byte) {
 	}
 }
 
-// packFolder writes all files of a folder into an archive.
+// packFolder writes all files of a directory into an archive.
 func packFolder(t *testing.T, dir, name string) {
 	t.Helper()
 	var out bytes.Buffer

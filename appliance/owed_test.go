@@ -25,7 +25,7 @@ func hook(t *testing.T, dir, name, script string) {
 	}
 }
 
-// await waits until a file is there.
+// await waits until a file exists.
 func await(t *testing.T, path string) {
 	t.Helper()
 	testenv.Eventually(t, "the file exists", func() error {
@@ -34,7 +34,7 @@ func await(t *testing.T, path string) {
 	})
 }
 
-// owesNothing waits until all applications are given back.
+// owesNothing waits until no thaw or resume hook is pending.
 func owesNothing(t *testing.T, s *System) {
 	t.Helper()
 	if err := s.main().Hooks.Quiesce(t.Context()); err != nil { // there is no such hook, but it waits for the pending ones
@@ -45,7 +45,7 @@ func owesNothing(t *testing.T, s *System) {
 	}
 }
 
-// TestThawOwed: whatever keeps a thaw from what it does, it is done in the end, and nothing is frozen that can not be thawed.
+// A failed thaw is retried until it succeeds, and nothing is frozen unless it can be thawed.
 func TestThawOwed(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
@@ -84,7 +84,7 @@ func TestThawOwed(t *testing.T) {
 	stop(t, s)
 }
 
-// TestFreezeGivenUp: nothing of a freeze that is given up goes on behind the thaw.
+// No process of a cancelled freeze keeps running after the thaw.
 func TestFreezeGivenUp(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
@@ -117,7 +117,7 @@ func TestFreezeGivenUp(t *testing.T) {
 	})
 }
 
-// TestCutOffResumes: what a cutover that was cut off has brought to rest goes on.
+// Applications quiesced by an interrupted cutover are resumed.
 func TestCutOffResumes(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}

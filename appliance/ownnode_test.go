@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// An address that weir up can not listen at stops a new system and a node of a cluster, but not one that has worked alone.
+// An unusable listen address stops `weir up` on a new system or a cluster node, but not on a system that has run standalone.
 func TestUpCanNotListen(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

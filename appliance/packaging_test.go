@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// TestPackagingIsSteered changes the sensitivity of a volume, writes, records a trace, and asks why.
+// TestPackagingIsSteered changes a volume's sensitivity, writes, records a trace, and asks for an explanation.
 func TestPackagingIsSteered(t *testing.T) {
 	c := testConfig(t)
 	c.Sensitivity = engine.Thorough
@@ -86,7 +86,7 @@ func TestPackagingIsSteered(t *testing.T) {
 	}
 }
 
-// TestModelFile refuses a model that it can not read, and says what to do.
+// An unreadable model file is rejected with advice.
 func TestModelFile(t *testing.T) {
 	c := testConfig(t)
 	c.Model = filepath.Join(c.Data, "none")

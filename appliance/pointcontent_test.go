@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// TestReadingLetsGo: a point that is read piece by piece is kept as long as somebody reads, and let go when nobody has for a minute,
-// whether the reader said good-bye or was killed.
+// A point that is read in pieces stays pinned during the reads and is released after an idle minute, whether the reader finished or was
+// killed.
 func TestReadingLetsGo(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}
@@ -50,7 +50,7 @@ func TestReadingLetsGo(t *testing.T) {
 	}
 }
 
-// TestDeleteBehindExport: an export keeps its point until it has read the last range, and no longer.
+// An export pins its point until it has read the last range, and no longer.
 func TestDeleteBehindExport(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestQuota fills the group of a running gateway up to its quota: hosts go on writing, health says why nothing is committed, and
-// once the quota is raised all that was written becomes points by itself.
+// TestQuota fills a running gateway's group to its quota. Hosts keep writing, health explains why nothing is committed, and all writes are
+// committed automatically once the quota is raised.
 func TestQuota(t *testing.T) {
 	c := testConfig(t)
 	const size = 8 << 20
@@ -74,7 +74,7 @@ func TestQuota(t *testing.T) {
 		h := s.overview.Health()
 		return h.State == api.HealthDegraded && strings.Contains(h.Reason, "quota") && strings.Contains(h.Action, "weir group quota")
 	})
-	write(1<<20, 2<<20) // the log takes it
+	write(1<<20, 2<<20) // fits in the log
 	testenv.Until(t, "the status shows the quota", func() bool {
 		g := s.overview.Status().Groups[0]
 		return g.Quota != nil && g.Quota.Full && strings.Contains(g.Error, "at its quota")

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// TestCopyAfterRestart writes random bytes, starts the system anew, and writes them once more elsewhere, piece by piece: soon a copy costs next
-// to nothing, although the index of earlier content began anew.
+// TestCopyAfterRestart writes random bytes, restarts, and writes them again elsewhere in pieces. The copies soon cost almost nothing,
+// although the restart emptied the index of earlier content.
 func TestCopyAfterRestart(t *testing.T) {
 	const piece, pieces, from, to = 64 << 10, 100, 1 << 20, 20<<20 + 512
 	c := testConfig(t)
@@ -20,7 +20,7 @@ func TestCopyAfterRestart(t *testing.T) {
 	defer cancel()
 	noise := make([]byte, pieces*piece)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(noise) // never fails
-	// write returns what the wire has carried since s was started.
+	// write returns the bytes transferred since s was started.
 	write := func(s *System, p []byte, off int64) (wire int64) {
 		t.Helper()
 		conn := dial(t, s, "v")
@@ -49,7 +49,7 @@ func TestCopyAfterRestart(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
 	before := int64(0)
-	for at := 0; at < len(noise); at += piece { // none of them was written since the start
+	for at := 0; at < len(noise); at += piece { // none of the pieces was written since the restart
 		after := write(s, noise[at:at+piece], int64(to+at))
 		if after-before < 10<<10 {
 			return

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/initiator"
 )
 
-// reserve registers a key, to be kept (APTPL), and reserves write exclusive; SPC-4, section 6.16.
+// reserve registers a persistent key (APTPL) and takes a write exclusive reservation; SPC-4, section 6.16.
 func reserve(t *testing.T, i *initiator.Session) {
 	t.Helper()
 	param := make([]byte, 24)
@@ -27,7 +27,7 @@ func reserve(t *testing.T, i *initiator.Session) {
 	}
 }
 
-// A reservation that asks for it outlives a restart of the system, and goes with the volume.
+// A reservation with APTPL survives a restart, and is deleted with the volume.
 func TestReservationsAreKept(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}

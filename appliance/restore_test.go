@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// What a running cutover serves is not withdrawn by a decision that is then refused.
+// A decision that is refused does not withdraw the exports of a running cutover.
 //
 //weir:race
 func TestWithdrawnWhileRunning(t *testing.T) {
@@ -38,7 +38,7 @@ func TestWithdrawnWhileRunning(t *testing.T) {
 	}
 }
 
-// TestRestoreOnUsedDisk: a disk that somebody uses is refused before the group is taken from its holder; so is one that is not there.
+// A restore onto a disk that is in use or missing is refused before the group is taken from its gateway.
 func TestRestoreOnUsedDisk(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}
@@ -59,13 +59,13 @@ func TestRestoreOnUsedDisk(t *testing.T) {
 			t.Errorf("%s: %v, want %v", path, err, want)
 		}
 	}
-	put(t, s, "v", make([]byte, 4096), 0) // it holds the group still
+	put(t, s, "v", make([]byte, 4096), 0) // it still holds the group
 	if f := s.main().Record.Get(); f.Act != group.ActNone {
 		t.Errorf("it was decided to %s", f.Act)
 	}
 }
 
-// A group whose volumes a host writes to is not replaced by another one: the command was meant for another gateway.
+// A restore does not replace a group that a host is writing to: the command was probably meant for another gateway.
 func TestRestoreOverUsedVolumes(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}

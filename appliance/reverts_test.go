@@ -22,7 +22,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-const revertBytes = 4 << 20 // of each volume: the two are twice the log
+const revertBytes = 4 << 20 // size of each volume; together they are twice the log
 
 // revertSite has the volumes a and b, a standby disk of a, and the points "old" and "new", which is the present state.
 type revertSite struct {
@@ -54,7 +54,7 @@ func newRevertSite(t *testing.T) *revertSite {
 	return s
 }
 
-// revertContent is a volume at a point. Each has zeroes where the other point has none.
+// revertContent returns a volume's content at a point. Each point has zeroes where the other has data.
 func revertContent(volume, point string) []byte {
 	b := make([]byte, revertBytes-512)
 	_, _ = rand.NewChaCha8([32]byte{volume[0], point[0]}).Read(b)
@@ -71,7 +71,7 @@ func (s *revertSite) revert(in api.RevertRequest) api.Revert {
 	return out
 }
 
-// shows checks that the volumes, and the standby disk, are those of the points named.
+// shows checks that the volumes and the standby disk match the named points.
 func (s *revertSite) shows(a, b string) {
 	s.t.Helper()
 	for volume, point := range map[string]string{"a": a, "b": b} {
@@ -90,7 +90,7 @@ func (s *revertSite) shows(a, b string) {
 	}
 }
 
-// noMixture checks that each point since "new" has all of its state, or all of that of "old".
+// noMixture checks that each point since "new" equals either "new" or "old" entirely.
 func (s *revertSite) noMixture() {
 	s.t.Helper()
 	points, err := s.points.Snapshots(s.t.Context(), api.DefaultGroup)
@@ -108,10 +108,10 @@ func (s *revertSite) noMixture() {
 	}
 }
 
-// revertKill tells a child process where to revert, and at which step and how many percent of it to die.
+// revertKill is the variable that gives a child process the directory to revert, and the step and percentage at which to die.
 const revertKill = "WEIR_TEST_REVERT"
 
-// killAt has another process revert to "old" and die at a step. The site is stopped on return.
+// killAt runs a revert to "old" in a child process that dies at the given step. The site is stopped on return.
 func (s *revertSite) killAt(step string, percent int) {
 	s.t.Helper()
 	stop(s.t, s.System)
@@ -137,8 +137,8 @@ func revertUntilKilled(t *testing.T, order string) {
 	t.Fatal(err)
 }
 
-// TestRevertIsKilled kills the process at each step of a revert of two volumes. After the next start both are as before, or, from the
-// first write on, both are reverted; no point ever holds anything else.
+// TestRevertIsKilled kills the process at each step of a two-volume revert. After a restart both volumes are unchanged or, once writing has
+// begun, both are reverted. No point ever holds another state.
 func TestRevertIsKilled(t *testing.T) {
 	if order := os.Getenv(revertKill); order != "" {
 		revertUntilKilled(t, order)
@@ -162,7 +162,7 @@ func TestRevertIsKilled(t *testing.T) {
 	s.noMixture()
 }
 
-// TestRevertStopsHalfWay: when what was fetched is lost in a crash, the volumes stay closed, health says so, and its advice works.
+// If a crash loses the fetched data halfway through a revert, the volumes stay closed, health reports it, and its advice works.
 func TestRevertStopsHalfWay(t *testing.T) {
 	s := newRevertSite(t)
 	s.killAt(revert.StepWrite, 60)
@@ -184,7 +184,7 @@ func TestRevertStopsHalfWay(t *testing.T) {
 	s.noMixture()
 }
 
-// TestRevertChooses: a time means the newest point up to it, a name wins over it, and what is refused or interrupted changes nothing.
+// A time selects the newest point up to that time, and a name takes precedence. A refused or interrupted revert changes nothing.
 func TestRevertChooses(t *testing.T) {
 	s := newRevertSite(t)
 	old := s.revert(api.RevertRequest{Point: "old", Time: time.Now(), DryRun: true}).To
@@ -218,7 +218,7 @@ func TestRevertChooses(t *testing.T) {
 	s.shows("new", "new")
 }
 
-// TestRevertInModeSync: hosts of other volumes are made to wait only on request, and lose nothing that they write meanwhile.
+// In sync mode, a revert blocks hosts of other volumes only with confirmation, and their concurrent writes are not lost.
 func TestRevertInModeSync(t *testing.T) {
 	s := newRevertSite(t)
 	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
@@ -244,8 +244,7 @@ func TestRevertInModeSync(t *testing.T) {
 	s.shows("old", "third")
 }
 
-// TestRevertGrownAndDeleted: a volume that has grown keeps its size, with zeroes behind the old end; one that was deleted comes back
-// with its access rules.
+// A grown volume keeps its size, with zeroes after the old end. A deleted volume is restored with its access rules.
 func TestRevertGrownAndDeleted(t *testing.T) {
 	s := newRevertSite(t)
 	if _, err := s.volumes.ResizeVolume(t.Context(), "b", 2*revertBytes); err != nil {
@@ -269,7 +268,7 @@ func TestRevertGrownAndDeleted(t *testing.T) {
 	}
 }
 
-// TestRevertOfDeletedFails: a deleted volume is not there during the fetch, so neither a failure nor a crash in it leaves an empty one.
+// A deleted volume is not created during the fetch, so a failure or crash at that stage leaves no empty volume.
 func TestRevertOfDeletedFails(t *testing.T) {
 	s := newRevertSite(t)
 	if err := s.volumes.DeleteVolume(t.Context(), "b", true); err != nil {
@@ -294,7 +293,7 @@ func TestRevertOfDeletedFails(t *testing.T) {
 	absent("after")
 }
 
-// TestRevertFindsNameTaken: when one deleted volume can not be made anew, none is, and the volume that has its name stays.
+// If one deleted volume cannot be recreated, none is, and the volume that took its name stays.
 func TestRevertFindsNameTaken(t *testing.T) {
 	s := newRevertSite(t)
 	if err := errors.Join(s.volumes.DeleteVolume(t.Context(), "a", true), s.volumes.DeleteVolume(t.Context(), "b", true)); err != nil {
@@ -310,7 +309,7 @@ func TestRevertFindsNameTaken(t *testing.T) {
 	}
 }
 
-// TestRevertMindsLateHost: in mode sync, a host that attaches during the fetch is not made to wait either.
+// In sync mode, a host that attaches during the fetch is not blocked without confirmation either.
 func TestRevertMindsLateHost(t *testing.T) {
 	s := newRevertSite(t)
 	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {

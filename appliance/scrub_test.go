@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// scrubStored scrubs until there is something to scrub: a commit is there before its store packs are.
+// scrubStored repeats the scrub until it sees a pack, because store packs are written after their commit.
 func scrubStored(t *testing.T, s *System) api.ScrubResult {
 	t.Helper()
 	var r api.ScrubResult
@@ -25,7 +25,7 @@ func scrubStored(t *testing.T, s *System) api.ScrubResult {
 	return r
 }
 
-// TestScrub damages the store packs of a system: scrub names the volume, the range and the points.
+// TestScrub damages the store packs of a system. Scrub must report the volume, the range and the points.
 func TestScrub(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
@@ -58,7 +58,7 @@ func TestScrub(t *testing.T) {
 	c.Replication = false // nothing is written to the packs meanwhile
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
-	put(t, s, "v", bytes.Repeat([]byte("another "), 8192), 0) // nobody has the content any more that could be mended
+	put(t, s, "v", bytes.Repeat([]byte("another "), 8192), 0) // the old content is gone, so it cannot be repaired
 	r, err = s.scrubber.Scrub(t.Context(), 0, quiet)
 	if err != nil || r.Sound || len(r.Nodes) != 1 || len(r.Nodes[0].Damages) == 0 {
 		t.Fatalf("scrub of damaged packs: %+v, %v", r, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// counted counts what is asked of the provider and how many bytes it answers with.
+// counted counts the calls to the provider and the bytes in its responses.
 type counted struct {
 	grpc.ClientConnInterface
 	calls, bytes atomic.Int64
@@ -28,7 +28,7 @@ func (c *counted) Invoke(ctx context.Context, method string, args, reply any, op
 	return err
 }
 
-// TestCommandsFollowContent asks about a volume of 8 TiB with 12 KiB on it: no command may cost what the size would.
+// TestCommandsFollowContent uses an 8 TiB volume with 12 KiB of data. No command's cost may depend on the volume's size.
 func TestCommandsFollowContent(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 8 << 40, BlockSize: 512}}

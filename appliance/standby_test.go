@@ -35,7 +35,7 @@ func withStandbyDisk(t *testing.T) (s *System, id, place string) {
 	return s, r.Disks[0].ID, place
 }
 
-// writeBeside writes to a file as somebody does who started a machine on it.
+// writeBeside writes to a file outside Weir, as a machine started on it would.
 func writeBeside(t *testing.T, place string) {
 	t.Helper()
 	f, err := os.OpenFile(place, os.O_RDWR, 0)
@@ -48,8 +48,8 @@ func writeBeside(t *testing.T, place string) {
 	}
 }
 
-// TestDiskInDoubtIsNotDetached: only by force. A file that is gone stays in doubt; one that was written to is in conflict soon after,
-// and may be detached then.
+// A disk in an uncertain state is detached only with force. A missing file stays uncertain. A modified file soon becomes a conflict, and
+// may then be detached.
 //
 //weir:race
 func TestDiskInDoubtIsNotDetached(t *testing.T) {
@@ -65,8 +65,7 @@ func TestDiskInDoubtIsNotDetached(t *testing.T) {
 	}
 }
 
-// TestChangedDiskIsNotHandedOver: somebody has written to a standby disk where the source does not write. A cutover does not
-// give it away as the volume's content; repaired, it goes.
+// A standby disk was modified in a range that the source does not write. A cutover refuses the disk until it is repaired.
 //
 //weir:race
 func TestChangedDiskIsNotHandedOver(t *testing.T) {
@@ -88,7 +87,7 @@ func TestChangedDiskIsNotHandedOver(t *testing.T) {
 	}
 }
 
-// TestPlaceThatCanNotBeUsed: a disk that its node can not open is refused, with the reason, and is not on the list afterwards.
+// A disk that its node cannot open is refused with the reason, and is not listed afterwards.
 func TestPlaceThatCanNotBeUsed(t *testing.T) {
 	s, _, _ := withStandbyDisk(t)
 	dir := t.TempDir()
@@ -108,7 +107,7 @@ func TestPlaceThatCanNotBeUsed(t *testing.T) {
 	}
 }
 
-// TestDiskWhileNothingIsCommitted: a disk can be added while nothing new reaches the provider, as on a line that is busy for days.
+// A disk can be added while nothing new reaches the provider, as on a link that is saturated for days.
 //
 //weir:race
 func TestDiskWhileNothingIsCommitted(t *testing.T) {
@@ -116,7 +115,7 @@ func TestDiskWhileNothingIsCommitted(t *testing.T) {
 	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
 		t.Fatal(err)
 	}
-	noise := make([]byte, 1<<20)                    // a quarter of a minute's worth
+	noise := make([]byte, 1<<20)                    // takes about 15 s at this limit
 	_, _ = rand.NewChaCha8([32]byte{7}).Read(noise) // never fails
 	put(t, s, "v", noise, 0)
 	end, err := s.main().Path.Seal(t.Context(), "")
@@ -132,7 +131,7 @@ func TestDiskWhileNothingIsCommitted(t *testing.T) {
 	}
 }
 
-// TestVolumeIsNotItsOwnDisk: a file that became the volume, as on the way back from a cutover, is no disk that follows it.
+// A file that was adopted as the volume, as in a failback, cannot also be its standby disk.
 func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 	image := filepath.Join(t.TempDir(), "image")
 	if err := os.WriteFile(image, bytes.Repeat([]byte("a day's "), 64<<10), 0o600); err != nil {

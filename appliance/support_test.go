@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/appliance/support"
 )
 
-// TestSupportBundle makes a system with a secret of each kind, and looks for all of them, and for every file of the data
-// folder that only its user may read, in everything that the bundle holds.
+// TestSupportBundle configures a secret of each kind. Neither the secrets nor any private file of the data directory may appear in the
+// bundle.
 func TestSupportBundle(t *testing.T) {
 	const chap, hook, user, argument = "chap-secret-4711", "hook-path-0815", "nbd-user-pass", "vault-token-1234"
 	c := testConfig(t)
@@ -29,7 +29,7 @@ func TestSupportBundle(t *testing.T) {
 	defer stop(t, s)
 	rule(t, s, api.Access{Users: []api.AccessUser{{Name: "alice", Secret: chap}}})
 	s.proc.Event("info", "test", "disk NBD://alice:p@"+user+"@host/x and token "+s.adminPort.Token+" and Authorization: Bearer "+argument)
-	c.Encryption.Command = []string{"/usr/bin/vault", argument} // not of the running system, which would call it
+	c.Encryption.Command = []string{"/usr/bin/vault", argument} // not set in the running system, which would execute it
 	if shown := fmt.Sprint(support.Redact(c).Encryption.Command); strings.Contains(shown, argument) {
 		t.Errorf("the key's command is shown as %s", shown)
 	}
@@ -71,7 +71,7 @@ func eventTexts(s *System) string {
 	return strings.Join(out, "\n")
 }
 
-// privateFiles returns keys, tokens and rules of a data folder; of keys, what is between the lines of PEM.
+// privateFiles returns the keys, tokens and rules in a data directory. For a PEM key it returns a line of the body.
 func privateFiles(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}

@@ -67,7 +67,7 @@ func (s *System) main() *group.Group { return s.groups.Named(api.DefaultGroup).C
 
 func quiet(api.Progress) {}
 
-// TestWhole writes through one frontend, reads through the other, follows with a disk, keeps a point, and starts again.
+// TestWhole writes through one frontend, reads through the other, updates a standby disk, takes a snapshot, and restarts.
 //
 //weir:race
 func TestWhole(t *testing.T) {
@@ -108,7 +108,7 @@ func TestWhole(t *testing.T) {
 	}
 }
 
-// explainPoint asks what the points changed around the n bytes that were written at 4096 before the named one.
+// explainPoint checks the changes that the points report around the n bytes written at offset 4096 before the snapshot.
 func explainPoint(t *testing.T, s *System, n int64) {
 	t.Helper()
 	list, err := s.points.Snapshots(t.Context(), api.DefaultGroup)
@@ -186,7 +186,7 @@ func readBack(t *testing.T, s *System, want []byte) {
 	}
 }
 
-// checkPoint reads the named point through both frontends; it refuses writes.
+// checkPoint reads the snapshot through both frontends, and checks that it rejects writes.
 func checkPoint(t *testing.T, s *System, want []byte) {
 	t.Helper()
 	n := dial(t, s, "v@one")
@@ -254,7 +254,7 @@ func TestRolesApart(t *testing.T) {
 	}
 }
 
-// TestFrontendsOpenWithoutProvider: a provider that can not be reached keeps no frontend shut (G10).
+// The frontends open even if the provider is unreachable (G10).
 //
 //weir:race
 func TestFrontendsOpenWithoutProvider(t *testing.T) {
@@ -336,7 +336,7 @@ func TestStartFails(t *testing.T) {
 	}
 }
 
-// TestAdminOverTLS: a command of the same user finds address, token and certificate by the data folder.
+// A command run by the same user finds the address, token and certificate through the data directory.
 func TestAdminOverTLS(t *testing.T) {
 	c := testConfig(t)
 	c.AdminTLS = "on"

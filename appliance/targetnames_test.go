@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/initiator"
 )
 
-// unitNameOf returns the name by which Linux tells disks apart: the SCSI name string of page 83 (SPC-4, section 7.8.6.11).
+// unitNameOf returns the name by which Linux identifies a disk: the SCSI name string of page 83 (SPC-4, section 7.8.6.11).
 func unitNameOf(t *testing.T, s *System, iqn string) string {
 	t.Helper()
 	i, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, iqn, initiator.Options{})
@@ -47,8 +47,8 @@ func targetsOf(t *testing.T, s *System) []string {
 	return out
 }
 
-// Volumes of one name at two gateways, and one that was made anew, are different disks under different names; each can be
-// reached by the plain name too. All names have the form of RFC 3722.
+// Volumes with the same name at two gateways, and a recreated volume, are different disks with different target names. Each is also
+// reachable by its plain name. All names conform to RFC 3722.
 func TestNoTwoTargetsOfOneName(t *testing.T) {
 	names, units := make(map[string]bool), make(map[string]bool)
 	var last string
@@ -88,7 +88,7 @@ func TestNoTwoTargetsOfOneName(t *testing.T) {
 	}
 }
 
-// A volume of an earlier version keeps the names that hosts have in their configuration.
+// A volume from an earlier version keeps the names that hosts have in their configuration.
 func TestOldVolumesKeepTheirNames(t *testing.T) {
 	data := t.TempDir()
 	unpackFolder(t, filepath.Join(oldFolders, "2026-12.tar.zst"), data)
@@ -109,7 +109,7 @@ func TestOldVolumesKeepTheirNames(t *testing.T) {
 	}
 }
 
-// Two machines that were cloned with one initiator name are told of; one with two addresses is not.
+// Two cloned machines that share an initiator name are reported. One machine with two addresses is not.
 func TestMachinesOfOneName(t *testing.T) {
 	s := oneVolumeSystem(t)
 	told := func() (n int) {

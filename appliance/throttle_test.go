@@ -32,7 +32,7 @@ func TestChangeGroup(t *testing.T) {
 	}
 }
 
-// The throttle stays as it was switched over restarts.
+// The throttle setting survives restarts.
 func TestThrottleIsKept(t *testing.T) {
 	c := testConfig(t)
 	for round, want := range []bool{false, true, false} {
@@ -48,7 +48,7 @@ func TestThrottleIsKept(t *testing.T) {
 	}
 }
 
-// A disk of a volume that is not there is refused at the start, with the volumes that are.
+// A disk for an unknown volume is refused at startup, and the error lists the existing volumes.
 func TestDiskOfUnknownVolume(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
@@ -64,7 +64,7 @@ func TestDiskOfUnknownVolume(t *testing.T) {
 	}
 }
 
-// A wait that ends with its time limit says what it was waiting for.
+// A wait that times out says what it was waiting for.
 func TestWaitErrorSaysWhy(t *testing.T) {
 	ctx, cancel := context.WithTimeoutCause(t.Context(), time.Nanosecond, fmt.Errorf("%w: not done after 5s", api.ErrTimeout))
 	defer cancel()

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// TestTopFiles writes an ext4 file system with a file of random bytes and one of text: they come in
-// the order of what they cost, and their sum is what the volume's packs held.
+// TestTopFiles writes an ext4 file system with a random file and a text file. They are listed by replication cost, and the costs add up to
+// the size of the volume's packs.
 func TestTopFiles(t *testing.T) {
 	dir, size := t.TempDir(), int64(16<<20)
 	noise := make([]byte, 2<<20)
@@ -52,7 +52,7 @@ func TestTopFiles(t *testing.T) {
 	if err != nil || len(top.Files) != 3 || top.Omitted == 0 || len(top.Elsewhere) == 0 || top.Forgotten != 0 {
 		t.Fatalf("%+v, %v", top, err)
 	}
-	// A chunk's cost is shared by length among what lies in it, so a neighbour may bear a little of the file's.
+	// A chunk's cost is divided by length among its contents, so a little of the file's cost may go to a neighbour.
 	if f := top.Files[0]; f.Path != "/media" || f.Inode < 11 || f.Wire < 2<<20-100<<10 || f.Changed < 2<<20-20000 || len(f.Classes) != 2 || f.Classes[1].Class != "LargeData" {
 		t.Errorf("the dearest file is %+v", f)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// TestProviderPutBackUnderAGateway: a provider is put back to an earlier state while its gateway runs on, and takes its last point for committed.
-// Hosts go on, and a wait returns only when the provider has the content again (G15).
+// A provider is rolled back while its running gateway still considers the last point committed. Hosts keep writing, and a wait returns only
+// when the provider has the content again (G15).
 func TestProviderPutBackUnderAGateway(t *testing.T) {
 	for _, c := range []putBack{
 		{name: "within the session, idle", inSession: true},
@@ -30,8 +30,8 @@ func TestProviderPutBackUnderAGateway(t *testing.T) {
 
 type putBack struct {
 	name      string
-	inSession bool // the earlier state has the gateway's session and a point; otherwise not even its group
-	written   int  // bytes, before the gateway can know
+	inSession bool // the earlier state has the gateway's session and a point; otherwise it lacks even the group
+	written   int  // bytes written before the gateway can notice
 }
 
 func (c putBack) run(t *testing.T) {

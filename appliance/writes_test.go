@@ -16,8 +16,8 @@ func writesAre(t *testing.T, s *System, volume, want string) {
 	}
 }
 
-// Writes are safe unless somebody chose speed, for one volume or for all; a restart changes neither that nor what an
-// initiator has chosen, and both go with the volume.
+// Writes are durable unless cached mode is chosen, for one volume or for all. That setting and an initiator's choice survive a restart, and
+// are deleted with the volume.
 func TestWritesAreChosen(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}, {Name: "w", Size: 1 << 20, BlockSize: 512}}

@@ -10,7 +10,7 @@ import (
 func TestCopiesAtANode(t *testing.T) {
 	dir, group, gateway, volume := t.TempDir(), ident.NewUUID(), ident.NewUUID(), ident.NewUUID()
 	key := Key(group, volume)
-	node := func() *Table { // anew for each step: all of it has to outlive a restart
+	node := func() *Table { // reopened for each step: everything must survive a restart
 		table, err := OpenCopy(dir)
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ func fullRules() Rules {
 	}
 }
 
-// What was set is there when the folder is opened again; no secret lies in it in clear.
+// Rules survive reopening the directory, and no secret is stored in clear text.
 func TestRulesAreKept(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "access")
 	want, err := open(t, dir, 0).Set(t.Context(), web, "web", fullRules())
@@ -42,7 +42,7 @@ func TestRulesAreKept(t *testing.T) {
 	}
 }
 
-// Rules that can not be read keep the table shut: a volume is never opened to everybody by damage.
+// Unreadable rules prevent the table from opening, so damage never exposes a volume to everybody.
 func TestDamage(t *testing.T) {
 	for what, tc := range map[string]struct {
 		file string
@@ -92,7 +92,7 @@ func TestKeyLost(t *testing.T) {
 	}
 }
 
-// FuzzDecode: any file is read or refused, and what is read can be written and read again.
+// FuzzDecode checks that any file is either decoded or rejected, and that decoded rules survive a round trip.
 func FuzzDecode(f *testing.F) {
 	dir := f.TempDir()
 	table, err := Open(filepath.Join(dir, "a"))

@@ -14,7 +14,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var web = ident.UUID{1, 2, 3}
 
-// open returns a table in a folder of the test, which waits for writers only as long as wait.
+// open returns a table in dir that waits at most wait for a writer to leave.
 func open(t *testing.T, dir string, wait time.Duration) *Table {
 	t.Helper()
 	table, err := Open(dir)

@@ -70,7 +70,7 @@ func TestSecretIsNotPrinted(t *testing.T) {
 	}
 }
 
-// Who gets in, by rules and client: "rw", "ro" or "no".
+// Each combination of rules and client yields the expected access: "rw", "ro" or "no".
 func TestCheck(t *testing.T) {
 	const iqn = "iqn.2026-11.io:one"
 	users := []User{{Name: "alice", Secret: longSecret}, {Name: "bob", Secret: longSecret, ReadOnly: true}}
@@ -96,7 +96,7 @@ func TestCheck(t *testing.T) {
 		{"initiators", initiatorAt("10.0.0.1", "IQN.2026-11.IO:ONE", ""), "rw"},
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:two", ""), "ro"},
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:three", ""), "no"},
-		{"initiators", nbdAt("10.0.0.1"), "no"}, // a frontend without rules is shut
+		{"initiators", nbdAt("10.0.0.1"), "no"}, // a frontend that has no rules admits nobody
 		{"initiators", atSocket(7), "no"},
 		{"users", initiatorAt("10.0.0.1", iqn, "alice"), "rw"},
 		{"users", initiatorAt("10.0.0.1", iqn, "bob"), "ro"},
@@ -111,7 +111,7 @@ func TestCheck(t *testing.T) {
 		{"tls", nbdAt("10.0.0.1"), "no"},
 		{"tls", initiatorAt("10.0.0.1", iqn, ""), "no"},
 		{"hosts", nbdAt("10.0.0.1"), "rw"},
-		{"hosts", nbdAt("10.9.0.1"), "ro"}, // the narrower network counts
+		{"hosts", nbdAt("10.9.0.1"), "ro"}, // the more specific network wins
 		{"hosts", nbdAt("::ffff:10.9.0.1"), "ro"},
 		{"hosts", nbdAt("192.0.2.1"), "no"},
 		{"hosts", atSocket(7), "rw"},

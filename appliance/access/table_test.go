@@ -14,7 +14,7 @@ const (
 	longWait = time.Minute
 )
 
-// seat attaches a client that detaches when it is cut off, and reports that.
+// seat is an attached client. Its channel cut reports when the table disconnects it.
 type seat struct {
 	*Session
 	cut chan error
@@ -46,7 +46,7 @@ func obey(seats ...*seat) (all *sync.WaitGroup) {
 	return all
 }
 
-// A second writer is refused, whatever its frontend, and told what to do; connections of the first are not.
+// A second writer at either frontend is refused with advice. More connections of the first writer are accepted.
 func TestOneWriter(t *testing.T) {
 	one, two := initiatorAt("10.0.0.1", "iqn.2026-11.io:one", ""), initiatorAt("10.0.0.1", "iqn.2026-11.io:two", "")
 	for what, tc := range map[string]struct {
@@ -80,7 +80,7 @@ func TestOneWriter(t *testing.T) {
 	}
 }
 
-// A second writer gets in when the first one leaves within the time that it is waited for.
+// A second writer is admitted if the first leaves within the waiting time.
 func TestWaitForWriter(t *testing.T) {
 	table := open(t, t.TempDir(), longWait)
 	first := mustSit(t, table, nbdAt("10.0.0.1"))
@@ -114,7 +114,7 @@ func TestSharing(t *testing.T) {
 	}
 }
 
-// Changed rules cut off who may not attach any more, or not as before, and nobody else.
+// A rule change disconnects exactly the clients whose access it removes or changes.
 func TestChangedRules(t *testing.T) {
 	alice := User{Name: "alice", Secret: longSecret}
 	table := open(t, t.TempDir(), noWait)
@@ -173,7 +173,7 @@ func TestRevision(t *testing.T) {
 	}
 }
 
-// A volume that is being deleted lets go of everybody and lets nobody in; its points stay.
+// Deleting a volume disconnects its clients and admits no new ones. Readers of its points stay connected.
 func TestClose(t *testing.T) {
 	table := open(t, t.TempDir(), noWait)
 	w := mustSit(t, table, nbdAt("10.0.0.1"))

@@ -68,7 +68,7 @@ func TestWebhook(t *testing.T) {
 	}
 }
 
-// TestTriesAreBounded: what is down is given up after sendTries, what refuses at once.
+// Delivery to an unavailable receiver is abandoned after sendTries attempts, and after one attempt if the receiver rejects the message.
 func TestTriesAreBounded(t *testing.T) {
 	for status, want := range map[int]int32{500: sendTries, 429: sendTries, 404: 1, 302: 1} {
 		var tries atomic.Int32
@@ -91,7 +91,7 @@ func TestTriesAreBounded(t *testing.T) {
 	}
 }
 
-// stuck never answers before its context ends.
+// stuck is a receiver that blocks until its context ends.
 type stuck struct{ begun chan struct{} }
 
 func (s stuck) Name() string { return "stuck" }
@@ -105,7 +105,7 @@ func (s stuck) Send(ctx context.Context, _ Message) error {
 	return ctx.Err()
 }
 
-// TestStuckReceiver: one that does not answer holds up neither the watching nor the others nor the end.
+// An unresponsive receiver blocks neither alert evaluation, nor other receivers, nor shutdown.
 func TestStuckReceiver(t *testing.T) {
 	var got atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { got.Add(1) }))
@@ -121,8 +121,7 @@ func TestStuckReceiver(t *testing.T) {
 	s.Close()
 }
 
-// TestWaitingOverRestart: what a receiver was not told when the sender was closed, the message under way among it, is sent
-// by the next one, in order; what was delivered is not.
+// Messages that were undelivered or in flight when the sender closed are sent in order by the next sender. Delivered ones are not repeated.
 func TestWaitingOverRestart(t *testing.T) {
 	var got []string
 	taken := make(chan struct{}, 8)
@@ -153,7 +152,7 @@ func TestWaitingOverRestart(t *testing.T) {
 	s = newSender([]Receiver{hook}, func() { taken <- struct{}{} }, slog.New(slog.DiscardHandler), noPause)
 	defer s.Close()
 	s.Resume(waited)
-	for range 4 { // taken, and told to be
+	for range 4 { // received and recorded as delivered
 		<-taken
 	}
 	if !slices.Equal(got, []string{"a", "b", "a", "b"}) || len(s.Waiting()) != 0 {

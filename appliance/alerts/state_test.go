@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// TestRuleNames: the configuration knows the rules that there are.
+// The configuration's list of rule names matches the default rules.
 func TestRuleNames(t *testing.T) {
 	var have []config.RuleName
 	for _, r := range defaults {
@@ -24,7 +24,7 @@ func TestRuleNames(t *testing.T) {
 	}
 }
 
-// watched is an engine whose changes and messages are written down.
+// watched wraps an engine to record its changes and messages.
 type watched struct {
 	t *testing.T
 	e *Engine
@@ -34,7 +34,7 @@ func watchedRules() []Rule {
 	return []Rule{{Name: "r", Limit: 10, Clear: 9, For: 30 * time.Second}, {Name: "q", Limit: 10, Clear: 9}}
 }
 
-// step returns what happened, and what receivers are told, "subject status" each.
+// step returns the alert changes and the notifications, each formatted as "subject status".
 func (w *watched) step(seconds int, values map[string]float64) (happened, told string) {
 	now := start.Add(time.Duration(seconds) * time.Second)
 	var seen []Observation
@@ -52,7 +52,7 @@ func (w *watched) step(seconds int, values map[string]float64) (happened, told s
 	return text(changes), text(w.e.Notifications(now, changes))
 }
 
-// again is the engine after a restart.
+// again simulates a restart of the engine.
 func (w *watched) again(rules []Rule) {
 	b, err := json.Marshal(w.e.State())
 	if err != nil {
@@ -68,8 +68,8 @@ func (w *watched) again(rules []Rule) {
 	}
 }
 
-// TestRestart: an alert that fires does so after a restart, since when it did, and nobody is told twice; one that is over
-// while the system was away is told to be over.
+// A firing alert survives a restart with its start time and is not notified twice. One that cleared during the downtime is notified as
+// resolved.
 func TestRestart(t *testing.T) {
 	w := &watched{t, NewEngine(watchedRules())}
 	w.step(0, map[string]float64{"ra": 11, "qb": 11, "rc": 8})
@@ -99,7 +99,7 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// TestSilence: a silence holds messages back and nothing else; what still fires when it ends is told then.
+// A silence only suppresses notifications. An alert that still fires when the silence ends is notified then.
 func TestSilence(t *testing.T) {
 	w := &watched{t, NewEngine(watchedRules())}
 	s, err := w.e.Silence(Silence{Rule: "q", Subject: "a", By: "ann", Made: start, Until: start.Add(5 * time.Minute)})
@@ -138,7 +138,7 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// TestStateIsApart: what is kept does not change while it is being written.
+// State returns a copy that does not change while it is being saved.
 func TestStateIsApart(t *testing.T) {
 	e := NewEngine(watchedRules())
 	for _, long := range []time.Duration{time.Minute, time.Hour} {

@@ -54,7 +54,7 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// TestDamagedBackups changes each byte and cuts at each byte: what is loaded is what was saved, or nothing.
+// TestDamagedBackups corrupts and truncates a backup at many offsets. Loading must fail or return exactly the saved content.
 func TestDamagedBackups(t *testing.T) {
 	_, archive := sample(t)
 	for i := 0; i < len(archive); i += 7 {
@@ -86,7 +86,7 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// Certificates that lie elsewhere are in the backup, at the place where a new folder has them.
+// Certificates outside the data directory are included in the backup, and restored to the default location.
 func TestBackupOfCertificatesElsewhere(t *testing.T) {
 	dir, _ := sample(t)
 	elsewhere := filepath.Join(t.TempDir(), "pki")

@@ -39,7 +39,7 @@ func issue(t *testing.T, a *Authority, role Role, name string) *Loaded {
 	return l
 }
 
-// handshake connects client to server and returns what each end says.
+// handshake connects client to server and returns the error of each side.
 func handshake(client, server *tls.Config) (clientErr, serverErr error) {
 	c, s := net.Pipe()
 	defer c.Close()
@@ -153,7 +153,8 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// The NBD server's certificate is signed by an authority that stays when it is made anew; one of an earlier version stays, too.
+// The NBD server's certificate is signed by a CA that is kept when the certificate is renewed. A certificate from an earlier version is
+// kept too.
 func TestNBDCertificate(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	for i, at := range []time.Time{now, now.AddDate(0, 0, leafDays-5)} {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSaveMembers replaces the list as a whole: at no moment is there a file that lacks a part of it.
+// TestSaveMembers checks that the list is replaced atomically, so that a partial file never exists.
 func TestSaveMembers(t *testing.T) {
 	dir := t.TempDir()
 	if err := SaveMembers(dir, []string{"a:1", "b:2"}); err != nil {

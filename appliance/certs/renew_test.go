@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// renewable is an authority in DIR/ca, and the certificate of a gateway in DIR/gw that was issued at a time.
+// renewable creates a CA in DIR/ca, and a gateway certificate in DIR/gw issued at the given time.
 func renewable(t *testing.T, at time.Time) (*Authority, *Loaded) {
 	t.Helper()
 	dir := t.TempDir()
@@ -56,7 +56,7 @@ func TestOnlyOwnCertificatesAreRenewed(t *testing.T) {
 	}
 }
 
-// TestRenewedByHand: where the cluster can not renew, that is told, and a certificate that is put into the folder is used at once.
+// A failed renewal is reported, and a certificate placed in the directory manually is used at once.
 func TestRenewedByHand(t *testing.T) {
 	a, l := renewable(t, time.Now().AddDate(-3, 0, 0))
 	l.FollowRenewals()

@@ -16,7 +16,7 @@ func TestS3(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(*Config)
-		want   string // in the error; "": none
+		want   string // expected in the error; "" for no error
 	}{
 		{"as it comes", func(*Config) {}, ""},
 		{"none", func(c *Config) { c.S3 = S3{} }, ""},

@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// worst returns the worst finding of a check whose text holds what is given.
+// worst returns the level of a check's first finding that contains text.
 func worst(t *testing.T, all []Finding, check, text string) string {
 	t.Helper()
 	for _, f := range all {

@@ -21,7 +21,7 @@ import (
 // memory is a Source that describes one range at a time.
 type memory struct {
 	b   []byte
-	cut int64 // content ends early from here on; 0: never
+	cut int64 // content is truncated at this offset; 0 for never
 }
 
 func (m *memory) Ranges(_ context.Context, off int64) ([]Range, int64, error) {
@@ -44,7 +44,7 @@ func (m *memory) Content(_ context.Context, off, n int64) (io.ReadCloser, error)
 	return io.NopCloser(bytes.NewReader(m.b[off:end])), nil
 }
 
-// sample is content with holes, of a size that is not a multiple of a block, and its volume.
+// sample returns sparse content whose size is not a multiple of a block, and its volume.
 func sample(seed uint64) ([]byte, Volume) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	b := make([]byte, 3<<20+512)
@@ -117,7 +117,7 @@ func TestPipe(t *testing.T) {
 	}
 }
 
-// TestWrongContent: what is not the point leaves no file.
+// An export whose content does not match the point leaves no file.
 func TestWrongContent(t *testing.T) {
 	b, v := sample(3)
 	bad := bytes.Clone(b)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestDomainKeepsText gives the printed commands to a shell, and asks QEMU what has arrived.
+// TestDomainKeepsText runs the printed commands in a shell, and asks QEMU which arguments it received.
 func TestDomainKeepsText(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64")
 	const odd = "a=b c'd\"e;f$(echo g),h\ni<&"

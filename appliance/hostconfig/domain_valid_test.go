@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// What is printed is a domain by libvirt's own schema, whatever the disks are.
+// The printed XML passes libvirt's domain schema for every kind of disk.
 func TestDomainIsValid(t *testing.T) {
 	testenv.Need(t, "virt-xml-validate")
 	testenv.Need(t, "xmllint")
@@ -38,7 +38,7 @@ func TestDomainIsValid(t *testing.T) {
 	}
 }
 
-// With an overlay the disk stays as it is: QEMU writes to the qcow2 file that the printed command makes.
+// With an overlay the disk is unchanged: QEMU writes to the qcow2 file that the printed command creates.
 func TestDomainOverlay(t *testing.T) {
 	testenv.Need(t, "qemu-img")
 	testenv.Need(t, "qemu-io")
@@ -66,7 +66,7 @@ func TestDomainOverlay(t *testing.T) {
 	}
 }
 
-// QEMU takes the command line that is printed, for a disk, an overlay and a clone.
+// QEMU accepts the printed command line for a disk, an overlay and a clone.
 func TestCommandLineStarts(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64")
 	testenv.Need(t, "qemu-nbd")

@@ -17,12 +17,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patchwork is content whose extents are told in odd pieces.
+// patchwork is a source that reports its extents in irregular pieces.
 type patchwork struct {
 	content []byte
-	cuts    []int64 // lengths of extents, in turn
+	cuts    []int64 // extent lengths, used in rotation
 	told    int
-	fail    error // of each read
+	fail    error // returned by each read
 }
 
 func (s *patchwork) Size() int64 { return int64(len(s.content)) }
@@ -46,7 +46,7 @@ func (s *patchwork) Extents(off, n int64) ([]Extent, error) {
 
 func (s *patchwork) Close() error { return nil }
 
-// slab takes a copy, and refuses zeroes as big as a hole.
+// slab is a copy destination that rejects runs of zeroes large enough to be a hole.
 type slab struct {
 	mu      sync.Mutex
 	content []byte
@@ -101,7 +101,7 @@ func TestCopy(t *testing.T) {
 	})
 }
 
-// crumbs is a source of which every second block is zero.
+// crumbs is a source in which every second block is zero.
 type crumbs struct{ patchwork }
 
 func (s *crumbs) Size() int64 { return 600 << 20 }
@@ -113,7 +113,7 @@ func (s *crumbs) Extents(off, n int64) (out []Extent, err error) {
 	return out, nil
 }
 
-// TestManyRuns: a source that tells of a hole in every corner does not take the memory.
+// A source with very many holes does not exhaust memory.
 func TestManyRuns(t *testing.T) {
 	for _, most := range []int{10, 1000, 1 << 20} {
 		runs, data, err := dataOf(t.Context(), &crumbs{}, most)

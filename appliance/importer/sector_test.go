@@ -10,7 +10,7 @@ import (
 func TestSectors(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		at   []int64 // of tables
+		at   []int64 // offsets of partition tables
 		size int64
 		want int
 	}{

@@ -24,7 +24,7 @@ func (o only) Export(name string) (target.Device, nbd.ExportInfo, error) {
 
 func (o only) List() []nbd.ExportInfo { return nil }
 
-// muted passes bytes on to a server, and nothing back while it is silent. Its connections stay open until the test ends.
+// muted is a proxy that forwards requests, but no responses while it is silent. Its connections stay open until the test ends.
 type muted struct {
 	addr   string
 	to     string
@@ -95,8 +95,8 @@ func (m *muted) copy(to, from net.Conn, speaks func() bool) {
 	}
 }
 
-// TestSilentServer has a server that says nothing more on a connection that stays open, before it serves and while it does: it
-// is given up, and one that speaks again is not.
+// TestSilentServer uses a server that stops responding on an open connection, during the handshake or later. The importer gives up on it,
+// but not on a server that responds again.
 func TestSilentServer(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// few are scenes that ask for different answers.
+// few returns a small set of scenes that call for different encodings.
 func few() (list []scene) {
 	for _, s := range scenes {
 		switch s.name {
@@ -23,7 +23,7 @@ func few() (list []scene) {
 	return list
 }
 
-// TestSamples plays scenes twice: the samples, and what is learned from them, are the same.
+// TestSamples plays the scenes twice. The samples and the model trained on them must be identical.
 func TestSamples(t *testing.T) {
 	var first []byte
 	for range 2 {
@@ -43,8 +43,8 @@ func TestSamples(t *testing.T) {
 	}
 }
 
-// TestJudge plays a volume with the shipped model and with everything tried. The bytes are the same in each run: the
-// model must stay near the oracle, and well below a rule that does not look for copies.
+// TestJudge encodes a workload with the shipped model and with an oracle that tries everything. The sizes are deterministic: the model must
+// stay close to the oracle, and well below a rule that does not search for copies.
 func TestJudge(t *testing.T) {
 	e := &Evaluation{Scenes: map[string][2]int64{}}
 	plan := e.plan(engine.Shipped())

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// A link that was fast carries 256 KiB a second now. Each second of one long epoch, the time left is true or not known.
+// A fast link slows to 256 KiB/s. Throughout one long epoch, the estimated time left is either correct or unknown.
 func TestSlowLink(t *testing.T) {
 	const host, packs, link = 80 << 20, 20 << 20, 256 << 10
 	now, carried := time.Unix(1e9, 0), int64(0)

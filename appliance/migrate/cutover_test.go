@@ -11,7 +11,7 @@ import (
 
 var errInjected = errors.New("injected")
 
-// world is a System that counts and fails where it is told to.
+// world is a System that records its calls and fails at failAt.
 type world struct {
 	calls  []string
 	failAt string
@@ -71,7 +71,7 @@ func (w *world) Unserve(*Clone) error {
 }
 func (w *world) Fill(context.Context, *Clone) error { return w.call("fill") }
 
-// TestEveryStepFails lets each step fail once, with the process ending there, and tries again.
+// TestEveryStepFails makes each step fail once, as if the process died there, and retries.
 func TestEveryStepFails(t *testing.T) {
 	everyStepFails(t, steps, &Migration{})
 	t.Run("handover", func(t *testing.T) { everyStepFails(t, handoverSteps, &Migration{Handover: true}) })
@@ -133,7 +133,7 @@ func names(steps []Step) []string {
 	return out
 }
 
-// TestFillIsNoDowntime has a destination that runs while its disk is filled.
+// Filling the disk does not count as downtime, because the destination is already running.
 func TestFillIsNoDowntime(t *testing.T) {
 	began := time.Unix(1000, 0)
 	c := &cutover{m: &Migration{Steps: []Record{{Step: Hold, Began: began, Seconds: 1}, {Step: Start, Began: began.Add(time.Second), Seconds: 2},

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestPace holds an estimate to rates that are known: it is silent before the first step, wide after it, holds the truth between its bounds,
-// goes on when more has come, grows when nothing moves, and is silent again when nothing has moved for long.
+// TestPace checks the estimate against known rates. It is unknown before the first step and wide after it, brackets the true value,
+// continues when more work arrives, grows while there is no progress, and becomes unknown after a long stall.
 func TestPace(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	var p RateMeter
@@ -16,7 +16,7 @@ func TestPace(t *testing.T) {
 		return p.Remaining(now)
 	}
 	const s = time.Second
-	for i, left := range []int64{1000, 990} { // 10 ms are no step
+	for i, left := range []int64{1000, 990} { // 10 ms is too short for a step
 		if got := at(10*time.Millisecond, left); got.Known {
 			t.Errorf("after %d looks it says %+v", i+1, got)
 		}
@@ -46,7 +46,7 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// near reports whether two times are the same but for rounding.
+// near reports whether two durations are equal except for rounding.
 func near(a, b time.Duration) bool { return (a - b).Abs() < time.Microsecond }
 
 func TestSpan(t *testing.T) {

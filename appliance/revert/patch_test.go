@@ -13,7 +13,7 @@ import (
 
 var sample = write{ident.VolumeID{UUID: ident.UUID{15: 7}}, 4096, 2, []byte("ab")}
 
-// TestEntry holds an entry to its specification, and finds each byte that is changed or missing.
+// TestEntry checks an entry against its specification, and that any changed or missing byte is detected.
 func TestEntry(t *testing.T) {
 	b, buf := sample.encode(), make([]byte, headerBytes+dataBytesMax)
 	if got, want := hex.EncodeToString(b[4:]), "00000000000000000000000000000007"+"0010000000000000"+"02000000"+"02000000"+"6162"; got != want {

@@ -13,8 +13,7 @@ import (
 // exposureMax is ten times the worst score that systemd-analyze security may give a role; 100 is a service without any protection.
 const exposureMax = "19"
 
-// TestUnits: the services of the roles are the same but for the role, systemd understands them, and they keep themselves from what
-// they do not need.
+// The roles' service units differ only in the role, are valid for systemd, and drop the privileges that they do not need.
 func TestUnits(t *testing.T) {
 	testenv.Need(t, "systemd-analyze")
 	const folder = "../package/units"

@@ -26,7 +26,7 @@ func TestNotShifted(t *testing.T) {
 	}
 }
 
-// The clock follows its file while it runs; what can not be understood changes nothing.
+// The clock tracks changes to its offset file, and ignores invalid content.
 func TestJumps(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "clock")
 	write(t, file, "-25m\n")

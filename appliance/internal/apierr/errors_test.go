@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Programs act on status and type of a problem, and the exit code follows from the type.
+// Programs rely on a problem's status and type, and the type determines the exit code.
 func TestErrorsAsProblems(t *testing.T) {
 	remote := func(err error) error { return FromCluster(rpc.FromStatus(rpc.ToStatus(err))) }
 	for _, c := range []struct {
@@ -54,7 +54,7 @@ func TestErrorsAsProblems(t *testing.T) {
 	}
 }
 
-// A gateway acts on the reason for which a node refuses a call about clones, and tries again for some.
+// A gateway depends on the reason for which a node refuses a clone request, and retries for some reasons.
 func TestCloneErrorsOnTheWire(t *testing.T) {
 	for _, c := range []struct {
 		reason error

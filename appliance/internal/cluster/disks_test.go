@@ -39,7 +39,7 @@ func TestRefusing(t *testing.T) {
 	}
 }
 
-// TestWaitsFor: who waits for disks is told which one, and for nothing but those that he asked for.
+// A wait for disks names the lagging disk, and considers only the requested disks.
 func TestWaitsFor(t *testing.T) {
 	point := ident.Point{Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 9}
 	at := func(timeline string, end uint64, state string) api.Disk {

@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// leaves is content whose leaves can be had, as long as it answers.
+// leaves is content that returns its leaves unless err is set.
 type leaves struct {
 	replicate.Content
 	err error
@@ -31,7 +31,7 @@ func (l *leaves) Leaves(context.Context, ident.Point, ident.VolumeID, uint64, in
 	return nil, l.err
 }
 
-// TestOverwriteTellsHowFar: an overwrite tells what of the volumes is compared, also when it begins anew, and then that it sends.
+// An overwrite reports its comparison progress, also after starting over, and then reports that it is sending.
 func TestOverwriteTellsHowFar(t *testing.T) {
 	g := unstartedGroup(t)
 	var err error
@@ -123,7 +123,7 @@ func TestLimitFollowsSchedule(t *testing.T) {
 	}
 }
 
-// TestReturnedWaits: the hook of a group that has come back does not run while the group belongs to another gateway.
+// The hook for a returned group does not run while another gateway owns the group.
 func TestReturnedWaits(t *testing.T) {
 	g := unstartedGroup(t)
 	ran := filepath.Join(t.TempDir(), "ran")

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 )
 
-// A gateway that never lives until the end of an epoch has one segment more than its budget, at most.
+// A gateway that always restarts before an epoch ends exceeds its log budget by at most one segment.
 func TestShortLivesKeepTheLogBudget(t *testing.T) {
 	const segments = 8
 	dir := filepath.Join(t.TempDir(), "g")

@@ -11,12 +11,12 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
-// fullNode is a node whose writes wait until it is told what becomes of them.
+// fullNode is a node whose writes block until the test sends their result.
 type fullNode chan error
 
 func (fullNode) IsOnlyMember() bool { return true }
 
-// WaitReady ends as it would, without taking the time.
+// WaitReady returns the timeout error without waiting for the timeout.
 func (fullNode) WaitReady(ctx context.Context) error {
 	if end, ok := ctx.Deadline(); !ok || time.Until(end) > ownNodeTimeout {
 		<-ctx.Done()
@@ -33,7 +33,7 @@ func (n fullNode) ApplyReplicationFactor(ctx context.Context) error {
 	}
 }
 
-// The start neither waits for a node on a full disk nor fails with it, and the replication factor is applied when there is room.
+// Startup neither waits for a node with a full disk nor fails because of it. The replication factor is applied once there is space.
 func TestUpDoesNotWaitForReplicas(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

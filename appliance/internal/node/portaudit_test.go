@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestRefusalsDoNotFloodTheAuditLog, at a node without an admin port.
+// Refused requests do not flood the audit log of a node without an admin port.
 func TestRefusalsDoNotFloodTheAuditLog(t *testing.T) {
 	s := &daemon.Process{Role: api.RoleProvider, Config: config.Config{Data: t.TempDir()}}
 	a, err := newPortAudit(s, nil)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A point stays pinned while it is being read, and is released when its time is up or the reader is closed.
+// A point stays pinned while it is being read, and is released on timeout or when the reader is closed.
 func TestReadingExpires(t *testing.T) {
 	var x readings
 	pins := 0

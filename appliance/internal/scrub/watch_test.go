@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestMendIsTriedAgain deals with scrubs of a node: each once, and again after a time that doubles while it can not be.
+// Each scrub result of a node is handled once. A failed repair is retried with exponential backoff.
 func TestMendIsTriedAgain(t *testing.T) {
 	w := &scrubWatch{handled: map[string]handledScrub{}}
 	now := time.Unix(1000, 0)

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
-// TestVolumeAsItsOwnDisk: a volume that followed itself would be set back to its last point again and again.
+// A volume cannot be its own standby disk: it would be reset to its last point over and over.
 func TestVolumeAsItsOwnDisk(t *testing.T) {
 	for _, c := range []struct {
 		place, own string

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestStuckProvider: whoever asks for a comparison is told that the only copy does not go on, instead of waiting for it. With another
-// node there may be one that does.
+// A verification fails instead of waiting if the only replica cannot ingest. With a second node it waits, because that node may make
+// progress.
 func TestStuckProvider(t *testing.T) {
 	group := ident.GroupID{UUID: ident.NewUUID()}
 	st := &rpc.StatusReply{

@@ -10,9 +10,9 @@ import (
 	"github.com/weirstor/weir/classify/trace"
 )
 
-// TestByHand: three epochs of 1, 3 and 0 Mbit, one a second, over 1 Mbit/s. The first is sealed at 1 s and there at 2 s:
-// lag 2. The second is sealed at 2 s, there at 5 s: its oldest write is of 1 s, lag 4. The third is sealed at 3 s, waits until
-// 5 s: lag 3.
+// TestByHand checks a worked example: three epochs of 1, 3 and 0 Mbit, one per second, over 1 Mbit/s. The first is sealed at 1 s and
+// arrives at 2 s: lag 2. The second is sealed at 2 s and arrives at 5 s, with its oldest write from 1 s: lag 4. The third is sealed at 3 s
+// and waits until 5 s: lag 3.
 func TestByHand(t *testing.T) {
 	epochs := []trace.Epoch{{Host: 1_000_000, Wire: 125_000}, {Host: 1_000_000, Wire: 375_000}, {Host: 0, Wire: 0}}
 	got, err := Simulate(epochs, "1mbit", 1e6, Options{Interval: time.Second, Objective: 3500 * time.Millisecond})
@@ -20,7 +20,7 @@ func TestByHand(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Answer{Name: "1mbit", P50: 3, P95: 4, Max: 4, Met: false, Busy: 4.0 / 5, Left: 2, Wire: 500_000, Host: 2_000_000, Saved: 0.75,
-		BlocksMax: 17 - 1} // 8 s and 8 s: the second is there at 17 s
+		BlocksMax: 17 - 1} // 8 s each: the second arrives at 17 s
 	if got != want {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
@@ -30,7 +30,7 @@ func TestByHand(t *testing.T) {
 	}
 }
 
-// TestFasterIsNotWorse: on a faster link no quantile grows, and no lag is below the interval.
+// On a faster link no lag quantile grows, and no lag is below the epoch interval.
 func TestFasterIsNotWorse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var epochs []trace.Epoch

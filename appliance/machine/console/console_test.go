@@ -13,14 +13,14 @@ import (
 	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
-// fake is an appliance that remembers what was done.
+// fake is an appliance that records its calls.
 type fake struct {
 	unset string
 	env   slots.Env
 	did   []string
 	got   firstboot.Settings
 	fail  error
-	then  error // of an update file that may be unsigned
+	then  error // the result if unsigned updates are allowed
 }
 
 func (f *fake) UnconfiguredReason() string { return f.unset }
@@ -113,7 +113,7 @@ func TestConsole(t *testing.T) {
 	}
 }
 
-// TestAnswers: what is typed is what the appliance is set up with.
+// The appliance is set up with the typed answers.
 func TestAnswers(t *testing.T) {
 	f := &fake{unset: "why"}
 	c := &Console{In: strings.NewReader("s\nyes\ngw\n10.0.0.5/24\n10.0.0.1\n10.0.0.1 10.0.0.2\n"), Out: io.Discard, Machine: f, Versions: f,

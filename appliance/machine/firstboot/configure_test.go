@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// TestAsked is an appliance without a seed: it asks, is told, and remembers.
+// An appliance without a seed asks for its settings and remembers the answers.
 func TestAsked(t *testing.T) {
 	b := newBench(t)
 	disk := b.disk(t, "vdb", 1<<30)
@@ -68,7 +68,7 @@ func TestAsked(t *testing.T) {
 	}
 }
 
-// TestAskedByTwo: the second one who sets the appliance up at the same moment is told so.
+// The second of two concurrent setup attempts gets an error that says so.
 func TestAskedByTwo(t *testing.T) {
 	b := newBench(t)
 	unlock, err := b.lock()
@@ -84,7 +84,7 @@ func TestAskedByTwo(t *testing.T) {
 	}
 }
 
-// TestSeveralDataDisks: which one holds the data is not guessed.
+// With several data disks, setup does not guess which one holds the data.
 func TestSeveralDataDisks(t *testing.T) {
 	b := newBench(t)
 	for _, name := range []string{"vdb", "vdc"} {
@@ -100,7 +100,7 @@ func TestSeveralDataDisks(t *testing.T) {
 	}
 }
 
-// updateDisk attaches an update file; with a key, in a file, it is signed.
+// updateDisk attaches an update file, signed if key names a key file.
 func (b *bench) updateDisk(t *testing.T, name, version, key string) {
 	t.Helper()
 	part := `{"bytes": 1, "sha256": "` + strings.Repeat("0", 64) + `"}`
@@ -123,7 +123,7 @@ func (b *bench) updateDisk(t *testing.T, name, version, key string) {
 	}
 }
 
-// TestUpdateFile finds the only disk that is an update file, or of those that are signed the newest.
+// TestUpdateFile checks that the only update disk is chosen, or else the newest signed one.
 func TestUpdateFile(t *testing.T) {
 	key := filepath.Join(t.TempDir(), "key")
 	public, err := slots.NewKey(key)

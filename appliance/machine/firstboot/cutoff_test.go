@@ -12,7 +12,7 @@ import (
 
 var errCut = errors.New("the power is lost")
 
-// cutAt has the nth thing that the bench runs, or changes on its system disk, fail; it returns how often that was.
+// cutAt makes the bench's nth command or system disk change fail. It returns the counter of such steps.
 func (b *bench) cutAt(n int) *int {
 	count := new(int)
 	run := b.Run
@@ -24,7 +24,7 @@ func (b *bench) cutAt(n int) *int {
 	}
 	b.Run = func(ctx context.Context, args ...string) error {
 		if err := due(); err != nil {
-			if args[0] == "mkfs.ext4" { // something is written by then
+			if args[0] == "mkfs.ext4" { // leave a partly formatted disk
 				f, ferr := os.OpenFile(args[len(args)-2], os.O_RDWR, 0)
 				if ferr != nil {
 					return ferr
@@ -40,7 +40,7 @@ func (b *bench) cutAt(n int) *int {
 	return count
 }
 
-// restart is the next start: what is mounted and in /run and /etc is gone.
+// restart simulates a reboot: mounts, /run and /etc are gone.
 func (b *bench) restart(t *testing.T, run func(context.Context, ...string) error) {
 	t.Helper()
 	b.Run, b.Own, b.Memory.(*memory).fail = run, func(string) error { return nil }, nil
@@ -51,8 +51,8 @@ func (b *bench) restart(t *testing.T, run func(context.Context, ...string) error
 	}
 }
 
-// TestCutOff cuts the first start off at each of its steps: the next one goes on, formats a disk at most once more, and never one that
-// was finished.
+// TestCutOff interrupts the first boot at each step. The next boot resumes, formats a disk at most once more, and never reformats a
+// finished one.
 func TestCutOff(t *testing.T) {
 	const user = "hostname: gw1\nweir:\n  format_data_disk: true\n  files: {certs/ca.crt: x}\n  roles: {gateway: {}, provider: {}}\n"
 	for n := 1; ; n++ {
@@ -83,7 +83,7 @@ func TestCutOff(t *testing.T) {
 	}
 }
 
-// TestConfigureFails has each step of a set-up by hand fail: it can be tried again at once, and after a restart.
+// TestConfigureFails makes each step of a manual setup fail. The setup can be retried at once, and after a restart.
 func TestConfigureFails(t *testing.T) {
 	s, err := FromAnswers(Answers{Hostname: "gw1", Format: true, Roles: DefaultRoles})
 	if err != nil {
@@ -117,7 +117,7 @@ func TestConfigureFails(t *testing.T) {
 					t.Fatal(err)
 				}
 				if b.UnconfiguredReason() == "" {
-					continue // it was kept, and is in force
+					continue // the settings were saved and are in effect
 				}
 			}
 			if roles, err := b.Configure(t.Context(), s); err != nil || !slices.Equal(roles, []string{"up"}) {
@@ -127,7 +127,7 @@ func TestConfigureFails(t *testing.T) {
 	}
 }
 
-// TestUnreadableSettings: settings that make no sense do not keep a person from new ones, and are not lost.
+// Unreadable settings do not prevent entering new ones, and are preserved.
 func TestUnreadableSettings(t *testing.T) {
 	b := newBench(t)
 	if err := label(b.disk(t, "vdb", 1<<30), dataLabel); err != nil {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// memory is a system disk that remembers.
+// memory is a system disk that stores the data disk's ID.
 type memory struct {
 	id   string
 	fail error
@@ -25,7 +25,7 @@ func (m *memory) SetDataDisk(_ context.Context, id string) error {
 	return m.fail
 }
 
-// written makes the seed one on a disk that a server may write to.
+// written marks the seed's disk as writable, so that a server could have written it.
 func (b *bench) written(t *testing.T) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(b.Sys, "block/seed/ro"), []byte("0\n"), 0o600); err != nil {
@@ -43,8 +43,7 @@ func (b *bench) formatted() int {
 	return n
 }
 
-// TestSeedOfAServer: once the appliance is set up, a seed on a disk that a server may write to is left alone, one on a medium that is
-// attached to be read is taken.
+// Once the appliance is set up, a seed on a disk that a server could write to is ignored. A seed on a read-only medium is used.
 func TestSeedOfAServer(t *testing.T) {
 	for _, remembers := range []bool{true, false} {
 		b := newBench(t)
@@ -100,8 +99,7 @@ func TestExplicit(t *testing.T) {
 	}
 }
 
-// TestDataDiskOfAServer: a disk that a server has labelled as data disk is neither taken nor in the way, and an empty disk is not
-// formatted in the place of one that is away.
+// A disk that a server has labelled as the data disk is ignored, and an empty disk is not formatted in place of a missing data disk.
 func TestDataDiskOfAServer(t *testing.T) {
 	b := newBench(t)
 	b.Memory = &memory{}
@@ -144,8 +142,8 @@ func TestDataDiskOfAServer(t *testing.T) {
 	}
 }
 
-// TestMarkInAFile: what a server writes to its volume can lie where the mark of a formatting that was cut off would be, if an
-// early version gave the whole disk to the file system. Such a disk is the data disk, and is never formatted.
+// If an early version gave the whole disk to the file system, a server's data can lie where the marker of an interrupted format would be.
+// Such a disk is the data disk and is never formatted.
 func TestMarkInAFile(t *testing.T) {
 	const size, block = 1 << 30, 4096
 	for _, whole := range []bool{true, false} {
@@ -179,7 +177,7 @@ func TestMarkInAFile(t *testing.T) {
 	}
 }
 
-// TestMemoryFails: an appliance whose system disk can not be written to starts its roles all the same.
+// An appliance starts its roles even if its system disk is not writable.
 func TestMemoryFails(t *testing.T) {
 	b := newBench(t)
 	b.Memory = &memory{fail: errCut}
@@ -190,7 +188,7 @@ func TestMemoryFails(t *testing.T) {
 	}
 }
 
-// TestKeysOfBefore: keys of a seed whose settings could not be put into force are not trusted.
+// Update keys from a seed whose settings could not be applied are not trusted.
 func TestKeysOfBefore(t *testing.T) {
 	b := newBench(t)
 	if err := errors.Join(os.MkdirAll(b.etc(""), 0o755), b.trust([]string{"ed25519:x"}), b.trust(nil)); err != nil {

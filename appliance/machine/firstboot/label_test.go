@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestLabels reads the labels of file systems as the usual programs make them.
+// TestLabels reads the labels of file systems created by the standard tools.
 func TestLabels(t *testing.T) {
 	for name, x := range map[string]struct {
 		bytes int64

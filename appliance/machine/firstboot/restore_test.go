@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/backup"
 )
 
-// backupOf is one whose certificates hold text.
+// backupOf returns a backup whose key file contains text.
 func backupOf(t *testing.T, text string) []byte {
 	t.Helper()
 	dir := t.TempDir()
@@ -25,7 +25,7 @@ func backupOf(t *testing.T, text string) []byte {
 	return b.Bytes()
 }
 
-// TestBackupOnSeed: a new appliance takes over the configuration of a role from its seed, once, and never over what the role holds.
+// A new appliance restores a role's configuration from its seed once, and never over the role's existing data.
 func TestBackupOnSeed(t *testing.T) {
 	const key = "var/lib/weir/gateway/certs/node.key"
 	b := newBench(t)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestReadSmall: a file of a seed is read up to its bound, and refused beyond it.
+// A seed file is read up to the size limit, and rejected if it is larger.
 func TestReadSmall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "user-data")
 	for size, fine := range map[int64]bool{0: true, seedBytesMax: true, seedBytesMax + 1: false, 1 << 40: false} {

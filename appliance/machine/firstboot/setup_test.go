@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// bench is a machine of files: disks are sparse files, and mounting copies a folder's name.
+// bench is a simulated machine: disks are sparse files, and mounting only copies a directory name.
 type bench struct {
 	*Machine
 	ran []string
@@ -56,7 +56,7 @@ func copyFile(from, to string) error {
 	return os.WriteFile(to, p, 0o600)
 }
 
-// label makes a file look like an ext4 of that name.
+// label makes a file look like an ext4 file system with the given label.
 func label(dev, name string) error {
 	f, err := os.OpenFile(dev, os.O_RDWR, 0)
 	if err != nil {
@@ -130,7 +130,7 @@ func TestSetup(t *testing.T) {
 		t.Errorf("hostname %q", got)
 	}
 
-	// The seed is gone, then another one comes of the same instance, then of another.
+	// The seed is removed. Then come a new seed for the same instance and one for another instance.
 	if err := os.Remove(filepath.Join(b.Dev, "seed")); err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +151,7 @@ func TestSetup(t *testing.T) {
 	}
 }
 
-// TestNothingIsFormatted has a disk that must not be taken, each for a reason of its own.
+// TestNothingIsFormatted covers each reason for which a disk must not be formatted.
 func TestNothingIsFormatted(t *testing.T) {
 	for name, x := range map[string]struct {
 		user string

@@ -23,7 +23,7 @@ func TestOlder(t *testing.T) {
 	}
 }
 
-// TestOlderAsDpkg holds the order to that of dpkg.
+// TestOlderAsDpkg checks that versions are ordered as dpkg orders them.
 func TestOlderAsDpkg(t *testing.T) {
 	testenv.Need(t, "dpkg")
 	seed := testenv.Seed(t)

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// newKey is a new key, and where its private half is.
+// newKey creates a key, and returns the public key and the path of the private key.
 func newKey(t *testing.T) (PublicKey, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "key")
@@ -32,7 +32,7 @@ func newKey(t *testing.T) (PublicKey, string) {
 	return k, path
 }
 
-// signedFile is an update file that change spoils after it was signed; with a key at "" it is not signed.
+// signedFile returns an update file that change modifies after signing. It is unsigned if key is "".
 func signedFile(t *testing.T, key string, change func(m *Manifest, entries map[string][]byte)) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "update")
@@ -59,7 +59,7 @@ func signedFile(t *testing.T, key string, change func(m *Manifest, entries map[s
 	})
 }
 
-// TestSigned: what is installed is what a trusted key has signed, or what somebody wants unsigned.
+// An update is installed only if a trusted key signed it, or the operator allows an unsigned one.
 func TestSigned(t *testing.T) {
 	mine, key := newKey(t)
 	other, otherKey := newKey(t)
@@ -105,7 +105,7 @@ func TestSigned(t *testing.T) {
 	}
 }
 
-// TestSignTwice: the same key makes the same bytes, another one takes the place of the first.
+// Signing again with the same key gives the same bytes, and another key replaces the signature.
 func TestSignTwice(t *testing.T) {
 	_, key := newKey(t)
 	other, otherKey := newKey(t)

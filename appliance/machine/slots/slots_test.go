@@ -39,7 +39,7 @@ func newBoot(t *testing.T, cmdline string) *Boot {
 	return b
 }
 
-// wants holds boot.env to what it should say; without a floor that is the current version.
+// wants checks the content of boot.env. The floor defaults to the current version.
 func (b *Boot) wants(t *testing.T, want Env) {
 	t.Helper()
 	if want.Floor == "" {
@@ -55,7 +55,7 @@ func sumOf(p []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// updateFile is one whose manifest and entries change spoils.
+// updateFile returns an update file whose manifest and entries were modified by change.
 func updateFile(t *testing.T, name string, change func(m *Manifest, entries map[string][]byte)) []byte {
 	t.Helper()
 	m, entries := Manifest{Format: 1, Version: name, Files: map[string]Part{}}, map[string][]byte{}
@@ -90,7 +90,7 @@ func updateFile(t *testing.T, name string, change func(m *Manifest, entries map[
 	return out.Bytes()
 }
 
-// TestUpdate is the way of an update that comes up, and of the way back.
+// TestUpdate covers an update that boots successfully, and its rollback.
 func TestUpdate(t *testing.T) {
 	ctx := t.Context()
 	b := newBoot(t, "weir.version=1")
@@ -109,7 +109,7 @@ func TestUpdate(t *testing.T) {
 		t.Errorf("part %q, %v", p, err)
 	}
 
-	// The next start is one of version 2, GRUB has forgotten it.
+	// The next boot runs version 2, and GRUB has cleared the entry for it.
 	if err := b.setEnv(Env{Current: "1", Data: "a-disk"}); err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func TestUpdate(t *testing.T) {
 	}
 	b.wants(t, Env{Current: "1", Previous: "2", Data: "a-disk", Floor: "2"})
 
-	// Another one takes the place of the one that was left.
+	// A new update replaces the version that was rolled back.
 	b.Cmdline = "weir.version=1"
 	if _, err := b.Install(ctx, bytes.NewReader(updateFile(t, "3", nil)), Overrides{Unsigned: true}); err != nil {
 		t.Fatal(err)
@@ -147,8 +147,8 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// TestOlderUpdate: a version older than one that has come up is installed only when somebody has agreed, also after the way back, and
-// when it has come up the next one still has to be newer than the newest.
+// A version older than any that has booted successfully needs explicit consent, even after a rollback. After it boots, the next update must
+// still be newer than the newest version.
 func TestOlderUpdate(t *testing.T) {
 	ctx := t.Context()
 	b := newBoot(t, "weir.version=1.10")
@@ -175,7 +175,7 @@ func TestOlderUpdate(t *testing.T) {
 	}
 	b.Cmdline = "weir.version=1"
 	b.wants(t, Env{Current: "1", Previous: "1.10", Floor: "1.10"})
-	install("1.9", false, ErrOlder) // what was gone back from counts too
+	install("1.9", false, ErrOlder) // the rolled-back version counts too
 	install("1.9", true, nil)
 	b.wants(t, Env{Current: "1", Next: "1.9", Floor: "1.10"})
 	b.Cmdline = "weir.version=1.9 weir.trial"
@@ -204,7 +204,7 @@ func TestTrialEnds(t *testing.T) {
 	b.wants(t, Env{Current: "1"})
 }
 
-// TestBadUpdates: whatever is wrong with an update file, the current version starts as before and nothing of the file stays.
+// After any invalid update file, the current version still boots and nothing of the file remains.
 func TestBadUpdates(t *testing.T) {
 	for name, change := range map[string]func(m *Manifest, entries map[string][]byte){
 		"another format":    func(m *Manifest, _ map[string][]byte) { m.Format = 2 },
@@ -237,7 +237,7 @@ func TestBadUpdates(t *testing.T) {
 		})
 	}
 	good := updateFile(t, "2", nil)
-	for n := 0; n < len(good)-1024; n += 512 { // the end of an archive is 1,024 zero bytes, which nobody misses
+	for n := 0; n < len(good)-1024; n += 512 { // an archive ends with 1,024 zero bytes that are not needed
 		b := newBoot(t, "weir.version=1")
 		if _, err := b.Install(t.Context(), bytes.NewReader(good[:n]), Overrides{Unsigned: true}); !errors.Is(err, ErrUpdate) && err == nil {
 			t.Errorf("the first %d of %d bytes were installed", n, len(good))

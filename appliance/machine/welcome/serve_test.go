@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// TestServe has the page served until the appliance is set up through it, and until somebody has done that elsewhere.
+// TestServe checks that the page is served until the appliance is set up, through the page or elsewhere.
 func TestServe(t *testing.T) {
 	for _, elsewhere := range []bool{false, true} {
 		ctx, cancel := context.WithCancel(t.Context())

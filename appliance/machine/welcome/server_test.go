@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/machine/firstboot"
 )
 
-// machine remembers what it was set up with.
+// machine records the settings that it was set up with.
 type machine struct {
 	got *firstboot.Settings
 	err error
@@ -82,7 +82,7 @@ func TestForm(t *testing.T) {
 	}
 }
 
-// TestAPI sets up with what a seed's user-data is.
+// TestAPI sets up the appliance with a body in the format of a seed's user-data.
 func TestAPI(t *testing.T) {
 	m := &machine{}
 	s := New(m)

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Writes that a cutover holds without having come to its fence fail when the system stops, so that the frontends can close.
+// Writes held by a cutover that has not reached its fence fail on shutdown, so that the frontends can close.
 func TestHeldWritesEndAtStop(t *testing.T) {
 	c := config.Default()
 	c.Data, c.LogBudget = t.TempDir(), 256<<20

@@ -40,8 +40,7 @@ func TestFailbackOutlivesAPoint(t *testing.T) {
 	}
 }
 
-// A restore that was cut off after it had put the group aside goes on with what it had filled, and what was put aside is
-// known.
+// A restore that was interrupted after setting the old group aside resumes with the data it had fetched, and remembers the old group.
 func TestRestoreCutOff(t *testing.T) {
 	g := mainHome(t, t.TempDir())
 	old, filled := createPath(t, g, api.DefaultGroup, "old"), createPath(t, g, "main.restoring", "new")
@@ -58,7 +57,7 @@ func TestRestoreCutOff(t *testing.T) {
 	if err := r.putAside(); err != nil {
 		t.Fatal(err)
 	}
-	next := mainHome(t, g.Proc.Config.Data) // what the next process finds
+	next := mainHome(t, g.Proc.Config.Data) // the state that the next process finds
 	if err := RestoreIfDecided(t.Context(), next, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +79,7 @@ func TestRestoreCutOff(t *testing.T) {
 	}
 }
 
-// A restore for which the disk has no room is given up instead of being fetched again and again.
+// A restore that does not fit on the disk is abandoned instead of retried forever.
 func TestHopeless(t *testing.T) {
 	for _, c := range []struct {
 		err  error

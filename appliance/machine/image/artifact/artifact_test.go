@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// made is what run writes for a kind, twice the same.
+// made returns the output of run for a kind, after checking that two runs produce the same bytes.
 func made(t *testing.T, kind, binary string) []byte {
 	t.Helper()
 	t.Setenv("SOURCE_DATE_EPOCH", "1767225600")
@@ -41,7 +41,7 @@ func made(t *testing.T, kind, binary string) []byte {
 	return files[0]
 }
 
-// TestList: the list of software names each Debian package and each Go module that is in the image, once.
+// The SBOM lists each Debian package and Go module in the image exactly once.
 func TestList(t *testing.T) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -77,7 +77,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-// TestContainer: umoci, which checks each digest, takes the image apart into the binary and what it needs around it.
+// umoci, which checks each digest, unpacks the container image into the binary and its supporting files.
 func TestContainer(t *testing.T) {
 	testenv.Need(t, "umoci")
 	dir := t.TempDir()
