@@ -52,14 +52,14 @@ func syncOptions(m *vfstest.Mem) Options {
 	return opt
 }
 
-// follower is a provider that knows nothing but what epochs tell.
+// follower is a model provider that learns content only from epochs.
 type follower struct {
 	t       *testing.T
 	content map[string][]byte
 	sent    int64 // bytes of extents
 }
 
-// take checks that the old view of each volume is what the follower has, and applies the extents.
+// take checks that each volume's old view matches the follower's content, and applies the extents.
 func (f *follower) take(e *Epoch) {
 	f.t.Helper()
 	if err := f.tryTake(e); err != nil {
@@ -67,7 +67,7 @@ func (f *follower) take(e *Epoch) {
 	}
 }
 
-// tryTake is take where views may fail.
+// tryTake is like take, but returns read errors from the views.
 func (f *follower) tryTake(e *Epoch) error {
 	t := f.t
 	t.Helper()
@@ -91,8 +91,8 @@ func (f *follower) tryTake(e *Epoch) error {
 	return nil
 }
 
-// An image becomes a volume, and the provider gets it piece by piece while a host goes on writing, over returned epochs,
-// crashes and restarts: each epoch begins with what the one before left, holes are not sent, and in the end all is there.
+// An adopted image is replicated in pieces while a host keeps writing, across returned epochs, crashes and restarts. Each epoch starts from
+// the previous one's state, holes are not sent, and in the end the provider has everything.
 func TestAdopt(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -209,8 +209,8 @@ func testAdopt(t *testing.T, seed uint64, crash string) {
 	closeGroup(t, g)
 }
 
-// Power is lost at each operation of the making of a volume from an image, and of its first epochs: the volume is there
-// with the image's content, or it is not there; what was committed is what the follower has.
+// Power is lost at each operation while a volume is created from an image and sends its first epochs. The volume either has the image's
+// content or does not exist, and the committed state matches the follower.
 //
 //weir:race-full-only
 func TestAdoptPowerLoss(t *testing.T) {
@@ -293,7 +293,7 @@ func testAdoptPowerLoss(t *testing.T, create func(*Group, []byte) error) {
 // end is set by adoptAndSend.
 func (f *follower) end() ident.Seq { return ident.Seq(f.sent >> 40) }
 
-// adoptAndSend makes a volume of the image and sends two pieces. before is what the follower had before the last one.
+// adoptAndSend creates a volume from the image and sends two pieces. before is the follower's content before the last piece.
 func adoptAndSend(g *Group, f *follower, create func() error) (before map[string][]byte, created bool, err error) {
 	if err := create(); err != nil {
 		return nil, false, err
@@ -320,7 +320,7 @@ func adoptAndSend(g *Group, f *follower, create func() error) (before map[string
 	return before, true, nil
 }
 
-// What can not be a volume is refused by name, with what to do, and nothing is left.
+// An unsuitable image is refused with the reason and advice, and no files are left behind.
 func TestAdoptRefuses(t *testing.T) {
 	g, m := memGroup(t)
 	ok := bytes.Repeat([]byte{5}, 8192)
@@ -370,7 +370,7 @@ func TestAdoptRefuses(t *testing.T) {
 		t.Errorf("in use: %v", err)
 	}
 	claim.Close()
-	files := func() int { // the log makes its files when it likes
+	files := func() int { // the log creates its files asynchronously
 		return len(slices.DeleteFunc(mustList(t, m), func(name string) bool { return strings.HasPrefix(name, "log-") || name == "spare" }))
 	}
 	before := files()
@@ -380,13 +380,13 @@ func TestAdoptRefuses(t *testing.T) {
 	if _, err := g.CreateVolume(VolumeSpec{Name: "w", Adopt: imagePath}); !errors.Is(err, ErrInUse) {
 		t.Errorf("adopted twice: %v", err)
 	}
-	if n := files(); n > before+3 { // its name, its leaves, what is to do
+	if n := files(); n > before+3 { // its name, its leaves and its todo map
 		t.Errorf("%d files, %d before", n, before)
 	}
 	closeGroup(t, g)
 }
 
-// A volume whose image does not have everything yet is not deleted; one that is deleted leaves its image complete.
+// A volume is not deleted while its image lacks some writes. After deletion the image is complete.
 func TestDeleteAdopted(t *testing.T) {
 	m := vfstest.NewMem(testenv.Seed(t))
 	image := bytes.Repeat([]byte{9}, 64<<10)
@@ -419,7 +419,7 @@ func TestDeleteAdopted(t *testing.T) {
 	same(t, "the image", readFile(t, m, imagePath), image)
 }
 
-// What an image has beyond the end of the volume when it is made longer is not shown: what a volume grows by reads as zeroes.
+// A grown volume reads as zeroes in the new range, even if its image has data there.
 func TestGrownImage(t *testing.T) {
 	for _, synced := range []bool{true, false} {
 		t.Run(fmt.Sprint("after the first sync: ", synced), func(t *testing.T) { growImage(t, synced) })
@@ -462,7 +462,7 @@ func growImage(t *testing.T, synced bool) {
 	closeGroup(t, g)
 }
 
-// A write that is under way while its volume is deleted, too late for the image that stays, is not acknowledged.
+// A write in flight during the volume's deletion is not acknowledged if it came too late to reach the image.
 func TestWriteWhileImageIsGivenBack(t *testing.T) {
 	m := vfstest.NewMem(testenv.Seed(t))
 	putImage(t, m, fill(1, 64<<10))

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// plugged is the file system of this machine, with a file that says it is a device.
+// plugged is the OS file system with a file that poses as a device.
 type plugged struct {
 	vfs.OS
 	id string
@@ -18,7 +18,7 @@ type plugged struct {
 
 func (p plugged) Identity(string) (string, bool, error) { return p.id, true, nil }
 
-// TestAnotherDevice gives the name of an adopted device to another: the group must not open.
+// TestAnotherDevice gives an adopted device's path to a different device. The group must not open.
 func TestAnotherDevice(t *testing.T) {
 	image := filepath.Join(t.TempDir(), "sdb")
 	if err := os.WriteFile(image, make([]byte, mib), 0o600); err != nil {
@@ -46,7 +46,7 @@ func TestAnotherDevice(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// TestNamelessDevice adopts a device that nothing tells from others.
+// A device without a unique identity cannot be adopted.
 func TestNamelessDevice(t *testing.T) {
 	image := filepath.Join(t.TempDir(), "vdb")
 	if err := os.WriteFile(image, make([]byte, mib), 0o600); err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// TestAhead has two epochs on their way during a first sync, while a host writes, the log overflows beneath both, and they are given back or
-// the power goes: each begins with what the one before left, and in the end all is there.
+// TestAhead keeps two epochs in flight during an initial sync while a host writes and the log overflows. Then the epochs are returned or
+// power is lost. Each epoch must start from the previous one's state, and in the end the provider has everything.
 func TestAhead(t *testing.T) {
 	for seed := range uint64(3) {
 		rng, fs := rand.New(rand.NewPCG(seed, 1)), vfstest.NewMem(seed)
@@ -44,7 +44,7 @@ func TestAhead(t *testing.T) {
 				t.Fatalf("seed %d, round %d: an epoch is handed out before the commit of the one before, or: %v", seed, round, err)
 			}
 			if round%5 == seed {
-				write(80) // more than the log takes
+				write(80) // more than the log holds
 			}
 			switch {
 			case round == 6:
@@ -71,7 +71,7 @@ func TestAhead(t *testing.T) {
 		f.take(e)
 		commit(t, g, e)
 		write(1)
-		for last := seal(t, g, ""); e.end < last; { // one that is being destaged is not merged with those behind it
+		for last := seal(t, g, ""); e.end < last; { // an epoch that is being destaged is not merged with later ones
 			e = next(t, g)
 			f.take(e)
 			commit(t, g, e)

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// wantOldest checks the time of the oldest write that is not committed, in hours from now.
+// wantOldest checks the time of the oldest uncommitted write, in hours from now.
 func wantOldest(t *testing.T, when string, g *Group, hours time.Duration) {
 	t.Helper()
 	p := g.Pending()

@@ -16,14 +16,14 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// badAt is the block of a base that can not be read.
+// badAt is the offset of the unreadable block in a base.
 const badAt = 2 * leaf.BlockSize
 
-// badDisk fails reads of that block, until it is written or so many have failed.
+// badDisk fails reads of that block until it is overwritten or the given number of reads have failed.
 type badDisk struct {
 	*vfstest.Mem
 	mu           sync.Mutex
-	passes, left int // reads that succeed first; that fail then
+	passes, left int // reads that succeed first, and reads that then fail
 }
 
 func (d *badDisk) fail(passes, reads int) {
@@ -65,16 +65,16 @@ func (f badFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// One bad sector does not keep a group from destaging, which would fill its log. A disk that only stumbles loses nothing.
+// One bad sector does not stop destaging, which would fill the log. A transient read error loses no data.
 func TestBadSector(t *testing.T) {
 	const forever = 1 << 30
 	for _, c := range []struct {
 		name          string
-		committed     bool // the old content is, so that it goes to a shadow
+		committed     bool // the old content is committed, so it goes to a shadow
 		named         bool // the old content is a point that only the gateway has
-		writeFails    bool // the first one to the base
+		writeFails    bool // the first write to the base fails
 		passes, fails int
-		written       int // bytes of the block
+		written       int // bytes written to the block
 		lost          bool
 	}{
 		{name: "overwritten", fails: forever, written: leaf.BlockSize},

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// benchVolume is a volume of 1 GiB on the operating system's file system, destaged as it is sealed.
+// benchVolume returns a 1 GiB volume on the OS file system whose epochs are destaged as soon as they are sealed.
 func benchVolume(b *testing.B) *Volume {
 	b.Helper()
 	g, err := Create(filepath.Join(b.TempDir(), "group"), Options{LogBudget: 2 << 30, EpochInterval: time.Second})
@@ -39,7 +39,7 @@ func randomPage(size int) []byte {
 	return p
 }
 
-// BenchmarkWriteAt is one 4 KiB write at a time, anywhere.
+// BenchmarkWriteAt measures single random 4 KiB writes.
 func BenchmarkWriteAt(b *testing.B) {
 	v := benchVolume(b)
 	p := randomPage(4096)
@@ -53,7 +53,7 @@ func BenchmarkWriteAt(b *testing.B) {
 	}
 }
 
-// BenchmarkWriteBatch is batches of 4 KiB writes anywhere; the figures are for one write.
+// BenchmarkWriteBatch measures batches of random 4 KiB writes. The figures are per write.
 func BenchmarkWriteBatch(b *testing.B) {
 	for _, depth := range []int{1, 8, 32} {
 		b.Run(fmt.Sprintf("depth=%d", depth), func(b *testing.B) {
@@ -76,7 +76,7 @@ func BenchmarkWriteBatch(b *testing.B) {
 	}
 }
 
-// BenchmarkWriteFlush is a 4 KiB write and a flush, by one caller and by several at once.
+// BenchmarkWriteFlush measures a 4 KiB write and a flush, with one caller and with several.
 func BenchmarkWriteFlush(b *testing.B) {
 	for _, callers := range []int{1, 8} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
@@ -97,7 +97,7 @@ func BenchmarkWriteFlush(b *testing.B) {
 	}
 }
 
-// BenchmarkReadAt is one 4 KiB read at a time, anywhere, of what is in the log and of what is in the base.
+// BenchmarkReadAt measures single random 4 KiB reads, from the log and from the base.
 func BenchmarkReadAt(b *testing.B) {
 	for _, where := range []string{"log", "base"} {
 		b.Run(where, func(b *testing.B) {
@@ -130,7 +130,7 @@ func BenchmarkReadAt(b *testing.B) {
 	}
 }
 
-// BenchmarkRecover opens a log of 512 MiB that was not destaged, with 4 KiB writes anywhere.
+// BenchmarkRecover opens a log with 512 MiB of random 4 KiB writes that were not destaged.
 func BenchmarkRecover(b *testing.B) {
 	dir := filepath.Join(b.TempDir(), "group")
 	opt := Options{LogBudget: 1 << 30}

@@ -7,12 +7,12 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestBulkStaysApart lets twelve epochs of 64 KiB wait, where 128 KiB of large writes are an epoch of their own.
+// TestBulkStaysApart queues twelve 64 KiB epochs, with a threshold at which 128 KiB of large writes stay a separate epoch.
 func TestBulkStaysApart(t *testing.T) {
 	const step = 64 << 10
 	for _, c := range []struct {
 		name        string
-		write, wrap int64 // bytes of a write, and after which they begin at 0 again
+		write, wrap int64 // size of a write, and the offset at which writes wrap to 0
 		span        bool
 		apart       bool
 	}{

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// Close waits for the layer that is being destaged, not for all that could be: those are in the log.
+// Close waits only for the layer that is being destaged. The other layers are safe in the log.
 func TestCloseLeavesLayers(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)

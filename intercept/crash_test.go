@@ -16,26 +16,26 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// scenario runs a fixed course on a file system until it is through or something fails: create, adopt, append, flush,
-// batch, seal, commit with pieces of the first sync, destage, overflow, recycle, resize, delete, reopen.
+// scenario runs a fixed sequence of operations until it ends or one fails: create, adopt, append, flush, batch, seal, commit with pieces of
+// the initial sync, destage, overflow, recycle, resize, delete, reopen.
 type scenario struct {
 	t   *testing.T
 	fs  *vfstest.Mem
 	rng *rand.Rand
 	h   history
 
-	name string // among neighbours
-	pool *Pool  // nil: it has none
+	name string // distinguishes groups on one disk
+	pool *Pool  // nil for no pool
 
 	group     *Group
 	created   bool                 // Create has returned
-	volumes   []string             // whose making has returned
-	adopted   map[ident.Seq][]byte // of the adopted volume what the provider has at the end of each epoch that was taken
+	volumes   []string             // volumes whose creation has returned
+	adopted   map[ident.Seq][]byte // the provider's copy of the adopted volume after each epoch taken
 	committed ident.Point          // Committed has returned for it
 	sent      ident.Point          // MarkSent has returned for it, Committed has not
-	sentAt    int                  // writes in it at least
+	sentAt    int                  // minimum number of writes in sent
 	local     bool                 // most of the time without replication: epochs are destaged as they are sealed
-	points    map[ident.Seq]int    // writes at the end of each sealed epoch
+	points    map[ident.Seq]int    // number of writes at the end of each sealed epoch
 	step      string
 	stopped   chan struct{} // closed when the fault fires
 	fault     error
@@ -46,7 +46,7 @@ const scenarioDir = "/data/group"
 func scenarioOptions(m *vfstest.Mem) Options {
 	return Options{FS: m, LogBudget: 6 * 64 << 10, SegmentBytes: 64 << 10, SpaceWait: 500 * time.Millisecond,
 		retry: 10 * time.Millisecond, foreground: true, pieceMin: todo.UnitBytesMin, pieceMax: todo.UnitBytesMin,
-		Cached: func(ident.VolumeID) bool { return true }} // more is lost: TestHostGoesOn has the others
+		Cached: func(ident.VolumeID) bool { return true }} // loses more; TestHostGoesOn covers uncached writes
 }
 
 func (s *scenario) options(m *vfstest.Mem) Options {
@@ -56,7 +56,7 @@ func (s *scenario) options(m *vfstest.Mem) Options {
 	return scenarioOptions(m)
 }
 
-// imageUnits is how long the image is that the scenario adopts; the second unit is a hole.
+// imageUnits is the length of the adopted image. The second unit is a hole.
 const imageUnits = 3
 
 // makeImage makes the image that is adopted.
@@ -71,7 +71,7 @@ func (s *scenario) makeImage() {
 	s.h.initial = contents{"d": image}
 }
 
-// pattern makes n bytes that no other call makes.
+// pattern returns n bytes that differ from those of every other call.
 func (s *scenario) pattern(n int) []byte {
 	p := make([]byte, n)
 	for i := range p {
@@ -80,7 +80,7 @@ func (s *scenario) pattern(n int) []byte {
 	return p
 }
 
-// run returns the error that ended the course.
+// run returns the error that ended the scenario.
 func (s *scenario) run() (err error) {
 	defer func() {
 		if s.group != nil {
@@ -176,7 +176,7 @@ func (s *scenario) run() (err error) {
 	return err
 }
 
-// add makes a volume that must be there from then on.
+// add creates a volume that must exist from then on.
 func (s *scenario) add(spec VolumeSpec) (*Volume, error) {
 	v, err := s.group.CreateVolume(spec)
 	if err == nil {
@@ -193,7 +193,7 @@ func (s *scenario) seal(name string) error {
 	return err
 }
 
-// writes does a round of writes to both volumes, enough to use up a segment now and then.
+// writes does a round of writes to both volumes, enough to fill a segment occasionally.
 func (s *scenario) writes(a, b *Volume) error {
 	for i := range 6 {
 		v := []*Volume{a, b}[i%2]
@@ -230,7 +230,7 @@ func (s *scenario) commit() error {
 		if err := s.destaged(ctx, s.lastSeal()); err != nil || s.rng.IntN(2) == 0 {
 			return err
 		}
-		s.group.SetReplication(true) // now and then it catches up
+		s.group.SetReplication(true) // catch up occasionally
 		defer s.group.SetReplication(false)
 	}
 	e, err := s.group.Next(ctx)
@@ -245,7 +245,7 @@ func (s *scenario) commit() error {
 	if err := s.noteAdopted(e); err != nil {
 		return err
 	}
-	if _, known := s.points[e.End()]; !known { // sealed for its size
+	if _, known := s.points[e.End()]; !known { // sealed because of its size
 		if err := s.findPoint(e); err != nil {
 			return err
 		}
@@ -295,7 +295,7 @@ func (s *scenario) lastSeal() ident.Seq {
 	return s.group.sealer.end
 }
 
-// readAll reads what a packager would.
+// readAll reads an epoch as a packager would.
 func readAll(e *Epoch) error {
 	for _, v := range e.Volumes() {
 		for _, x := range v.Extents {
@@ -311,7 +311,7 @@ func readAll(e *Epoch) error {
 	return nil
 }
 
-// findPoint notes after how many writes the volumes, but for the adopted one, were as at the end of e.
+// findPoint records after how many writes the volumes, except the adopted one, had their content at the end of e.
 func (s *scenario) findPoint(e *Epoch) error {
 	got, want := make(contents), make(contents)
 	for _, v := range e.Volumes() {
@@ -334,7 +334,7 @@ func (s *scenario) findPoint(e *Epoch) error {
 	return nil
 }
 
-// noteAdopted notes what the provider has of the adopted volume once e is committed.
+// noteAdopted records the provider's copy of the adopted volume once e is committed.
 func (s *scenario) noteAdopted(e *Epoch) error {
 	for _, v := range e.Volumes() {
 		if v.Name == "d" {
@@ -346,7 +346,7 @@ func (s *scenario) noteAdopted(e *Epoch) error {
 	return nil
 }
 
-// verify opens the group on m and checks what it holds; least is the number of writes that must be there.
+// verify opens the group on m and checks its content. least is the number of writes that must have survived.
 func (s *scenario) verify(m *vfstest.Mem, least int, what string) {
 	t := s.t
 	t.Helper()
@@ -406,7 +406,7 @@ func (s *scenario) checkOld(g *Group, what string) {
 	for _, w := range s.h.writes[:writes] {
 		want.apply(w)
 	}
-	if d := want["d"]; d != nil { // of which the provider may not have everything yet
+	if d := want["d"]; d != nil { // the provider may not have all of this volume yet
 		clear(d)
 		copy(d, s.adopted[g.Ledger().Committed.End])
 	}
@@ -423,14 +423,14 @@ func (s *scenario) checkOld(g *Group, what string) {
 	}
 }
 
-// goOn checks that a recovered group works. The history becomes what the group holds then, so that a later verify sees
-// whether what had been cut off comes back.
+// goOn checks that a recovered group works. It truncates the history to the recovered state, so that a later verify detects lost writes
+// that reappear.
 func (s *scenario) goOn(g *Group, n int, what string) {
 	t := s.t
 	t.Helper()
 	v, err := g.Volume("a")
 	if err != nil {
-		return // the crash came before the volume
+		return // the crash came before the volume was created
 	}
 	s.h = history{initial: s.h.initial, writes: s.h.writes[:n:n], acked: n, flushed: n}
 	h := &s.h
@@ -443,7 +443,7 @@ func (s *scenario) goOn(g *Group, n int, what string) {
 	h.prefix(t, g, len(h.writes), what+", written on")
 }
 
-// runWith runs the course on a new file system with a hook.
+// runWith runs the scenario on a new file system with a hook.
 func (s *scenario) runWith(seed uint64, hook func(vfstest.Op) error) error {
 	s.prepare(vfstest.NewMem(seed), seed, make(chan struct{}))
 	s.fs.SetHook(hook)
@@ -458,7 +458,7 @@ func (s *scenario) prepare(m *vfstest.Mem, seed uint64, stopped chan struct{}) {
 	s.makeImage()
 }
 
-// crashAt is runWith a hook that fails operation k; fired says whether it did.
+// crashAt runs the scenario with operation k failing. fired reports whether that operation was reached.
 func (s *scenario) crashAt(seed uint64, k int, fault error) (fired bool, err error) {
 	n := 0
 	err = s.runWith(seed, func(op vfstest.Op) error {
@@ -475,7 +475,7 @@ func (s *scenario) crashAt(seed uint64, k int, fault error) (fired bool, err err
 	return fired, err
 }
 
-// strideOf is the distance between the operations that a run fails: n, or 1 when WEIR_SOAK is set.
+// strideOf returns the distance between the operations that a test fails: n, or 1 when WEIR_SOAK is set.
 func strideOf(n int) int {
 	if os.Getenv("WEIR_SOAK") != "" {
 		return 1
@@ -483,10 +483,10 @@ func strideOf(n int) int {
 	return n
 }
 
-// firstOf is the first of them.
+// firstOf picks the first operation to fail at random.
 func firstOf(n int) int { return 1 + rand.IntN(strideOf(n)) }
 
-// Power is lost at the k-th operation, for every k: what was flushed is there, and the rest is a prefix (G1, G2).
+// Power is lost at the k-th operation, for every k. The volumes hold a prefix of the writes that includes all flushed ones (G1, G2).
 //
 //weir:race-full-only
 func TestPowerLossAtEveryOperation(t *testing.T) {
@@ -508,7 +508,7 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 		s.verify(m.AfterPowerLoss(), s.h.flushed, what+", and again")
 	}
 	t.Logf("%d operations", k)
-	for range 20 { // a run without replication ends earlier, so the last operations of the other have their own turn
+	for range 20 { // runs without replication end earlier, so test the last operations of the others separately
 		k -= strideOf(5)
 		s := &scenario{t: t}
 		if fired, _ := s.crashAt(seed, k, vfstest.ErrPowerLost); fired {
@@ -531,14 +531,14 @@ func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 	})
 	g, err := Open(scenarioDir+s.name, s.options(m))
 	if err == nil {
-		_ = g.Close() // it fails when the power goes then
+		_ = g.Close() // fails if power is lost during Close
 	} else if !errors.Is(err, vfstest.ErrPowerLost) && !errors.Is(err, ErrNotGroup) {
 		s.t.Fatalf("%s: open: %v", what, err)
 	}
 	return m.AfterPowerLoss()
 }
 
-// The process dies at the k-th operation: everything that was acknowledged is there (G1).
+// The process dies at the k-th operation. All acknowledged writes survive (G1).
 //
 //weir:race-full-only
 func TestKillAtEveryOperation(t *testing.T) {
@@ -557,7 +557,7 @@ func TestKillAtEveryOperation(t *testing.T) {
 	}
 }
 
-// One operation fails: nothing that was promised is lost, whether the process or the power goes afterwards.
+// One operation fails, and then the process dies or power is lost. No write that was guaranteed to survive is lost.
 //
 //weir:race-full-only
 func TestErrorAtEveryOperation(t *testing.T) {

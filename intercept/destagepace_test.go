@@ -29,7 +29,7 @@ func TestPacer(t *testing.T) {
 	}
 }
 
-// Destaging waits while the frontends are busy, and goes on when half of the log is full although they still are.
+// Destaging yields to busy frontends, but proceeds anyway once the log is half full.
 func TestDestageYields(t *testing.T) {
 	g, _ := create(t, Options{LogBudget: 64 << 20, EpochBytes: 4 << 20})
 	g.SetReplication(false)

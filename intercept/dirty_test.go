@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// outage is a group whose volume v is committed, and whose epochs from then on are destaged without a commit.
+// outage is a group whose volume v is committed, and whose later epochs are destaged without a commit.
 type outage struct {
 	*follower
 	group *Group
@@ -31,7 +31,7 @@ func (o *outage) discard(name string) {
 
 func (o *outage) destage(point string) { awaitDestaged(o.t, o.group, seal(o.t, o.group, point)) }
 
-// ship commits one epoch, and checks before that Uncommitted names all that the follower lacks.
+// ship commits one epoch, after checking that Uncommitted covers everything that the follower lacks.
 func (o *outage) ship() {
 	for _, v := range o.group.Volumes() {
 		have, now := make([]byte, v.Size()), contentOf(o.t, v)
@@ -49,7 +49,7 @@ func (o *outage) ship() {
 	commit(o.t, o.group, e)
 }
 
-// What did not exist at the last commit, a volume or the end of one, is in no shadow of that commit. It is sent all the same.
+// A volume, or the end of one, that did not exist at the last commit is in no shadow of that commit. It must still be sent.
 //
 //weir:race-full-only
 func TestOverflowOfWhatIsNew(t *testing.T) {

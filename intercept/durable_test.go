@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A point is never committed beyond the durable log: when power goes at the moment an epoch is handed out, or at any
-// operation until its commit is noted, everything that is in it is still there, though no host ever flushed.
+// A point is never committed beyond the durable log. If power is lost at any time between handing out an epoch and recording its commit,
+// all its writes survive, although no host flushed.
 func TestPointCommittedBeyondDurableLog(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -21,7 +21,7 @@ func TestPointCommittedBeyondDurableLog(t *testing.T) {
 	}
 }
 
-// commitCut cuts the power k operations after an epoch was handed out; true when its commit was noted before.
+// commitCut cuts the power k operations after an epoch was handed out. It reports whether the commit was recorded first.
 func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	t.Helper()
 	m := vfstest.NewMem(seed)
@@ -33,7 +33,7 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	mustWrite(t, v, 0, fill(1, 20_000))
 	mustWrite(t, v, 30_000, fill(2, 20_000))
 	seal(t, g, "")
-	e := next(t, g) // from here on the provider may get it, whatever happens to the gateway
+	e := next(t, g) // from here on the provider may receive it, whatever happens to the gateway
 	want := take(t, e.Volumes()[0].New, v.Size())
 	p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}
 	start := m.Ops()

@@ -10,13 +10,13 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// slowToFree is the file system of the machine, on which the content of a base or a shadow is freed only when freed is closed. As in
-// Linux, that is the work of whichever comes last: removing the name, or closing the file.
+// slowToFree is the OS file system, except that freeing a base or a shadow blocks until freed is closed. As in Linux, the later of removing
+// the name and closing the file does the freeing.
 type slowToFree struct {
 	vfs.OS
 	freed   chan struct{}
 	waiting atomic.Int32
-	holds   sync.Map // by name: *atomic.Int32, of the name and the open file
+	holds   sync.Map // by name: an *atomic.Int32 that counts the name and the open file
 }
 
 func (s *slowToFree) Create(name string) (vfs.File, error) {
@@ -90,7 +90,7 @@ func TestNothingWaitsForFreeing(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// A disk that is short of room is not called full while it is getting some back.
+// A disk that is low on space is not reported full while space is being freed.
 func TestRoomWaitsForFreeing(t *testing.T) {
 	disk := &shortUntilFreed{asked: make(chan struct{}, 2)}
 	dir := &groupDir{fs: disk, reserveBytes: mib}

@@ -13,8 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A disk that hosts have filled to the last byte: the group opens, again and again, hosts read, and what they discard makes room for what
-// they write.
+// On a completely full disk the group opens repeatedly, reads work, and discards free space for new writes.
 func TestStartOnFullDisk(t *testing.T) {
 	m := vfstest.NewMem(testenv.Seed(t))
 	opt := scenarioOptions(m)
@@ -39,7 +38,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	})
 
 	var full atomic.Bool
-	var room atomic.Int64 // that was given up
+	var room atomic.Int64 // space that was freed
 	full.Store(true)
 	m.SetHook(func(op vfstest.Op) error {
 		switch {
@@ -51,7 +50,7 @@ func TestStartOnFullDisk(t *testing.T) {
 		case op.Name == "allocate" && room.Add(-op.N) < 0:
 			room.Add(op.N)
 			return syscall.ENOSPC
-		case op.Name == "write" && strings.HasSuffix(op.Path, rawSuffix) && op.N > leaf.BlockSize: // what is left takes a block
+		case op.Name == "write" && strings.HasSuffix(op.Path, rawSuffix) && op.N > leaf.BlockSize: // the remaining space fits one block
 			return syscall.ENOSPC
 		}
 		return nil

@@ -15,7 +15,7 @@ import (
 
 const mib = 1 << 20
 
-// testOptions are small segments and no sealing by time.
+// testOptions returns options with small segments and no sealing by time.
 func testOptions() Options {
 	return Options{LogBudget: 8 * mib, SegmentBytes: 512 << 10, SpaceWait: 10 * time.Second}
 }
@@ -94,7 +94,7 @@ func same(t *testing.T, what string, got, want []byte) {
 	t.Fatalf("%s: %d bytes, want %d", what, len(got), len(want))
 }
 
-// mirror is a volume and what it must hold.
+// mirror is a volume and its expected content.
 type mirror struct {
 	t    *testing.T
 	v    *Volume
@@ -182,7 +182,7 @@ func awaitDestaged(t *testing.T, g *Group, seq ident.Seq) {
 	}
 }
 
-// The whole way: write, read, seal, hand out, commit, destage, recycle, reopen.
+// The whole write path works: write, read, seal, hand out, commit, destage, recycle, reopen.
 func TestWholePath(t *testing.T) {
 	opt := testOptions()
 	g, dir := create(t, opt)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// meddled is a file system in memory that calls meddle once, when a base was written to.
+// meddled is an in-memory file system that calls meddle once, after a write to a base.
 type meddled struct {
 	*vfstest.Mem
 	meddle atomic.Pointer[func()]
@@ -38,8 +38,8 @@ func (f *meddledFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// A base is made longer while the destager has written to it, and the sync of that fails: what the destager wrote may be lost,
-// though its own sync finds nothing wrong any more. So the group stops, and has all when it is opened again.
+// A base grows after the destager has written to it, and the sync for the growth fails. The destager's writes may be lost although its own
+// sync succeeds, so the group must stop. After reopening it has all data.
 func TestFailedSyncOfGrownBase(t *testing.T) {
 	m := &meddled{Mem: vfstest.NewMem(testenv.Seed(t))}
 	opt := scenarioOptions(m.Mem)

@@ -8,14 +8,14 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// write is one step of a group's order: what one record does to one volume.
+// write is the effect of one log record on one volume.
 type write struct {
 	volume string
 	off, n int64
 	data   []byte // nil: zeroes
 }
 
-// contents is what the volumes of a group hold.
+// contents maps a group's volume names to their data.
 type contents map[string][]byte
 
 func (c contents) clone() contents {
@@ -29,21 +29,21 @@ func (c contents) clone() contents {
 func (c contents) apply(w write) {
 	b := c[w.volume]
 	if int64(len(b)) < w.off+w.n {
-		return // the volume is not there at this position of the order, or not yet that large
+		return // the volume does not exist yet, or is not yet that large
 	}
 	clear(b[w.off : w.off+w.n])
 	copy(b[w.off:w.off+w.n], w.data)
 }
 
-// history is every write that was submitted to a group, in its order, and how far they were promised to survive.
+// history lists the writes submitted to a group in order, and how many of them are guaranteed to survive.
 type history struct {
-	initial contents // of volumes that do not begin with zeroes
+	initial contents // for volumes that do not start out zeroed
 	writes  []write
 	acked   int // writes that survive the death of the process
 	flushed int // writes that survive a power loss
 }
 
-// submit records w and runs do, which submits it; without an error it is acknowledged.
+// submit records w and calls do to submit it. The write counts as acknowledged if do succeeds.
 func (h *history) submit(w write, fua bool, do func() error) error {
 	h.writes = append(h.writes, w)
 	if err := do(); err != nil {
@@ -56,7 +56,7 @@ func (h *history) submit(w write, fua bool, do func() error) error {
 	return nil
 }
 
-// flush runs do, which flushes; without an error everything acknowledged before is durable.
+// flush calls do to flush. If it succeeds, all previously acknowledged writes count as durable.
 func (h *history) flush(do func() error) error {
 	acked := h.acked
 	err := do()
@@ -66,15 +66,15 @@ func (h *history) flush(do func() error) error {
 	return err
 }
 
-// begin is what a volume of size bytes holds before any write.
+// begin returns a volume's content before any write.
 func (h *history) begin(volume string, size int64) []byte {
 	b := make([]byte, size)
 	copy(b, h.initial[volume])
 	return b
 }
 
-// prefix returns which prefix of h, of at least least writes, the volumes of g hold, of several the longest; it fails the
-// test when there is none.
+// prefix returns the length of the longest prefix of h that matches the volumes of g. It fails the test if no prefix of at least least
+// writes matches.
 func (h *history) prefix(t *testing.T, g *Group, least int, what string) int {
 	t.Helper()
 	got := make(contents)
@@ -108,7 +108,7 @@ func (c contents) equal(o contents) bool {
 	return true
 }
 
-// explain fails the test with the prefix that comes nearest and what differs from it.
+// explain fails the test, showing the closest prefix and the differences from it.
 func (h *history) explain(t *testing.T, got contents, least int, what string) {
 	t.Helper()
 	want := make(contents)

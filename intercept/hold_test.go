@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// TestHold holds a group under writers: what is acknowledged by then is in the epoch sealed next, nothing comes after it,
-// and the writers go on when they are let go.
+// TestHold holds a group with active writers. The next sealed epoch has all acknowledged writes, no write follows it, and the writers
+// resume on release.
 func TestHold(t *testing.T) {
 	g, _ := create(t, testOptions())
 	v := mustCreateVolume(t, g, "v", 4*mib)
@@ -53,7 +53,7 @@ func TestHold(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// TestHeldWritersAreFenced fences a held group: the writes that wait fail and are not there.
+// TestHeldWritersAreFenced fences a held group. The waiting writes fail and are not applied.
 func TestHeldWritersAreFenced(t *testing.T) {
 	g, _ := create(t, testOptions())
 	v := mustCreateVolume(t, g, "v", mib)

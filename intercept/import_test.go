@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/todo"
 )
 
-// importContent makes volume v of content, in two pieces.
+// importContent creates volume v by importing content in two pieces.
 func importContent(g *Group, content []byte) (err error) {
 	i, err := g.NewImport(int64(len(content)))
 	if err != nil {
@@ -25,8 +25,7 @@ func importContent(g *Group, content []byte) (err error) {
 	return err
 }
 
-// What was imported is a volume of the group's own: it is deleted with its volume, and nothing is left of an import that was
-// given up, or was for a name that is taken.
+// The group owns an imported file and deletes it with its volume. An abandoned import, or one whose name is taken, leaves no files.
 func TestImport(t *testing.T) {
 	g, m := memGroup(t)
 	files := func() (n int) {

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// A duration is in the one bucket whose bounds are around it.
+// Each duration falls into the bucket whose bounds enclose it.
 func TestLatencyBucket(t *testing.T) {
 	for i := range LatencyBuckets - 1 {
 		bound := LatencyBound(i)
@@ -28,7 +28,7 @@ func TestLatencyBucket(t *testing.T) {
 	}
 }
 
-// An estimate is in the bucket of the operation that has the rank, so off by a factor of two at most.
+// A quantile estimate lies in the same bucket as the true value, so it is off by at most a factor of two.
 func TestLatencyQuantile(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		took := rapid.SliceOfN(rapid.Int64Range(0, int64(LatencyBound(LatencyBuckets-2))-1), 1, 50).Draw(t, "took")
@@ -38,7 +38,7 @@ func TestLatencyQuantile(t *testing.T) {
 			l.Buckets[latencyBucket(time.Duration(d))]++
 		}
 		got := l.Quantile(q)
-		below, to := 0, 0 // operations in buckets before that of the estimate, and up to it
+		below, to := 0, 0 // operations in buckets below the estimate's, and up to and including it
 		for _, d := range took {
 			if bound := upper(time.Duration(d)); bound < got {
 				below++
@@ -70,7 +70,7 @@ func lowerOf(d time.Duration) time.Duration {
 	return 0
 }
 
-// Every operation that is done is measured once, those of a batch each; what is refused is not.
+// Every completed operation is measured once, including each one of a batch. Rejected operations are not measured.
 func TestLatencyCounts(t *testing.T) {
 	g, _ := create(t, Options{})
 	defer closeGroup(t, g)
@@ -96,7 +96,7 @@ func TestLatencyCounts(t *testing.T) {
 	}
 }
 
-// What is told of late is the last full interval, and nothing once that was idle.
+// The recent latency covers the last full interval, and is empty if that interval was idle.
 func TestLatencyInterval(t *testing.T) {
 	var v Volume
 	at := func(d time.Duration) uint64 {
@@ -131,7 +131,7 @@ func TestLatencyAllocates(t *testing.T) {
 	}
 }
 
-// BenchmarkLatency is what measuring costs one operation: two readings of the clock and two additions.
+// BenchmarkLatency measures the overhead per operation: two clock readings and two additions.
 func BenchmarkLatency(b *testing.B) {
 	var s latencyHistogram
 	b.ReportAllocs()

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// leftInDoubt returns a group whose first epoch was sent without an answer, and has no view any more. Larger ones wait behind it.
+// leftInDoubt returns a group whose first epoch was sent without a response and no longer has a view. Larger epochs wait behind it.
 func leftInDoubt(t *testing.T) (*Group, ident.Point) {
 	t.Helper()
 	g, _ := memGroup(t)
@@ -29,7 +29,7 @@ func leftInDoubt(t *testing.T) (*Group, ident.Point) {
 	return g, p
 }
 
-// mergeOn goes on with merges that began before the commit was sent.
+// mergeOn completes merges as if they had begun before the commit was sent.
 func mergeOn(g *Group) {
 	for _, pick := range []func() []*layer{g.merger.cheapestPair, g.merger.oldestPair} {
 		for pair := pick(); pair != nil; pair = pick() {
@@ -49,7 +49,7 @@ func wantNextAfter(t *testing.T, g *Group, p ident.Point) {
 	closeGroup(t, g)
 }
 
-// A merge that is under way while a commit is sent and left in doubt keeps the end of that interval.
+// A merge in progress while a commit is sent and left unresolved preserves the end of the sent interval.
 func TestMergeSparesWhatWasSentMeanwhile(t *testing.T) {
 	g, p := leftInDoubt(t)
 	mergeOn(g)
@@ -59,7 +59,7 @@ func TestMergeSparesWhatWasSentMeanwhile(t *testing.T) {
 	wantNextAfter(t, g, p)
 }
 
-// At no moment is a point neither sent nor committed: destager and merger would give its state up.
+// A point goes from sent to committed atomically. If it were ever neither, the destager and the merger would discard its state.
 func TestSentBecomesCommittedInOneStep(t *testing.T) {
 	g, p := leftInDoubt(t)
 	if err := g.ledger.update(func(s *checkpoint.State) { s.Committed, s.Sent = p, nil }); err != nil { // ResolveSent has come this far

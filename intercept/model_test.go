@@ -17,17 +17,17 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// stage is one step of a group's history: what the volumes had after it, and what a crash may leave in its middle.
+// stage is one step of a group's history: the content after it, and the states that a crash during it may leave.
 type stage struct {
 	after  contents
 	middle []contents
 }
 
-// modelDisk is the groups on one disk.
+// modelDisk holds the groups on one disk.
 type modelDisk struct {
 	t      *rapid.T
 	fs     *vfstest.Mem
-	pool   *Pool // nil: there is one group
+	pool   *Pool // nil if there is only one group
 	models []*model
 }
 
@@ -42,14 +42,14 @@ func (s *modelDisk) closeAll() {
 	}
 }
 
-// model runs random operations on a group, against what its volumes must hold.
+// model runs random operations on a group and tracks the expected content of its volumes.
 type model struct {
 	*modelDisk
 	dir     string
 	group   *Group
 	stages  []stage
-	points  map[ident.Seq]contents // what the committed points hold
-	past    []contents             // before the last crash; an epoch may end there
+	points  map[ident.Seq]contents // content of the committed points
+	past    []contents             // states before the last crash; an epoch may end at one
 	flushed int                    // index of the stage that a power loss must keep
 	fill    byte
 }
@@ -84,7 +84,7 @@ func (m *model) check(err error) {
 	}
 }
 
-// draw makes a write of bytes that differ from those before.
+// draw returns a write whose bytes differ from those of earlier writes.
 func (m *model) draw() write { return m.drawAt(m.volume()) }
 
 func (m *model) drawAt(v *Volume) write {
@@ -109,12 +109,12 @@ func (m *model) do(w write) error {
 	return v.WriteAt(w.data, w.off, false)
 }
 
-// add ends a stage of writes that were done in some order, in whose middle a crash may have kept some of them.
+// add ends a stage of unordered writes. A crash during the stage may keep any subset of them.
 func (m *model) add(after contents, writes []write) {
 	m.stages = append(m.stages, stage{after: after, middle: orders(m.now(), writes, nil)})
 }
 
-// orders returns what base becomes by some of writes, in any order; those of must are among them.
+// orders returns the results of applying subsets of writes to base in any order. Writes marked in must are always included.
 func orders(base contents, writes []write, must []bool) []contents {
 	var out []contents
 	enough := true
@@ -147,7 +147,7 @@ func (m *model) read() contents {
 	return c
 }
 
-// one write, acknowledged.
+// one performs a single acknowledged write.
 func (m *model) one() { m.acknowledged(m.draw()) }
 
 func (m *model) acknowledged(w write) {
@@ -157,7 +157,7 @@ func (m *model) acknowledged(w write) {
 	m.add(after, []write{w})
 }
 
-// batch is several writes handed over together; their order is that of the slice.
+// batch submits several writes together. They apply in slice order.
 func (m *model) batch() {
 	var ops []target.WriteOp
 	v := m.volume()
@@ -179,7 +179,7 @@ func (m *model) batch() {
 	}
 }
 
-// together is writes in flight at once. What they amount to must be some order of them, and stays that.
+// together submits concurrent writes. The result must match some order of them, and must not change later.
 func (m *model) together() {
 	writes := make([]write, rapid.IntRange(2, 3).Draw(m.t, "writers"))
 	for i := range writes {
@@ -227,7 +227,7 @@ func (m *model) seal() {
 	m.check(err)
 }
 
-// ship takes the next epoch, if one waits, checks its new views and commits or returns it.
+// ship takes the next epoch, if there is one, checks its new views, and commits or returns it.
 func (m *model) ship() {
 	if p := m.group.Pending(); p.Epochs == 0 && !p.Overflow {
 		return
@@ -276,7 +276,7 @@ func (m *model) shipOne(back bool) {
 	e.Release()
 }
 
-// reopen closes and opens the group in good order.
+// reopen closes the group cleanly and opens it again.
 func (m *model) reopen() {
 	m.check(m.group.Close())
 	m.open()
@@ -293,7 +293,7 @@ func (m *model) open() {
 	m.group = g
 }
 
-// crash ends the process, or the power too, while writes are in flight, and recovers.
+// crash kills the process or cuts the power while writes are in flight, and recovers.
 func (m *model) crash() {
 	writes := make([]write, rapid.IntRange(0, 3).Draw(m.t, "writers"))
 	for i := range writes {
@@ -348,7 +348,7 @@ func (m *model) recover(kill bool, writes []write, acked []bool) {
 	m.flushed = 0
 }
 
-// Random operations on one group, or on two that share a pool, with crashes and restarts among them, against a model of each.
+// Random operations, crashes and restarts on one group, or on two that share a pool, match a model of each group.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := &modelDisk{t: rt, fs: vfstest.NewMem(rapid.Uint64().Draw(rt, "seed"))}
@@ -384,12 +384,12 @@ func TestModel(t *testing.T) {
 	})
 }
 
-// local turns replication off or on: what is sealed while it is off is destaged without a commit.
+// local toggles replication. While it is off, sealed epochs are destaged without a commit.
 func (m *model) local() {
 	m.group.SetReplication(!m.group.ledger.replicating.Load())
 }
 
-// overflow has all that was written destaged without a commit.
+// overflow destages all writes without a commit.
 func (m *model) overflow() {
 	defer m.group.SetReplication(m.group.ledger.replicating.Load())
 	m.group.SetReplication(false)
@@ -432,7 +432,7 @@ func (m *model) create() {
 	}
 }
 
-// sized ends a stage in which v was made or has grown, which is durable with all before it.
+// sized ends a stage in which v was created or grown. That makes it and all earlier stages durable.
 func (m *model) sized(v *Volume) {
 	after := m.now().clone()
 	after[v.Name()] = make([]byte, v.Size())

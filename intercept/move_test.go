@@ -28,7 +28,7 @@ type site struct {
 
 	mu    sync.Mutex
 	heads [2]map[ident.VolumeID][]byte
-	whole [2]bool // the head has all of "web"
+	whole [2]bool // the head contains all of "web"
 }
 
 func openSite(t *testing.T, opt Options, open func(string, Options) (*Group, error)) *site {
@@ -76,7 +76,7 @@ func (s *site) replicate() {
 	}
 }
 
-// take builds on the point before by volume ID, as a provider does.
+// take applies an epoch to the previous point by volume ID, as a provider does.
 func (s *site) take(i int, e *Epoch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +105,7 @@ func (s *site) take(i int, e *Epoch) error {
 	return nil
 }
 
-// move takes the volume to the other group, and drops what it left.
+// move moves the volume to the other group, and drops the old copy.
 func (s *site) move(h *Handle, report func()) (MoveStats, error) {
 	from, to := s.groups[0], s.groups[1]
 	if h.Volume().group == to {
@@ -140,7 +140,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// anyWrite changes a part of want, which lies at base, by any of the calls that frontends make.
+// anyWrite changes part of want, which starts at offset base, with a random one of the calls that frontends make.
 func anyWrite(h *Handle, turn target.Turn, rng *rand.Rand, want []byte, base int64) (err error) {
 	off := rng.IntN(len(want))
 	p := want[off:min(len(want), off+1+rng.IntN(9000))]
@@ -170,7 +170,7 @@ func anyWrite(h *Handle, turn target.Turn, rng *rand.Rand, want []byte, base int
 	return d.WriteAt(p, at, fua)
 }
 
-// Hosts write and read without an error while the volume goes to and fro, and a newest point has it at all times (G21).
+// Hosts write and read without errors while the volume moves back and forth, and some group's newest point always contains it (G21).
 func TestMoveUnderWrites(t *testing.T) {
 	const hosts, part = 4, 100 * 512 * 3 // parts share blocks
 	s, h := movingSite(t, hosts*part+512)
@@ -202,7 +202,8 @@ func TestMoveUnderWrites(t *testing.T) {
 	same(t, "provider", s.heads[1][h.Volume().ID()], want)
 }
 
-// After a loss of power, or an error and a kill, at the k-th operation of two moves, one group has the volume, with all that was answered (G21).
+// After a power loss, or an error and a kill, at the k-th operation of two moves, one group has the volume with all acknowledged writes
+// (G21).
 //
 //weir:race-full-only
 func TestMoveCutOffAtEveryOperation(t *testing.T) {
@@ -268,7 +269,7 @@ func cutMove(t *testing.T, seed uint64, k int, fault error) (fired bool) {
 	return fired
 }
 
-// Writes that were held are stored in the order in which they came, but for those whose client has hung up (G12).
+// Held writes are stored in arrival order, except those whose client has disconnected (G12).
 func TestGateKeepsOrder(t *testing.T) {
 	_, h := movingSite(t, mib)
 	<-h.gate.hold()
@@ -295,14 +296,14 @@ func TestGateKeepsOrder(t *testing.T) {
 	expect(t, "volume", h, 0, []byte{0, 1, 2, 2, 4, 5, 6, 7, 7})
 }
 
-// A move that gets stuck at the other group's log lets the volume's writes go on, and ends later.
+// A move that blocks on the other group's log lets the volume's writes continue, and finishes later.
 func TestStuckMoveHoldsNobody(t *testing.T) {
 	s, h := movingSite(t, mib)
 	must(t, h.WriteAt(fill(1, 4096), 4096, false))
 	reports := 0
 	moved := later(func() error {
 		_, err := s.move(h, func() {
-			if reports++; reports == 4 { // in the last round, before the place that it has come to
+			if reports++; reports == 4 { // in the last round, before the copy's current position
 				s.groups[1].Hold()
 			}
 			if reports == 2 || reports == 4 {
@@ -321,7 +322,7 @@ func TestStuckMoveHoldsNobody(t *testing.T) {
 	expect(t, "volume", volume(t, s.groups[1], "web"), 0, fill(3, 512))
 }
 
-// Holes are not read, also those that a host makes meanwhile.
+// A move does not read holes, including those that a host creates meanwhile.
 func TestMoveSkipsHoles(t *testing.T) {
 	dir := t.TempDir()
 	s := openSite(t, testOptions(), func(name string, opt Options) (*Group, error) { return Create(dir+name, opt) })
@@ -364,7 +365,7 @@ func TestMoveGivenUp(t *testing.T) {
 	must(t, err)
 }
 
-// A host writes a counter to one group after the other. No moment has a later write without an earlier one (G22).
+// A host writes a counter to two groups alternately. No common point contains a later write without the earlier ones (G22).
 func TestSealTogether(t *testing.T) {
 	opt := testOptions()
 	opt.FS, opt.foreground, opt.Cached = vfstest.NewMem(1), true, func(ident.VolumeID) bool { return true }

@@ -8,8 +8,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// A write waits for the end of a hold when its connection breaks. It is sent again over another path, answered, and newer
-// contentOf is written there: that stays.
+// A held write loses its connection. It is resent over another path and acknowledged, and then overwritten. The newer content must stay.
 func TestHeldWriteKeepsItsPlace(t *testing.T) {
 	g, _ := create(t, testOptions())
 	v := mustCreateVolume(t, g, "v", 4*mib)
@@ -31,7 +30,7 @@ func TestHeldWriteKeepsItsPlace(t *testing.T) {
 				}
 			})
 		}
-		for i := range 50 { // what else waits
+		for i := range 50 { // other waiting writes
 			store(target.WriteOp{Data: fill(3, 4096), Off: int64(i+1) * 4096})
 		}
 		long := fill(1, mib) // several batches of the log
@@ -60,15 +59,15 @@ func TestHeldWriteKeepsItsPlace(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// A throttle delays the answer to a write and not the write: one that came before others is not stored after them. When
-// hosts are not slowed down any more, all are answered.
+// A throttle delays a write's acknowledgement, not the write itself, so the write order is kept. When throttling ends, all writes are
+// acknowledged.
 func TestThrottledWriteIsStored(t *testing.T) {
 	g, _ := create(t, testOptions())
 	v := mustCreateVolume(t, g, "v", 16*mib)
 	at := time.Now()
 	g.meter.commit(1, at, at.Add(time.Second))
 	g.SetHardThrottle(true)
-	mustWrite(t, v, mib, fill(7, 8*mib)) // answers wait for 8 s from here on
+	mustWrite(t, v, mib, fill(7, 8*mib)) // acknowledgements are delayed by 8 s from here on
 	answered := make(chan struct{})
 	go func() {
 		mustWrite(t, v, 0, fill(1, 4096))

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// After an overflow the group catches up while hosts go on writing: each epoch that is sent begins with what the one
-// before left, and they become as small as what was written while one of them was sent.
+// After an overflow the group catches up while hosts keep writing. Each epoch starts from the previous one's state, and epochs shrink to
+// the amount written while one is sent.
 func TestOverflowConverges(t *testing.T) {
 	g, _ := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 256<<10)
@@ -52,8 +52,8 @@ func TestOverflowConverges(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// Hosts are slowed down only when that was asked for, the group lags and something was committed; then to a share
-// of what is committed.
+// Hosts are throttled only if throttling is enabled, the group lags and something was committed. The limit is a fraction of the commit
+// rate.
 func TestThrottle(t *testing.T) {
 	g, _ := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
@@ -92,7 +92,7 @@ func TestThrottle(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// Waits add up to the rate, and a pause earns nothing.
+// The delays add up to the configured rate, and idle time earns no credit.
 func TestThrottleTake(t *testing.T) {
 	var th replicationThrottle
 	wait := func(n int64, rate float64, now time.Time) time.Duration {
@@ -115,7 +115,7 @@ func TestThrottleTake(t *testing.T) {
 	}
 }
 
-// The rate of writing follows what was written; that of commits counts the time between them.
+// The write rate tracks the bytes written. The commit rate is based on the time between commits.
 func TestMeter(t *testing.T) {
 	var m rateMeter
 	at := time.Now()
@@ -133,7 +133,7 @@ func TestMeter(t *testing.T) {
 		t.Errorf("dirtying %v when nobody writes", d)
 	}
 	m.commit(8<<20, at, at.Add(2*time.Second))
-	m.commit(8<<20, at.Add(time.Second), at.Add(4*time.Second)) // it waited for the one before
+	m.commit(8<<20, at.Add(time.Second), at.Add(4*time.Second)) // waited for the previous commit
 	if _, d := m.rates(); d < 4<<20-1 || d > 4<<20+1 {
 		t.Errorf("draining %v", d)
 	}

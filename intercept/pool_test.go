@@ -24,7 +24,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// pooled are options of groups whose logs have files of several lengths.
+// pooled returns options for groups whose logs have files of several sizes.
 func pooled(fs vfs.FS, p *Pool) Options {
 	return Options{FS: fs, Pool: p, SegmentBytes: 256 << 10, shortBytes: 32 << 10, foreground: true}
 }
@@ -42,7 +42,7 @@ func join(t *testing.T, dir string, opt Options) (*Group, *Volume) {
 
 const burstWrite = 16 << 10
 
-// burst writes n bytes. In the bubble of the test the group has done all that it can after each write.
+// burst writes n bytes. After each write it waits until all goroutines in the synctest bubble are blocked.
 func burst(t *testing.T, v *Volume, n int) {
 	t.Helper()
 	for i := range n / burstWrite {
@@ -51,7 +51,7 @@ func burst(t *testing.T, v *Volume, n int) {
 	}
 }
 
-// logFiles returns how many files the log in dir has, and their bytes without the holes that follow their headers.
+// logFiles returns the number of log files in dir, and their size without the holes after their headers.
 func logFiles(t *testing.T, m *vfstest.Mem, dir string) (files int, n int64) {
 	t.Helper()
 	names, _ := m.List(dir)
@@ -67,7 +67,7 @@ func logFiles(t *testing.T, m *vfstest.Mem, dir string) (files int, n int64) {
 	return files, n
 }
 
-// A group whose link is down may use what the others do not, and gives it back when they want it: they do not overflow for it.
+// A group whose link is down may use log space that others leave free, but returns it on demand, so that they do not overflow.
 func TestOutageLeavesRoomForNeighbours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budget = 4 * mib
@@ -96,7 +96,7 @@ func TestOutageLeavesRoomForNeighbours(t *testing.T) {
 	})
 }
 
-// A group that can not destage fills its own log, and no write of another one fails.
+// A group that cannot destage fills its own log, and no write to another group fails.
 func TestStuckGroupFailsAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := vfstest.NewMem(1)
@@ -121,7 +121,7 @@ func TestStuckGroupFailsAlone(t *testing.T) {
 	})
 }
 
-// A group that was busy gives its files back, makes no point for that, and does nothing more until it is used again.
+// A group that becomes idle releases its log files without creating a point, and does no more work until it is used again.
 func TestIdleGroupRests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := vfstest.NewMem(1)
@@ -146,7 +146,7 @@ func TestIdleGroupRests(t *testing.T) {
 			if p := g.Pending(); p.Epochs > 0 || p.ActiveBytes > 0 || p.Dirtying > 0 {
 				t.Errorf("at rest: %+v", p)
 			}
-			for slot := range int64(2) { // either slot of the checkpoint knows where the log begins now
+			for slot := range int64(2) { // both checkpoint slots must have the log's new start
 				lost := m.IfPowerLost()
 				if err := lost.Corrupt("/g/checkpoint", slot*checkpoint.SlotBytes, 1); err != nil {
 					t.Fatal(err)
@@ -162,7 +162,7 @@ func TestIdleGroupRests(t *testing.T) {
 	})
 }
 
-// Groups that fell idle at different times wake the process together, and one that is written to again ends its epoch in time.
+// Groups that became idle at different times share their wakeups. A group that is written again still seals its epoch on time.
 func TestFadingGroupsWakeTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -200,7 +200,7 @@ func TestFadingGroupsWakeTogether(t *testing.T) {
 	})
 }
 
-// Records that take little of the log and much of the maps fill it by their memory.
+// Records that take little log space but much map memory are limited by the memory budget.
 func TestMemoryBoundsRecords(t *testing.T) {
 	const records = 200
 	g, v := join(t, "/g", pooled(vfstest.NewMem(1), NewPool(PoolOptions{MemoryBytes: records * recordMemory})))
@@ -212,7 +212,7 @@ func TestMemoryBoundsRecords(t *testing.T) {
 	}
 }
 
-// Cached writes pile up only while nobody flushes, in any group of the pool.
+// Cached writes accumulate only while no group in the pool is flushed.
 func TestFlushFindsLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opt := Options{FS: vfstest.NewMem(1), Pool: NewPool(PoolOptions{}), SegmentBytes: mib, Cached: func(ident.VolumeID) bool { return true }}
@@ -230,7 +230,8 @@ func TestFlushFindsLittle(t *testing.T) {
 	})
 }
 
-// Three groups share a budget that is too small, rest all the time, and lose the power or the process at the k-th operation of any.
+// Three groups share a budget that is too small and constantly go idle. Power is lost or the process dies at the k-th operation of any of
+// them.
 //
 //weir:race-full-only
 func TestNeighboursCrashAtEveryOperation(t *testing.T) {
@@ -277,7 +278,7 @@ func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 
 func crowdedPool() *Pool { return NewPool(PoolOptions{LogBudget: 320 << 10}) }
 
-// crowdedOptions are scenarioOptions in a pool, with a log that rests at once.
+// crowdedOptions returns scenarioOptions in a pool, with a log that goes idle at once.
 func crowdedOptions(m *vfstest.Mem, p *Pool) Options {
 	opt := scenarioOptions(m)
 	opt.Pool, opt.shortBytes, opt.idle, opt.SpaceWait = p, wal.SegmentBytesMin, 200*time.Microsecond, time.Minute

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// coldDisk is the file system of the machine with nothing cached: every read of a log or base waits. It counts those that touch a page
-// which was not announced.
+// coldDisk is the OS file system with a cold cache, so every read of a log or base waits. It counts the reads that touch a page that was
+// not prefetched.
 type coldDisk struct {
 	vfs.OS
 	mu        sync.Mutex
@@ -32,7 +32,7 @@ func (c *coldDisk) Create(name string) (vfs.File, error) {
 	return coldFile{f, c, name}, nil
 }
 
-// misses returns the count, and forgets all.
+// misses returns the count and resets the disk's state.
 func (c *coldDisk) misses() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,7 +84,7 @@ func (f coldFile) ReadvAt(bufs [][]byte, off int64) error {
 	return f.File.ReadvAt(bufs, off)
 }
 
-// Packaging, saving to a shadow and destaging each wait for their first scattered block, and announce all others.
+// Packaging, saving to a shadow and destaging each wait for their first scattered block only, and prefetch the others.
 func TestScatteredReadsAreAnnounced(t *testing.T) {
 	const blocks, apart = 200, 4 * leaf.BlockSize
 	disk := &coldDisk{announced: map[coldPage]bool{}}

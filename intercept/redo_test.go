@@ -20,8 +20,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A block of the base that is damaged, and then overwritten in part, stays damaged though the process restarts before
-// the write reaches the base.
+// A damaged base block that is partly overwritten stays damaged, even if the process restarts before the write reaches the base.
 func TestDamageIsNotBlessedByRestart(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
@@ -56,8 +55,8 @@ func TestDamageIsNotBlessedByRestart(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// Power is lost at each operation while an epoch that overwrites blocks in part is destaged, and a byte that it keeps
-// changes: whenever the block is read, it is damage. Without the change it reads as what was written.
+// Power is lost at each operation while partial block writes are destaged. If a byte that the writes do not cover is corrupted, every read
+// of the block reports damage. Otherwise the block has the written data.
 func TestPowerLossWhileDestaging(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -70,7 +69,7 @@ func TestPowerLossWhileDestaging(t *testing.T) {
 	}
 }
 
-// destageCut cuts the power at operation k of a destage; false when it was through before.
+// destageCut cuts the power at operation k of a destage. It returns false if the destage finished first.
 func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 	t.Helper()
 	m := vfstest.NewMem(seed)
@@ -124,7 +123,7 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 	return true
 }
 
-// destageUntil has g destage up to end, cuts the power at operation k of that, and closes g; false when it was through before.
+// destageUntil destages g up to end, cuts the power at operation k, and closes g. It returns false if the destage finished first.
 func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 	start, fired := m.Ops(), make(chan struct{})
 	// Background work can pass operation start+k before the hook is set, so the first failure counts, whatever its number.
@@ -161,8 +160,8 @@ func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 	return cut
 }
 
-// The last block of a volume may be short. A write of all that it has keeps nothing of it: a crash while that is destaged leaves
-// no damage, also if the volume has grown since, and damage that was there is gone.
+// A write that covers a volume's short last block replaces it entirely. A crash while it is destaged causes no damage, even if the volume
+// has grown since, and earlier damage is gone.
 //
 //weir:race-full-only
 func TestShortLastBlock(t *testing.T) {
@@ -197,7 +196,7 @@ func TestShortLastBlock(t *testing.T) {
 	}
 }
 
-// partly names exactly the blocks that are touched and not covered.
+// partly returns exactly the blocks that are touched but not fully covered.
 func TestPartly(t *testing.T) {
 	for round := range 300 {
 		rng := rand.New(rand.NewPCG(uint64(round), 3))
@@ -235,7 +234,7 @@ func TestPartly(t *testing.T) {
 	}
 }
 
-// A redo file that is not whole counts as none; a newer one is refused.
+// An incomplete redo file is treated as absent. One with a newer version is rejected.
 func TestDecodeRedo(t *testing.T) {
 	r := &redo{end: 9, blocks: []redoBlock{{number: 1, block: 5, leaf: 77}, {number: 2, block: 6, leaf: leaf.Bad}}}
 	b := append(r.encode(), "left from a longer one"...)
@@ -258,7 +257,7 @@ func TestDecodeRedo(t *testing.T) {
 	}
 }
 
-// The table of the specification is that of the code.
+// The layout table in the specification matches the code.
 func TestRedoSpecification(t *testing.T) {
 	got, err := spec.Layout("../docs/format-write-log.md", "Redo files")
 	if err != nil {

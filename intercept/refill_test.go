@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRefill gives up half of a filling, changes what it has left behind its back, and goes on with it: what is there is
-// told by what it holds, and the end is right after one point became another.
+// TestRefill aborts a restore halfway, modifies its files, and resumes it. Existing blocks are judged by their content, and the result is
+// correct even when the target point changes.
 func TestRefill(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -75,7 +75,7 @@ func TestRefill(t *testing.T) {
 	}
 }
 
-// differing fills what differs and returns how many blocks that were; want of them unless that is negative.
+// differing writes the blocks that differ and returns their number, which must equal want unless want is negative.
 func differing(t *testing.T, r *Restoring, o Origin, content [][]byte, want int) (n int) {
 	t.Helper()
 	for i, b := range content {
@@ -104,7 +104,7 @@ func differing(t *testing.T, r *Restoring, o Origin, content [][]byte, want int)
 	return n
 }
 
-// another is a later point at which blocks have changed, some to zeroes.
+// another returns a later point in which some blocks have changed, some of them to zeroes.
 func another(rng *rand.Rand, o Origin, content [][]byte) (Origin, [][]byte) {
 	o.Point.End++
 	o.Volumes = append([]OriginVolume(nil), o.Volumes...)
@@ -136,7 +136,7 @@ func nonzero(b []byte) (n int) {
 	return n
 }
 
-// TestRefillLeavesImagesAlone has the name of a base stand for an image that is somebody's.
+// A restore must not write through a base's symlink into somebody's image.
 func TestRefillLeavesImagesAlone(t *testing.T) {
 	o, _ := filled(rand.New(rand.NewPCG(5, 5)), 1*mib)
 	dir, image := t.TempDir(), filepath.Join(t.TempDir(), "image")

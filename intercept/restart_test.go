@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The third way in which a run ends that has met an error: the process ends, the next one opens the group and works, and then
-// the power goes. What the error left in the page cache and not on the disk must not have been built on (G1, G2).
+// After an I/O error the process exits, the next one opens the group and works, and then power is lost. The second process must not have
+// relied on data that the error left only in the page cache (G1, G2).
 //
 //weir:race-full-only
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
@@ -32,7 +32,7 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	}
 }
 
-// The same for each sync of the files of one kind, of which a run of all operations meets few.
+// The same sequence with a failure of each sync of one kind of file. Sampling all operations hits few of these syncs.
 //
 //weir:race-full-only
 func TestPowerLossAfterFailedSync(t *testing.T) {
@@ -55,7 +55,7 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 	}
 }
 
-// failSync runs the course and fails the k-th sync or write-back of files whose names begin with prefix.
+// failSync runs the scenario and fails the k-th sync or write-back of files whose names begin with prefix.
 func (s *scenario) failSync(seed uint64, prefix string, k int) (fired bool, err error) {
 	n := 0
 	err = s.runWith(seed, func(op vfstest.Op) error {
@@ -71,8 +71,7 @@ func (s *scenario) failSync(seed uint64, prefix string, k int) (fired bool, err 
 	return fired, err
 }
 
-// restartAndLosePower has the next process lose power while it opens the group, and another one while it works with it, and checks
-// what is there then.
+// restartAndLosePower cuts the power while the next process opens the group, and separately while it works. It checks each result.
 func (s *scenario) restartAndLosePower(what string) {
 	s.t.Helper()
 	for range 3 {
@@ -84,7 +83,7 @@ func (s *scenario) restartAndLosePower(what string) {
 	s.verify(m, s.h.flushed, what+", started again, power lost")
 }
 
-// work opens the group and goes on with the course until the power goes, at a random operation.
+// work opens the group and continues the scenario until power is lost at a random operation.
 func (s *scenario) work(m *vfstest.Mem, what string) *vfstest.Mem {
 	t := s.t
 	t.Helper()
@@ -118,15 +117,15 @@ func (s *scenario) work(m *vfstest.Mem, what string) *vfstest.Mem {
 	return after
 }
 
-// takeOver makes what the group holds, which must have everything that was promised, the history that goes on. What recovery
-// has read is durable.
+// takeOver checks that the group has all guaranteed writes, and continues the history from its state. Everything that recovery has read is
+// durable.
 func (s *scenario) takeOver(what string) {
 	t, g := s.t, s.group
 	t.Helper()
 	n := s.h.prefix(t, g, s.h.flushed, what+", started again")
 	s.h = history{initial: s.h.initial, writes: s.h.writes[:n:n], acked: n, flushed: n}
 	if _, known := s.points[s.lastSeal()]; !known {
-		s.points[s.lastSeal()] = n // its record is there, though it failed
+		s.points[s.lastSeal()] = n // the seal failed, but its record was stored
 	}
 	ledger := g.Ledger()
 	s.committed, s.sent, s.sentAt = ledger.Committed, ident.Point{}, 0
@@ -140,12 +139,12 @@ func (s *scenario) takeOver(what string) {
 	g.SetReplication(!s.local)
 }
 
-// rounds writes, seals and commits, as far as the volumes are there.
+// rounds writes, seals and commits, if the volumes exist.
 func (s *scenario) rounds(n int) error {
 	a, errA := s.group.Volume("a")
 	b, errB := s.group.Volume("b")
 	if errA != nil || errB != nil {
-		return nil // the error came before them
+		return nil // the error came before they were created
 	}
 	for range n {
 		if err := s.writes(a, b); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// filled returns an Origin of random content at a sequence, and the content by volume.
+// filled returns an Origin with random content, and the content of each volume.
 func filled(rng *rand.Rand, sizes ...int64) (Origin, [][]byte) {
 	o := Origin{Point: ident.Point{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 4711}}
 	var all [][]byte
@@ -34,7 +34,7 @@ func filled(rng *rand.Rand, sizes ...int64) (Origin, [][]byte) {
 	return o, all
 }
 
-// fillFrom gives a Restoring all content but that of blocks which are zero.
+// fillFrom writes all non-zero blocks of content to r.
 func fillFrom(t *testing.T, r *Restoring, content [][]byte) {
 	t.Helper()
 	for i, b := range content {
@@ -48,7 +48,7 @@ func fillFrom(t *testing.T, r *Restoring, content [][]byte) {
 	}
 }
 
-// TestRestore fills a folder, also after an attempt that was given up, and goes on with the group.
+// TestRestore restores into a directory after an abandoned attempt, and then uses the group.
 func TestRestore(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -129,7 +129,7 @@ func TestRestoreRefusesBadRanges(t *testing.T) {
 	}
 }
 
-// TestRestoreOn makes images the volumes of a group that goes on after a point.
+// TestRestoreOn adopts images as the volumes of a group that continues from a point.
 func TestRestoreOn(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 3))
 	o, want := filled(rng, 1*mib, 256<<10)
@@ -138,7 +138,7 @@ func TestRestoreOn(t *testing.T) {
 		t.Fatalf("without images: %v", err)
 	}
 	for i, v := range o.Volumes {
-		want[i][100] ^= 1 // what it holds is not what the point says
+		want[i][100] ^= 1 // the image differs from the point
 		images[v.ID] = filepath.Join(t.TempDir(), v.Name)
 		if err := os.WriteFile(images[v.ID], want[i], 0o600); err != nil {
 			t.Fatal(err)

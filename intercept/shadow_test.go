@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// An epoch that is taken again and again while the log overflows, as by a gateway that starts anew each time it sends, does not
-// need more shadows than the checkpoint can hold; and all of it arrives.
+// An epoch is taken repeatedly while the log overflows, as by a gateway that restarts during each send. It needs no more shadows than the
+// checkpoint can hold, and all its data arrives.
 func TestTakenAgainInOverflow(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
@@ -50,7 +50,7 @@ func TestTakenAgainInOverflow(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// watched is the file system of the machine, with a call before the content of a shadow is synced.
+// watched is the OS file system with a callback before a shadow's content is synced.
 type watched struct {
 	vfs.OS
 	before func()
@@ -78,7 +78,7 @@ func (f *watchedFile) Datasync() error {
 	return f.File.Datasync()
 }
 
-// The commit that makes a shadow needless comes while the destager writes it: the group goes on.
+// The group keeps working if a commit makes a shadow obsolete while the destager is writing it.
 func TestCommitWhileSaving(t *testing.T) {
 	var once sync.Once
 	saving, committed := make(chan struct{}), make(chan struct{})

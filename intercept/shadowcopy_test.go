@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// tightDisk says that it has next to no room while tight is set.
+// tightDisk reports almost no free space while tight is set.
 type tightDisk struct {
 	vfs.FS
 	tight atomic.Bool
@@ -17,8 +17,8 @@ type tightDisk struct {
 
 func (d *tightDisk) Free(string) (int64, bool) { return 1 << 20, d.tight.Load() }
 
-// A discard that goes to the base before it is committed keeps the old content, and nothing for holes. It leaves the last room of the disk
-// alone: a provider on the same disk needs that to commit the discard.
+// A discard that is destaged before its commit saves the old content, but nothing for holes. It leaves the disk's last free space alone,
+// because a provider on the same disk needs that to commit the discard.
 func TestDiscardThatIsNotCommitted(t *testing.T) {
 	const size, at = 1 << 40, 1 << 39
 	disk := &tightDisk{FS: vfs.OS{}}

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestSpanIsOneEpoch writes a span that is larger than the log, over a restart: what came before it is handed out, no part of it is,
-// and then all of it at once.
+// TestSpanIsOneEpoch writes a span larger than the log, across a restart. Earlier writes are handed out, and the span only as a whole.
 func TestSpanIsOneEpoch(t *testing.T) {
 	g, dir := create(t, testOptions())
 	m := &mirror{t, mustCreateVolume(t, g, "v", 4*mib), make([]byte, 4*mib), rand.New(rand.NewPCG(1, 1))}

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// TestStaleTodo has the disk refuse to remove the map with which a first sync began. After it is complete and the group is
-// opened again, the map hides nothing of what the provider has.
+// TestStaleTodo fails the removal of an initial sync's first todo map. After the sync completes and the group is reopened, the stale map
+// must not hide data that the provider has.
 func TestStaleTodo(t *testing.T) {
 	const size = 4 * todo.UnitBytesMin
 	image := bytes.Repeat([]byte{1, 2, 3, 4}, size/4)

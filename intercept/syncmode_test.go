@@ -39,14 +39,14 @@ func waiting(t *testing.T, g *Group, n int) {
 	})
 }
 
-// later calls f and returns where its result appears.
+// later runs f in a goroutine and returns a channel for its result.
 func later(f func() error) <-chan error {
 	out := make(chan error, 1)
 	go func() { out <- f() }()
 	return out
 }
 
-// result waits for it.
+// result waits for the result of later.
 func result(t *testing.T, c <-chan error) error {
 	t.Helper()
 	select {
@@ -58,7 +58,7 @@ func result(t *testing.T, c <-chan error) error {
 	}
 }
 
-// durableCalls are the calls that mode sync holds back, each after a write.
+// durableCalls returns the calls that block in sync mode, each of which includes a write.
 func durableCalls(v *Volume) map[string]func() error {
 	data := make([]byte, 512)
 	data[0] = 1
@@ -103,7 +103,7 @@ func TestSyncWaitsForTheCommit(t *testing.T) {
 	}
 }
 
-// A wait ends with the mode, with a fence and with the frontends; only the first of them is a success.
+// A wait for a commit ends when sync mode is turned off, the group is fenced, or the frontends close. Only the first is a success.
 func TestSyncWaitsEnd(t *testing.T) {
 	for name, c := range map[string]struct {
 		end  func(*Group)
@@ -133,7 +133,7 @@ func TestSyncWaitsEnd(t *testing.T) {
 	}
 }
 
-// With DegradeAfter a group goes on without its provider, tells of it, and waits again when commits keep up.
+// With DegradeAfter a group continues without its provider and reports that. It waits for commits again once they keep up.
 func TestSyncDegrades(t *testing.T) {
 	opt := testOptions()
 	told := make(chan bool, 4)

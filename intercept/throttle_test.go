@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A host that is ten times as fast as the destager never finds the log full, whatever the size of the layers, and gets the destager's
-// rate; a volume that writes little beside it does not wait.
+// A host ten times as fast as the destager is throttled to the destager's rate and never fills the log, for any layer size. A lightly
+// written volume beside it is not delayed.
 func TestBrake(t *testing.T) {
 	const limit, rate = 4096 * mib, 200 * mib
 	for _, layer := range []int64{64 * mib, 1024 * mib, 2048 * mib} {
@@ -39,7 +39,7 @@ func TestBrake(t *testing.T) {
 	}
 }
 
-// The time for which the destager has yielded to hosts does not make the disk look slow.
+// Time that the destager spends yielding to hosts does not count towards the disk's measured speed.
 func TestBrakeAfterRest(t *testing.T) {
 	waitAfter := func(rest time.Duration) time.Duration {
 		b, began := &destageThrottle{used: func() (int64, int64) { return 3 << 30, 4 << 30 }}, time.Unix(0, 0)

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// What was written since the last commit is told at every stage: in the current epoch, sealed, and, with replication off,
-// when the base has gone on; after the commit it is not told any more.
+// Writes since the last commit are reported at every stage: in the current epoch, sealed, and destaged with replication off. After the
+// commit they are no longer reported.
 func TestUncommitted(t *testing.T) {
 	g, _ := memGroup(t)
 	defer closeGroup(t, g)
@@ -55,7 +55,7 @@ func TestUncommitted(t *testing.T) {
 	}
 }
 
-// A commit while somebody asks takes nothing from the answer: either the new point is told, or all that is not in the old one.
+// A concurrent commit does not make the result incomplete: it names either the new point, or all changes since the old one.
 //
 //weir:race-full-only
 func TestUncommittedWhileCommitting(t *testing.T) {

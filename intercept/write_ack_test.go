@@ -15,19 +15,19 @@ import (
 
 const (
 	hostBlock  = 4096
-	hostBlocks = 12 // of one writer
-	hostLosses = 8  // of power, under one host
+	hostBlocks = 12 // per writer
+	hostLosses = 8  // power losses per host
 )
 
-// hostWriter is one thread of a host that lives on while the gateway's machine loses power. It has blocks of its own.
+// hostWriter is one thread of a host that keeps running while the gateway's machine loses power. It has its own blocks.
 type hostWriter struct {
 	rng   *rand.Rand
 	first int64 // block
 	holds [hostBlocks][]byte
-	sent  map[int][]byte // by block, what was not answered
+	sent  map[int][]byte // unacknowledged writes, by block
 }
 
-// write sends writes until one is not answered.
+// write sends writes until one is not acknowledged.
 func (w *hostWriter) write(v *Volume) {
 	for {
 		n := 1 + w.rng.IntN(3)
@@ -67,12 +67,12 @@ func (w *hostWriter) write(v *Volume) {
 	}
 }
 
-// only says that of what was prepared op alone is sent.
+// only records that op is the only prepared write that is sent.
 func (w *hostWriter) only(op target.WriteOp) {
 	w.sent = map[int][]byte{int(op.Off/hostBlock - w.first): op.Data}
 }
 
-// lost counts the blocks that hold neither what was answered last nor what was on its way.
+// lost counts the blocks that hold neither the last acknowledged write nor the one in flight.
 func (w *hostWriter) lost(t *testing.T, v *Volume) (n int) {
 	t.Helper()
 	for i := range w.holds {
@@ -88,8 +88,8 @@ func (w *hostWriter) lost(t *testing.T, v *Volume) (n int) {
 	return n
 }
 
-// goesOn runs a host over losses of power of the machine below it, each at a random operation, and returns how many blocks
-// lacked an answered write after a flush that succeeded.
+// goesOn runs a host through gateway power losses at random operations. It returns the number of blocks that lacked an acknowledged write
+// after a successful flush.
 func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 	t.Helper()
 	m, rng := vfstest.NewMem(seed), rand.New(rand.NewPCG(seed, 2))
@@ -141,8 +141,8 @@ func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 	return lost
 }
 
-// No flush succeeds for writes that are gone: whatever was answered before the machine lost its power is there afterwards,
-// for a host that goes on and does not know of it. On a volume that was made fast, the same host finds the loss.
+// No flush succeeds for lost writes: a host that is unaware of a power loss finds every write acknowledged before it. With cached writes,
+// the same host detects a loss.
 func TestHostGoesOn(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -158,7 +158,7 @@ func TestHostGoesOn(t *testing.T) {
 	}
 }
 
-// Who takes speed back has what was answered before on stable storage.
+// Turning off cached writes makes all previously acknowledged writes durable.
 func TestSafetyIsChosenAgain(t *testing.T) {
 	m := vfstest.NewMem(testenv.Seed(t))
 	g, err := Create(scenarioDir, scenarioOptions(m))

@@ -11,8 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// cacheUse is the file system of the machine. It counts the bytes of bases and shadows that are read, and dropped from the page cache, and
-// the questions for holes.
+// cacheUse is the OS file system. For bases and shadows it counts the bytes read, the bytes dropped from the page cache, and hole lookups.
 type cacheUse struct {
 	vfs.OS
 	read, dropped, asked atomic.Int64
@@ -53,8 +52,8 @@ func cacheUseGroup(t *testing.T) (*Group, *Volume, *cacheUse) {
 	return g, mustCreateVolume(t, g, "v", 3*evictLayerBytesMin), use
 }
 
-// A burst that fills a volume with incompressible content leaves the page cache. One that overwrites or compresses stays, and so do a few large
-// writes.
+// A burst that fills a volume with incompressible data is evicted from the page cache. Overwrites, compressible data and a few large writes
+// stay cached.
 //
 //weir:race-full-only
 func TestFillPassesThroughTheCache(t *testing.T) {
@@ -82,7 +81,7 @@ func TestFillPassesThroughTheCache(t *testing.T) {
 	}
 }
 
-// Where a fill has overflowed, the previous point is zeroes: they are read neither from the shadow nor from the base.
+// After a fill has overflowed, the previous point's zeroes are read from neither the shadow nor the base.
 func TestOverflowedFillReadsNoOldContent(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
@@ -100,7 +99,7 @@ func TestOverflowedFillReadsNoOldContent(t *testing.T) {
 	commit(t, g, e)
 }
 
-// A fill that overflows the log stays cached: it is still to be packaged, from the base.
+// A fill that overflows the log stays cached, because it must still be packaged from the base.
 //
 //weir:race-full-only
 func TestOverflowedFillStaysCached(t *testing.T) {
@@ -120,7 +119,7 @@ func TestOverflowedFillStaysCached(t *testing.T) {
 	}
 }
 
-// The reads of a point ask once for a hole, and still find what is destaged into it meanwhile.
+// Reads of a point look up a hole once, and still see data that is destaged into it meanwhile.
 func TestHoleIsAskedForOnce(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// FuzzOf reads beginnings and ends that make no sense.
+// FuzzOf feeds arbitrary first and last sectors to the format detection.
 func FuzzOf(f *testing.F) {
 	f.Add([]byte("KDMV"), []byte("conectix"))
 	f.Add([]byte("conectix"), []byte("xconectix"))

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// madeVHDX has 5 GiB, so that its table has an entry for a bitmap, and sevens in its last block.
+// madeVHDX returns an image with sevens in its last block. It has 5 GiB, so that its table contains a bitmap entry.
 func madeVHDX(t testing.TB) []byte {
 	testenv.Need(t, "qemu-img")
 	path := filepath.Join(t.TempDir(), "x")
@@ -39,7 +39,7 @@ func TestVHDXPlace(t *testing.T) {
 	}
 }
 
-// FuzzVHDX changes the beginnings of the tables of an image.
+// FuzzVHDX corrupts the start of each table of an image.
 func FuzzVHDX(f *testing.F) {
 	image := madeVHDX(f)[:4<<20]
 	for _, table := range []uint8{1, 3, 32, 48, 49} {

@@ -51,7 +51,7 @@ func TestReplace(t *testing.T) {
 	}
 }
 
-// A file whose new content can not be made stays as it is, and nothing is left of the try.
+// If writing the new content fails, the file is unchanged and no temporary file remains.
 func TestReplaceFails(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "f")

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is a map of one entry for each byte: the position of the record that it came from, and where in it.
+// model stores for each byte the position of the record that wrote it, and the offset within that record.
 type model struct {
 	pos   []wal.Pos
 	delta []uint32
@@ -58,7 +58,7 @@ func (m *model) check(t *rapid.T, got []Entry, off, end int64) {
 	}
 }
 
-// drawEntry makes a range near shard and leaf borders.
+// drawEntry draws a range near shard and leaf boundaries.
 func drawEntry(t *rapid.T, size int64, pos wal.Pos) (e Entry, off, n int64) {
 	off = rapid.Int64Range(0, size-1).Draw(t, "off")
 	n = rapid.Int64Range(1, min(size-off, rapid.SampledFrom([]int64{4, 64, size}).Draw(t, "scale"))).Draw(t, "n")
@@ -69,7 +69,7 @@ func drawEntry(t *rapid.T, size int64, pos wal.Pos) (e Entry, off, n int64) {
 	return e, off, n
 }
 
-// Inserts in any order amount to the newest record for each byte, before and after sealing and merging.
+// Whatever the order of inserts, the newest record wins for each byte, before and after sealing and merging.
 func TestMapsAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const size = 2000

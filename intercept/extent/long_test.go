@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestLongZeroes puts zeroes that cover whole shards and data into one map, in any order: what is newest counts, however it is asked for.
+// TestLongZeroes inserts data and zero ranges that cover whole shards, in any order. Every kind of lookup must return the newest entry.
 func TestLongZeroes(t *testing.T) {
 	const unit, units = int64(shardBytes / 4), 60
 	rapid.Check(t, func(t *rapid.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A large sync is followed by a pause as far as it has kept others waiting, by weight.
+// After a large sync, a log pauses in proportion to the delay it caused others, scaled by weight.
 func TestPauses(t *testing.T) {
 	const took, small = 10 * time.Millisecond, 4096
 	for _, c := range []struct {
@@ -57,7 +57,7 @@ func TestStrideFollowsTheDisk(t *testing.T) {
 	for _, rate := range []float64{1e9, 1e6, 1e11, 4e8} {
 		for range 40 {
 			s.learn(s.Bytes(), time.Duration(float64(s.Bytes())/rate*1e9))
-			s.learn(4096, time.Second) // says nothing of the rate
+			s.learn(4096, time.Second) // too small to affect the rate
 		}
 		if want := min(max(rate*syncTimeTarget.Seconds(), syncBytesMin), syncBytesMax); math.Abs(float64(s.Bytes())/want-1) > 0.01 {
 			t.Errorf("%g bytes a second: %d, want %.0f", rate, s.Bytes(), want)

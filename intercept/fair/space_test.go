@@ -8,7 +8,8 @@ import (
 
 const budget = 1 << 20
 
-// Logs that fill three quarters of whatever they may use end up with limits by weight, whoever came first; idle ones cost nothing.
+// Logs that fill three quarters of their limit converge to limits proportional to their weights, in any arrival order. Idle logs take
+// nothing.
 func TestLimitsFollowWeights(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := NewSpace(budget)
@@ -44,7 +45,7 @@ func TestLimitsFollowWeights(t *testing.T) {
 	})
 }
 
-// Spare files of one log go when another is refused, which hears of the room.
+// When a log is refused space, another log gives up its spare files, and the first is woken.
 func TestSpareFilesAreEverybodys(t *testing.T) {
 	s := NewSpace(budget)
 	var wokeA, wokeB int

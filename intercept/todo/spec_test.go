@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/intercept/internal/spec"
 )
 
-// The table of the specification is that of the code.
+// The layout table in the specification matches the code.
 func TestSpecification(t *testing.T) {
 	got, err := spec.Layout("../../docs/format-write-log.md", "Adopted images and what is to do")
 	if err != nil {

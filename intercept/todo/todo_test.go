@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// A map agrees with a slice of booleans whatever is done, and survives its file.
+// A map matches a slice of booleans under any operations, and survives encoding and decoding.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		size := rapid.Int64Range(1, 300*UnitBytesMin).Draw(t, "size")
@@ -60,7 +60,7 @@ func TestModel(t *testing.T) {
 	})
 }
 
-// A nil map has nothing to do; large volumes have large units.
+// A nil map has no pending work, and large volumes have large units.
 func TestLimits(t *testing.T) {
 	var none *Map
 	if _, _, ok := none.Next(0, 1<<40); ok || none.Bytes() != 0 {
@@ -72,7 +72,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// Each kind of damage has its error.
+// Each kind of damage gives the right error.
 func TestDecodeRefuses(t *testing.T) {
 	good := New(1 << 20).Encode(1)
 	for name, c := range map[string]struct {

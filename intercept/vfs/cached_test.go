@@ -17,8 +17,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// cached reports whether the first page of a file is in the page cache: a read that must not wait gets it only then (preadv2(2),
-// RWF_NOWAIT).
+// cached reports whether a file's first page is in the page cache. A non-blocking read succeeds only then (preadv2(2), RWF_NOWAIT).
 func cached(t *testing.T, f File) bool {
 	t.Helper()
 	_, err := unix.Preadv2(f.(*osFile).fd(), [][]byte{make([]byte, 512)}, 0, unix.RWF_NOWAIT)
@@ -42,13 +41,13 @@ func TestWritebackWaitsForTheDisk(t *testing.T) {
 	if err := unix.Cachestat(uint(f.(*osFile).fd()), &unix.CachestatRange{}, &st, 0); err != nil {
 		t.Skipf("Linux tells of dirty pages since 6.5: %v", err)
 	}
-	cached(t, f) // skips a file system in memory, whose pages stay dirty
+	cached(t, f) // skips in-memory file systems, whose pages stay dirty
 	if st.Dirty+st.Writeback > 0 {
 		t.Errorf("%d pages are dirty, %d being written", st.Dirty, st.Writeback)
 	}
 }
 
-// Reread has the kernel forget what is written, and leaves the content as it is.
+// Reread evicts written data from the page cache without changing the content.
 func TestRereadForgets(t *testing.T) {
 	dir := t.TempDir()
 	names := []string{"log", "other", "not asked for"}

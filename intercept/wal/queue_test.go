@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// fill appends until the log is full, and returns the last batch that had room.
+// fill appends until the log is full, and returns the last batch that fitted.
 func (f *fixture) fill() (last *Batch) {
 	f.t.Helper()
 	for {
@@ -25,7 +25,7 @@ func (f *fixture) fill() (last *Batch) {
 	}
 }
 
-// standing waits until n writers stand in the queue.
+// standing waits until n writers are in the queue.
 func (f *fixture) standing(n int) {
 	f.t.Helper()
 	testenv.Eventually(f.t, "the writers are queued", func() error {
@@ -50,8 +50,7 @@ func (f *fixture) store(b *Batch) error {
 	return errors.Join(f.log.Write(b), f.log.Complete(b))
 }
 
-// Writers that wait come into the order as they came to the queue, each with all of its batches, however late it gets to
-// reserve them.
+// Waiting writers are ordered by their arrival in the queue, each with all its batches, however late it reserves them.
 func TestQueueKeepsOrder(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		f := newFixture(t)
@@ -96,7 +95,7 @@ func TestQueueKeepsOrder(t *testing.T) {
 	}
 }
 
-// Whoever waits in a full log hears of it after the same time, however many wait before it.
+// Every writer that waits on a full log fails after the same timeout, however many are ahead of it.
 func TestQueueTimeLimit(t *testing.T) {
 	f := newFixture(t)
 	f.fill()
@@ -116,7 +115,7 @@ func TestQueueTimeLimit(t *testing.T) {
 	}
 }
 
-// What a client that has hung up left in the queue is not stored; what did not have to wait is.
+// A disconnected client's queued writes are dropped. Its writes that did not have to wait are stored.
 func TestQueueHungUp(t *testing.T) {
 	f := newFixture(t)
 	gone := &Turn{HungUp: func() bool { return true }}
@@ -143,7 +142,7 @@ func TestQueueHungUp(t *testing.T) {
 	}
 }
 
-// A turn that was taken and not used keeps nobody waiting once it is given up; a control record waits for no queue.
+// Leaving an unused turn unblocks the writers behind it. A control record bypasses the queue.
 func TestQueueLeave(t *testing.T) {
 	f := newFixture(t)
 	f.log.Hold()

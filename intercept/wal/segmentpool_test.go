@@ -10,13 +10,13 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// The quicker writers fill segments, the more is made ready; new files get zeroes only for writers that are slow.
+// The faster writers fill segments, the more are prepared ahead. New files are zeroed only for slow writers.
 func TestAppetite(t *testing.T) {
 	const segment = 32 << 20
 	for _, c := range []struct {
 		name        string
 		begun       int           // segments
-		each, since time.Duration // that they took; that the last one was begun
+		each, since time.Duration // time per segment; time since the last one was begun
 		ahead       int64         // whole segments
 		zeroes      bool
 	}{
@@ -39,7 +39,7 @@ func TestAppetite(t *testing.T) {
 	}
 }
 
-// While hosts flush, the disk gets the zeroes of a new file a piece at a time; else all at once, which is quicker.
+// While hosts flush, a new file is zeroed piece by piece. Otherwise it is zeroed at once, which is faster.
 func TestZeroesTrickle(t *testing.T) {
 	const pieces = 8
 	for flushes, want := range map[bool]int{false: pieces, true: 1} {
@@ -65,8 +65,7 @@ func TestZeroesTrickle(t *testing.T) {
 	}
 }
 
-// A disk without room for the header of a segment that is used again costs the log none of its budget: with room again
-// it takes as much as before.
+// ENOSPC on the header of a recycled segment does not reduce the log's budget: once there is space, the log holds as much as before.
 func TestNoSpaceKeepsBudget(t *testing.T) {
 	f := newFixture(t)
 	fill := func() (n int, last *Batch) {
@@ -97,7 +96,7 @@ func TestNoSpaceKeepsBudget(t *testing.T) {
 	}
 	full.Store(false)
 	last, err := f.append(1, 9000)
-	for errors.Is(err, ErrFull) { // room is looked for every Options.Retry
+	for errors.Is(err, ErrFull) { // space is checked every Options.Retry
 		last, err = f.append(1, 9000)
 	}
 	if err != nil {
@@ -106,12 +105,12 @@ func TestNoSpaceKeepsBudget(t *testing.T) {
 	f.sync()
 	f.log.Free(last.Records[0].Pos, last.First())
 	fill()
-	if n, want := len(*f.log.live.Load()), testSegments; n != want { // how much was in the first of them differs
+	if n, want := len(*f.log.live.Load()), testSegments; n != want { // counts segments, since the first one's fill level varies
 		t.Errorf("full with %d segments with room again, want %d", n, want)
 	}
 }
 
-// A process that may open no more files waits with new segments, and fails nothing that it has acknowledged.
+// When the process runs out of file descriptors, new segments are delayed and no acknowledged write fails.
 func TestNoFilesIsNoFailure(t *testing.T) {
 	f := newFixture(t)
 	var none atomic.Bool
@@ -130,7 +129,7 @@ func TestNoFilesIsNoFailure(t *testing.T) {
 		t.Fatalf("%v, want %v", err, ErrFull)
 	}
 	none.Store(false)
-	for errors.Is(err, ErrFull) { // room is looked for every Options.Retry
+	for errors.Is(err, ErrFull) { // space is checked every Options.Retry
 		_, err = f.append(1, 9000)
 	}
 	if err != nil {

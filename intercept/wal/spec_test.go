@@ -9,7 +9,7 @@ import (
 
 const specFile = "../../docs/format-write-log.md"
 
-// The specification says what the code does.
+// The specification's constants and layouts match the code.
 func TestSpecification(t *testing.T) {
 	constants, err := spec.Constants(specFile, "wal.")
 	if err != nil {

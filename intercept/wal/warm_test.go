@@ -14,7 +14,7 @@ type dropped struct {
 
 func (d *dropped) Drop(int64, int64) { d.times++ }
 
-// Of many free files only those that are used next stay in the page cache, and each of the others is dropped once.
+// Of many free files, only those to be used next stay in the page cache. Each of the others is dropped once.
 func TestWarmFiles(t *testing.T) {
 	const segment, more = 32 << 20, 3
 	l := &segmentPool{opt: &Options{SegmentBytes: segment}, warm: warmBytes()}

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// replace is durable.Put of content that takes several sectors.
+// replace calls durable.Put with content that spans several sectors.
 func replace(m *Mem, content byte) error {
 	f, err := durable.Put(vfs.FS(m), "/d/f", "/d/f.new", func(f vfs.File) error {
 		_, err := f.WriteAt(bytes.Repeat([]byte{content}, 5*SectorBytes), 0)
@@ -22,8 +22,8 @@ func replace(m *Mem, content byte) error {
 	return f.Close()
 }
 
-// Whatever operation fails, by an error or a loss of power, the file has all of the old or the new content after a power
-// loss, and the new one once Put has returned.
+// Whichever operation fails, by an error or a power loss, the file has the complete old or new content after a power loss. Once Put has
+// returned, it has the new content.
 func TestPutAtEveryOperation(t *testing.T) {
 	for _, fault := range []error{ErrPowerLost, syscall.EIO} {
 		for seed := range uint64(30) {

@@ -75,7 +75,7 @@ func TestFileOperations(t *testing.T) {
 	})
 }
 
-// A vector longer than one call of the kernel takes arrives whole.
+// A vector with more buffers than one system call accepts is written completely.
 func TestLongVector(t *testing.T) {
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		f, err := fsys.Create(filepath.Join(dir, "f"))
@@ -123,7 +123,7 @@ func TestNames(t *testing.T) {
 	})
 }
 
-// What was synced survives; what was not may be there or not, sector by sector.
+// Synced data survives. Each unsynced sector may or may not survive.
 func TestMemPowerLoss(t *testing.T) {
 	kept, lost, torn := 0, 0, 0
 	for seed := range uint64(200) {
@@ -165,7 +165,7 @@ func TestMemPowerLoss(t *testing.T) {
 	}
 }
 
-// After a sync that failed, a sync that succeeds does not write what the first one was to write.
+// After a failed sync, a successful one does not write the data that the first one dropped.
 func TestMemFailedSync(t *testing.T) {
 	lost := 0
 	for seed := range uint64(50) {
@@ -200,7 +200,7 @@ func TestMemFailedSync(t *testing.T) {
 	}
 }
 
-// TestClosedFile: what is called after Close does not reach the file that has got the number of the descriptor since.
+// Calls after Close do not reach another file that has reused the descriptor number.
 func TestClosedFile(t *testing.T) {
 	dir := t.TempDir()
 	f, err := vfs.OS{}.Create(filepath.Join(dir, "old"))
