@@ -23,7 +23,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// raftVoice returns what asks a node for a vote in a term long past, over a connection that stays open.
+// raftVoice returns a function that requests a pre-vote for an old term from a node, over a connection that stays open.
 func raftVoice(t *testing.T, conf *tls.Config, addr string) func() error {
 	stream := port.NewRaftStream(port.NewProtocolListener(&net.TCPAddr{}), conf, "127.0.0.1:1", port.RaftStallMax, nil)
 	transport := port.NewRaftTransport(stream, nil, hclog.NewNullLogger())
@@ -37,8 +37,8 @@ func raftVoice(t *testing.T, conf *tls.Config, addr string) func() error {
 	}
 }
 
-// TestRemovedNodeIsOut: its certificate opens no method and no protocol, nor does one that it signs itself. Emptied, it joins
-// again within the hour, and not later.
+// A removed node's certificate is rejected by every method and protocol, as is one that it signs itself. With an empty data directory it
+// can rejoin within an hour, but not later.
 func TestRemovedNodeIsOut(t *testing.T) {
 	c := newTestCluster(t)
 	c.tokens, c.signers = true, []string{"n1", "n2"}
@@ -91,7 +91,7 @@ func TestRemovedNodeIsOut(t *testing.T) {
 	testenv.Until(t, "it may not join any more", func() bool { return errors.Is(c.ask(removed, "Provider/Join", nil), rpc.ErrRevoked) })
 }
 
-// TestRevokedStaysOut: at once, and at a node that has started anew and finds no leader. The name enters again by a token.
+// A revocation takes effect at once, and holds on a restarted node that has no leader. The name can rejoin with a token.
 func TestRevokedStaysOut(t *testing.T) {
 	c := admitting(t, 2, "n1", "n2")
 	g, operator := c.gateway(), c.operator()
@@ -122,7 +122,7 @@ func TestRevokedStaysOut(t *testing.T) {
 	wantErr(t, c.ask(stolen, "Provider/Status", nil), rpc.ErrRevoked)
 }
 
-// TestNodeThatWasAwayFollowsANewMember: the leader has joined while it was down.
+// A restarted node follows a leader that joined while the node was down.
 func TestNodeThatWasAwayFollowsANewMember(t *testing.T) {
 	c := startCluster(t, 3)
 	c.stop("n3")
@@ -132,7 +132,7 @@ func TestNodeThatWasAwayFollowsANewMember(t *testing.T) {
 	testenv.Until(t, "n3 knows n4", func() bool { _, err := n3.raft.Node("n4"); return err == nil })
 }
 
-// TestJoinThatWasCutOffEndsTheReplacedKey: the first attempt came as far as the admission.
+// A retried join invalidates the replaced key, even if the first attempt got as far as the admission.
 func TestJoinThatWasCutOffEndsTheReplacedKey(t *testing.T) {
 	c := startCluster(t, 3)
 	name := c.follower()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// BenchmarkCommits commits small epochs, their pack inline, of a thousand groups at once, on three nodes on loopback.
+// BenchmarkCommits commits small epochs with inline packs for a thousand concurrent groups, on three loopback nodes.
 func BenchmarkCommits(b *testing.B) {
 	c := startCluster(b, 3)
 	const groups = 1000

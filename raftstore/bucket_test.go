@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// startBucketCluster is startRealCluster with a bucket, where content goes within moments.
+// startBucketCluster is startRealCluster with a bucket to which content is uploaded almost at once.
 func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change func(*Bucket)) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
@@ -33,7 +33,7 @@ func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change fu
 	return c.startNodes(nodes)
 }
 
-// inBucket waits until no node has store packs of its own.
+// inBucket waits until no node has local store packs.
 func (c *testCluster) inBucket() {
 	c.t.Helper()
 	for name, n := range c.nodes {
@@ -45,8 +45,8 @@ func (c *testCluster) objects() []meta.Object {
 	return consensus.View(c.nodes[c.leader()].raft, func(st *meta.State) []meta.Object { return st.Objects.All() })
 }
 
-// TestBucket keeps the packs of three nodes in a bucket, loses a node with its disk, and puts another in its place: every
-// point reads as it was, and no node keeps content of its own.
+// TestBucket stores the packs of three nodes in a bucket, and replaces a node that lost its disk. Every point reads back unchanged, and no
+// node keeps local content.
 func TestBucket(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
@@ -96,8 +96,8 @@ func TestBucket(t *testing.T) {
 	}
 }
 
-// TestBucketIsFreed overwrites a volume again and again with few points kept: objects that nobody needs are deleted from
-// the bucket, and so is one that nobody has agreed on.
+// TestBucketIsFreed overwrites a volume repeatedly with few points retained. Unneeded objects are deleted from the bucket, and so is one
+// that was never registered.
 func TestBucketIsFreed(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
@@ -132,8 +132,8 @@ func TestBucketIsFreed(t *testing.T) {
 	w.sameEverywhere(c, head)
 }
 
-// TestBucketAway takes the bucket away while a gateway writes: commits go on until too much waits on the nodes, then the
-// gateway is refused as by a full disk; afterwards everything goes on by itself.
+// TestBucketAway makes the bucket unavailable while a gateway writes. Commits continue until the nodes' backlog is too large, then fail as
+// on a full disk. Everything resumes automatically when the bucket returns.
 func TestBucketAway(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
@@ -165,8 +165,8 @@ func TestBucketAway(t *testing.T) {
 	}
 }
 
-// TestOtherBucket gives a node a bucket that is not the cluster's: it says so, takes nothing for lost, and keeps its own
-// content until it has the right one.
+// TestOtherBucket gives a node the wrong bucket. The node reports it, treats nothing as lost, and keeps its local content until it has the
+// right bucket.
 func TestOtherBucket(t *testing.T) {
 	t.Parallel()
 	mem, other := buckettest.New(), buckettest.New()

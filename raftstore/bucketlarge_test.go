@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestBucketLargeEpoch sends one epoch with more packs than may wait for the bucket, as one does that was merged of
-// many: they wait for their commit, not for the bucket, and refusing them would never end.
+// TestBucketLargeEpoch sends one epoch, like a merged one, whose packs exceed the limit of the upload backlog. The packs wait for their
+// commit, not for the bucket, so refusing them would block forever.
 func TestBucketLargeEpoch(t *testing.T) {
 	t.Parallel()
 	c := startBucketCluster(t, 1, buckettest.New(), func(b *Bucket) { b.LocalMax = 4 << 20 })

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestBucketIsNamedOnce gives three nodes at the same moment a bucket without conditional writes. Before that one of them has the
-// address of another bucket, which gets no identity.
+// TestBucketIsNamedOnce gives three nodes a bucket without conditional writes at the same time. Before that, one node points to another
+// bucket, which must not get an identity.
 func TestBucketIsNamedOnce(t *testing.T) {
 	t.Parallel()
 	s := buckettest.StartServer(t)

@@ -21,9 +21,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestSealedBucket runs three nodes that encrypt with the bucket of a real S3 server: nothing of the content is readable in the
-// server's files, points read back on each node, also after the wrapping key was replaced and data keys were rotated, and a node
-// that comes back with an empty folder. One with a foreign key says so, and reads nothing.
+// TestSealedBucket runs three encrypting nodes with a real S3 server. No content is readable in the server's files. Points read back on
+// each node, also after replacing the wrapping key, rotating data keys, and emptying a node's directory. A node with the wrong key reports
+// that and reads nothing.
 func TestSealedBucket(t *testing.T) {
 	t.Parallel()
 	s := buckettest.StartServer(t)
@@ -102,7 +102,7 @@ func TestSealedBucket(t *testing.T) {
 	foreign(t, c, w, e)
 }
 
-// readableWith looks whether an empty ring can take in all keys of a bucket.
+// readableWith checks that an empty key ring can import all keys in the bucket.
 func readableWith(t *testing.T, s *buckettest.Server, e Encryption) error {
 	t.Helper()
 	ring, err := e.Open(t.Context(), t.TempDir(), false, slog.New(slog.DiscardHandler))
@@ -121,7 +121,7 @@ func readableWith(t *testing.T, s *buckettest.Server, e Encryption) error {
 	return nil
 }
 
-// foreign has a node join again with a wrapping key that is not that of the others.
+// foreign makes a node rejoin with a different wrapping key from the others.
 func foreign(t *testing.T, c *testCluster, w *writer, e Encryption) {
 	t.Helper()
 	down := c.follower()
@@ -143,8 +143,8 @@ func foreign(t *testing.T, c *testCluster, w *writer, e Encryption) {
 	w.epoch("")
 }
 
-// TestSealedBucketSteps lets the node that lifts fail at each step of storing a data key: points stay readable, and everything
-// comes into the bucket.
+// TestSealedBucketSteps fails the uploading node at each step of storing a data key. Points stay readable, and everything reaches the
+// bucket.
 func TestSealedBucketSteps(t *testing.T) {
 	t.Parallel()
 	for _, at := range []fault.Step{fault.BeforeKeyUpload, fault.AfterKeyUpload, fault.BeforeObjectUpload, fault.AfterObjectUpload, fault.ObjectRegistered} {

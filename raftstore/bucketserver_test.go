@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// onServer has nodes use the bucket of a real server.
+// onServer configures nodes to use the bucket of a real server.
 func onServer(s *buckettest.Server) func(*Bucket) {
 	keys := s.Keys()
 	return func(b *Bucket) {
@@ -25,9 +25,8 @@ func onServer(s *buckettest.Server) func(*Bucket) {
 	}
 }
 
-// TestBucketServer runs three nodes with the bucket of a real S3 server: points read back equal on each node, the bucket
-// goes away and comes back, space is freed there, an object that is deleted and one that is damaged behind everybody's
-// back are named with their points and ranges.
+// TestBucketServer runs three nodes with a real S3 server. Points read back on each node, the bucket has an outage, and space is freed. An
+// object deleted and one damaged outside Weir are reported with their points and ranges.
 func TestBucketServer(t *testing.T) {
 	t.Parallel()
 	s := buckettest.StartServer(t)
@@ -86,7 +85,7 @@ func TestBucketServer(t *testing.T) {
 	w.sameEverywhere(c, w.epoch(""))
 	c.inBucket()
 	c.collected()
-	for _, name := range []string{"n1", "n2", "n3"} { // so that nothing is in their memory
+	for _, name := range []string{"n1", "n2", "n3"} { // restart to empty the memory caches
 		c.stop(name)
 		c.start(name)
 	}
@@ -111,7 +110,7 @@ func (c *testCluster) collected() {
 	})
 }
 
-// damageAndScrub deletes one object and damages another, and has all nodes scrub.
+// damageAndScrub deletes one object, damages another, and runs a scrub on all nodes.
 func damageAndScrub(t *testing.T, c *testCluster, w *writer, s *buckettest.Server) {
 	t.Helper()
 	files := s.Objects("/packs/")
@@ -145,7 +144,7 @@ func damageAndScrub(t *testing.T, c *testCluster, w *writer, s *buckettest.Serve
 	}
 }
 
-// readsAsNamed reads each block of the head at a node: exactly those that were named can not be read.
+// readsAsNamed reads each block of the head at a node. Exactly the blocks reported as damaged must fail.
 func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 	t.Helper()
 	p, err := n.store.Copies.Point(w.head)
@@ -164,8 +163,8 @@ func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 	}
 }
 
-// TestBucketSteps lets nodes fail at each step of storing, agreeing on and deleting an object, and stops the one that did:
-// every point stays readable, and nothing is left in the bucket that nobody knows of.
+// TestBucketSteps fails and stops a node at each step of storing, registering and deleting an object. Every point stays readable, and no
+// orphan remains in the bucket.
 func TestBucketSteps(t *testing.T) {
 	t.Parallel()
 	for _, at := range []fault.Step{fault.BeforeObjectUpload, fault.AfterObjectUpload, fault.ObjectRegistered, fault.BeforeManifestUpload, fault.AfterManifestUpload, fault.BeforeObjectDelete, fault.AfterObjectDelete} {
@@ -177,7 +176,7 @@ func TestBucketSteps(t *testing.T) {
 			w.mustOpen()
 			w.keepLast(1)
 			leader := c.leader()
-			who := leader // deletes
+			who := leader // the leader does the deleting
 			if at != fault.BeforeObjectDelete && at != fault.AfterObjectDelete {
 				for name, n := range c.nodes {
 					testenv.Until(t, "the group is placed", func() bool { return n.bucket.Rank(w.group) >= 0 })

@@ -29,7 +29,7 @@ func (g *testGateway) keepLast(n uint32) {
 	}
 }
 
-// thinned waits until a group has so many points, and no wire packs.
+// thinned waits until a group has the given number of points, and no wire packs.
 func (c *testCluster) thinned(group ident.GroupID, points int) {
 	c.t.Helper()
 	testenv.Until(c.t, "points are deleted and packs released", func() bool {
@@ -38,8 +38,7 @@ func (c *testCluster) thinned(group ident.GroupID, points int) {
 	})
 }
 
-// TestNodeGetsAllKeptPoints has a node begin with nothing, when some points are deleted, some are kept without wire packs, and the newest
-// has them.
+// TestNodeGetsAllKeptPoints starts an empty node when some points are deleted, some have no wire packs, and the newest still has them.
 func TestNodeGetsAllKeptPoints(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ joins, snapshot bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
@@ -87,7 +86,7 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 	}
 }
 
-// lacking is a node's content that says of each group what it is told to.
+// lacking is a node's content store that reports lack as the missing points of every group.
 type lacking struct {
 	store.Copies
 	lack atomic.Pointer[replica.MissingPoints]
@@ -95,7 +94,7 @@ type lacking struct {
 
 func (l *lacking) MissingPoints(ident.GroupID) replica.MissingPoints { return *l.lack.Load() }
 
-// startLacking starts a node that says that it has these gaps.
+// startLacking starts a node that reports the given gaps.
 func (c *testCluster) startLacking(name string, gaps ...replica.Gap) *lacking {
 	c.t.Helper()
 	opt, content := c.options(name), &lacking{}
@@ -110,7 +109,7 @@ func (c *testCluster) startLacking(name string, gaps ...replica.Gap) *lacking {
 	return content
 }
 
-// TestPointThatIsCopiedStays: retention leaves a point alone until the node that copies it has it.
+// Retention keeps a point until the node that is copying it has finished.
 func TestPointThatIsCopiedStays(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 2)
@@ -128,7 +127,7 @@ func TestPointThatIsCopiedStays(t *testing.T) {
 	c.thinned(g.group, 1)
 }
 
-// shortfalls returns what a caller is told that nodes lack.
+// shortfalls returns the nodes' missing points as the status reports them.
 func shortfalls(t *testing.T, cl *rpc.Client) (out []string) {
 	t.Helper()
 	st, err := rpc.NewProviderClient(cl).Status(t.Context(), &rpc.StatusRequest{})
@@ -144,7 +143,7 @@ func shortfalls(t *testing.T, cl *rpc.Client) (out []string) {
 	return out
 }
 
-// TestGapsAreToldAndGuarded has nodes that have gone past points: the status says so, and the only one that has a point is not removed.
+// The status reports points that nodes have skipped, and the only node with a copy of a point cannot be removed.
 //
 //weir:race
 func TestGapsAreToldAndGuarded(t *testing.T) {
@@ -226,7 +225,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	testenv.Until(t, "the node is removed once others have all", removed)
 }
 
-// TestNodeThatIsBehindHasNoOldPoint: a node that has no gap because it has not come to the point yet is no copy of it.
+// A node that has no gap only because it has not reached a point yet does not count as a copy of that point.
 func TestNodeThatIsBehindHasNoOldPoint(t *testing.T) {
 	t.Parallel()
 	c, contents := startStalling(t, 2)
@@ -250,7 +249,7 @@ func TestNodeThatIsBehindHasNoOldPoint(t *testing.T) {
 	testenv.Until(t, "n2 has it too", func() bool { return stranded() == 0 })
 }
 
-// TestNowhereTakesAllAnswers: a point counts as stored nowhere only when every other replica has said so.
+// A point counts as stored nowhere only when every other replica has said so.
 func TestNowhereTakesAllAnswers(t *testing.T) {
 	t.Parallel()
 	c := startRealCluster(t, 3)
@@ -270,7 +269,7 @@ func TestNowhereTakesAllAnswers(t *testing.T) {
 	}
 }
 
-// TestPeerListsChanges: a copy that gets no list compares everything and succeeds all the same, so no other test would miss it.
+// A peer lists the changes between points. No other test would notice a failure, because copying then compares everything and succeeds.
 func TestPeerListsChanges(t *testing.T) {
 	t.Parallel()
 	c := startRealCluster(t, 2)

@@ -28,7 +28,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// What Raft leaves unanswered in TestCloseWhileATermWaitsForRoom.
+	// TestCloseWhileATermWaitsForRoom leaves a call that Raft never completes.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/weirstor/weir/raftstore/consensus.(*calls).outcome.func1"))
 }
 
@@ -50,16 +50,16 @@ type testCluster struct {
 	dir   string
 	nodes map[string]*Node
 	addrs map[string]string
-	ahead atomic.Int64 // nanoseconds by which the silence of members is made longer
-	real  bool         // nodes take points in really
+	ahead atomic.Int64 // nanoseconds added to the time that members have been unreachable
+	real  bool         // nodes really ingest points
 
-	// Of nodes started from here on:
+	// These apply to nodes started later:
 	orphanAge      time.Duration
 	voterGoneAfter time.Duration
 	encryption     func(name string) Encryption
 	bucket         func(name string) Bucket
-	tokens         bool     // machines may enter by token
-	signers        []string // nodes that have the authority's key
+	tokens         bool     // machines may join by token
+	signers        []string // nodes that have the CA key
 
 	mu     sync.Mutex
 	faults map[string]func(fault.Step) error // by node
@@ -79,7 +79,7 @@ func startCluster(t testing.TB, n int) *testCluster {
 	return newTestCluster(t).startNodes(n)
 }
 
-// startRealCluster is startCluster with nodes that take points in, decoded and verified.
+// startRealCluster is startCluster with nodes that decode, verify and ingest points.
 func startRealCluster(t testing.TB, n int) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
@@ -95,7 +95,7 @@ func (c *testCluster) startNodes(n int) *testCluster {
 	return c
 }
 
-// start starts a node: the first founds the cluster, others join it; a node that was there comes back.
+// start starts or restarts a node. The first node bootstraps the cluster, and the others join it.
 func (c *testCluster) start(name string) *Node {
 	c.t.Helper()
 	n := c.open(name)
@@ -193,7 +193,7 @@ func (c *testCluster) close() {
 	wg.Wait()
 }
 
-// arm makes a node die at a step: the call there is not answered, and died is closed so that the test stops the node.
+// arm makes a node fail at a step. The call fails, and died is closed so that the test can stop the node.
 func (c *testCluster) arm(name string, at fault.Step) (died chan struct{}) {
 	died = make(chan struct{})
 	var once sync.Once
@@ -247,7 +247,7 @@ func (c *testCluster) client() *rpc.Client {
 	return c.clientAs(c.ca.Issue("gateway", "gw"))
 }
 
-// clientAs returns a client that shows a certificate.
+// clientAs returns a client that presents the certificate in conf.
 func (c *testCluster) clientAs(conf *tls.Config) *rpc.Client {
 	c.t.Helper()
 	var addrs []string

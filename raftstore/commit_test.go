@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Of 256 volumes only the one that changed is in Raft's log and on the link. A commit whose answer was lost is still known again.
+// Of 256 volumes, only the changed one is sent and stored in the Raft log. A commit whose response was lost is still recognized when
+// repeated.
 func TestUnchangedVolumesAreLeftOut(t *testing.T) {
 	const commits, bytesMax = 20, 1000
 	c := startCluster(t, 1)

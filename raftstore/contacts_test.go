@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// What a gateway told one node is known to all, also after all have been restarted.
+// A gateway's report to one node reaches all nodes, and survives a restart of all of them.
 func TestEveryNodeKnowsThatAGatewayLeft(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()

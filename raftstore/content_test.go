@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// writer is a gateway with a volume in memory, whose epochs it packages really.
+// writer is a gateway with an in-memory volume whose epochs go through the real encoder.
 type writer struct {
 	*testGateway
 	rng     *rand.Rand
@@ -87,7 +87,7 @@ func (w *writer) epoch(name string) ident.Point {
 	c, packs := w.write(name)
 	testenv.Until(w.t, "the epoch is committed", func() bool {
 		_, err := w.send(c, packs...)
-		if err != nil && !errors.Is(err, rpc.ErrMissing) { // the replicas have changed meanwhile: a gateway sends again
+		if err != nil && !errors.Is(err, rpc.ErrMissing) { // the replicas have changed meanwhile; a gateway would resend
 			w.t.Fatal(err)
 		}
 		return err == nil
@@ -95,7 +95,7 @@ func (w *writer) epoch(name string) ident.Point {
 	return c.Point()
 }
 
-// read returns the volume at a point as one node tells it.
+// read returns the volume's content at a point, as served by one node.
 func (w *writer) read(n *Node, p ident.Point) ([]byte, error) {
 	cc, err := rpc.DialNode(n.Address(), n.opt.TLS, nil)
 	if err != nil {
@@ -192,8 +192,7 @@ func TestDiskFollows(t *testing.T) {
 	}
 }
 
-// TestNewNodeCopies replaces a node by one with an empty folder after the wire packs were released: the new one must
-// get the content from its peers.
+// TestNewNodeCopies replaces a node with an empty one after the wire packs were released. It must get the content from its peers.
 func TestNewNodeCopies(t *testing.T) {
 	c := startRealCluster(t, 3)
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))

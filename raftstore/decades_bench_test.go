@@ -13,9 +13,9 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// BenchmarkDecades commits b.N small epochs of 200 groups on one node, which keeps points by the default rule, and logs at
-// 1,000, 10,000, … and at the end what an epoch has taken since the mark before, and how large things are. An epoch that takes longer
-// the more there were would show here. Run it with -benchtime 100000x, or 1000000x and -timeout 1h.
+// BenchmarkDecades detects epochs that get slower as their number grows. It commits b.N small epochs of 200 groups on one node with default
+// retention. At 1,000, 10,000, … and at the end it logs the time per epoch since the previous mark, and the storage sizes. Run it with
+// -benchtime 100000x, or 1000000x and -timeout 1h.
 func BenchmarkDecades(b *testing.B) {
 	c := startCluster(b, 1)
 	const groups = 200
@@ -46,7 +46,7 @@ func BenchmarkDecades(b *testing.B) {
 	wg.Wait()
 }
 
-// decades tells what epochs took at each power of ten.
+// decades logs the cost per epoch at each power of ten.
 type decades struct {
 	b    *testing.B
 	dir  string
@@ -59,7 +59,7 @@ type decades struct {
 	cpu        time.Duration
 }
 
-// commit counts an epoch. Those that are committed while a line is written wait.
+// commit counts an epoch. Other commits wait while a line is logged.
 func (d *decades) commit() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -78,7 +78,7 @@ func (d *decades) commit() {
 	d.last, d.at, d.cpu = d.made, time.Now(), spent(d.b)
 }
 
-// points is how many points are kept, and how many epochs have their wire packs still.
+// points returns the number of retained points, and of epochs that still have their wire packs.
 func (d *decades) points() (kept int, whole uint64) {
 	for _, g := range consensus.View(d.node.raft, (*meta.State).Groups) {
 		kept += g.Points
@@ -87,11 +87,11 @@ func (d *decades) points() (kept int, whole uint64) {
 	return kept, whole
 }
 
-// size is how many MiB the node's files below a folder have.
+// size returns the size in MiB of the node's files below a directory.
 func (d *decades) size(folder string) (mib int64) {
 	_ = filepath.WalkDir(filepath.Join(d.dir, "n1", folder), func(_ string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() {
-			if info, err := e.Info(); err == nil { // one that was deleted meanwhile counts nothing
+			if info, err := e.Info(); err == nil { // skips files that were deleted meanwhile
 				mib += info.Size()
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A deleted group leaves the bucket and every node, one that was away too. Its neighbour stays whole.
+// A deleted group is removed from the bucket and from every node, including one that was down. Another group stays intact.
 func TestDeletedGroupLeavesNothing(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
@@ -24,7 +24,7 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 	told := func(w *writer) bool { return len(mem.Names(w.group.String())) > 0 }
 	testenv.Until(t, "the bucket tells of both", func() bool { return told(gone) && told(stays) })
 	calls, q := rpc.NewProviderClient(gone.cl), &rpc.DeleteGroupRequest{Group: gone.group.UUID[:]}
-	gone.status() // the gateway is heard
+	gone.status() // the gateway is online
 	wantErr(t, c.ask(c.operator(), "Provider/DeleteGroup", q), rpc.ErrInUse)
 	if r, err := calls.DeleteGroup(gone.ctx(), &rpc.DeleteGroupRequest{Group: q.Group, DryRun: true}); r.GetNamed() != 1 || len(gone.points()) != 1 {
 		t.Fatalf("dry run: %v, %v", r, err)

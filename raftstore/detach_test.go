@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestDetachSaysWhoHasNotHeard detaches a disk at a node that answers, and one at a node that does not: the latter may be
-// written to still, and the answer says so.
+// TestDetachSaysWhoHasNotHeard detaches a disk on a reachable node and one on an unreachable node. The response warns that the second may
+// still be written to.
 func TestDetachSaysWhoHasNotHeard(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
@@ -37,7 +37,7 @@ func TestDetachSaysWhoHasNotHeard(t *testing.T) {
 	if err != nil || !strings.Contains(r.GetStill(), "node "+at) {
 		t.Errorf("at a node that does not answer: %v, %v", r, err)
 	}
-	for range 2 { // asked again, it is the same until the node has heard
+	for range 2 { // the response stays the same until the node has confirmed
 		r, err = calls.RemoveDisk(g.ctx(), &rpc.RemoveDiskRequest{Id: silent, Was: &rpc.Disk{Node: at, Place: "b"}})
 		if err != nil || !strings.Contains(r.GetStill(), "node "+at) {
 			t.Errorf("asked again: %v, %v", r, err)

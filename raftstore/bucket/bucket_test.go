@@ -27,7 +27,7 @@ func open(t testing.TB, c bucket.Client, cache *bucket.Cache) *bucket.Bucket {
 	return b
 }
 
-// conformance is what every Client must do.
+// conformance checks the behaviour required of every Client.
 func conformance(t *testing.T, c bucket.Client) {
 	ctx := t.Context()
 	b := open(t, c, nil)
@@ -93,8 +93,8 @@ func conformance(t *testing.T, c bucket.Client) {
 
 func TestMemory(t *testing.T) { conformance(t, buckettest.New()) }
 
-// TestRetries loses calls and answers: a put whose answer is lost is not an error, one that never works is ErrUnavailable, one
-// that is refused is not tried again.
+// TestRetries drops requests and responses. A put with a lost response succeeds, one that always fails returns ErrUnavailable, and a
+// refused one is not retried.
 func TestRetries(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -136,7 +136,7 @@ func faultBelow(n, end int, err error) error {
 	return nil
 }
 
-// TestCache keeps within its bound what was used last, over a restart too.
+// The cache keeps the most recently used entries within its size limit, also across a restart.
 func TestCache(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cache")
 	c, err := bucket.OpenCache(dir, 5*(4096+1000))
@@ -197,7 +197,7 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-// TestCredentials reads keys from a file that only its owner can read, or the environment, and prints them nowhere.
+// Keys come from the environment or from a file that only its owner can read, and are never printed.
 func TestCredentials(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")

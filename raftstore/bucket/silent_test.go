@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestSilentServer: an S3 server that takes every request and answers none keeps nobody who wants to end.
+// Calls to an S3 server that never responds can be cancelled.
 func TestSilentServer(t *testing.T) {
 	asked, end := make(chan struct{}, 16), make(chan struct{})
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {

@@ -22,7 +22,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestWithoutConditionalWrites has stores that refuse the condition, or pass over it. Several that name the bucket at once agree.
+// TestWithoutConditionalWrites uses stores that reject or ignore conditional writes. Concurrent clients must agree on the bucket's
+// identity.
 func TestWithoutConditionalWrites(t *testing.T) {
 	for name, answer := range map[string]func(http.ResponseWriter, *http.Request) bool{
 		"refused": buckettest.AsB2,
@@ -70,7 +71,7 @@ func clientWith(t *testing.T, server string, opt bucket.S3Options) bucket.Client
 	return c
 }
 
-// TestSlowLine has an upload that takes longer than its tries may stand still, and one to a server that takes nothing.
+// TestSlowLine covers an upload that progresses but takes longer than the stall timeout, and one to a server that reads nothing.
 func TestSlowLine(t *testing.T) {
 	t.Parallel()
 	end := make(chan struct{})
@@ -93,7 +94,7 @@ func TestSlowLine(t *testing.T) {
 		}
 		return err
 	}
-	if err := put(5*time.Second, 40<<20); err != nil { // more than the buffers of loopback have, and 6 s at least
+	if err := put(5*time.Second, 40<<20); err != nil { // exceeds the loopback buffers and takes at least 6 s
 		t.Errorf("on a slow line: %v", err)
 	}
 	if err := put(50*time.Millisecond, 1); !errors.Is(err, bucket.ErrUnavailable) || !strings.Contains(err.Error(), "nothing was sent") {
@@ -116,7 +117,7 @@ func TestRegion(t *testing.T) {
 	}
 }
 
-// takesOnly returns a call to a bucket that takes no other access key than KEY and the number.
+// takesOnly returns a function that puts to a bucket that accepts only the access key "KEY" followed by number.
 func takesOnly(t *testing.T, number *atomic.Int32, a bucket.Account) (put func() error) {
 	t.Helper()
 	account, err := a.Credentials()
@@ -143,7 +144,7 @@ func TestKeysChange(t *testing.T) {
 		{"AWS_ACCESS_KEY_ID=KEY0\nAWS_SECRET_ACCESS_KEY=s\n", 0, nil},
 		{"AWS_ACCESS_KEY_ID=KEY0\nAWS_SECRET_ACCESS_KEY=s\n", 1, bucket.ErrRefused},
 		{"AWS_ACCESS_KEY_ID=KEY1\nAWS_SECRET_ACCESS_KEY=s\n", 1, nil},
-		{"AWS_ACC", 1, nil}, // it is being written
+		{"AWS_ACC", 1, nil}, // the file is being written
 		{"AWS_ACC", 2, bucket.ErrCredentials},
 	} {
 		if err := os.WriteFile(file, []byte(step.text), 0o600); err != nil {
@@ -156,7 +157,7 @@ func TestKeysChange(t *testing.T) {
 	}
 }
 
-// withoutAWS keeps the settings of the machine on which the test runs out of it.
+// withoutAWS clears the AWS environment variables of the test machine.
 func withoutAWS(t *testing.T) {
 	for _, line := range os.Environ() {
 		if name, _, _ := strings.Cut(line, "="); strings.HasPrefix(name, "AWS_") {
@@ -165,7 +166,7 @@ func withoutAWS(t *testing.T) {
 	}
 }
 
-// roleService gives the key of the number as EC2's metadata service (version 2), ECS and STS do.
+// roleService serves the key for number in the manner of EC2's metadata service (version 2), ECS and STS.
 func roleService(t *testing.T, number *atomic.Int32) string {
 	return mock(t, func(w http.ResponseWriter, r *http.Request) {
 		until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
@@ -186,7 +187,7 @@ func roleService(t *testing.T, number *atomic.Int32) string {
 	})
 }
 
-// TestRole takes keys from a role, and new ones when these are withdrawn before their time.
+// Keys are obtained from a role, and refreshed if they are revoked before they expire.
 func TestRole(t *testing.T) {
 	withoutAWS(t)
 	token := filepath.Join(t.TempDir(), "token")

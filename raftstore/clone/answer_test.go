@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// answered writes to a clone until the power is cut at operation cut, and returns what was answered, what the clone was to have
-// after each of the writes that were on their way, and the file system afterwards.
+// answered writes to a clone until power is lost at operation cut. It returns the acknowledged content, the expected content after each
+// write in flight, and the file system after the loss.
 func answered(t *testing.T, seed uint64, cut int, cached bool) (answered []byte, sent [][]byte, after *vfstest.Mem) {
 	t.Helper()
 	fs, rng, base := vfstest.NewMem(seed), rand.New(rand.NewPCG(seed, 4)), newMemory(1, size)
@@ -43,7 +43,7 @@ func answered(t *testing.T, seed uint64, cut int, cached bool) (answered []byte,
 			if rng.IntN(4) > 0 {
 				fillRandom(rng, ops[i].Data)
 			}
-			next = bytes.Clone(next) // writes that come together may overlap
+			next = bytes.Clone(next) // writes in one batch may overlap
 			copy(next[ops[i].Off:], ops[i].Data)
 			sent = append(sent, next)
 			if len(ops) == 1 {
@@ -72,8 +72,8 @@ func hostSet(t *testing.T, fs vfs.FS, base *memory, cached bool) *Set {
 	return s
 }
 
-// A host that goes on while the machine below its clone loses power finds all that was answered. On clones that were made
-// fast something is missing now and then.
+// A host that keeps running while its clone's machine loses power finds all acknowledged writes. With cached writes, some are occasionally
+// lost.
 func TestHostGoesOn(t *testing.T) {
 	seed, missing := testenv.Seed(t), 0
 	t.Logf("seed %d", seed)

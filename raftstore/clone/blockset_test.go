@@ -14,7 +14,7 @@ func blocksOf(blocks ...uint64) *blockSet {
 	return s
 }
 
-// TestBlockSet compares a set of short and long runs with one flag for each block, at the start and where block numbers outgrow 32 bits.
+// TestBlockSet compares a set of short and long runs with a flag per block, near zero and where block numbers exceed 32 bits.
 func TestBlockSet(t *testing.T) {
 	const blocks = 12 * longRun
 	for seed := range uint64(40) {

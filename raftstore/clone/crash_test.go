@@ -18,7 +18,7 @@ var rounds = flag.Int("clone.rounds", 1, "seeds of the crash tests")
 // A clone's size in these tests: the last block is short.
 const size = 24*BlockBytes + 1536
 
-// run makes a clone and works on it until an operation fails or count are done.
+// run creates a clone and performs count operations on it, stopping at the first error.
 func (m *model) run(fs vfs.FS, base *memory, rng *rand.Rand, count int) (made bool, err error) {
 	o, err := makeOverlay(fs, base)
 	if err != nil {
@@ -32,7 +32,7 @@ func (m *model) run(fs vfs.FS, base *memory, rng *rand.Rand, count int) (made bo
 	return true, nil
 }
 
-// TestPowerLoss cuts the power at every k-th operation of a history, and again while what it left is opened.
+// TestPowerLoss cuts the power at each operation of a history, and again during recovery.
 func TestPowerLoss(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {
@@ -57,7 +57,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// reopenTwice opens what a crash left, with another crash at a random operation of the opening.
+// reopenTwice recovers from a crash, with a second crash at a random operation of the recovery.
 func reopenTwice(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory, m *model) {
 	t.Helper()
 	cut := fs.Ops() + rand.New(rand.NewPCG(seed, uint64(k))).IntN(8)
@@ -84,7 +84,7 @@ func reopenTwice(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory
 	}
 }
 
-// TestModel works on a clone with restarts and compares all of it.
+// TestModel runs random operations and restarts on a clone, and compares its whole content with a model.
 func TestModel(t *testing.T) {
 	for seed := range uint64(3) {
 		fs, rng := vfstest.NewMem(seed), rand.New(rand.NewPCG(seed, 2))
@@ -112,7 +112,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// TestFailedSync latches: nothing is acknowledged after a sync that failed.
+// Nothing is acknowledged after a failed sync.
 func TestFailedSync(t *testing.T) {
 	fs := vfstest.NewMem(1)
 	o, err := makeOverlay(fs, newMemory(1, size))
@@ -140,8 +140,8 @@ func TestFailedSync(t *testing.T) {
 	}
 }
 
-// TestFullDiskBehindRename has the folder's sync fail for lack of space when a new map has just taken the place of the old
-// one: nothing is acknowledged any more that only the old one would tell of.
+// TestFullDiskBehindRename fails the directory sync with ENOSPC just after a new map has replaced the old one. No write may then be
+// acknowledged that only the old map would record.
 func TestFullDiskBehindRename(t *testing.T) {
 	fs, base := vfstest.NewMem(1), newMemory(1, size)
 	o, err := makeOverlay(fs, base)

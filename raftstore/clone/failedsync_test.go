@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// TestPowerLossAfterErrorAndRestart has every k-th operation of a history fail and the process end. The next one goes on with the clone,
-// and then the power goes: what was flushed by either is there, and no block has what was never written.
+// TestPowerLossAfterErrorAndRestart fails each operation of a history in turn and ends the process. The next process continues with the
+// clone, and then power is lost. All flushed writes of both survive, and no block has data that was never written.
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {
@@ -36,7 +36,7 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	}
 }
 
-// afterError goes on with what a process has left that ended because of an error, until the power goes.
+// afterError reopens a clone after an error ended its process, and works on it until power is lost.
 func afterError(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory, m *model) {
 	t.Helper()
 	o, err := reopen(fs, base)
@@ -47,7 +47,7 @@ func afterError(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory,
 	if err := m.afterLoss(got); err != nil {
 		t.Fatalf("seed %d, error at %d, started again: %v", seed, k, err)
 	}
-	m = newModel(got) // what an opened clone has is on stable storage
+	m = newModel(got) // an opened clone's content is durable
 	rng := rand.New(rand.NewPCG(seed, uint64(k)))
 	for range rng.IntN(12) {
 		if err := m.step(o, rng); err != nil {

@@ -8,15 +8,15 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// killable is a file system whose process dies at an operation. A write that it dies in is done up to some page of the
-// file: the kernel copies pages one after the other and looks for a deadly signal in between.
+// killable is a file system whose process dies at a given operation. An interrupted write completes up to some page, because the kernel
+// checks for a fatal signal between pages.
 type killable struct {
 	*vfstest.Mem
 	left int // operations until death
 	rng  *rand.Rand
 }
 
-// step counts an operation; false says that the process is dead.
+// step counts an operation, and returns false once the process is dead.
 func (k *killable) step() bool {
 	k.left--
 	return k.left >= 0
@@ -84,8 +84,7 @@ func (f *killableFile) Datasync() error {
 	return f.File.Datasync()
 }
 
-// TestKill lets the process die at every k-th operation of a history, and again while what it left is opened: what was
-// answered is there.
+// TestKill kills the process at each operation of a history, and again during recovery. All acknowledged writes survive.
 func TestKill(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {
@@ -107,7 +106,7 @@ func TestKill(t *testing.T) {
 func afterKills(t *testing.T, seed uint64, k int, dead *killable, base *memory, m *model) {
 	t.Helper()
 	again := &killable{Mem: dead.Mem.AfterKill(), left: dead.rng.IntN(8), rng: dead.rng}
-	_, _ = reopen(again, base) // dies, or does not
+	_, _ = reopen(again, base) // may or may not be killed
 	o, err := reopen(again.Mem.AfterKill(), base)
 	if err != nil {
 		t.Fatalf("seed %d, death at %d: %v", seed, k, err)

@@ -62,7 +62,7 @@ var (
 	volumeID = ident.VolumeID{UUID: ident.UUID{2}}
 )
 
-// makeOverlay makes the overlay of a volume as a Set does, and makes its names durable.
+// makeOverlay creates a volume's overlay as a Set does, and syncs its directory.
 func makeOverlay(fs vfs.FS, base *memory) (*overlay, error) {
 	v := Volume{ID: volumeID, Name: "v", Size: int64(len(base.b)), BlockSize: 512}
 	o, err := files{fs: fs, dir: dir, id: cloneID}.create(&v, base)
@@ -82,12 +82,12 @@ func reopen(fs vfs.FS, base *memory) (*overlay, error) {
 	return o, err
 }
 
-// model is what an overlay may have: of each sector what it has now, and what it may have after a power loss.
+// model tracks each sector's current content, and the contents that it may have after a power loss.
 type model struct {
 	now    []byte
-	maybe  map[int][][]byte // by sector: contents since the last flush that was answered, the one at that flush first
-	doubt  bool             // the last change was not answered
-	before []byte           // now, before that change
+	maybe  map[int][][]byte // by sector: its content at the last successful flush, then all later ones
+	doubt  bool             // the last change was not acknowledged
+	before []byte           // the value of now before that change
 }
 
 const sector = vfstest.SectorBytes
@@ -115,7 +115,7 @@ func (m *model) change(off int64, p []byte) {
 
 func (m *model) flushed() { clear(m.maybe) }
 
-// afterLoss checks what is read after a power loss.
+// afterLoss checks the content read after a power loss.
 func (m *model) afterLoss(got []byte) error {
 	for s := 0; s*sector < len(got); s++ {
 		is := m.sectorOf(got, s)
@@ -130,7 +130,7 @@ func (m *model) afterLoss(got []byte) error {
 	return nil
 }
 
-// afterKill checks what is read after the process died: all that was answered.
+// afterKill checks that the content read after a kill has all acknowledged writes.
 func (m *model) afterKill(got []byte) error {
 	for s := 0; s*sector < len(got); s++ {
 		is := m.sectorOf(got, s)
@@ -141,7 +141,7 @@ func (m *model) afterKill(got []byte) error {
 	return nil
 }
 
-// step does one random operation on both; it returns the overlay's error.
+// step applies one random operation to the model and the overlay, and returns the overlay's error.
 func (m *model) step(o *overlay, rng *rand.Rand) error {
 	size := int64(len(m.now))
 	n := 1 + rng.Int64N(3*BlockBytes)

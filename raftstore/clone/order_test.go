@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestFillMetadata fills what an ext4 says of itself before what its files have.
+// The metadata of an ext4 file system is filled before its file data.
 func TestFillMetadata(t *testing.T) {
 	testenv.Need(t, "mke2fs")
 	tree, image := t.TempDir(), filepath.Join(t.TempDir(), "ext4")

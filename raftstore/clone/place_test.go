@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// TestPlaceOfAnother: a place that somebody else uses, such as a volume that adopted it or a disk that follows, is neither
-// taken for a new clone nor served again after a restart; and nobody else claims it while the clone is served.
+// A file that is in use, such as an adopted image or a standby disk, is neither used for a new clone nor served again after a restart.
+// Nobody else can claim a clone's file while it is served.
 func TestPlaceOfAnother(t *testing.T) {
 	dir, p, base := t.TempDir(), newPins(), newMemory(6, size)
 	place := filepath.Join(dir, "disk.img")
@@ -58,7 +58,7 @@ func TestPlaceOfAnother(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestPlacePowerLoss: what was flushed to a clone whose content lies in another folder is there after a power loss.
+// Flushed writes to a clone whose file is in another directory survive a power loss.
 func TestPlacePowerLoss(t *testing.T) {
 	fs, p, base := vfstest.NewMem(1), newPins(), newMemory(7, size)
 	s := mustOpen(t, fs, dir, p, base)

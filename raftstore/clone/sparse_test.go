@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// thinBase has one sector of sevens, and counts what it is asked.
+// thinBase has one sector of sevens, and counts the requests to it.
 type thinBase struct{ at, read, asked int64 }
 
 func (b *thinBase) ReadAt(p []byte, off int64) error {
@@ -42,7 +42,7 @@ func (f *countedFile) Datasync() error {
 	return f.File.Datasync()
 }
 
-// TestFillThin fills a clone of 15 TiB that has next to nothing, and opens it again, in a few dozen steps.
+// TestFillThin fills and reopens an almost empty 15 TiB clone in a few dozen steps.
 func TestFillThin(t *testing.T) {
 	ok := func(err error) {
 		t.Helper()
@@ -55,7 +55,7 @@ func TestFillThin(t *testing.T) {
 	o, err := folder.create(&v, base)
 	ok(err)
 	ok(o.write([]byte{8}, 9<<40))
-	ok(o.store([]byte{9}, 11<<40)) // as a crash leaves it, without a record
+	ok(o.store([]byte{9}, 11<<40)) // data without a record, as a crash leaves it
 	data := &countedFile{File: o.data}
 	o.data = data
 	ok((&Device{spec: v, over: o}).Fill(t.Context(), nil))

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// TestUsable: what Create would refuse a place for is told before, and nothing has changed there.
+// The reasons for which Create would refuse a file are reported in advance, without changing the file.
 func TestUsable(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpen(t, vfs.OS{}, filepath.Join(dir, "clones"), newPins(), newMemory(6, size))

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestPresent walks what a leader may send to a node that is behind.
+// TestPresent covers the requests that a leader may send to a lagging node.
 func TestPresent(t *testing.T) {
 	entries := func(from uint64, terms ...uint64) *raft.AppendEntriesRequest {
 		m := &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: from - 1, PrevLogTerm: terms[0]}
@@ -24,7 +24,7 @@ func TestPresent(t *testing.T) {
 		reached bool
 		sent    *raft.AppendEntriesRequest
 		wants   uint64
-		still   bool // it is at the present
+		still   bool // the node counts as caught up
 	}{
 		"a new leader knows nothing":             {sent: entries(10, 4, 5)},
 		"it names an entry of an earlier leader": {sent: commit(entries(10, 4, 5), 9)},

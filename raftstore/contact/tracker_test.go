@@ -13,7 +13,7 @@ type clock struct{ at time.Time }
 func newClock() *clock          { return &clock{time.Unix(1_800_000_000, 0)} }
 func (c *clock) now() time.Time { return c.at }
 
-// run lets time pass for a node that runs.
+// run advances the clock by d while the node is running.
 func (c *clock) run(b *Tracker, d time.Duration) {
 	for range d / time.Second {
 		c.at = c.at.Add(time.Second)
@@ -85,7 +85,7 @@ func TestCallsThatArePassedOn(t *testing.T) {
 		pass(a, ahead)
 	}
 	want(t, a, Stopped, 20*time.Second)
-	want(t, ahead, Stopped, 19*time.Second) // younger by one way, not by ten
+	want(t, ahead, Stopped, 19*time.Second) // younger by one hop, not by ten
 
 	ahead.Record("gw", &Report{})
 	c.run(a, time.Minute)
@@ -114,7 +114,7 @@ func FuzzLoad(f *testing.F) {
 			t.Fatal(err)
 		}
 		b := NewTracker(newClock().now)
-		_ = b.Load(path) // either way it has to work
+		_ = b.Load(path) // the tracker must work whether or not this fails
 		b.Record("gw", &Report{})
 		want(t, b, Online, 0)
 	})

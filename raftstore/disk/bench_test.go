@@ -16,13 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// benchVolume is a volume in memory whose two points take turns; what differs is known.
+// benchVolume is an in-memory volume that alternates between two points with known differences.
 type benchVolume struct {
 	*history
 	changed []uint64 // blocks; nil: all
 }
 
-// newBenchVolume returns a volume of size bytes whose points differ in the blocks, nil for all.
+// newBenchVolume returns a volume of size bytes whose points differ in the changed blocks, or in all if changed is nil.
 func newBenchVolume(size int, changed []uint64) *benchVolume {
 	v := &benchVolume{history: newHistory(1), changed: changed}
 	v.add(v.random(size))
@@ -91,9 +91,8 @@ func (v *benchVolume) Changed(_, to Content, f func(first, count uint64) error) 
 	return nil
 }
 
-// BenchmarkApply brings a raw disk from one point to the next: all of 256 MiB beside what dd with fdatasync does with as
-// many bytes in the same turn, and 50,000 scattered blocks of 512 MiB beside a program that only writes them to a file, by pwrite and
-// fdatasync, in the same turn. What the store takes to read is not in it.
+// BenchmarkApply brings a raw disk from one point to the next. A full 256 MiB is compared with dd and fdatasync, and 50,000 scattered
+// blocks of 512 MiB with plain pwrite and fdatasync, in the same iteration. Reading from the store is not included.
 func BenchmarkApply(b *testing.B) {
 	b.Run("large", func(b *testing.B) { benchLarge(b, 256<<20) })
 	b.Run("patches", func(b *testing.B) { benchPatches(b, 512<<20, 50000) })
@@ -191,8 +190,8 @@ func benchPatches(b *testing.B, size, count int) {
 	b.ReportMetric(theirs.Seconds()/ours.Seconds(), "of-pwrites")
 }
 
-// BenchmarkBeside tells how long it takes from when a disk is to get a change of 16 blocks, ten times a second, until it has it: with
-// nothing beside it, while another disk of the node gets one large change after the other, and while that takes no notice of it.
+// BenchmarkBeside measures the latency of a 16-block change applied ten times a second: alone, while another disk of the node gets
+// continuous large changes, and while that disk uses a separate scheduler.
 func BenchmarkBeside(b *testing.B) {
 	b.Run("nothing", func(b *testing.B) { benchBeside(b, nil, nil) })
 	order := &Scheduler{}
@@ -200,7 +199,7 @@ func BenchmarkBeside(b *testing.B) {
 	b.Run("heedless", func(b *testing.B) { benchBeside(b, &Scheduler{}, &Scheduler{}) })
 }
 
-// follow brings a disk from one point to the next until stop is called, which returns how often that was done.
+// follow keeps applying points to a disk until stop is called. stop returns their number.
 func (v *benchVolume) follow(b *testing.B, d *Disk) (stop func() int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan int)
@@ -237,7 +236,7 @@ func benchBeside(b *testing.B, own, others *Scheduler) {
 	const every = 100 * time.Millisecond
 	var took []time.Duration
 	began := time.Now()
-	for due := began; b.Loop(); due = due.Add(every) { // one that is late makes the next ones late: they count too
+	for due := began; b.Loop(); due = due.Add(every) { // a late change delays the next ones, and that delay counts too
 		time.Sleep(time.Until(due))
 		v.next()
 		if err := d.Follow(context.Background(), v); err != nil {
@@ -251,7 +250,7 @@ func benchBeside(b *testing.B, own, others *Scheduler) {
 	b.ReportMetric(1000*took[len(took)*9/10].Seconds(), "p90-ms")
 	b.ReportMetric(1000*took[len(took)-1].Seconds(), "max-ms")
 	b.ReportMetric(beside, "beside-MiB/s")
-	b.ReportMetric(0, "ns/op") // has the pauses in it
+	b.ReportMetric(0, "ns/op") // would include the pauses
 }
 
 // plainWrites returns how long it takes to write blocks one by one, and to sync them.
@@ -269,7 +268,7 @@ func plainWrites(b *testing.B, f *os.File, content []byte, blocks []uint64) time
 	return time.Since(began)
 }
 
-// spent is what the process has used of the processors so far.
+// spent returns the CPU time that the process has used so far.
 func spent(b *testing.B) time.Duration {
 	b.Helper()
 	var r unix.Rusage

@@ -12,15 +12,15 @@ import (
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 )
 
-// crashed is a disk and its sidecar after a power loss, with the range of points that it may show.
+// crashed is a disk and its sidecar after a power loss, with the range of points that it may hold.
 type crashed struct {
 	durabletest.Crash
 	p        *platter
-	from, to int // indexes of points; -1: nothing
+	from, to int // point indexes; -1 for none
 }
 
-// TestCrashAtEveryStep is G6: a crash before any operation of an apply leaves a disk that is exactly one of the two
-// points once it is offered again, and until then says that it is neither.
+// TestCrashAtEveryStep checks G6. After a crash before any operation of an apply, the disk holds exactly one of the two points once it is
+// offered again, and until then reports that it holds neither.
 func TestCrashAtEveryStep(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Log("seed", seed)
@@ -54,7 +54,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 	}
 }
 
-// recovered opens a crashed disk when its volume has not moved on, and checks G6.
+// recovered opens a crashed disk whose volume has no newer point, and checks G6.
 func recovered(t *testing.T, h *history, c crashed) {
 	t.Helper()
 	h.head = c.to
@@ -97,8 +97,8 @@ func checkExact(t *testing.T, h *history, c crashed, m mark) {
 	}
 }
 
-// TestRedoNeedsItsPoint cuts an apply off and lets the point that it was going to disappear: the newest one takes its
-// place; without the one that it came from either, nothing can be told any more.
+// TestRedoNeedsItsPoint interrupts an apply and deletes its target point, so the newest point is used instead. If the starting point is
+// gone too, the disk's state cannot be determined.
 func TestRedoNeedsItsPoint(t *testing.T) {
 	for _, c := range []struct {
 		name     string

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// TestOtherDevice has the name of a block device come to another one while the node was away: that one is left alone, and the disk goes on
-// once its own device is back.
+// While the node is down, a block device's path comes to refer to another device. That device is left alone, and the disk resumes once its
+// own device is back.
 func TestOtherDevice(t *testing.T) {
 	h := newHistory(1)
 	p := newPlatter()
@@ -40,7 +40,7 @@ func TestOtherDevice(t *testing.T) {
 	r.shows(next)
 }
 
-// TestNamelessDevice follows on a device that says nothing of itself.
+// A device without an identity works as a standby disk.
 func TestNamelessDevice(t *testing.T) {
 	h := newHistory(2)
 	p := newPlatter()

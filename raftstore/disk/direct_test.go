@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// directFile is a new raw file that is written past the page cache however slow that is.
+// directFile returns a new raw file that always uses direct I/O, however slow it is.
 func directFile(t *testing.T, size int64) *file {
 	t.Helper()
 	b, _, err := openRaw(filepath.Join(t.TempDir(), "disk"), true)
@@ -30,7 +30,7 @@ func directFile(t *testing.T, size int64) *file {
 	return f
 }
 
-// Whatever follows a write that is still under way finds it done.
+// Any operation that follows a write in flight sees the result of that write.
 func TestDirectWritesKeepTheirOrder(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -42,7 +42,7 @@ func TestDirectWritesKeepTheirOrder(t *testing.T) {
 		p := bytes.Repeat([]byte{byte(1 + i)}, int(n))
 		copy(want[off:], p)
 		err := f.WriteAt(p, off)
-		clear(p) // it is the caller's again
+		clear(p) // the caller owns the buffer again
 		off, n = off+n-1-rng.Int64N(9000), 1+rng.Int64N(9000)
 		switch part := want[off : off+n]; rng.IntN(5) {
 		case 0:

@@ -19,13 +19,13 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// realDisk is a raw file that follows a history, in a node that remembers across restarts.
+// realDisk is a raw file that tracks a history, on a node that keeps its records across restarts.
 type realDisk struct {
 	*Disk
 	t     *testing.T
 	h     *history
 	spec  Spec
-	notes string // folder of the node
+	notes string // the node's record directory
 }
 
 func newRealDisk(t *testing.T, policy Policy) *realDisk {
@@ -56,7 +56,7 @@ func (r *realDisk) restart() {
 	r.start()
 }
 
-// shows follows, and checks that the disk says that it shows m, and does.
+// shows updates the disk, and checks that both its status and its content match m.
 func (r *realDisk) shows(m *moment) {
 	r.t.Helper()
 	if err := r.Follow(r.t.Context(), r.h); err != nil {
@@ -68,7 +68,7 @@ func (r *realDisk) shows(m *moment) {
 	}
 }
 
-// scribble writes a block of the file without the disk's knowing.
+// scribble writes a block of the file, bypassing the Disk.
 func (r *realDisk) scribble(block int64) {
 	r.t.Helper()
 	f, err := os.OpenFile(r.spec.Place, os.O_RDWR, 0)
@@ -81,8 +81,8 @@ func (r *realDisk) scribble(block int64) {
 	}
 }
 
-// TestFileIsGone: the file of a disk is not there, as when its file system is not mounted after a restart. No other is made in its place,
-// also when nothing beside it tells of the disk; with the file it follows on.
+// A disk's file is missing, as when its file system is not mounted after a restart. No replacement is created, even if the sidecar is
+// missing too, and the disk resumes when the file is back.
 func TestFileIsGone(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		r := newRealDisk(t, Refuse)
@@ -113,8 +113,8 @@ func TestFileIsGone(t *testing.T) {
 	}
 }
 
-// TestFilePutBack: an older copy of the file and of its sidecar comes to its place, from a backup or by a mount. The disk is not called
-// clean until it has come to the newest point again, though that has not changed.
+// A disk's file and sidecar are replaced by older copies, from a backup or a mount. The disk is not reported clean until it is back at the
+// newest point, even though that point has not changed.
 func TestFilePutBack(t *testing.T) {
 	r := newRealDisk(t, Refuse)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
@@ -140,7 +140,7 @@ func TestFilePutBack(t *testing.T) {
 	r.shows(m)
 }
 
-// slowVolume lets something happen while a disk asks for the newest point.
+// slowVolume calls meanwhile while a disk asks for the newest point.
 type slowVolume struct {
 	Volume
 	meanwhile func()
@@ -151,7 +151,7 @@ func (v slowVolume) Newest(needs ...uint64) (Content, error) {
 	return v.Volume.Newest(needs...)
 }
 
-// TestLookBesideWork: a foreign write is noticed while the disk is worked at, and the end of that work does not call it clean.
+// A foreign write is detected during an update of the disk, and finishing the update does not mark the disk clean.
 func TestLookBesideWork(t *testing.T) {
 	r := newRealDisk(t, Refuse)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
@@ -169,7 +169,7 @@ func TestLookBesideWork(t *testing.T) {
 	}
 }
 
-// awayVolume can not be read.
+// awayVolume cannot be read.
 type awayVolume struct{ Volume }
 
 var errAway = errors.New("the store is away")
@@ -177,7 +177,7 @@ var errAway = errors.New("the store is away")
 func (awayVolume) Newest(...uint64) (Content, error) { return nil, errAway }
 func (awayVolume) At(ident.Point) (Content, error)   { return nil, errAway }
 
-// TestDoubtIsTold: whichever call comes upon a foreign write says so in the status, also when it gets no further.
+// Any call that detects a foreign write records it in the status, even if the call then fails.
 func TestDoubtIsTold(t *testing.T) {
 	for name, call := range map[string]func(*realDisk) error{
 		"follow": func(r *realDisk) error { return r.Follow(t.Context(), awayVolume{}) },
@@ -200,12 +200,12 @@ func TestDoubtIsTold(t *testing.T) {
 	}
 }
 
-// pointless is a volume that its group's newest point does not have.
+// pointless is a volume that is missing from its group's newest point.
 type pointless struct{ Volume }
 
 func (pointless) Newest(...uint64) (Content, error) { return nil, nil }
 
-// TestDoubtEndsWithoutANewPoint: a sound disk is compared and called clean again, although there is nothing to bring it to.
+// An intact disk is compared and marked clean again, even if there is no point to update it to.
 func TestDoubtEndsWithoutANewPoint(t *testing.T) {
 	r := newRealDisk(t, Refuse)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
@@ -218,7 +218,7 @@ func TestDoubtEndsWithoutANewPoint(t *testing.T) {
 	}
 }
 
-// TestDoubtOutlastsAConnection: an export has no stamp, so what Verify has found must be remembered when it is opened again.
+// An export has no stamp, so a mismatch that Verify found must be remembered when it is reopened.
 func TestDoubtOutlastsAConnection(t *testing.T) {
 	h := newHistory(1)
 	h.add(h.filled(4))
@@ -235,7 +235,7 @@ func TestDoubtOutlastsAConnection(t *testing.T) {
 	_ = r.refuses(ErrConflict)
 }
 
-// TestForeignWrite: somebody writes to a disk where no change of the volume will look: noticed at once, and after a restart.
+// A foreign write in a range that the volume does not change is detected at once, and after a restart.
 func TestForeignWrite(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		for _, policy := range []Policy{Refuse, Resync} {
@@ -263,7 +263,7 @@ func TestForeignWrite(t *testing.T) {
 	}
 }
 
-// TestKnownWithoutReading: all of a disk is read again only when somebody else may have written to it.
+// A disk is reread completely only if somebody else may have written to it.
 func TestKnownWithoutReading(t *testing.T) {
 	r := newRealDisk(t, Refuse)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
@@ -283,13 +283,13 @@ func TestKnownWithoutReading(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	known(false) // whoever has it open may write beside a change
+	known(false) // another process with the file open may write during an update
 	m = r.h.add(bytes.Repeat([]byte{3}, 64<<10))
 	r.shows(m)
 	if err := other.Close(); err != nil {
 		t.Fatal(err)
 	}
-	known(false) // he may have done so
+	known(false) // it may have written
 	known(true)
 	r.scribble(3)
 	if rep, known, err := r.VerifyUnlessKnown(t.Context(), r.h); err != nil || known || rep.Differing != 1 || r.Status().State == Clean {
@@ -297,8 +297,8 @@ func TestKnownWithoutReading(t *testing.T) {
 	}
 }
 
-// TestDetachedDisk: a disk that was let go belongs to whoever uses it. A node that finds it in an old list of disks leaves it alone,
-// whatever the policy; the same file added anew is compared and follows.
+// A detached disk belongs to its user. A node that finds it in a stale disk list leaves it alone under every policy. If the same file is
+// added again, it is compared and updated.
 func TestDetachedDisk(t *testing.T) {
 	r := newRealDisk(t, Overwrite)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
@@ -323,8 +323,7 @@ func TestDetachedDisk(t *testing.T) {
 	r.shows(m)
 }
 
-// TestMachineHasTheDisk: QEMU has a disk open for writing. It is not written to, whatever the policy; and while a disk follows, QEMU
-// does not get it.
+// A disk that QEMU has open for writing is not written under any policy, and QEMU cannot open an active standby disk.
 func TestMachineHasTheDisk(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	r := newRealDisk(t, Overwrite)
@@ -344,7 +343,7 @@ func TestMachineHasTheDisk(t *testing.T) {
 	if err := machine.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := out.Read(make([]byte, 1)); err != nil { // its prompt: the file is open
+	if _, err := out.Read(make([]byte, 1)); err != nil { // the prompt shows that the file is open
 		t.Fatal(err)
 	}
 	m := r.h.add(bytes.Repeat([]byte{1}, 64<<10))

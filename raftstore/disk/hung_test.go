@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// stuck is a device that takes reads and answers none until the gate opens, as an NBD server does that hangs or whose storage does.
+// stuck is a device whose reads block until gate opens, like an NBD server that hangs or has hung storage.
 type stuck struct {
 	target.Device
 	asked chan struct{} // buffers one
@@ -37,7 +37,7 @@ func (s *stuck) Export(string) (target.Device, nbd.ExportInfo, error) {
 
 func (s *stuck) List() []nbd.ExportInfo { return nil }
 
-// exportDisk is a disk at an NBD server.
+// exportDisk returns a disk on an NBD server.
 func exportDisk(t *testing.T, h *history, l net.Listener) *Disk {
 	t.Helper()
 	d, err := New(Spec{ID: ident.NewUUID(), Group: h.group, Volume: h.volume, Kind: NBD, Place: "nbd://" + l.Addr().String() + "/v"},
@@ -57,7 +57,7 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-// TestHungServer: a disk whose server takes a request and never answers is let go, by the end of its context and by Close alone.
+// A disk whose server never answers a request can be released by cancelling its context, or by Close alone.
 func TestHungServer(t *testing.T) {
 	for name, end := range map[string]func(cancel func(), d *Disk){
 		"context": func(cancel func(), _ *Disk) { cancel() },
@@ -91,7 +91,7 @@ func TestHungServer(t *testing.T) {
 	}
 }
 
-// TestSilentServer: so is one whose server accepts the connection and says nothing.
+// A disk can also be released if its server accepts the connection and then stays silent.
 func TestSilentServer(t *testing.T) {
 	l := listen(t)
 	accepted := make(chan struct{})

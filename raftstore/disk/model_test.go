@@ -26,7 +26,7 @@ type history struct {
 	volume ident.VolumeID
 	rng    *rand.Rand
 	points []*moment
-	head   int // index of what Newest returns; -1: nothing yet
+	head   int // index of the point that Newest returns; -1 for none
 }
 
 // moment is one point of a history.
@@ -138,7 +138,7 @@ func (m *moment) Blocks(first uint64, out []BlockInfo) error {
 
 // platter is a Backing in memory that can lose what was not synced.
 type platter struct {
-	step func() // called before each operation that changes something
+	step func() // called before each modifying operation
 
 	mu      sync.Mutex
 	created bool
@@ -146,7 +146,7 @@ type platter struct {
 	synced  []byte
 	dirty   map[int]bool // sectors written since the last Sync
 	used    bool
-	fail    int // the write with this number from now on fails; 0: none
+	fail    int // the nth write from now fails; 0 for none
 	device  string
 }
 
@@ -237,7 +237,7 @@ func (p *platter) Data(r target.Range, f func(target.Range) error) error {
 	return f(r)
 }
 
-// crash returns what is left after a power loss: what was synced, and any part of the sectors written since.
+// crash returns the state after a power loss: the synced data, and any subset of the sectors written since.
 func (p *platter) crash(rng *rand.Rand) *platter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -259,7 +259,7 @@ func newPlatter() *platter {
 	return &platter{step: func() {}, dirty: map[int]bool{}}
 }
 
-// rig is a disk with everything around it.
+// rig is a disk with its test fixtures.
 type rig struct {
 	tb   testing.TB
 	h    *history
@@ -293,7 +293,7 @@ func (r *rig) follow() {
 	}
 }
 
-// refuses follows and expects an error of the kind.
+// refuses calls Follow and expects the error want.
 func (r *rig) refuses(want error) error {
 	r.tb.Helper()
 	err := r.Follow(context.Background(), r.h)
@@ -310,7 +310,7 @@ func (r *rig) close() {
 	}
 }
 
-// shows checks that the disk says that it shows m, and does.
+// shows checks that both the disk's status and its content match m.
 func (r *rig) shows(m *moment) {
 	r.tb.Helper()
 	s := r.Status()

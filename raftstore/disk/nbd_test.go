@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// serveQcow2 has qemu-nbd serve a new qcow2 image of size bytes and returns its address and how to stop it.
+// serveQcow2 serves a qcow2 image with qemu-nbd, creating it if size is positive. It returns a function that stops the server.
 func serveQcow2(t *testing.T, image string, size int, port int) (stop func()) {
 	t.Helper()
 	if size > 0 {
@@ -50,7 +50,7 @@ func freePort(t *testing.T) int {
 	return int(netip.MustParseAddrPort(testenv.Address(t)).Port())
 }
 
-// TestQcow2 has a disk served by qemu-nbd follow a volume, through a restart of qemu-nbd.
+// TestQcow2 keeps a standby disk served by qemu-nbd up to date across a restart of qemu-nbd.
 func TestQcow2(t *testing.T) {
 	testenv.Need(t, "qemu-nbd", "qemu-img")
 	const size = 1 << 20

@@ -12,10 +12,10 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// filled returns content of so many blocks, none of them zero.
+// filled returns content with the given number of non-zero blocks.
 func (h *history) filled(blocks int) []byte { return h.random(blocks * leaf.BlockSize) }
 
-// changedAt returns content with other bytes in the blocks.
+// changedAt returns a copy of content with new data in the given blocks.
 func (h *history) changedAt(content []byte, blocks ...int) []byte {
 	c := bytes.Clone(content)
 	for _, b := range blocks {
@@ -24,7 +24,7 @@ func (h *history) changedAt(content []byte, blocks ...int) []byte {
 	return c
 }
 
-// TestBridges: blocks that change are written together with the few between them, and these are checked like all that is written.
+// Changed blocks are written together with short gaps between them, and the gaps are checked like all written blocks.
 func TestBridges(t *testing.T) {
 	h := newHistory(21)
 	p := newPlatter()
@@ -40,8 +40,8 @@ func TestBridges(t *testing.T) {
 	h.add(h.changedAt(content, 10, 12, 17, 23, 255, 257, 500, 502, 700))
 	r.follow()
 	r.shows(h.points[1])
-	// 10 to 17, 23, 255 to 257, 500, 502 (a hole lies between them), 700; the classes of blocks 12, 500 and 700 are of metadata, which
-	// goes first; Grow, Sync
+	// Six runs: 10 to 17, 23, 255 to 257, 500, 502 (a hole separates these two) and 700. Three metadata blocks, which go first: 12, 500 and
+	// 700. Then Grow and Sync.
 	if want := 6 + 3 + 2; writes != want {
 		t.Errorf("%d operations, want %d", writes, want)
 	}
@@ -55,7 +55,7 @@ func TestBridges(t *testing.T) {
 	}
 }
 
-// TestBridgeThatMoves: a block between others that is not any more what it was when it was checked comes from the store.
+// A gap block that has changed on the disk since it was checked is fetched from the store.
 func TestBridgeThatMoves(t *testing.T) {
 	h := newHistory(22)
 	p := newPlatter()
@@ -74,7 +74,7 @@ func TestBridgeThatMoves(t *testing.T) {
 	r.shows(h.points[1])
 }
 
-// TestRunsBefore divides random sets at random blocks.
+// TestRunsBefore splits random sets at random blocks.
 func TestRunsBefore(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
@@ -101,8 +101,8 @@ func TestRunsBefore(t *testing.T) {
 	}
 }
 
-// TestMetadataIsWrittenFirst looks at the disk before each operation of an apply: as long as a block with metadata of a file system is as it
-// was, so are all others.
+// TestMetadataIsWrittenFirst inspects the disk before each operation of an apply. No other block may change until all file system metadata
+// blocks are written.
 func TestMetadataIsWrittenFirst(t *testing.T) {
 	h := newHistory(23)
 	p := newPlatter()

@@ -17,14 +17,14 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// tamper changes blocks of the disk behind its back.
+// tamper changes blocks of the disk, bypassing the Disk.
 func (r *rig) tamper(blocks ...int) {
 	for _, b := range blocks {
 		r.p.content[b*leaf.BlockSize+7] ^= 0x55
 	}
 }
 
-// TestConflict is G7: a disk that was written to is noticed before a delta builds on it.
+// TestConflict checks G7: a foreign write to a disk is detected before a delta is applied on top of it.
 func TestConflict(t *testing.T) {
 	for _, policy := range []Policy{Refuse, Resync, Overwrite} {
 		t.Run(string(policy), func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestConflict(t *testing.T) {
 			}
 			r.close()
 			r.open()
-			r.refuses(ErrConflict) // it is remembered
+			r.refuses(ErrConflict) // the conflict is remembered
 			if s := r.Status(); len(s.Conflicts) != 1 || s.Conflicts[0] != want[0] {
 				t.Fatalf("status after a restart %+v", s)
 			}
@@ -70,7 +70,7 @@ func TestConflict(t *testing.T) {
 	}
 }
 
-// checkSaved checks that overwrite, and only overwrite, has kept what it replaced.
+// checkSaved checks that the replaced data was saved under the overwrite policy, and only then.
 func checkSaved(t *testing.T, mem vfs.FS, policy Policy, base *moment) {
 	t.Helper()
 	names, err := mem.List("/")
@@ -155,8 +155,7 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// TestRemovedFile: the file of a disk is removed, and its sidecar is not. What is made in its place shows nothing, also
-// after a crash that left it empty.
+// A disk's file is removed but its sidecar remains. The new file is not taken to hold any point, even after a crash that left it empty.
 func TestRemovedFile(t *testing.T) {
 	for _, created := range []bool{true, false} {
 		h := newHistory(13)
@@ -173,8 +172,7 @@ func TestRemovedFile(t *testing.T) {
 	}
 }
 
-// TestAddedAnew: a disk is let go, a guest runs on it, and it is added anew. What the guest wrote is noticed where no delta
-// looks, too.
+// A disk is detached, used by a guest, and added again. The guest's writes are detected even in ranges that no delta touches.
 func TestAddedAnew(t *testing.T) {
 	for _, c := range []struct {
 		written bool

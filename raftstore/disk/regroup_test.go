@@ -39,7 +39,7 @@ func TestRegroupCrashAtEveryStep(t *testing.T) {
 	}
 }
 
-// A device has no stamp, and the point that it shows is gone: a foreign write is noticed all the same (G7).
+// A foreign write is detected even if the device has no stamp and its point has been deleted (G7).
 func TestRegroupNoticesForeignWrite(t *testing.T) {
 	fs, p := durabletest.New(t, 1), newPlatter()
 	h := movedOn(t, p, fs)
