@@ -20,11 +20,18 @@ import (
 const jsonScript = "testdata/json/walk.txtar"
 
 // TestEveryCommandPrintsJSON runs each command that accepts --json against real daemons.
+//
+//weir:full-only
+//weir:no-race
 func TestEveryCommandPrintsJSON(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "qemu-io")
 	p := scriptParams()
 	p.Files, p.ContinueOnError = []string{jsonScript}, true
-	p.Cmds["json"], p.Cmds["jsonerror"], p.Cmds["field"] = printsJSON, printsJSONError, jsonField
+	p.Cmds["jsonerror"], p.Cmds["field"] = printsJSONError, jsonField
+	p.Cmds["json"] = func(ts *testscript.TestScript, neg bool, args []string) {
+		testenv.Progress(t, "weir %s", args[0])
+		printsJSON(ts, neg, args)
+	}
 	testscript.Run(t, p)
 }
 
