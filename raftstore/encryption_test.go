@@ -18,9 +18,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestEncryptedCluster has two of three nodes encrypt, each with a key file of its own: content and disks are as
-// without, none of it is readable in their folders, one that comes back with the wrong key is refused by group and key
-// and takes no harm, and keys are rotated while it is down.
+// TestEncryptedCluster encrypts on two of three nodes, each with its own key file. Content and disks are unaffected, and no content is
+// readable in those nodes' directories. A node restarted with the wrong key fails without damage, naming the group and key. Keys are
+// rotated while it is down.
 func TestEncryptedCluster(t *testing.T) {
 	c := newTestCluster(t)
 	c.real = true

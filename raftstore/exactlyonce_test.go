@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// waypoint is a step of an epoch's way, at the gateway or at a node.
+// waypoint is a step in an epoch's processing, at the gateway or at a node.
 type waypoint struct {
 	gateway gatewaytest.Step
 	node    fault.Step
@@ -28,7 +28,7 @@ type waypoint struct {
 
 func (p waypoint) String() string { return string(p.gateway) + string(p.node) }
 
-// way is an epoch's way, in order.
+// way lists the steps of an epoch's processing in order.
 var way = []waypoint{
 	{gateway: gatewaytest.Seal},
 	{gateway: gatewaytest.Package},
@@ -46,13 +46,12 @@ var way = []waypoint{
 	{gateway: gatewaytest.Destage},
 }
 
-// errDies is the gateway's death at a step of its own.
+// errDies simulates the gateway's death at one of its own steps.
 var errDies = errors.New("the gateway dies here")
 
-// TestExactlyOnceWalk crosses each step of an epoch's way, from the seal to the destage, with the death of the gateway,
-// the leader and a follower: there is one more point each time, on top of the one before, and its content is what was
-// written, on every node. The nodes die at every fourth step, by the seed, and at each when WEIR_SOAK is set;
-// TestCommitWalk has their deaths at their own steps.
+// TestExactlyOnceWalk kills the gateway, the leader and a follower at each step of an epoch, from seal to destage. Each time exactly one
+// point is added after the previous one, with the written content on every node. Nodes die at every fourth step, chosen by the seed, or at
+// every step if WEIR_SOAK is set. TestCommitWalk kills them at their own steps.
 func TestExactlyOnceWalk(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -69,7 +68,7 @@ func TestExactlyOnceWalk(t *testing.T) {
 	}
 }
 
-// walk is a cluster, a gateway and what has been written.
+// walk holds a cluster, a gateway and the written content.
 type walk struct {
 	t       *testing.T
 	cluster *testCluster
@@ -77,7 +76,7 @@ type walk struct {
 	gateway *gatewaytest.Gateway
 	rng     *rand.Rand
 	want    []byte
-	points  []ident.Point // as the gateway learned of them
+	points  []ident.Point // in the order that the gateway learned of them
 }
 
 const walkVolume = 1 << 20 // bytes
@@ -97,7 +96,7 @@ func newWalk(t *testing.T, seed uint64) *walk {
 	return w
 }
 
-// write changes so much of the volume that its pack does not fit into the commit.
+// write changes enough of the volume that its pack cannot be inlined in the commit.
 func (w *walk) write() {
 	p := make([]byte, 280<<10)
 	for i := range p {
@@ -108,7 +107,7 @@ func (w *walk) write() {
 	w.gateway.Write(p, off)
 }
 
-// epoch writes, lets one die at a step of the epoch's way, and checks how it ends.
+// epoch writes, kills one participant at a step, and checks the outcome.
 func (w *walk) epoch(at waypoint, dies string) {
 	w.write()
 	reached, gone := make(chan struct{}), make(chan struct{})
@@ -139,7 +138,7 @@ func (w *walk) epoch(at waypoint, dies string) {
 	w.check()
 }
 
-// victim is the node that dies, "" for the gateway.
+// victim returns the node to kill, or "" for the gateway.
 func (w *walk) victim(dies string) string {
 	switch dies {
 	case "leader":
@@ -150,7 +149,7 @@ func (w *walk) victim(dies string) string {
 	return ""
 }
 
-// arm makes reached be closed at the step. Who dies there does not go on; others wait until it is gone.
+// arm closes reached at the step. The victim stops there, and others wait until it is gone.
 func (w *walk) arm(at waypoint, dies, victim string, reached, gone chan struct{}) {
 	if at.gateway != "" {
 		w.gateway.Arm(at.gateway, func() error {
@@ -188,14 +187,14 @@ func (w *walk) arm(at waypoint, dies, victim string, reached, gone chan struct{}
 	w.cluster.faults = faults
 }
 
-// balanced waits for the commit of what was written.
+// balanced waits until the written data is committed.
 func (w *walk) balanced() {
 	if p := w.gateway.Commit(); len(w.points) == 0 || w.points[len(w.points)-1] != p {
 		w.points = append(w.points, p)
 	}
 }
 
-// check holds the cluster's points to what the gateway learned of, and every node's content to what was written.
+// check compares the cluster's points with those the gateway knows, and every node's content with the written data.
 func (w *walk) check() {
 	w.t.Helper()
 	copy(w.reader.now, w.want)

@@ -22,7 +22,7 @@ func (w *writer) explain(n *Node, q *rpc.ExplainPointRequest) (*rpc.ExplainPoint
 	return r, rpc.FromStatus(err)
 }
 
-// sameChanges holds an explanation against what is different between two contents, in blocks.
+// sameChanges compares an explanation with the blocks that differ between two contents.
 func (w *writer) sameChanges(r *rpc.ExplainPointReply, before, now []byte) {
 	w.t.Helper()
 	got := make([]bool, len(now)/4096)
@@ -79,7 +79,7 @@ func TestExplainPoint(t *testing.T) {
 	q.Point, q.Since = q.Since, q.Point
 	_, err := w.explain(c.nodes[c.follower()], q)
 	wantErr(t, err, rpc.ErrBadRequest)
-	// Without the point between, what both epochs changed is told, and that it is.
+	// Once the point in between is deleted, the explanation covers both epochs and says so.
 	if _, err := rpc.NewProviderClient(w.cl).DeletePoints(w.ctx(), &rpc.DeletePointsRequest{Points: []*rpc.Point{rpc.FromPoint(points[1])}}); err != nil {
 		t.Fatal(err)
 	}

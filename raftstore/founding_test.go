@@ -11,8 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/internal/store"
 )
 
-// Power went while a cluster was being founded, when the first term was stored and its members were not: the next start
-// founds it.
+// Power was lost during bootstrap, after the first term was stored but before the members were. The next start bootstraps the cluster.
 func TestFoundingCutOff(t *testing.T) {
 	c := newTestCluster(t)
 	dir := filepath.Join(c.dir, "n1", "raft", "log")

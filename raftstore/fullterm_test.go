@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// While a term waits for room, Raft answers no call. The node ends all the same, refuses those calls, and has done nothing in that term.
+// While storing a term waits for disk space, Raft answers no call. The node still shuts down, fails those calls, and has done nothing in
+// that term.
 //
 //weir:race
 func TestCloseWhileATermWaitsForRoom(t *testing.T) {
@@ -56,7 +57,7 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 				"transfer": func() error { return n.raft.TransferLead(raft.Server{ID: "n1"}) },
 			} {
 				begun.Add(1)
-				n.wg.Go(func() { // Close waits for it before it turns to Raft, as for a gateway's call
+				n.wg.Go(func() { // Close waits for this, as for a gateway's call, before it stops Raft
 					begun.Done()
 					if err := call(); !errors.Is(err, raft.ErrRaftShutdown) && !errors.Is(err, raft.ErrNotLeader) && !errors.As(err, new(*rpc.NotLeader)) {
 						t.Errorf("%s: %v", what, err)

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRecoverForgetsNothing recovers a node that stands alone, whose group has a rule, a quota and a name that was given later. With Raft's
-// folder or without it, all of them are there again. Where nobody has noted them, as with the folder of an older build, every point stays.
+// TestRecoverForgetsNothing recovers a single node whose group has a retention rule, a quota and a name assigned later. All are restored,
+// with or without the Raft directory. If they were never recorded, as with an older build, every point is kept.
 func TestRecoverForgetsNothing(t *testing.T) {
 	const quota, points = 1 << 40, 35
 	rule := meta.Rule{Last: 500, Daily: 7}
@@ -52,7 +52,7 @@ func TestRecoverForgetsNothing(t *testing.T) {
 					t.Fatal(err, r.Err)
 				}
 			}
-			c.stop("n1") // at once: the notes are not due yet
+			c.stop("n1") // at once, before the notes are due to be written
 			for _, f := range lost.files {
 				if err := os.RemoveAll(filepath.Join(c.dir, "n1", f)); err != nil {
 					t.Fatal(err)

@@ -16,10 +16,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A history of one group's metadata is linearizable: sessions, commits and reads by several gateways at once, while
-// leaders change and nodes restart, can be put into one order that explains every answer.
+// A group's metadata is linearizable: concurrent sessions, commits and reads by several gateways, during leader changes and node restarts,
+// have a sequential order that explains every response.
 
-// groupState is what the model keeps of the group.
+// groupState is the model's state of the group.
 type groupState struct {
 	term   uint64
 	head   ident.Point
@@ -42,7 +42,7 @@ type operation struct {
 }
 
 type answer struct {
-	unknown bool // no answer: it may have taken effect once, or not
+	unknown bool // no response: it took effect once or not at all
 	err     error
 	term    uint64
 	head    ident.Point
@@ -111,7 +111,7 @@ func (r *recorder) do(client int, op operation, f func() answer) answer {
 	a := f()
 	ret := time.Since(r.began).Nanoseconds()
 	if a.unknown && op.kind != opRead {
-		ret = int64(time.Hour) // it may take effect at any time yet
+		ret = int64(time.Hour) // it may still take effect at any later time
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,7 +128,7 @@ type rival struct {
 	rng *rand.Rand
 }
 
-// leaderCalls returns calls to the leader of this moment, tried once.
+// leaderCalls returns a client for the current leader that does not retry.
 func (v *rival) leaderCalls(nodes []*Node) (rpc.ProviderClient, *Node) {
 	for {
 		for _, n := range nodes {
@@ -143,7 +143,7 @@ func (v *rival) leaderCalls(nodes []*Node) (rpc.ProviderClient, *Node) {
 	}
 }
 
-// definite reports whether an error says that nothing was changed.
+// definite reports whether an error guarantees that nothing was changed.
 func definite(err error) bool {
 	return errors.Is(err, rpc.ErrStaleTerm) || errors.Is(err, rpc.ErrNotHead)
 }
@@ -181,7 +181,7 @@ func (v *rival) openOnce(ctx context.Context, calls rpc.ProviderClient) {
 func (v *rival) commitOnce(ctx context.Context, calls rpc.ProviderClient) {
 	v.end = v.head.End + ident.Seq(v.rng.IntN(5))
 	c := v.next("")
-	c.Name = "" // two rivals may make the same end, not the same commit
+	c.Name = "" // two rivals may use the same end, but not the same commit
 	c.Time = int64(v.n)
 	op := operation{kind: opCommit, term: v.term, prev: v.head, made: c.Point()}
 	a := v.r.do(v.n, op, func() answer {

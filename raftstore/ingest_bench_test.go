@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// nowhere takes packs over the same service as a node and keeps nothing.
+// nowhere accepts packs over the same service as a node and discards them.
 type nowhere struct{}
 
 func (nowhere) PutPack(context.Context, *rpc.PutPackRequest) (*rpc.PutPackReply, error) {
@@ -55,7 +55,7 @@ func (c *testCluster) serveNowhere(b *testing.B) *rpc.Client {
 	return cl
 }
 
-// spent is what the process has used of the processors so far.
+// spent returns the CPU time that the process has used so far.
 func spent(b *testing.B) time.Duration {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
@@ -64,16 +64,15 @@ func spent(b *testing.B) time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// Of each round of BenchmarkIngest.
+// Parameters of each round of BenchmarkIngest.
 const (
 	ingestPacks     = 32
 	ingestPackBytes = 4 << 20
 	ingestAtOnce    = 4
 )
 
-// BenchmarkIngest puts 128 MiB of packs, four at a time, to a server without a store and to a cluster of one or three nodes, in turn:
-// the part of the rate, and of the bytes for each second of processor time, that is left with the store. Client and nodes are in
-// one process.
+// BenchmarkIngest puts 128 MiB of packs, four at a time, alternately to a server without a store and to a cluster of one or three nodes. It
+// reports the cluster's throughput, and its bytes per CPU second, as a fraction of that server's. Client and nodes share one process.
 func BenchmarkIngest(b *testing.B) {
 	for _, nodes := range []int{1, 3} {
 		name := map[int]string{1: "one", 3: "three"}[nodes]
@@ -112,7 +111,7 @@ func benchIngest(b *testing.B, nodes int) {
 	b.ReportMetric(mib/passedCPU.Seconds(), "grpc-MiB/cpu-s")
 }
 
-// putAll puts packs and returns what that took, of time and of processor time.
+// putAll puts packs and returns the elapsed time and the CPU time.
 func putAll(b *testing.B, cl *rpc.Client, g *testGateway, packs []pack.Pack) (took, cpu time.Duration) {
 	b.Helper()
 	next := make(chan pack.Pack, len(packs))

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// stalled is a node's content that takes nothing in while it is stopped.
+// stalled is a node's content store that ingests nothing while it is stopped.
 type stalled struct {
 	store.Copies
 	mu      sync.Mutex
@@ -44,7 +44,7 @@ func (s *stalled) stop(yes bool) {
 	s.waiting = nil
 }
 
-// startStalling starts nodes whose content can be stopped.
+// startStalling starts nodes whose ingestion can be stopped.
 func startStalling(t *testing.T, nodes int) (*testCluster, map[string]*stalled) {
 	t.Helper()
 	c, contents := newTestCluster(t), make(map[string]*stalled)
@@ -63,8 +63,8 @@ func startStalling(t *testing.T, nodes int) (*testCluster, map[string]*stalled) 
 	return c, contents
 }
 
-// TestAutopilotLastCopy has a node die that alone has taken in the newest point. It may come back, so the autopilot leaves
-// it a member until another one has what it holds.
+// TestAutopilotLastCopy stops the only node that has ingested the newest point. It may come back, so the autopilot keeps it as a member
+// until another node has its data.
 func TestAutopilotLastCopy(t *testing.T) {
 	c, contents := startStalling(t, 5)
 	g := c.gateway()

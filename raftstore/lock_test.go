@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestLockHoldsAgainstTheGateway makes each call by which a gateway could lose a point, with a leader that did not set the lock.
+// TestLockHoldsAgainstTheGateway tries each call with which a gateway could destroy a point, under a leader that did not set the lock.
 //
 //weir:race
 func TestLockHoldsAgainstTheGateway(t *testing.T) {
@@ -56,7 +56,7 @@ func TestLockHoldsAgainstTheGateway(t *testing.T) {
 	}
 }
 
-// TestLockRoom: of 8 MiB that do not compress, 1 MiB is replaced in half a day. Then the node's clock jumps by a year.
+// TestLockRoom replaces 1 MiB of 8 MiB of incompressible data in half a day. Then the node's clock jumps by a year.
 func TestLockRoom(t *testing.T) {
 	const mib = 1 << 20
 	c := newTestCluster(t)

@@ -12,8 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestLostRing: a node whose key ring is gone does not begin a new one beside packs that only the old one opens. With the
-// ring it goes on where it was.
+// A node that has lost its key ring does not create a new one while it has packs that need the old one. With the ring restored it resumes.
 func TestLostRing(t *testing.T) {
 	c := newTestCluster(t)
 	c.real = true

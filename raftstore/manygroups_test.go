@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// idleGroups gives the gateway so many more groups, each with a point and a pin.
+// idleGroups adds count groups to the gateway, each with a point and a pin.
 func idleGroups(t testing.TB, like *testGateway, count int) (groups []*testGateway) {
 	var wg sync.WaitGroup
 	for range count {
@@ -42,14 +42,14 @@ func idleGroups(t testing.TB, like *testGateway, count int) (groups []*testGatew
 	return groups
 }
 
-// awaitIdle returns when all points are taken in and released.
+// awaitIdle waits until all points are ingested and released.
 func awaitIdle(t testing.TB, n *Node) {
 	testenv.Until(t, "all groups are idle", func() bool {
 		return !slices.ContainsFunc(consensus.View(n.raft, (*meta.State).Groups), func(g meta.Group) bool { return g.Released < g.Number })
 	})
 }
 
-// weighed notes the size of the last answer.
+// weighed records the size of the last response.
 type weighed struct {
 	*rpc.Client
 	bytes int
@@ -61,8 +61,8 @@ func (w *weighed) Invoke(ctx context.Context, method string, q, reply any, opts 
 	return err
 }
 
-// 200 groups with a disk and a pin each fit every answer. While they are idle they are in no entry of Raft, and in no status that a
-// gateway watches.
+// With 200 groups that each have a disk and a pin, every response stays within its size limit. Idle groups appear in no Raft entry and in
+// no status that a gateway watches.
 func TestManyGroups(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
@@ -121,7 +121,7 @@ func TestManyGroups(t *testing.T) {
 	}
 }
 
-// BenchmarkIdleGroups is the processor time of a node and a gateway that watches its status: in a second without commits, and for a commit.
+// BenchmarkIdleGroups measures the CPU time of a node and a gateway that watches its status, per idle second and per commit.
 func BenchmarkIdleGroups(b *testing.B) {
 	for _, count := range []int{1, 200} {
 		b.Run(strconv.Itoa(count), func(b *testing.B) {

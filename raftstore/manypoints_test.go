@@ -26,7 +26,7 @@ import (
 
 var pointsFlag = flag.Int("points", 150, "points of 256 volumes that TestManyPoints makes")
 
-// everyCall returns the calls of all services that a node answers.
+// everyCall returns the methods of all services that a node offers.
 func everyCall() (calls []protoreflect.MethodDescriptor) {
 	protoregistry.GlobalFiles.RangeFilesByPackage("weir.v1", func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
@@ -40,7 +40,7 @@ func everyCall() (calls []protoreflect.MethodDescriptor) {
 	return calls
 }
 
-// listsOf returns the lists and maps of a message, however deep they lie.
+// listsOf returns the list and map fields of a message, at any depth.
 func listsOf(m protoreflect.MessageDescriptor) (lists []protoreflect.FieldDescriptor) {
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
@@ -68,8 +68,8 @@ func TestEveryListHasALimit(t *testing.T) {
 	}
 }
 
-// A node with very many points of 256 volumes lists, opens and deletes them, starts again, and takes a shorter retention rule. No answer of any
-// call is above 1 MiB.
+// A node with very many points of 256 volumes lists, opens and deletes them, restarts, and applies a shorter retention rule. No response
+// exceeds 1 MiB.
 func TestManyPoints(t *testing.T) {
 	c := startRealCluster(t, 1)
 	g, points := c.gateway(), *pointsFlag
@@ -122,7 +122,7 @@ func TestManyPoints(t *testing.T) {
 	took("down to 24, and the next one taken in")
 }
 
-// growVolumes returns a function that commits points of 256 volumes, of which each point makes one larger, and waits until n1 has taken them in.
+// growVolumes returns a function that commits points of 256 volumes, each growing one volume, and waits until n1 has ingested them.
 func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) {
 	volumes := manyVolumes()
 	g.volume = volumes[0].Volume
@@ -137,7 +137,7 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 			whole, cmd := commit.Encode(), &meta.DeltaCommit{}
 			cmd.Commit, before = meta.Commit{Group: g.group, Term: g.term, Data: chain.Delta(whole, before)}, whole
 			applied := n.raft.Core().Apply(meta.Encode(cmd), 0)
-			if i%256 != 0 && i != points { // many are under way at a time, as no gateway has them
+			if i%256 != 0 && i != points { // keep many in flight, more than a gateway would
 				continue
 			}
 			if err := applied.Error(); err != nil {
@@ -156,7 +156,7 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 	}
 }
 
-// askEverything makes every call whose answer has a list, about the group, its head and a volume, in the first role that may.
+// askEverything makes every call whose response has a list, for the group, its head and a volume, using the first role that is allowed.
 func askEverything(t *testing.T, c *testCluster, g *testGateway) {
 	known := map[string]protoreflect.Value{
 		"group bytes": protoreflect.ValueOf(g.group.UUID[:]), "volume bytes": protoreflect.ValueOf(g.volume.UUID[:]), "term uint64": protoreflect.ValueOf(g.term),
@@ -166,7 +166,7 @@ func askEverything(t *testing.T, c *testCluster, g *testGateway) {
 		"known_head message": protoreflect.ValueOf(rpc.FromPoint(g.head).ProtoReflect()),
 	}
 	clients := []*rpc.Client{g.cl, c.clientAs(c.nodes["n1"].opt.TLS)}
-	var refused []protoreflect.Name // they want a disk, a clone, a token or a pack
+	var refused []protoreflect.Name // calls that need a disk, a clone, a token or a pack
 	answered, largest := 0, 0
 	for _, call := range everyCall() {
 		if len(listsOf(call.Output())) == 0 {
@@ -202,7 +202,7 @@ func askEverything(t *testing.T, c *testCluster, g *testGateway) {
 	}
 }
 
-// processorTime returns a function that logs what the process has used since its last call.
+// processorTime returns a function that logs the CPU time used since its last call, and the heap size.
 func processorTime(t *testing.T) func(what string) {
 	last := processorUsed(t)
 	return func(what string) {

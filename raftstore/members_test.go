@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestTransfer hands the lead on, to a named node and to any, under a gateway that commits.
+// TestTransfer transfers leadership to a named node and to any node, while a gateway commits.
 func TestTransfer(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
@@ -25,7 +25,7 @@ func TestTransfer(t *testing.T) {
 		to = c.follower()
 		r, err := calls.Transfer(t.Context(), &rpc.TransferRequest{Name: to})
 		if err != nil && strings.Contains(err.Error(), "an attempt to pass the lead to it is not answered") {
-			return false // a busy machine: it took longer than Raft waits, and another one is asked
+			return false // on a busy machine Raft timed out; try another node
 		}
 		if err != nil || r.GetLeader() != to {
 			t.Fatalf("transfer to %s: %v, %v", to, r.GetLeader(), err)
@@ -55,15 +55,15 @@ func TestTransfer(t *testing.T) {
 	wantErr(t, err, rpc.ErrInUse)
 }
 
-// idOf is the server ID of a node, alive or not.
+// idOf returns the server ID of a node, running or not.
 func (c *testCluster) idOf(name string) string {
 	c.t.Helper()
 	node, _ := consensus.Try(c.nodes[c.leader()].raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(name) })
 	return node.ID
 }
 
-// TestReplace takes a dead node out of four by one call: what it held moves to the fourth, with its content. A machine of
-// the same name and an empty disk comes back and takes in groups again.
+// TestReplace removes a dead node out of four with one call, and its groups move with their content to the fourth node. A machine with the
+// same name and an empty disk then joins and receives groups again.
 func TestReplace(t *testing.T) {
 	c := startRealCluster(t, 4)
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
@@ -98,7 +98,7 @@ func TestReplace(t *testing.T) {
 		now, joining := c.replicas(w.group)
 		return len(joining) == 0 && slices.Equal(now, before)
 	})
-	w.sameOn(c, w.epoch(""), before...) // the fourth node leaves the group: what it still takes in is left to chance
+	w.sameOn(c, w.epoch(""), before...) // the fourth node leaves the group, so it may or may not ingest more
 }
 
 // balanced waits until all groups are on the nodes on which they should be.
@@ -116,8 +116,8 @@ func (c *testCluster) placement() map[ident.GroupID][]string {
 	return out
 }
 
-// TestRebalance adds a fifth node to four that hold sixteen groups, and takes another away: only groups that the new node
-// wins, or the old one had, move, and by that node alone.
+// TestRebalance adds a fifth node to four that hold sixteen groups, and removes another. Only groups that the new node wins or the removed
+// node had are moved, and only that replica changes.
 func TestRebalance(t *testing.T) {
 	c := startRealCluster(t, 4)
 	const groups = 16
@@ -167,8 +167,7 @@ func TestRebalance(t *testing.T) {
 	}
 }
 
-// TestAutopilot has the leader remove a dead node by itself once that is switched on and the node has been silent for the
-// grace time, which is taken as over here.
+// With the autopilot enabled, the leader removes a node that has been unreachable for the grace period. The test skips that period.
 func TestAutopilot(t *testing.T) {
 	c := startCluster(t, 4)
 	g := c.gateway()
@@ -210,13 +209,13 @@ func TestAutopilot(t *testing.T) {
 	}
 }
 
-// operatorCalls are the calls of an operator.
+// operatorCalls returns a client with an operator's certificate.
 func (c *testCluster) operatorCalls() rpc.ClusterClient {
 	c.t.Helper()
 	return rpc.NewClusterClient(c.operator())
 }
 
-// TestReplaceUnasked has a leader that has not asked anybody yet leave a node alone that answers.
+// A leader that has not polled any node yet still refuses to replace a reachable one.
 func TestReplaceUnasked(t *testing.T) {
 	c := startCluster(t, 3)
 	n, alive := c.nodes[c.leader()], c.follower()

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// replicas returns which nodes count for a group, sorted, and which join it.
+// replicas returns a group's sorted replicas, and the nodes that are joining it.
 func (c *testCluster) replicas(g ident.GroupID) (replicas, joining []string) {
 	c.t.Helper()
 	n := c.nodes[c.leader()]
@@ -29,8 +29,7 @@ func (c *testCluster) replicas(g ident.GroupID) (replicas, joining []string) {
 	return slices.Sorted(slices.Values(info.Replicas)), info.Joining
 }
 
-// TestGrow begins with one node and adds two: the group moves on to all three, with its content, and survives the loss
-// of the first.
+// TestGrow starts with one node and adds two. The group and its content spread to all three, and survive the loss of the first.
 func TestGrow(t *testing.T) {
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
@@ -47,12 +46,12 @@ func TestGrow(t *testing.T) {
 	})
 	w.sameEverywhere(c, head)
 	c.stop("n1")
-	w.cl = c.client() // the gateway is told of the new nodes
+	w.cl = c.client() // give the gateway the new nodes' addresses
 	head = w.epoch("")
 	w.sameEverywhere(c, head)
 }
 
-// TestRemoveLastVoter: the only voter stays, and leads on.
+// The only voter cannot be removed, and remains the leader.
 func TestRemoveLastVoter(t *testing.T) {
 	c := startRealCluster(t, 1)
 	n := c.nodes[c.leader()]
@@ -103,7 +102,7 @@ func TestNewAddress(t *testing.T) {
 		c.stop(moved)
 		delete(c.addrs, moved)
 		if n == 1 {
-			c.addrs["unused"] = "127.0.0.1:1" // so that the node founds nothing anew
+			c.addrs["unused"] = "127.0.0.1:1" // so that the node does not bootstrap again
 			opt := c.options(moved)
 			opt.Join = nil
 			c.openWith(moved, opt)
@@ -129,7 +128,7 @@ func TestNewAddress(t *testing.T) {
 	}
 }
 
-// TestFoldersAreNotMixed opens folders that belong to others.
+// A node refuses to open a directory that is in use or belongs to another node.
 func TestFoldersAreNotMixed(t *testing.T) {
 	c := startCluster(t, 1)
 	opt := c.options("n1")
@@ -163,7 +162,7 @@ func TestFoldersAreNotMixed(t *testing.T) {
 	c.start("n1")
 }
 
-// TestLeaderIsQuick holds a node alone to its promise: it leads at once, not after an election's wait.
+// A single node becomes the leader at once, without waiting for an election timeout.
 func TestLeaderIsQuick(t *testing.T) {
 	began := time.Now()
 	c := startCluster(t, 1)
@@ -176,7 +175,7 @@ func TestLeaderIsQuick(t *testing.T) {
 	t.Logf("leading again after %v", time.Since(began))
 }
 
-// TestSnapshotTravels has a new node start from a Raft snapshot, the log before it gone.
+// A new node starts from a Raft snapshot after the earlier log was truncated.
 func TestSnapshotTravels(t *testing.T) {
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// admitting starts nodes of which those in signers have the authority's key.
+// admitting starts nodes that accept join tokens. Those in signers have the CA key.
 func admitting(t *testing.T, n int, signers ...string) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
@@ -36,7 +36,7 @@ func (c *testCluster) token(role, name string, life time.Duration) enroll.Token 
 	return token
 }
 
-// endedToken is a token of some time ago.
+// endedToken returns an expired token.
 func (c *testCluster) endedToken() enroll.Token {
 	c.t.Helper()
 	token, err := enroll.NewToken("node", c.ca.Cert.Raw, []string{c.addrs[c.leader()]})
@@ -51,7 +51,7 @@ func (c *testCluster) endedToken() enroll.Token {
 	return token
 }
 
-// entered is the TLS configuration of a machine that has entered.
+// entered returns the TLS configuration of a machine that has joined.
 func (c *testCluster) entered(r *enroll.Reply, key *ecdsa.PrivateKey) *tls.Config {
 	c.t.Helper()
 	cert, err := x509.ParseCertificate(r.Certificate)
@@ -63,8 +63,8 @@ func (c *testCluster) entered(r *enroll.Reply, key *ecdsa.PrivateKey) *tls.Confi
 	return conf
 }
 
-// TestEnter lets a node and a gateway enter by token, through a follower, while only another follower has the
-// authority's key: the node becomes a member, the gateway commits.
+// TestEnter joins a node and a gateway by token through a follower, while only another follower has the CA key. The node becomes a member,
+// and the gateway commits.
 func TestEnter(t *testing.T) {
 	c := admitting(t, 3, "n2")
 	token := c.token("node", "", time.Minute)
@@ -98,7 +98,7 @@ func TestEnter(t *testing.T) {
 	g.commit("")
 }
 
-// TestTokenIsRefused shows tokens that do not admit.
+// TestTokenIsRefused covers the tokens that must be rejected.
 func TestTokenIsRefused(t *testing.T) {
 	c := admitting(t, 1, "n1")
 	other := admitting(t, 1, "n1")
@@ -150,7 +150,7 @@ func TestTokenIsRefused(t *testing.T) {
 	}
 }
 
-// TestTokenOnce has many machines use one token at once: one enters.
+// When many machines use one token at once, exactly one joins.
 func TestTokenOnce(t *testing.T) {
 	c := admitting(t, 3, "n1", "n2", "n3")
 	token := c.token("gateway", "", time.Minute)
@@ -177,7 +177,7 @@ func TestTokenOnce(t *testing.T) {
 	}
 }
 
-// TestTokensNeedAnOperator: a gateway makes no tokens, and without the authority's key nobody enters.
+// A gateway cannot create tokens, and nobody can join if no node has the CA key.
 func TestTokensNeedAnOperator(t *testing.T) {
 	c := admitting(t, 1)
 	_, err := rpc.NewClusterClient(c.client()).AddToken(t.Context(), &rpc.AddTokenRequest{Role: "node", Ttl: int64(time.Minute)})
@@ -192,7 +192,7 @@ func TestTokensNeedAnOperator(t *testing.T) {
 	}
 }
 
-// TestSnapshotKeepsTokens restarts a node behind a Raft snapshot.
+// Tokens survive a restart from a Raft snapshot.
 func TestSnapshotKeepsTokens(t *testing.T) {
 	c := admitting(t, 1, "n1")
 	token := c.token("gateway", "", time.Minute)

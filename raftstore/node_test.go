@@ -61,7 +61,7 @@ func TestThreeNodes(t *testing.T) {
 	})
 }
 
-// The store is closed after Raft, and may propose until then: it is refused, and does not keep the node from ending.
+// The store is closed after Raft and may propose until then. Its proposals fail and do not block the node's shutdown.
 //
 //weir:race
 func TestProposalsWhileClosing(t *testing.T) {
@@ -102,7 +102,7 @@ func TestProposalsWhileClosing(t *testing.T) {
 	}
 }
 
-// A leader whose follower answers but stores nothing can not commit, and keeps its lease. It ends all the same.
+// A leader whose follower responds but stores nothing cannot commit, yet keeps its lease. It must still shut down.
 //
 //weir:race
 func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
@@ -113,8 +113,8 @@ func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
 		if delete(c.nodes, name); n == leader {
 			continue
 		}
-		defer func() { _ = n.Close() }()                                         // it fails on its folder
-		if err := os.RemoveAll(filepath.Join(c.dir, name, "raft")); err != nil { // its log gets no further segment
+		defer func() { _ = n.Close() }()                                         // fails because its directory is gone
+		if err := os.RemoveAll(filepath.Join(c.dir, name, "raft")); err != nil { // its log cannot create another segment
 			t.Fatal(err)
 		}
 	}

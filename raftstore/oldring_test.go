@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 )
 
-// TestOldRing: a node whose key ring was put back to an older state does not start and count packs as held that it can not
-// open. With the newest ring it goes on.
+// A node whose key ring was rolled back refuses to start, rather than count packs as held that it cannot decrypt. With the newest ring it
+// resumes.
 func TestOldRing(t *testing.T) {
 	c := newTestCluster(t)
 	file := keystest.File(t, "1")

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// TestLostIdentity has a node start whose node.json is missing, empty, or not its own: it is the node that it was, by what Raft's log
-// has, or it says what can be done.
+// TestLostIdentity starts a node whose node.json is missing, empty or foreign. The node recovers its identity from the Raft log, or says
+// what to do.
 func TestLostIdentity(t *testing.T) {
 	c := newTestCluster(t)
 	c.real = true
@@ -39,7 +39,7 @@ func TestLostIdentity(t *testing.T) {
 	}
 	c.stop("n1")
 
-	// As earlier builds leave it: nothing in Raft's log says who the node is.
+	// Earlier builds do not store the node's identity in the Raft log.
 	forget(t, c)
 	opt := c.options("n1")
 	opt.Bootstrap, opt.Listen = true, "127.0.0.1:0"
@@ -98,7 +98,7 @@ func TestLostIdentity(t *testing.T) {
 	w.sameEverywhere(c, w.epoch(""))
 }
 
-// forget takes the identity of n1 out of Raft's log.
+// forget removes the identity of n1 from the Raft log.
 func forget(t *testing.T, c *testCluster) {
 	t.Helper()
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: filepath.Join(c.dir, "n1", "raft", "log")})

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// listing are copies that remember which disks they were ever told to keep.
+// listing is a store.Copies that records every disk that it was ever told to keep.
 type listing struct {
 	store.Copies
 	mu   sync.Mutex
@@ -30,8 +30,8 @@ func (l *listing) SetDisks(specs []replica.DiskSpec) {
 	l.Copies.SetDisks(specs)
 }
 
-// TestDisksOfThePast has a node hear of a disk and, hundreds of entries later, that it was detached: since it has lost Raft's folder, and since
-// it was away meanwhile. It never follows that disk, whose guest may run.
+// A node replays the addition of a disk and, hundreds of entries later, its detachment, after losing its Raft directory or after being
+// down. It must never write to that disk, on which a guest may be running.
 func TestDisksOfThePast(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
@@ -78,8 +78,7 @@ func TestDisksOfThePast(t *testing.T) {
 	}
 }
 
-// TestLeftGroupIsForgotten has a node start that has a copy of a group which it left while it was stopped: the copy goes. One of a group that
-// the cluster does not know stays.
+// A restarted node deletes its copy of a group that it left while stopped. It keeps the copy of a group that the cluster does not know.
 func TestLeftGroupIsForgotten(t *testing.T) {
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 1<<20, 1)

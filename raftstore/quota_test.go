@@ -21,7 +21,7 @@ func (g *testGateway) setQuota(bytes uint64) {
 	}
 }
 
-// status returns what the cluster says of the group.
+// status returns the cluster's status of the group.
 func (g *testGateway) status() *rpc.GroupStatus {
 	g.t.Helper()
 	st, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), &rpc.StatusRequest{})
@@ -37,8 +37,8 @@ func (g *testGateway) status() *rpc.GroupStatus {
 	return nil
 }
 
-// balanced waits until every node has taken in the point, knows what the group holds and what its quota is, and returns the
-// least and the most that a node holds.
+// balanced waits until every node has ingested the point and knows the group's size and quota. It returns the smallest and largest size on
+// any node.
 func (w *writer) balanced(c *testCluster, p ident.Point, quota uint64) (least, most uint64) {
 	w.t.Helper()
 	least = ^uint64(0)
@@ -52,8 +52,8 @@ func (w *writer) balanced(c *testCluster, p ident.Point, quota uint64) (least, m
 	return least, most
 }
 
-// TestQuota fills a group up to its quota: its packs are refused and those of another group are not. It goes on when the quota is
-// raised, when points are deleted, and when a retention rule frees what it takes; a named point stays.
+// TestQuota fills a group to its quota. Its packs are refused, and those of another group are not. It resumes when the quota is raised,
+// when points are deleted, and when retention frees enough space. A snapshot is kept.
 func TestQuota(t *testing.T) {
 	c := startRealCluster(t, 3)
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
@@ -82,7 +82,7 @@ func TestQuota(t *testing.T) {
 	}
 	named := w.epoch("keep me")
 	for range 6 {
-		commit, packs := w.writeAt("", 0, 64<<12) // random, the same place: older points hold it alone
+		commit, packs := w.writeAt("", 0, 64<<12) // overwrite with random data, so only older points hold the old data
 		if _, err := w.send(commit, packs...); err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,7 @@ func TestQuota(t *testing.T) {
 		t.Errorf("%d points at the quota, want 7", n)
 	}
 
-	w.setQuota(most + 32<<12) // room for one more, that is half over it
+	w.setQuota(most + 32<<12) // admits one more epoch, which exceeds it by half
 	again()
 	w.balanced(c, w.head, most+32<<12)
 	again = refused()
@@ -114,7 +114,7 @@ func TestQuota(t *testing.T) {
 	}
 	again()
 
-	w.setQuota(1 << 19) // less than the points that are there, more than two of them
+	w.setQuota(1 << 19) // less than the existing points, more than two of them
 	w.balanced(c, w.head, 1<<19)
 	again = refused()
 	if _, err := rpc.NewPointsClient(w.cl).SetRule(w.ctx(), &rpc.SetRuleRequest{Group: w.group.UUID[:], Rule: &rpc.RetentionRule{Last: 1}}); err != nil {
@@ -129,7 +129,7 @@ func TestQuota(t *testing.T) {
 	}
 }
 
-// TestQuotaAfterRestart lets a node count again what it holds, and know the quota from its log.
+// After a restart, a node recounts its stored size and gets the quota from its log.
 func TestQuotaAfterRestart(t *testing.T) {
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
@@ -153,7 +153,7 @@ func TestQuotaAfterRestart(t *testing.T) {
 	w.sameEverywhere(c, commit.Point())
 }
 
-// TestQuotaTakesLevel refuses a quota while a member that answers would not know the command.
+// A quota is refused while a reachable member is too old to know the command.
 func TestQuotaTakesLevel(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()

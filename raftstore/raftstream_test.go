@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// halfSnapshot lets a peer begin to send the node a snapshot and go silent, and returns when the node waits for the rest.
+// halfSnapshot has a peer start sending a snapshot and then stall. It returns once the node is waiting for the rest.
 func halfSnapshot(t *testing.T, c *testCluster, n *Node) {
 	t.Helper()
 	stream := port.NewRaftStream(port.NewProtocolListener(&net.TCPAddr{}), n.opt.TLS, "127.0.0.1:1", port.RaftStallMax, nil) // only members speak Raft
@@ -61,7 +61,7 @@ func TestCloseInTheMiddleOfASnapshot(t *testing.T) {
 	}
 }
 
-// TestSilentSenderOfASnapshot has a node wait for the rest of a snapshot no longer than it must: it votes, and leads, again.
+// A node stops waiting for a stalled snapshot after a timeout, and then votes and leads again.
 func TestSilentSenderOfASnapshot(t *testing.T) {
 	c := newTestCluster(t)
 	opt := c.options("n1")

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// told waits until the bucket tells of the newest point of a group, and returns its number.
+// told waits until the bucket's manifest lists a group's newest point, and returns the point's number.
 func (c *testCluster) told(name string, g ident.GroupID) uint64 {
 	c.t.Helper()
 	var number uint64
@@ -31,14 +31,14 @@ func (c *testCluster) told(name string, g ident.GroupID) uint64 {
 	return number
 }
 
-// recover makes a cluster of what is left of a node.
+// recover rebuilds a cluster from a node's surviving data.
 func (c *testCluster) recover(name string, aside bool) (Recovered, error) {
 	opt := c.options(name)
 	opt.Listen = "127.0.0.1:0"
 	return Recover(c.t.Context(), opt, aside, func(int64, int64) {})
 }
 
-// reads compares every point that is kept with what it must be, and returns how many there are.
+// reads compares every retained point with its expected content, and returns the number of points.
 func (w *writer) reads(n *Node, kept map[ident.Point][]byte) int {
 	w.t.Helper()
 	all := consensus.View(n.raft, func(s *meta.State) []meta.Entry { return s.PointsOf(w.group).List(0) })
@@ -50,8 +50,8 @@ func (w *writer) reads(n *Node, kept map[ident.Point][]byte) int {
 	return len(all)
 }
 
-// TestRecover has a node that stands alone lose all that it has, with its content in the bucket of a real S3 server: all points of which
-// the bucket was told are there again, with their names, also where they are encrypted, and the gateway goes on.
+// TestRecover wipes a single node whose content is in a real S3 bucket. All points in the manifest are recovered with their names, with and
+// without encryption, and the gateway resumes.
 func TestRecover(t *testing.T) {
 	for _, sealed := range []bool{false, true} {
 		s := buckettest.StartServer(t)
@@ -118,8 +118,7 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestRecoverIsCutOff ends the recovery at each call to the bucket, one after the other, and begins it again: it always comes to
-// the same.
+// TestRecoverIsCutOff interrupts the recovery at each bucket call in turn and restarts it. The result is always the same.
 func TestRecoverIsCutOff(t *testing.T) {
 	mem := buckettest.New()
 	c := startBucketCluster(t, 1, mem, nil)
@@ -135,7 +134,7 @@ func TestRecoverIsCutOff(t *testing.T) {
 	c.stop("n1")
 	dir := filepath.Join(c.dir, "n1")
 	for k := 0; ; k++ {
-		if k%3 == 0 { // else on what the last one has left
+		if k%3 == 0 { // otherwise continue on the previous attempt's files
 			if err := os.RemoveAll(dir); err != nil {
 				t.Fatal(err)
 			}
@@ -163,8 +162,8 @@ func TestRecoverIsCutOff(t *testing.T) {
 	}
 }
 
-// TestLostAgreement has nodes that stand alone, with a bucket and without, lose Raft's folder: they do not found a new cluster, which would
-// delete everything, and are recovered with all their points.
+// A single node, with or without a bucket, loses its Raft directory. It must not bootstrap a new cluster, which would delete everything,
+// and is recovered with all its points.
 func TestLostAgreement(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		var c *testCluster
@@ -212,8 +211,7 @@ func TestLostAgreement(t *testing.T) {
 	}
 }
 
-// TestLostIndexWithBucket has a node that stands alone lose its index again and again while it takes points in and puts them into the
-// bucket: with its packs, all points are there again.
+// A single node repeatedly loses its index while it ingests points and uploads them. All points are recovered from its packs.
 func TestLostIndexWithBucket(t *testing.T) {
 	c := startBucketCluster(t, 1, buckettest.New(), func(b *Bucket) { b.LiftAfter = 50 * time.Millisecond })
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
@@ -224,7 +222,7 @@ func TestLostIndexWithBucket(t *testing.T) {
 		for range 1 + w.rng.IntN(12) {
 			p := w.epoch("")
 			kept[p] = bytes.Clone(w.now)
-			time.Sleep(time.Duration(w.rng.IntN(40)) * time.Millisecond) // so that the bucket has more or less of it
+			time.Sleep(time.Duration(w.rng.IntN(40)) * time.Millisecond) // vary how much has been uploaded
 		}
 		w.sameEverywhere(c, w.head)
 		c.stop("n1")

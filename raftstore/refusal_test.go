@@ -29,7 +29,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestStaleGatewayIsFenced is G5: after a takeover the earlier gateway changes nothing any more.
+// TestStaleGatewayIsFenced checks G5: after a takeover the previous gateway cannot change anything.
 //
 //weir:race
 func TestStaleGatewayIsFenced(t *testing.T) {
@@ -59,8 +59,8 @@ func TestStaleGatewayIsFenced(t *testing.T) {
 	}
 }
 
-// TestOnlyTheLeaderRefusesHistories: a node that was the leader, stood still and woke up knows of no later terms and points.
-// It sends a gateway on; the reasons that fence a gateway for good are given by a leader alone.
+// A former leader that was suspended knows nothing of later terms and points, so it must redirect a gateway. Only the leader returns the
+// errors that fence a gateway permanently.
 func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
@@ -83,7 +83,7 @@ func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	}
 }
 
-// heldCopies holds up what Raft agrees on, from the first point of a group on until it is released.
+// heldCopies blocks the application of Raft entries from a group's first point until it is released.
 type heldCopies struct {
 	store.Copies
 	group ident.GroupID
@@ -97,8 +97,8 @@ func (h *heldCopies) Advance(e replica.Entry) {
 	h.Copies.Advance(e)
 }
 
-// TestMissingMeansNotCommitted: a commit whose answer was lost is still under way when the gateway asks again, and no node
-// says any more that it has the pack. Told that it is missing, the gateway would package anew what is a point already.
+// A commit whose response was lost is still in flight when the gateway retries, and no node claims the pack any more. The pack must not be
+// reported missing, or the gateway would repackage an epoch that is already a point.
 func TestMissingMeansNotCommitted(t *testing.T) {
 	c := newTestCluster(t)
 	held := &heldCopies{group: ident.GroupID{UUID: ident.NewUUID()}, free: make(chan struct{})}
@@ -152,7 +152,7 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 	}
 }
 
-// TestCommitOnceAcrossLeaders repeats each commit while leaders come and go: each becomes one point.
+// TestCommitOnceAcrossLeaders repeats each commit during leader changes. Each becomes exactly one point.
 //
 //weir:race
 func TestCommitOnceAcrossLeaders(t *testing.T) {
@@ -250,7 +250,7 @@ func TestNodeOnlyCalls(t *testing.T) {
 	}
 }
 
-// TestBadInput sends what no client of ours would; each is refused by name and the node goes on.
+// TestBadInput sends malformed requests. Each is refused with the right error, and the node keeps running.
 //
 //weir:race
 func TestBadInput(t *testing.T) {
@@ -354,7 +354,7 @@ func TestBadInput(t *testing.T) {
 	g.commit("")
 }
 
-// TestRandomBytes throws rubbish at the port, before and after the handshake.
+// TestRandomBytes sends random bytes to the port, before and after the handshake.
 func TestRandomBytes(t *testing.T) {
 	c := startCluster(t, 1)
 	n := c.nodes["n1"]
@@ -387,7 +387,7 @@ func TestRandomBytes(t *testing.T) {
 	g.commit("")
 }
 
-// TestPanicIsContained checks that a fault inside a call ends that call only.
+// TestPanicIsContained checks that a panic inside a call fails only that call.
 func TestPanicIsContained(t *testing.T) {
 	c := startCluster(t, 1)
 	n := c.nodes["n1"]

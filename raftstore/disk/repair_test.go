@@ -17,8 +17,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRepair finds what somebody else has written to a disk, writes the point there again, keeps what was replaced, and has
-// the disk follow on: before anybody noticed, and when it is in conflict already.
+// Repair finds foreign writes on a disk, saves them and restores the point, and the disk then resumes. This works both before the writes
+// were detected and when the disk is already in conflict.
 func TestRepair(t *testing.T) {
 	for name, noticed := range map[string]bool{"not noticed": false, "in conflict": true} {
 		t.Run(name, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestRepair(t *testing.T) {
 	}
 }
 
-// TestRepairWithoutPoint leaves a disk alone of which is not known what it should have.
+// Repair leaves a disk alone if its expected content is unknown.
 func TestRepairWithoutPoint(t *testing.T) {
 	h, p := newHistory(3), newPlatter()
 	p.content = bytes.Repeat([]byte{9}, 64<<10)
@@ -78,8 +78,8 @@ func TestRepairWithoutPoint(t *testing.T) {
 	}
 }
 
-// TestRepairCrash crashes before every operation of a repair: what a write may have replaced is saved then, and the disk
-// shows its point after the next Follow, or is found different again.
+// TestRepairCrash crashes before every operation of a repair. Any data that may have been overwritten is already saved, and after the next
+// Follow the disk holds its point or is reported as different again.
 func TestRepairCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -125,7 +125,7 @@ func TestRepairCrash(t *testing.T) {
 	}
 }
 
-// TestRepairLetGo leaves a disk alone that was let go while the repair waited for its turn: a guest may run on it.
+// Repair leaves a disk alone that was detached while the repair was waiting, because a guest may be running on it.
 func TestRepairLetGo(t *testing.T) {
 	h, p := newHistory(5), newPlatter()
 	p.created = true

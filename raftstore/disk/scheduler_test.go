@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// race is two disks of one node, each operation of which takes operation. Who made which is kept.
+// race is two disks of one node whose operations each take the duration operation. It records which disk performed each one.
 type race struct {
 	t     *testing.T
 	order *Scheduler
@@ -25,7 +25,7 @@ type race struct {
 	ops []string
 }
 
-// made returns who made the operations so far.
+// made returns the disk name of each operation so far.
 func (r *race) made() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -37,7 +37,7 @@ const (
 	largeBlocks = smallBlocks + 4*stepBlocks // 20 operations
 )
 
-// racer returns a new disk; its volume has one point of so many blocks of ordinary content.
+// racer returns a new disk whose volume has one point with the given number of ordinary data blocks.
 func (r *race) racer(name string, blocks int) (*rig, context.CancelFunc) {
 	v := newHistory(uint64(blocks))
 	v.add(bytes.Repeat([]byte{7}, blocks*leaf.BlockSize))
@@ -79,7 +79,7 @@ func (r *race) between(name string) (others int) {
 	return others
 }
 
-// TestSmallChangeGoesFirst: while a small change of one disk is made, a large one of another gives way.
+// A large change of one disk yields to a small change of another.
 func TestSmallChangeGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &race{t: t, order: &Scheduler{}}
@@ -87,7 +87,7 @@ func TestSmallChangeGoesFirst(t *testing.T) {
 		time.Sleep(4 * operation)
 		tiny, _ := r.racer("small", 4*stepBlocks)
 		time.Sleep(time.Hour)
-		if n := r.between("small"); n > 1 { // one may be under way
+		if n := r.between("small"); n > 1 { // one may already be in progress
 			t.Errorf("the large change went on with %d steps during the small one", n)
 		}
 		tiny.shows(tiny.h.points[0])
@@ -95,7 +95,7 @@ func TestSmallChangeGoesFirst(t *testing.T) {
 	})
 }
 
-// TestAwaitedDiskGoesFirst: whoever is waited for goes before all others, also with a large change.
+// A disk that somebody is waiting for has priority over all others, even with a large change.
 func TestAwaitedDiskGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &race{t: t, order: &Scheduler{}}
@@ -121,8 +121,7 @@ func TestAwaitedDiskGoesFirst(t *testing.T) {
 	})
 }
 
-// TestNoDiskStarves: beside urgent work that does not end, a large change has a fifth of the time; work that stands still delays
-// nobody.
+// Beside endless urgent work, a large change gets a fifth of the time. Stalled work delays nobody.
 func TestNoDiskStarves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &race{t: t, order: &Scheduler{}}

@@ -122,7 +122,7 @@ func TestRuns(t *testing.T) {
 	})
 }
 
-// TestRawFile checks the real backing: size, holes, growth, and that only one process has it.
+// TestRawFile checks the real backing: size, holes, growth and exclusive access.
 func TestRawFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
 	spec := Spec{Kind: Raw, Place: path}

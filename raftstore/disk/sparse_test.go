@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// thin is a volume of real size with a few blocks, at one point.
+// thin is one point of a large volume with only a few blocks.
 type thin struct {
 	*moment
 	size   int64
@@ -65,7 +65,7 @@ func (v *thin) Blocks(first uint64, out []BlockInfo) error {
 	return nil
 }
 
-// rationed is a Backing that refuses to read or zero more than some bytes in all.
+// rationed is a Backing with a budget for the total bytes read or zeroed.
 type rationed struct {
 	Backing
 	left   int64
@@ -112,7 +112,7 @@ func succeeds(t *testing.T, err error) {
 	}
 }
 
-// TestThinExport adopts, grows and verifies an export of 4 TiB by touching a few MiB, and finds what others have put into its holes.
+// TestThinExport adopts, grows and verifies a 4 TiB export while touching only a few MiB, and detects foreign data in its holes.
 func TestThinExport(t *testing.T) {
 	testenv.Need(t, "qemu-nbd", "qemu-img")
 	const size = 4 << 40
@@ -121,7 +121,7 @@ func TestThinExport(t *testing.T) {
 	d, r := rationedDisk(t, h, Spec{Kind: NBD, Place: fmt.Sprintf("nbd://127.0.0.1:%d/disk", port)}, 8<<20)
 	v := &thin{moment: h.add(nil), size: size / 2, blocks: []uint64{0, 1 << 28}}
 	succeeds(t, d.Follow(t.Context(), v))
-	succeeds(t, r.WriteAt(thinBlock, 3<<40)) // beyond the volume: it goes when that grows
+	succeeds(t, r.WriteAt(thinBlock, 3<<40)) // beyond the volume: erased when the volume grows
 	v = &thin{moment: h.add(nil), size: size, blocks: []uint64{0, 1 << 28, 1<<30 - 1}, before: v}
 	succeeds(t, d.Follow(t.Context(), v))
 	succeeds(t, r.WriteAt(thinBlock, 5<<39))
@@ -133,8 +133,8 @@ func TestThinExport(t *testing.T) {
 	}
 }
 
-// TestThinDevice has policy resync adopt a used device of 4 TiB: it reads what the point has, and all else becomes zero. Policy refuse
-// changes nothing.
+// TestThinDevice adopts a used 4 TiB device. Policy resync reads only the point's blocks and zeroes the rest. Policy refuse changes
+// nothing.
 func TestThinDevice(t *testing.T) {
 	testenv.NeedRoot(t, "use loop devices")
 	const size = 4 << 40
@@ -171,7 +171,7 @@ func TestThinDevice(t *testing.T) {
 	}
 }
 
-// TestHolesAreNotRead writes new content into holes without reading them, and still refuses what somebody else has put there.
+// New content is written into holes without reading them, but foreign data there is still a conflict.
 func TestHolesAreNotRead(t *testing.T) {
 	h := newHistory(1)
 	d, r := rationedDisk(t, h, Spec{Kind: Raw, Place: filepath.Join(t.TempDir(), "disk")}, 0)

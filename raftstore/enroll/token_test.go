@@ -88,7 +88,7 @@ func TestMessage(t *testing.T) {
 	}
 }
 
-// TestSpecification holds docs/format-token.md against the code.
+// TestSpecification compares docs/format-token.md with the code.
 func TestSpecification(t *testing.T) {
 	b, err := os.ReadFile("../../docs/format-token.md")
 	if err != nil {

@@ -48,7 +48,7 @@ func benchIndex(b *testing.B, dir string, g ident.GroupID, points int) {
 			b.Fatal(err)
 		}
 	}
-	// As after some time of running: nothing to replay, nothing left to compact.
+	// Simulate a steady state, with nothing to replay or compact.
 	if err := db.db.Compact(b.Context(), []byte{0}, []byte{255}, false); err != nil {
 		b.Fatal(err)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestBook looks for blocks in a book, and in a plain list of everything that was added: the same is found, the newest object that may
-// be used first.
+// TestBook compares block lookups in a catalogue index with a plain list of everything added. The results must match, with the newest
+// usable object first.
 func TestBook(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -101,8 +101,8 @@ func TestBook(t *testing.T) {
 	}
 }
 
-// TestBookOnFullDisk fills the disk under a book, wherever that writes: it says so, ends nothing and nobody waits for it, and what it
-// took is given back.
+// TestBookOnFullDisk fills the disk under a catalogue index at various writes. The index reports the error without crashing or blocking,
+// and releases its space.
 func TestBookOnFullDisk(t *testing.T) {
 	volume := ident.VolumeID{UUID: ident.UUID{1}}
 	for _, left := range []int{0, 1, 3, 10, 40} {

@@ -14,8 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// rolling is a group of which the newest points are kept, and the one with the number named if there is one, while each epoch writes
-// two slots of one of its volumes.
+// rolling is a group that retains its newest points, plus the point numbered named, if any. Each epoch writes two slots of one volume.
 type rolling struct {
 	tb      testing.TB
 	db      *DB
@@ -43,7 +42,7 @@ func (r *rolling) must(err error) {
 	}
 }
 
-// take takes in the next point.
+// take ingests the next point.
 func (r *rolling) take() {
 	r.number++
 	k, err := r.db.Begin(r.group, r.number)
@@ -58,7 +57,7 @@ func (r *rolling) take() {
 	r.must(k.Commit(&Point{Point: ident.Point{Group: r.group, End: ident.Seq(r.number)}, Number: r.number, Volumes: r.volumes}))
 }
 
-// epoch takes in a point, and forgets the oldest but the named one.
+// epoch ingests a point and forgets the oldest one other than the named one.
 func (r *rolling) epoch() {
 	r.take()
 	if old := int64(r.number) - rollingKept; old > 0 && uint64(old) != r.named {
@@ -66,7 +65,7 @@ func (r *rolling) epoch() {
 	}
 }
 
-// fullMemtable has the database take memtables of the full size, as after some hours of running.
+// fullMemtable grows the database's memtables to full size, as after some hours of running.
 func fullMemtable(tb testing.TB, db *DB) {
 	big := make([]byte, memTableBytes*7/16)
 	for range 5 {
@@ -85,8 +84,7 @@ func fullMemtable(tb testing.TB, db *DB) {
 	}
 }
 
-// TestForgetLooksAtAsManyKeys counts the keys that are compared for an epoch: as many after thousands of forgotten points as in the
-// beginning, also when an old point stays.
+// The number of key comparisons per epoch is the same after thousands of forgotten points as at the start, even if an old point is kept.
 //
 //weir:race-full-only
 func TestForgetLooksAtAsManyKeys(t *testing.T) {
@@ -116,7 +114,7 @@ func countKeys(t *testing.T, named uint64) {
 			counts[i] = looked.Load() - before
 		}
 		slices.Sort(counts)
-		return counts[window/2] // the database works in the background now and then
+		return counts[window/2] // the median, because of occasional background work
 	}
 	for r.number < 2*rollingKept {
 		r.epoch()
@@ -126,12 +124,12 @@ func countKeys(t *testing.T, named uint64) {
 		last = epochs()
 	}
 	t.Logf("keys compared for an epoch: %d at first, %d after %d points", first, last, r.number)
-	if last > 3*first { // one look-up among more keys compares a few more
+	if last > 3*first { // a lookup among more keys needs a few more comparisons
 		t.Errorf("an epoch looks at %d keys in the beginning, and at %d after %d points", first, last, r.number)
 	}
 }
 
-// BenchmarkForget forgets 20,000 points, and tells what an epoch costs in the first and in the last thousand of them.
+// BenchmarkForget forgets 20,000 points, and reports the cost per epoch for the first and the last thousand.
 func BenchmarkForget(b *testing.B) {
 	for b.Loop() {
 		db := openDB(b, vfs.NewMem())

@@ -18,12 +18,12 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// brim is a disk with space for so many operations that take some.
+// brim is a disk with space for a given number of allocating operations.
 type brim struct {
 	mu    sync.Mutex
 	left  int
 	full  bool // left has been 0
-	spare int  // what the removal of the spare gives
+	spare int  // operations gained by removing the spare
 }
 
 func (b *brim) take(op errorfs.Op) error {
@@ -53,7 +53,7 @@ func (b *brim) set(left int) {
 
 const plenty = 1 << 30
 
-// course writes and forgets points, and knows what must be there.
+// course writes and forgets points, and tracks which must exist.
 type course struct {
 	db *DB
 
@@ -67,7 +67,7 @@ const courseVolume, courseSlots, coursePoints = 1, 6, 12
 
 var courseGroup = ident.GroupID{UUID: ident.UUID{7}}
 
-// slotAt is what slot i of the volume has at a point: each point writes the slots that its number is a multiple of.
+// slotAt returns slot i's content at a point. Each point writes the slots i for which its number is a multiple of i+1.
 func slotAt(i int, number uint64) (s Slot) {
 	for n := number; n > 0; n-- {
 		if n%uint64(i+1) == 0 {
@@ -112,7 +112,7 @@ func (c *course) note(f func()) {
 	f()
 }
 
-// run goes on with the course until it is over or fails.
+// run continues the course until it ends or fails.
 func (c *course) run() error {
 	for n := c.committed + 1; n <= coursePoints; n++ {
 		if err := c.point(n); err != nil {
@@ -134,8 +134,7 @@ func (c *course) run() error {
 	return nil
 }
 
-// check compares every point: those committed are there, none was made up, and each has its content. The course may go on
-// meanwhile.
+// check verifies that all committed points exist with the right content, and that no others were invented. The course may run concurrently.
 func (c *course) check(t *testing.T) {
 	t.Helper()
 	var committed uint64
@@ -171,7 +170,7 @@ func (c *course) check(t *testing.T) {
 	}
 }
 
-// await returns when the course has ended, true, or an operation of its index waits for space.
+// await waits until the course has ended, which returns true, or until an index operation waits for space.
 func await(db *DB, ended <-chan error) (error, bool) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -187,14 +186,13 @@ func await(db *DB, ended <-chan error) (error, bool) {
 	}
 }
 
-// awaitRoom returns when the index knows that there is space again: work in the background may still wait for it.
+// awaitRoom waits until the index has noticed the free space. Background work may still be waiting for it.
 func awaitRoom(t *testing.T, db *DB) {
 	t.Helper()
 	testenv.Eventually(t, "the index accepts writes again", db.Full)
 }
 
-// onBrim opens an index on a disk that has k more operations, and runs the course on it. ok is false when the disk did
-// not run full.
+// onBrim runs the course on an index whose disk has space for k more operations. It returns false if the disk did not fill up.
 func onBrim(t *testing.T, k, spare int, then func(t *testing.T, b *brim, mem vfs.FS, c *course, ended <-chan error, err error, over bool)) (ran bool) {
 	b := &brim{left: plenty, spare: spare}
 	mem := vfs.NewMem()
@@ -213,8 +211,8 @@ func onBrim(t *testing.T, k, spare int, then func(t *testing.T, b *brim, mem vfs
 	return b.full
 }
 
-// TestFullDiskGoesOn lets the disk run full at each operation. What is begun then is refused or waits, nothing ends the
-// process, and with space again the same index goes on.
+// TestFullDiskGoesOn fills the disk at each operation. New work is refused or waits, the process does not exit, and the same index resumes
+// when there is space.
 func TestFullDiskGoesOn(t *testing.T) {
 	for _, spare := range []int{0, 3, 40} {
 		k := 0
@@ -244,8 +242,7 @@ func TestFullDiskGoesOn(t *testing.T) {
 	}
 }
 
-// TestFullDiskStops closes an index that waits on a full disk: what it has said to be there is there when it is opened
-// again, and nothing else.
+// TestFullDiskStops closes an index that is waiting on a full disk. After reopening it has exactly the points that it confirmed.
 func TestFullDiskStops(t *testing.T) {
 	k := 0
 	for onBrim(t, k, 2, func(t *testing.T, b *brim, mem vfs.FS, c *course, ended <-chan error, err error, over bool) {
@@ -275,7 +272,7 @@ func TestFullDiskStops(t *testing.T) {
 	t.Logf("full at each of %d operations", k)
 }
 
-// TestFullDiskRefuses has an index that had to give up its spare refuse new points until there is space for it.
+// An index that had to release its spare refuses new points until there is space for the spare again.
 func TestFullDiskRefuses(t *testing.T) {
 	b := &brim{left: plenty, spare: 1000}
 	db, err := Open("index", Options{FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(b.take)), SpareBytes: 4096})

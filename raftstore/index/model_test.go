@@ -23,7 +23,7 @@ type at struct {
 	slot   uint64
 }
 
-// model is a DB beside maps that have every kept point in full.
+// model pairs a DB with maps that hold every retained point in full.
 type model struct {
 	t      *rapid.T
 	fs     *vfs.MemFS
@@ -33,7 +33,7 @@ type model struct {
 	points map[uint64]map[at]Slot
 	ids    map[uint64]*Point
 	order  []uint64 // kept, ascending
-	half   []uint64 // being forgotten when the process ended
+	half   []uint64 // partly forgotten when the process ended
 	frames uint32
 }
 
@@ -158,7 +158,7 @@ func (m *model) forget() {
 	delete(m.points, n)
 }
 
-// cutOff forgets a point up to the first of its volumes, as a process that ends meanwhile does.
+// cutOff forgets only the first volume of a point, as if the process had died there.
 func (m *model) cutOff() {
 	if len(m.order) < 2 {
 		return
@@ -179,7 +179,7 @@ func (m *model) cutOff() {
 	m.reopen()
 }
 
-// complete forgets one of the points that were forgotten half.
+// complete finishes forgetting one of the partly forgotten points.
 func (m *model) complete() {
 	if len(m.half) == 0 {
 		return
@@ -189,7 +189,7 @@ func (m *model) complete() {
 	m.half = slices.Delete(m.half, i, i+1)
 }
 
-// checkNothingLeft looks for entries that no point sees, and for lists of changed slots that nobody needs.
+// checkNothingLeft fails on entries that no point can see, and on unneeded lists of changed slots.
 func (m *model) checkNothingLeft() {
 	for volume := uint32(1); volume <= 2; volume++ {
 		last, end := ^uint64(0), ^uint64(0)
@@ -274,7 +274,7 @@ func (m *model) checkChanged(from, to uint64) {
 	}
 }
 
-// checkUsage counts again, from all entries, where each block's places begin in its history.
+// checkUsage recounts pack usage from all entries: a location counts each time a run of it begins in a block's history.
 func (m *model) checkUsage() {
 	want := map[uint32]int64{}
 	var last []byte
@@ -314,7 +314,7 @@ func (m *model) reopen() {
 	m.db = openDB(m.t, m.fs)
 }
 
-// TestModel runs random points, forgetting and reopening against maps.
+// TestModel compares the index with maps under random ingesting, forgetting and reopening.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{t: t, fs: vfs.NewMem(), group: ident.GroupID{UUID: ident.UUID{9}}, points: map[uint64]map[at]Slot{},
@@ -467,7 +467,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// TestVersionOfLooseFrames: older builds can open an index until loose frames are allowed, and no power loss takes that back.
+// Older builds can open an index until loose frames are allowed. The version change survives a power loss.
 func TestVersionOfLooseFrames(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	for _, want := range []uint32{1, 2} {

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestOverlappingRangeDeletions opens what builds before December 2026 leave: a log in which each forgotten point has deleted a range of
-// lists, from the first one on, for every volume. The index goes on with every point, and has none of these deletions in memory.
+// TestOverlappingRangeDeletions opens a log as builds before December 2026 leave it: for each forgotten point and volume, a range deletion
+// that starts at the first list. The index keeps every point and holds none of these deletions in memory.
 func TestOverlappingRangeDeletions(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	old := openDB(t, fs)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// FuzzPast reads damaged pasts: they end in an error or are read, in bounded memory.
+// FuzzPast checks that damaged history is either read or rejected, in bounded memory.
 func FuzzPast(f *testing.F) {
 	d, err := Open("index", Options{FS: vfs.NewMem()})
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Each start and each new session asks for the numbers of a group's points. That reads next to none of their records, and still
-// finds those that a crash has left half forgotten.
+// Every start and new session lists a group's point numbers. That reads almost no point records, yet finds the points that a crash left
+// partly forgotten.
 func TestNumbersLeaveRecordsUnread(t *testing.T) {
 	const points = 400
 	db := openDB(t, vfs.NewMem())

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// count counts what the group stores while points come and go.
+// count computes the group's stored size while points are added and forgotten.
 func (m *model) count() {
 	c, err := m.db.BeginCount(m.group)
 	m.must(err)
@@ -26,7 +26,7 @@ func (m *model) count() {
 	}
 }
 
-// checkHeld compares what the group is known to have with the counts of packs, which all are the group's.
+// checkHeld compares the group's recorded size with the pack counts. All packs belong to the group.
 func (m *model) checkHeld() {
 	got, ok := m.db.Sizes.Of(m.group)
 	if want := m.db.Packs.Sum().Live; ok && got.Blocks != want {

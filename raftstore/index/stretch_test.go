@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// TestStretchesMeet has a block go back to where it was, and two blocks with the same content move to one location: when what lay between is
-// forgotten, or both are there, each place counts once, so that its pack can be deleted when the last point that needs it goes.
+// TestStretchesMeet returns a block to an earlier location, and moves two identical blocks to one location. Each location must count once,
+// also after the points in between are forgotten, so that its pack can be deleted with the last point that needs it.
 func TestStretchesMeet(t *testing.T) {
 	d, err := Open("index", Options{FS: vfs.NewMem()})
 	if err != nil {

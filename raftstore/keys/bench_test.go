@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// BenchmarkEncrypt encrypts and opens frames of the sizes that occur.
+// BenchmarkEncrypt encrypts and decrypts frames of typical sizes.
 func BenchmarkEncrypt(b *testing.B) {
 	r := openRing(b, vfs.NewMem(), keyFile(b, 1))
 	s := encrypter(b, r, newGroup())

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestShare hands keys from one ring to another: what the first has encrypted the second opens, and encrypts nothing with. A wrapping key
-// that was replaced makes the copy stale, one that is not known is told, and the same name for another key is refused.
+// TestShare exports keys from one ring to another, which decrypts with them but never encrypts. A replaced wrapping key makes the copy
+// stale, an unknown one is reported, and a different key under the same name is refused.
 func TestShare(t *testing.T) {
 	first, next, foreign := keyFile(t, 1), keyFile(t, 2), keyFile(t, 3)
 	g := newGroup()
@@ -73,13 +73,12 @@ func TestShare(t *testing.T) {
 	}
 }
 
-// saltedCommand wraps by putting salt before the key, and unwraps only that.
+// saltedCommand returns a command that wraps by prefixing salt, and unwraps only keys with that prefix.
 func saltedCommand(t *testing.T, salt string) *Command {
 	return script(t, fmt.Sprintf(`if [ "$2" = wrap ]; then printf '%%s' %s; cat; else b=$(head -c 3); [ "$b" = %s ] || exit 1; cat; fi`, salt, salt))
 }
 
-// TestOlderCommand replaces a command by another one: the ring, which can not tell them apart, opens with both, and then with
-// the new one alone.
+// TestOlderCommand replaces the wrapping command. The ring cannot distinguish the two; it opens with both, and then with the new one alone.
 func TestOlderCommand(t *testing.T) {
 	fsys, g := vfs.NewMem(), newGroup()
 	one, two := saltedCommand(t, "one"), saltedCommand(t, "two")
@@ -90,7 +89,7 @@ func TestOlderCommand(t *testing.T) {
 	}
 }
 
-// TestShareCommand replaces a command by another one: its copies are stale, although nothing in them tells commands apart.
+// TestShareCommand replaces the wrapping command. The old command's copies are stale, although they do not identify their command.
 func TestShareCommand(t *testing.T) {
 	old, next := saltedCommand(t, "old"), saltedCommand(t, "new")
 	a := openRing(t, vfs.NewMem(), old)
@@ -114,7 +113,7 @@ func TestShareCommand(t *testing.T) {
 	}
 }
 
-// TestShareCrash ends the process and the machine at every operation while keys come in: what was imported can be opened.
+// TestShareCrash crashes the process and the machine at every operation of a key import. Every imported key must remain usable.
 func TestShareCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -149,7 +148,7 @@ func TestShareCrash(t *testing.T) {
 	}
 }
 
-// FuzzImport feeds a ring anything: it never takes a key that its wrapper did not wrap.
+// FuzzImport checks that a ring never accepts a key that its wrapper did not wrap.
 func FuzzImport(f *testing.F) {
 	w := keyFile(f, 1)
 	a := openRing(f, vfs.NewMem(), w)

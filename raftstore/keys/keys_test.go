@@ -55,7 +55,7 @@ func encrypter(tb testing.TB, r *Ring, g ident.GroupID) *Encrypter {
 	return s
 }
 
-// TestVectors are those of C2SP XAES-256-GCM.
+// TestVectors checks the C2SP XAES-256-GCM test vectors.
 func TestVectors(t *testing.T) {
 	for _, c := range []struct {
 		key  byte
@@ -114,7 +114,7 @@ func TestEncryptOpen(t *testing.T) {
 	}
 }
 
-// TestRotation gives a group a new data key, then replaces the key file: nothing that is encrypted is written again.
+// TestRotation gives a group a new data key, then replaces the key file. No encrypted data has to be rewritten.
 func TestRotation(t *testing.T) {
 	fs, old, next := vfs.NewMem(), keyFile(t, 1), keyFile(t, 2)
 	r := openRing(t, fs, old)
@@ -148,7 +148,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestWrongKeys are refused at Open by group and key; none of them is damage.
+// Open rejects a wrong key with an error that names the group and key, and does not report damage.
 func TestWrongKeys(t *testing.T) {
 	fs := vfs.NewMem()
 	r := openRing(t, fs, keyFile(t, 1))
@@ -251,14 +251,14 @@ case $2 in wrap) echo encrypted; od -An -v -tx1;; unwrap) read head; xxd -r -p;;
 			t.Errorf("output without bound is taken: %v", err)
 		}
 	}
-	// A command that wraps but can not unwrap must not make a key that is lost at once.
+	// A command that wraps but cannot unwrap must not create a key that is lost at once.
 	r = openRing(t, vfs.NewMem(), script(t, `cat >/dev/null; echo gone`))
 	if _, err := r.Encrypter(t.Context(), g); !errors.Is(err, ErrKey) {
 		t.Errorf("a key was made that can not be unwrapped: %v", err)
 	}
 }
 
-// TestDamagedRing is read from its copy, and written back; both damaged are an error that says so.
+// A damaged ring is read from its copy and rewritten. If both are damaged, the error says so.
 func TestDamagedRing(t *testing.T) {
 	for _, bad := range [][]string{{ringName}, {copyName}, {ringName, copyName}} {
 		fs, w := vfs.NewMem(), keyFile(t, 1)
@@ -297,8 +297,8 @@ func TestDamagedRing(t *testing.T) {
 	}
 }
 
-// TestCrash ends the process and the machine at every operation while keys are made and wrapped anew: whatever was
-// encrypted with a key that Encrypter had given out can be opened.
+// TestCrash crashes the process and the machine at every operation while keys are created and rewrapped. Data encrypted with any key that
+// Encrypter returned must remain readable.
 func TestCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -353,7 +353,7 @@ func FuzzRing(f *testing.F) {
 				t.Fatalf("error of another kind: %v", err)
 			}
 			fixed := encodeRing(nil)
-			if len(b) > len(fixed) { // again with a checksum that is right
+			if len(b) > len(fixed) { // try again with a valid checksum
 				fixed = append(append([]byte(nil), b[:len(b)-4]...), 0, 0, 0, 0)
 				if _, err := decodeRing(withSum(fixed)); err == nil {
 					return

@@ -17,7 +17,7 @@ func withSum(b []byte) []byte {
 	return b
 }
 
-// TestSpecification holds the constants of docs/format-keys.md against the code.
+// TestSpecification compares the constants of docs/format-keys.md with the code.
 func TestSpecification(t *testing.T) {
 	text, err := os.ReadFile("../../docs/format-keys.md")
 	if err != nil {

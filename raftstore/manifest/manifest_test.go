@@ -54,8 +54,8 @@ func told(t *testing.T, b manifest.Bucket, g ident.GroupID, ring *keys.Ring) (st
 	return string(r.About), points, err
 }
 
-// TestPast tells the manifest of a group again and again while calls to the bucket fail one after the other: what is read is always the
-// last that was told whole, or the one whose end failed.
+// TestPast writes a group's manifest repeatedly while each bucket call fails in turn. A read always returns the last complete manifest, or
+// the one whose final step failed.
 func TestPast(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		mem := buckettest.New()
@@ -106,7 +106,7 @@ func TestPast(t *testing.T) {
 	}
 }
 
-// TestDamagedPast flips a bit in each part: it is noticed, and an older manifest is read where there is one.
+// TestDamagedPast flips a bit in each part of a manifest. The damage is detected, and an older manifest is read if there is one.
 func TestDamagedPast(t *testing.T) {
 	mem := buckettest.New()
 	b, g := newBucket(t, mem), ident.GroupID{UUID: ident.NewUUID()}

@@ -15,8 +15,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// silentPeer is a transport of Raft on which one peer does not answer while it is silent, and another can not be reached while
-// it is cut.
+// silentPeer is a Raft transport on which peer does not respond while silent is set, and other is unreachable while cut is set.
 type silentPeer struct {
 	*raft.InmemTransport
 	peer, other raft.ServerAddress
@@ -41,7 +40,7 @@ func (s *silentPeer) AppendEntries(id raft.ServerID, to raft.ServerAddress, r *r
 	return s.InmemTransport.AppendEntries(id, to, r, a)
 }
 
-// AppendEntriesPipeline is not offered, as in a Node.
+// AppendEntriesPipeline is unsupported, as in a Node.
 func (s *silentPeer) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -54,7 +53,7 @@ func (noFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, errSilent }
 
 func (noFSM) Restore(r io.ReadCloser) error { return r.Close() }
 
-// bareRaft starts three members of a Raft of nothing; the first leads, and its transport is returned.
+// bareRaft starts three Raft members without state. The first is the leader, and its transport is returned.
 func bareRaft(t *testing.T) ([]*raft.Raft, *silentPeer) {
 	t.Helper()
 	var conf raft.Configuration
@@ -102,8 +101,8 @@ func bareRaft(t *testing.T) ([]*raft.Raft, *silentPeer) {
 	return rafts, lead
 }
 
-// A member that leaves an attempt to pass the lead to it unanswered gets no second one in the term. With a second one Raft
-// itself is stuck once it has lost the lead: when it leads again it refuses everything.
+// A member that does not answer a leadership transfer gets no second attempt in the same term. A second attempt would wedge Raft: after
+// losing and regaining leadership it would refuse everything.
 func TestUnansweredTransfer(t *testing.T) {
 	rafts, trans := bareRaft(t)
 	r, to := rafts[0], raft.Server{ID: "m2", Address: "m2"}

@@ -92,7 +92,7 @@ func TestTimelines(t *testing.T) {
 	onOld := c.next(1)
 	c.tl = ident.Timeline{UUID: id(201)}
 	fresh := c.next(1)
-	fresh.First, fresh.End = 1, 5 // numbering begins anew
+	fresh.First, fresh.End = 1, 5 // numbering restarts
 	head := c.must(c.command(fresh)).Point
 	if head.Number != 2 {
 		t.Fatalf("number %d on the second timeline", head.Number)
@@ -164,7 +164,7 @@ func TestAcknowledgementsBeforeADeletion(t *testing.T) {
 	}
 	m = c.command(c.next(1, 2))
 	m.Acks[0].Freed, m.Acks[1].Freed = 0, 0
-	c.refused(m, ErrOldAcks) // nobody knows any more whether pack 2 was among the deleted
+	c.refused(m, ErrOldAcks) // it is no longer known whether pack 2 was deleted
 }
 
 func TestAnEmptyDiskAcknowledgesNothing(t *testing.T) {
@@ -299,7 +299,7 @@ func TestPlacement(t *testing.T) {
 	}
 }
 
-// TestPlacementIsEvenAndStable checks what rendezvous hashing promises.
+// TestPlacementIsEvenAndStable checks the properties of rendezvous hashing.
 func TestPlacementIsEvenAndStable(t *testing.T) {
 	names := []string{"a", "b", "c", "d", "e"}
 	load := map[string]int{}

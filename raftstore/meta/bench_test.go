@@ -36,7 +36,7 @@ func newBenchState(b *testing.B) *benchState {
 	return s
 }
 
-// epoch is the log entry of the next epoch of the next group, with one pack.
+// epoch returns the log entry for the next group's next epoch, with one pack.
 func (s *benchState) epoch() []byte {
 	n := s.made % benchGroups
 	end := s.heads[n].End + 10
@@ -64,7 +64,7 @@ func (s *benchState) apply(b []byte) {
 	}
 }
 
-// release lets the wire packs of all points go, as housekeeping does behind the replicas.
+// release releases the wire packs of all points, as housekeeping does once the replicas have them.
 func (s *benchState) release() {
 	t := &Prune{}
 	for n := range benchGroups {
@@ -75,8 +75,8 @@ func (s *benchState) release() {
 	s.must(t)
 }
 
-// BenchmarkApply applies the commit of a small epoch to a State that keeps so many already, over a thousand groups, and tells
-// what an epoch that is kept takes in memory.
+// BenchmarkApply applies the commit of a small epoch to States that already retain many points in a thousand groups. It also reports the
+// memory per retained epoch.
 func BenchmarkApply(b *testing.B) {
 	for _, kept := range []int{1_000, 10_000, 100_000, 1_000_000} {
 		b.Run(fmt.Sprintf("kept=%d", kept), func(b *testing.B) {

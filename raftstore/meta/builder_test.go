@@ -27,7 +27,7 @@ type cluster struct {
 	tl    ident.Timeline
 }
 
-// newCluster returns a founded cluster of nodes a, b, c, … with three replicas of each group.
+// newCluster returns an initialized cluster of nodes a, b, c, … with three replicas of each group.
 func newCluster(t testing.TB, nodes int) *cluster {
 	t.Helper()
 	c := &cluster{t: t, s: New(), term: map[ident.GroupID]uint64{}, tl: ident.Timeline{UUID: id(200)}}
@@ -39,7 +39,7 @@ func newCluster(t testing.TB, nodes int) *cluster {
 	return c
 }
 
-// do applies a command and checks that its encoding is read back.
+// do applies a command and checks that its encoding round-trips.
 func (c *cluster) do(cmd Command) Result {
 	c.t.Helper()
 	b := Encode(cmd)

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestMayContinue walks the histories that a gateway may come with.
+// TestMayContinue covers the histories that a gateway may present.
 func TestMayContinue(t *testing.T) {
 	id := func(n byte) ident.GroupID { return ident.GroupID{UUID: ident.UUID{n}} }
 	head := ident.Point{Group: id(1), Timeline: ident.Timeline{UUID: ident.UUID{9}}, End: 10}

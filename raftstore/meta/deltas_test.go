@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// Points of 256 volumes of which one changes take a fraction of their commits, come back whole whichever others are deleted, and
-// leave nothing behind.
+// Points of 256 volumes in which one changes take a fraction of their commits' size, are reconstructed correctly whichever others are
+// deleted, and leave nothing behind.
 func TestPointsOfManyVolumes(t *testing.T) {
 	const points, bytesPerPointMax = 600, 1000
 	c, rnd := newCluster(t, 1), rand.New(rand.NewPCG(1, 2))
@@ -106,7 +106,7 @@ func TestDeltasWaitForTheirLevel(t *testing.T) {
 		t.Errorf("the delta of %s makes %s", rc.Point(), got)
 	}
 	c.must(c.command(c.wide()))
-	c.refused(cmd, ErrDelta) // against this head it would read as a fork, which fences a gateway
+	c.refused(cmd, ErrDelta) // against this head it would look like a fork, which fences a gateway
 }
 
 // A damaged store can hand a recovery its points in any order.

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// upgraded returns a cluster with a group 1 that has the rule.
+// upgraded returns a cluster whose group 1 has the retention rule r.
 func upgraded(t testing.TB, r Rule) *cluster {
 	c := newCluster(t, 1)
 	c.must(&Upgrade{Level: 5, Default: r})

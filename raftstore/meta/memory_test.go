@@ -7,13 +7,13 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Limits that a State keeps to when it holds very many points, in bytes.
+// Memory limits in bytes for a State that holds very many points.
 const (
 	bytesPerEpochMax = 200
 	bytesPerPackMax  = 40
 )
 
-// TestMemory fills a State with released points of one volume and measures what each takes beside its packs.
+// TestMemory fills a State with released points of one volume, and measures the memory per point apart from its packs.
 func TestMemory(t *testing.T) {
 	const points = 6_000
 	measure := func(packs int) float64 {
@@ -25,7 +25,7 @@ func TestMemory(t *testing.T) {
 		for i := range points {
 			rc := c.next(1)
 			rc.Time = 1_800_000_000_000_000_000 + int64(i)*1_000_000_000
-			for p := range packs / 2 * (1 + i%3) { // sizes differ, so that no one size class of the heap decides
+			for p := range packs / 2 * (1 + i%3) { // vary the sizes, so that no single heap size class dominates
 				rc.Packs = append(rc.Packs, pack.Ref{ID: pack.ID{pack.AlgSHA256, byte(i), byte(i >> 8), byte(i >> 16), byte(p)}, Size: 1 << 20})
 			}
 			c.index++

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// modelPoint and modelGroup are what a group is, in the plainest words.
+// modelPoint and modelGroup are a minimal model of a group.
 type modelPoint struct {
 	point  ident.Point
 	number uint64
@@ -194,7 +194,7 @@ func (m *machine) CloneStaysAsItWas(t *rapid.T) {
 	}
 }
 
-// referenced is the set of packs that a point which is not released names.
+// referenced returns the packs that unreleased points refer to.
 func (m *machine) referenced() map[pack.ID]bool {
 	set := map[pack.ID]bool{}
 	for _, g := range m.groups {
@@ -241,7 +241,7 @@ func (m *machine) Check(t *rapid.T) {
 	}
 }
 
-// TestSameLogSameState checks that nothing but the log decides: two States that apply it are equal, bytes and all.
+// A State depends only on the log: two States that apply the same log are byte-identical.
 func TestSameLogSameState(t *testing.T) {
 	a, b := newCluster(t, 5), newCluster(t, 5)
 	for _, c := range []*cluster{a, b} {

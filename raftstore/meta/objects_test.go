@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestObjects follows objects of the bucket from their command to their end, and over a snapshot.
+// TestObjects tracks bucket objects from creation to deletion, and across a snapshot.
 func TestObjects(t *testing.T) {
 	c := newCluster(t, 3)
 	g := groupID(1)

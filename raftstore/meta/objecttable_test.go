@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// madeObject is object n of those that tests make up: names differ in a few bits.
+// madeObject returns synthetic object n. The IDs differ in only a few bits.
 func madeObject(n uint32) Object {
 	o := Object{Number: n, Group: groupID(byte(n % 7)), ID: pack.ID{0: pack.AlgSHA256}, Size: n + 100, Catalogue: n + 50, Newest: uint64(n) << 20}
 	binary.BigEndian.PutUint32(o.ID[3:], n/3)
@@ -19,7 +19,7 @@ func madeObject(n uint32) Object {
 	return o
 }
 
-// TestObjectTable holds a table to a map under random additions, removals, marks and copies.
+// TestObjectTable compares a table with a map under random additions, removals, marks and copies.
 func TestObjectTable(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Log("seed", seed)
@@ -73,7 +73,7 @@ func inOrder(m map[uint32]Object) []Object {
 	return sorted(m, func(a, b Object) int { return cmp.Compare(a.Number, b.Number) })
 }
 
-// BenchmarkObjects tells what an object in the bucket takes in memory, at worst behind a doubling, and what finding one takes.
+// BenchmarkObjects reports the memory per bucket object, in the worst case just after the table has doubled, and the lookup time.
 func BenchmarkObjects(b *testing.B) {
 	for _, n := range []uint32{100_000, 1_000_000} {
 		b.Run(map[uint32]string{100_000: "100k", 1_000_000: "1M"}[n], func(b *testing.B) {

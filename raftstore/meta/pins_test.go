@@ -44,7 +44,7 @@ func TestPins(t *testing.T) {
 	c.must(&DeletePoints{[]ident.Point{first.Point}})
 }
 
-// at returns a commit of the group at a time.
+// at commits a point of the group with the given time.
 func (c *cluster) at(g byte, when time.Time) Entry {
 	rc := c.next(g)
 	rc.Time = when.UnixNano()
@@ -100,7 +100,7 @@ func TestCalendarRule(t *testing.T) {
 	c.refused(&SetRule{groupID(9), Rule{Last: 1}}, rpc.ErrUnknown)
 }
 
-// TestClockAheadOnce: the gateway's clock was ten years ahead for a moment. The rule goes on to keep a point of each day.
+// After the gateway's clock was briefly ten years ahead, the rule still keeps one point per day.
 func TestClockAheadOnce(t *testing.T) {
 	c := newCluster(t, 3)
 	c.open(1, 1)
@@ -123,7 +123,7 @@ func TestClockAheadOnce(t *testing.T) {
 	}
 }
 
-// TestRuleKeepsWhatItPromises compares the walk with each part's definition, at random times.
+// TestRuleKeepsWhatItPromises compares the retention filter with the definition of each part of a rule, for random point times.
 func TestRuleKeepsWhatItPromises(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := Rule{Last: rapid.Uint32Range(0, 3).Draw(t, "last"), Hourly: rapid.Uint32Range(0, 4).Draw(t, "hourly"),

@@ -22,7 +22,7 @@ func (c *cluster) addNode(name, id string) Result {
 	return c.must(&SetNode{Node{Name: name, ID: id, Address: id + ":1"}})
 }
 
-// TestPlacementWithContent is G4: a node counts for a group only once it holds it.
+// TestPlacementWithContent checks G4: a node counts as a replica of a group only once it holds the content.
 func TestPlacementWithContent(t *testing.T) {
 	c := newCluster(t, 1)
 	c.open(1, 1)
@@ -56,8 +56,8 @@ func TestPlacementWithContent(t *testing.T) {
 	}
 }
 
-// TestRebalance adds nodes to a full cluster: groups move to the nodes that they prefer, one node at a time, and never
-// are on fewer than three or more than four.
+// TestRebalance adds nodes to a full cluster. Groups move to their preferred nodes one replica at a time, and always have three or four
+// replicas.
 func TestRebalance(t *testing.T) {
 	c := newCluster(t, 3)
 	for g := range byte(40) {

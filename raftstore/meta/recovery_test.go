@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestRemnant makes a State of some points and of what another one knew of their group: points keep their numbers and names, nothing is
-// given again, the session of before has to begin anew, and the gateway goes on from the head that is left.
+// TestRemnant rebuilds a State from surviving points and a previous State's record of their group. Points keep their numbers and names,
+// nothing is assigned twice, the old session must be reopened, and the gateway continues from the surviving head.
 func TestRemnant(t *testing.T) {
 	c := newCluster(t, 3)
 	g, gw := groupID(1), id(9)

@@ -12,14 +12,14 @@ import (
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// dated commits a point of group 1 as a leader does whose clock says now.
+// dated commits a point of group 1 as a leader would whose clock reads now.
 func (c *cluster) dated(sealed, now time.Time) Entry {
 	rc := c.next(1)
 	rc.Time = sealed.UnixNano()
 	return c.must(&ShiftedCommit{*c.command(rc), c.s.ShiftFor(rc.Group, rc.Time, 0, now.UnixNano())}).Point
 }
 
-// TestGatewayMakesNoHours: whatever times a gateway writes while an hour ends, the points of the hours before stay.
+// Whatever times a gateway claims around the end of an hour, the hourly points of earlier hours are kept.
 func TestGatewayMakesNoHours(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		c := upgraded(t, Rule{Last: 1, Hourly: 7})
@@ -49,7 +49,7 @@ func TestGatewayMakesNoHours(t *testing.T) {
 
 func TestTimeOfAPoint(t *testing.T) {
 	const h = time.Hour
-	for name, x := range map[string]struct{ sealed, sent, now, want time.Duration }{ // after the head
+	for name, x := range map[string]struct{ sealed, sent, now, want time.Duration }{ // offsets from the head's time
 		"sent late":                {h, 5 * h, 5 * h, h},
 		"gateway behind":           {2 * h, 2 * h, 5 * h, 5 * h},
 		"gateway ahead, sent late": {11 * h, 15 * h, 5 * h, h},

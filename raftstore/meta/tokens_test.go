@@ -18,7 +18,7 @@ func (c *cluster) token(n byte, role, name string) TokenHash {
 	return h
 }
 
-// TestTokens uses tokens rightly and wrongly.
+// TestTokens covers valid and invalid uses of tokens.
 func TestTokens(t *testing.T) {
 	c := newCluster(t, 3)
 	any, named := c.token(1, "node", ""), c.token(2, "gateway", "gw")
@@ -38,7 +38,7 @@ func TestTokens(t *testing.T) {
 		{any, "node", "", 1, 0, false},
 		{any, "node", "n", 1, time.Hour, false},
 		{any, "node", "n", 1, time.Minute, true},
-		{any, "node", "n", 1, 2 * time.Minute, true}, // the answer was lost
+		{any, "node", "n", 1, 2 * time.Minute, true}, // a retry after a lost response
 		{any, "node", "n", 2, 2 * time.Minute, false},
 		{any, "node", "m", 1, 2 * time.Minute, false},
 		{any, "node", "n", 1, 2 * time.Hour, false},
@@ -67,7 +67,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// TestTokensAreForgotten fills the table and finds room again once the tokens have been over for a day.
+// TestTokensAreForgotten fills the token table. Space is freed a day after the tokens expire.
 func TestTokensAreForgotten(t *testing.T) {
 	c := newCluster(t, 1)
 	add := func(n int, now int64) error {

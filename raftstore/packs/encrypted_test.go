@@ -17,13 +17,13 @@ import (
 
 const secret = "what nobody may read on this disk"
 
-// secretPacks are a small and a large pack that both have secret.
+// secretPacks returns a small and a large pack that both contain secret.
 func secretPacks(t *testing.T) []pack.Pack {
 	return []pack.Pack{makePack(t, secret), makePack(t, secret+strings.Repeat("x", 2*landedBytesMax))}
 }
 
-// TestEncrypted puts packs into a store that encrypts: nothing of them is on the disk, and they read as they were, now and
-// after a restart, alone and by frame. Packs in the clear, from before, are read beside them.
+// An encrypting store keeps no plaintext on disk, and its packs read back whole and by frame, also after a restart. Older unencrypted packs
+// stay readable.
 func TestEncrypted(t *testing.T) {
 	fs := vfs.NewMem()
 	before := makePack(t, "from before")
@@ -63,8 +63,7 @@ func TestEncrypted(t *testing.T) {
 	}
 }
 
-// TestEncryptedWithoutKey tells the group and key of packs that can not be opened, and does not take them for damaged: with
-// the key they are all there.
+// Packs that cannot be decrypted are reported with their group and key, not treated as damaged. With the key they are all readable.
 func TestEncryptedWithoutKey(t *testing.T) {
 	fs := vfs.NewMem()
 	ring := keystest.Ring(t, fs, "keys")
@@ -98,7 +97,7 @@ func TestEncryptedWithoutKey(t *testing.T) {
 	}
 }
 
-// TestEncryptedDamage flips a bit of what is encrypted: that is damage, and a good copy replaces it.
+// A flipped bit in an encrypted pack counts as damage, and a good copy replaces the pack.
 func TestEncryptedDamage(t *testing.T) {
 	fs := vfs.NewMem()
 	ring := keystest.Ring(t, fs, "keys")
@@ -117,7 +116,7 @@ func TestEncryptedDamage(t *testing.T) {
 	keystest.Grep(t, fs, "packs", secret)
 }
 
-// TestEncryptedMoves empties segments of the log: what is moved stays encrypted and readable, and is not encrypted anew.
+// Packs that move when log segments are compacted stay encrypted and readable, and are not re-encrypted.
 func TestEncryptedMoves(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{Keys: keystest.Ring(t, fs, "keys"), segmentBytes: 4096})

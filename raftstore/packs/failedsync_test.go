@@ -10,15 +10,15 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// failedSync is what a process finds after one that ended because a sync had failed.
+// failedSync is the state left by a process that exited after a failed sync.
 type failedSync struct {
 	mem  *vfstest.Mem
 	file string
-	kept []pack.Pack // what Put had returned for
+	kept []pack.Pack // packs for which Put had returned
 }
 
-// TestPowerLossAfterFailedSync fails each sync of a store and ends the process. The next one takes the same packs, as peers that heard
-// nothing send them again, and then the power goes: what was acknowledged by either is there.
+// TestPowerLossAfterFailedSync fails each sync of a store and ends the process. The next process receives the same packs, because peers
+// resend unacknowledged ones, and then power is lost. Every pack that either process acknowledged must survive.
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// fullDisk is a file system that can be made full: whatever writes or makes a file fails.
+// fullDisk returns a file system on which writes and file creation fail while full is set.
 func fullDisk(full *atomic.Bool) vfs.FS {
 	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		switch op.Kind {
@@ -24,8 +24,8 @@ func fullDisk(full *atomic.Bool) vfs.FS {
 	}))
 }
 
-// TestDiskFillsUp puts packs while the disk is full: each is refused as such, what was there stays, nothing piles up,
-// and packs are taken again as soon as there is space.
+// On a full disk each pack is refused with ErrFull, existing packs stay, and no files accumulate. Packs are accepted again as soon as there
+// is space.
 func TestDiskFillsUp(t *testing.T) {
 	var full atomic.Bool
 	fs := fullDisk(&full)

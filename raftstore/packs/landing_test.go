@@ -33,7 +33,7 @@ func remove(tb testing.TB, s *Store, id pack.ID) {
 	}
 }
 
-// TestSharedSync has the first fdatasync back until nine more packs wait: one more fdatasync is enough for them.
+// TestSharedSync blocks the first fdatasync until nine more packs wait. One more fdatasync must cover them all.
 func TestSharedSync(t *testing.T) {
 	var syncs atomic.Int32
 	var held atomic.Pointer[chan struct{}]
@@ -67,7 +67,7 @@ func TestSharedSync(t *testing.T) {
 	}
 }
 
-// TestSegmentsAreUsedAgain keeps few packs at a time: so must the files.
+// If few packs are live at a time, the number of segment files stays small too.
 func TestSegmentsAreUsedAgain(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{segmentBytes: 4096})
@@ -103,11 +103,11 @@ func TestSegmentsAreUsedAgain(t *testing.T) {
 	}
 }
 
-// TestLandingDamage spoils what is on disk and opens the store: what can be read is there, and the rest is told of.
+// TestLandingDamage corrupts the landing log and opens the store. Readable packs survive, and the rest is logged.
 func TestLandingDamage(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		at     int64 // from the second of three packs
+		at     int64 // offset from the second of three packs
 		gone   int
 		logged string
 	}{
@@ -149,7 +149,7 @@ func TestLandingDamage(t *testing.T) {
 	}
 }
 
-// TestTornEnd cuts a segment off within its last pack, as a crash does before the fdatasync: nothing is amiss.
+// A segment truncated within its last pack, as by a crash before the fdatasync, does not count as damaged.
 func TestTornEnd(t *testing.T) {
 	h := segmentHead{no: 7, incarnation: 99}
 	b := h.append(nil)
@@ -170,7 +170,7 @@ func TestTornEnd(t *testing.T) {
 	}
 }
 
-// TestLandingCrash crashes before each operation while packs come and go, through many uses of few segments.
+// TestLandingCrash crashes before each operation while packs are added and deleted and a few segments are reused many times.
 func TestLandingCrash(t *testing.T) {
 	const seed = 12
 	t.Log("seed", seed)
@@ -207,7 +207,7 @@ func TestLandingCrash(t *testing.T) {
 	checkCrashes(t, rec.Stop())
 }
 
-// TestLandingModel compares the store with a set while packs come and go and the store is opened again.
+// TestLandingModel compares the store with a set under random puts, deletions and restarts.
 func TestLandingModel(t *testing.T) {
 	all := make([]pack.Pack, 40)
 	for i := range all {
@@ -251,7 +251,7 @@ func TestLandingModel(t *testing.T) {
 	})
 }
 
-// TestCleanRestart: deletions of a store that was closed are not forgotten.
+// Deletions survive a clean restart.
 func TestCleanRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{})

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestCheckedWhileWritten puts packs that get a file of their own, and so are checked while they are written, with a byte changed in
-// any of their pieces, cut off, or under another name: they are refused, and nothing of them is left; then the right one is taken.
+// Large packs are verified while they are written to their own file. One with a changed byte in any piece, a truncated one or one with the
+// wrong ID is refused and leaves nothing behind. The correct pack is then accepted.
 func TestCheckedWhileWritten(t *testing.T) {
 	mem := vfs.NewMem()
 	s := open(t, mem, Options{})

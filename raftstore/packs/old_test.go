@@ -14,7 +14,7 @@ import (
 
 var writeGolden = flag.Bool("write-golden", false, "write the files of testdata anew")
 
-// TestFolderWithoutLog opens a folder as it was before there was a landing log: a file for every pack.
+// TestFolderWithoutLog opens a directory from before the landing log, with one file per pack.
 func TestFolderWithoutLog(t *testing.T) {
 	fs := vfs.NewMem()
 	packs := []pack.Pack{makePack(t, "small"), makePack(t, "damaged"), large(t)}

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestRestartBeforeSync ends the process between a write and its fsync, and opens the store again: what Put then says is
-// there survives power loss.
+// TestRestartBeforeSync ends the process between a write and its fsync, and reopens the store. A pack that Put then confirms must survive a
+// power loss.
 func TestRestartBeforeSync(t *testing.T) {
 	for name, p := range map[string]pack.Pack{"in the landing log": makePack(t, "small"), "with a file of its own": large(t)} {
 		t.Run(name, func(t *testing.T) {
@@ -43,8 +43,7 @@ func TestRestartBeforeSync(t *testing.T) {
 	}
 }
 
-// TestManyDeletions deletes more packs during one slow write than there is room for in a segment: packs that are written
-// next are there at the next start.
+// TestManyDeletions deletes more packs during one slow write than a segment can record. Packs written afterwards must survive a restart.
 func TestManyDeletions(t *testing.T) {
 	mem := vfs.NewMem()
 	var held atomic.Pointer[chan struct{}]

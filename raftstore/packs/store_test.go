@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// group owns the packs of tests.
+// group owns the packs in these tests.
 var group = ident.GroupID{UUID: ident.NewUUID()}
 
 func makePack(tb testing.TB, frames ...string) pack.Pack {
@@ -103,7 +103,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestFull stores packs on a disk that runs full: a small one, which may be what makes room, takes from the reserve, but not all of it.
+// TestFull stores packs on a nearly full disk. A small pack, which may free space, can use part of the reserve but not all of it.
 func TestFull(t *testing.T) {
 	const reserve = 64 << 20
 	mem := vfs.NewMem()
@@ -122,7 +122,7 @@ func TestFull(t *testing.T) {
 	put(2*reserve, big, true)
 }
 
-// TestFailedWrite lets each operation of a Put fail in turn: the pack is denied, and the next Put stores it.
+// TestFailedWrite fails each operation of a Put in turn. The store does not claim the pack, and the next Put stores it.
 func TestFailedWrite(t *testing.T) {
 	t.Run("landed", func(t *testing.T) { testFailedWrite(t, makePack(t, "small")) })
 	t.Run("file", func(t *testing.T) { testFailedWrite(t, large(t)) })
@@ -195,7 +195,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// spoil changes the bytes of a stored pack. In the landing log, what is cut off becomes zero.
+// spoil changes the bytes of a stored pack. In the landing log, truncated bytes become zero.
 func spoil(t *testing.T, s *Store, id pack.ID, change func([]byte) []byte) {
 	t.Helper()
 	o, err := s.open(id)
@@ -267,7 +267,7 @@ func TestConcurrentPuts(t *testing.T) {
 	}
 }
 
-// TestCrash crashes before each operation: what was put is there, whatever is there is whole, and nothing is left over.
+// TestCrash crashes before each operation. Acknowledged packs survive, every listed pack is intact, and no temporary file remains.
 func TestCrash(t *testing.T) {
 	const seed = 11
 	t.Log("seed", seed)
@@ -293,8 +293,7 @@ func TestCrash(t *testing.T) {
 	checkCrashes(t, rec.Stop())
 }
 
-// TestFolderOfAnother puts a pack into a folder that another Put has made and could not make durable. The pack is there after a
-// power loss.
+// TestFolderOfAnother puts a pack into a directory that an earlier Put created but failed to sync. The pack must survive a power loss.
 func TestFolderOfAnother(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	var failing atomic.Bool
@@ -326,7 +325,7 @@ func TestFolderOfAnother(t *testing.T) {
 	}
 }
 
-// checkCrashes opens what each crash left. Seen is the set of packs that must be there.
+// checkCrashes opens the state left by each crash. Seen is the set of packs that must have survived.
 func checkCrashes(t *testing.T, crashes []durabletest.Crash) {
 	t.Helper()
 	for _, c := range crashes {

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/port/porttest"
 )
 
-// TestSilentStrangers: those who connect and say nothing keep no node out, and lose their places one by one.
+// Clients that connect and send nothing do not lock nodes out, and are evicted one by one.
 func TestSilentStrangers(t *testing.T) {
 	ca := porttest.NewCA(t)
 	own, other := testStream(t, ca, "n1"), testStream(t, ca, "n2")

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// stubborn follows a leader, but refuses some of what it is sent.
+// stubborn is a follower that rejects some of the leader's entries.
 type stubborn struct {
 	transport *raft.NetworkTransport
 	appended  atomic.Int64 // requests with entries
@@ -83,8 +83,8 @@ func (nothing) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.New("no
 
 func (nothing) Restore(r io.ReadCloser) error { return r.Close() }
 
-// TestRefusalsDoNotStopReplication has a follower refuse entries again and again while more are under way: it is sent
-// others afterwards, and the leader can be shut down.
+// TestRefusalsDoNotStopReplication has a follower repeatedly reject entries while more are in flight. Replication must continue, and the
+// leader must be able to shut down.
 //
 //weir:race-full-only
 func TestRefusalsDoNotStopReplication(t *testing.T) {
@@ -124,14 +124,14 @@ func TestRefusalsDoNotStopReplication(t *testing.T) {
 				case <-enough:
 					return
 				default:
-					_ = r.Barrier(time.Second).Error() // refused before it leads
+					_ = r.Barrier(time.Second).Error() // fails until it is the leader
 				}
 			}
 		})
 	}
 	testenv.Until(t, "entries follow after 50 refusals", func() bool { return follower.refused.Load() >= 50 })
 	close(enough)
-	wg.Wait() // Raft answers nothing that is asked while it is shut down
+	wg.Wait() // Raft never answers requests made during shutdown
 	ended := make(chan error, 1)
 	go func() { ended <- r.Shutdown().Error() }()
 	select {
@@ -144,7 +144,7 @@ func TestRefusalsDoNotStopReplication(t *testing.T) {
 	}
 }
 
-// TestDialMeetsWhoWasMeant has Raft refuse a node that answers at the address of another, and one that has become another server.
+// The Raft transport rejects a node that answers at another node's address, or whose server ID has changed.
 func TestDialMeetsWhoWasMeant(t *testing.T) {
 	ca := porttest.NewCA(t)
 	own, other := testStream(t, ca, "n1"), testStream(t, ca, "n2")

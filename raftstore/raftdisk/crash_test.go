@@ -23,7 +23,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// memFiles has segments on a simulated disk, whose page cache keeps what a failed sync did not write.
+// memFiles stores segments on a simulated disk, whose page cache keeps data that a failed sync did not write.
 type memFiles struct{ *vfstest.Mem }
 
 // ListDir implements types.VFS.
@@ -57,7 +57,7 @@ func (m memFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return &memSegment{File: f, m: m}, nil
 }
 
-// memSegment makes its name durable with its first content, as raft-wal's own files do.
+// memSegment syncs its directory with its first content, as raft-wal's own files do.
 type memSegment struct {
 	disk.File
 	m   memFiles
@@ -141,14 +141,14 @@ func (t *memTable) SetStable(key, value []byte) error {
 // Close implements io.Closer.
 func (t *memTable) Close() error { return nil }
 
-// course is what Raft does to its log, and what it was told of that.
+// course performs Raft's operations on a log, and tracks which were acknowledged.
 type course struct {
 	t     *testing.T
 	rng   *rand.Rand
-	first uint64 // of the entries that must be there, once those before have been taken off
-	gone  uint64 // entries before this one may have been taken off
+	first uint64 // first entry that must exist, once earlier ones are truncated
+	gone  uint64 // entries before this one may have been truncated
 	last  uint64
-	most  uint64 // the log may end with this one at the latest
+	most  uint64 // highest index at which the log may end
 	term  uint64
 }
 
@@ -156,7 +156,7 @@ func (c *course) open(m *vfstest.Mem) (*Store, error) {
 	return Open(Options{Dir: "/raft/log", SegmentBytes: segmentBytes, fs: vfs.NewMem(), files: memFiles{m}, disk: m, meta: &memTable{m: m}})
 }
 
-// run stores entries and takes some off at both ends until something fails. It returns the error that it met.
+// run stores entries and truncates the log at both ends. It returns the first error.
 func (c *course) run(m *vfstest.Mem, steps int) error {
 	s, err := c.open(m)
 	if err != nil {
@@ -180,7 +180,7 @@ func (c *course) step(s *Store) error {
 			return err
 		}
 		c.first += 6
-	case x == 1 && c.last > c.first+8: // another leader has other entries
+	case x == 1 && c.last > c.first+8: // a new leader has different entries
 		c.last -= 3
 		if err := s.DeleteRange(c.last+1, c.last+3); err != nil {
 			return err
@@ -201,7 +201,7 @@ func (c *course) step(s *Store) error {
 	return nil
 }
 
-// holds checks that everything is there that was stored, and goes on from what is.
+// holds checks that all stored entries exist, and continues from the log's actual state.
 func (c *course) holds(s *Store, what string) {
 	c.t.Helper()
 	last, err := s.LastIndex()
@@ -223,7 +223,7 @@ func (c *course) holds(s *Store, what string) {
 	}
 }
 
-// stride is the distance between the operations that a run fails: 1 when WEIR_SOAK is set.
+// stride returns the distance between the operations that a test fails, which is 1 when WEIR_SOAK is set.
 func stride() int {
 	if os.Getenv("WEIR_SOAK") != "" {
 		return 1
@@ -231,8 +231,8 @@ func stride() int {
 	return 7
 }
 
-// One operation fails and the process ends. Then the power goes, or another process goes on, and then the power goes: entries that
-// were stored, and votes, are there.
+// One operation fails and the process ends. Power is then lost, either at once or after another process has continued. Stored entries and
+// votes must survive.
 func TestErrorAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

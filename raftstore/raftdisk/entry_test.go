@@ -10,8 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestFlippedBits changes a bit here and there in a log: each entry is what was stored, or it is refused. None is gone as if it had
-// never been written whole.
+// TestFlippedBits flips bits in a log. Each entry reads back correctly or is rejected. None is silently dropped as a torn write.
 func TestFlippedBits(t *testing.T) {
 	const entries = 6
 	data := func(i uint64) []byte { return bytes.Repeat([]byte{byte(i)}, 40) }
@@ -30,7 +29,7 @@ func TestFlippedBits(t *testing.T) {
 	}
 	refused, changed := 0, 0
 	for at, end := 0, 1; at < end; at += 7 {
-		dir := t.TempDir() // raft-wal keeps the lock of a folder that it does not open
+		dir := t.TempDir() // raft-wal keeps the lock of a directory that it fails to open
 		if err := os.CopyFS(dir, os.DirFS(whole)); err != nil {
 			t.Fatal(err)
 		}
@@ -62,7 +61,7 @@ func TestFlippedBits(t *testing.T) {
 	}
 }
 
-// flip changes a bit of the byte at of the log in dir, and returns where the log ends.
+// flip flips a bit at offset at of the log in dir, and returns the log's length.
 func flip(t *testing.T, dir string, at int) (end int) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "log", "*.wal"))

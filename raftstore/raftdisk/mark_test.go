@@ -9,8 +9,8 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 )
 
-// TestMarkFollows stores entries and takes them off at both ends, opening the log after each step: none is missed that was meant to go,
-// also when a power loss has left an older mark, and a folder of an earlier build has no mark.
+// TestMarkFollows stores entries and truncates at both ends, reopening the log after each step. Truncated entries are never reported
+// missing, even if a power loss left an older mark or the directory, from an earlier build, has none.
 func TestMarkFollows(t *testing.T) {
 	dir, b := t.TempDir(), &brim{VFS: walfs.New(), free: 1000}
 	marks := filepath.Join(dir, "log.stored")
@@ -54,7 +54,7 @@ func TestMarkFollows(t *testing.T) {
 	}
 	s = open(t, dir, b)
 	again(11, 33)
-	if err := s.DeleteRange(11, 33); err != nil { // a snapshot of the leader has replaced all
+	if err := s.DeleteRange(11, 33); err != nil { // a snapshot from the leader has replaced all entries
 		t.Fatal(err)
 	}
 	again(0, 0)

@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// brim is a disk with space for so many files.
+// brim is a disk with space for a given number of files.
 type brim struct {
 	types.VFS
 	mu   sync.Mutex
@@ -65,7 +65,7 @@ func (b *brim) Delete(dir, name string) error {
 	return err
 }
 
-// spareFS is where the spare is: one file on the same disk.
+// spareFS returns the file system for the spare, which counts as one file on the same disk.
 func (b *brim) spareFS() vfs.FS {
 	return errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		switch {
@@ -108,8 +108,8 @@ func check(t *testing.T, s *Store, from, to uint64) {
 	}
 }
 
-// TestFullDisk lets the disk have space for k segments. Entries are refused before the log needs one that it can not make,
-// and with space again the same log goes on.
+// TestFullDisk gives the disk space for k segments. Entries are refused before the log needs a segment that it cannot create, and the same
+// log resumes when there is space.
 func TestFullDisk(t *testing.T) {
 	for k := range 6 {
 		b := &brim{VFS: walfs.New(), free: k + 2}
@@ -159,7 +159,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestTermWaits has a term that finds no space wait for some, and end its goroutine when Raft is shut down.
+// Storing a term on a full disk waits for space, and the wait ends when Raft shuts down.
 func TestTermWaits(t *testing.T) {
 	b := &brim{VFS: walfs.New(), free: 100}
 	s := open(t, t.TempDir(), b)

@@ -45,7 +45,7 @@ func TestErrorsOnTheWire(t *testing.T) {
 		{codes.ResourceExhausted, "QUOTA", "", []error{rpc.ErrQuota}},
 		{codes.InvalidArgument, "BAD_REQUEST", "", []error{rpc.ErrDenied, both(rpc.ErrBadRequest, pack.ErrCorrupt)}},
 		{codes.Internal, "", "", []error{errors.New("other"), index.ErrDamaged, storepack.ErrNotFound, disk.ErrSpec, pack.ErrFull}},
-		// A standby disk whose device was swapped, or that was let go, is not in use, and no other node would answer for it.
+		// A swapped or detached standby disk is neither "in use" nor worth a retry at another node.
 		{codes.Internal, "", "", []error{errkind.Conflict.Errorf("swapped"), errkind.Unavailable.Errorf("let go"), errkind.Version.Errorf("newer")}},
 	} {
 		for _, err := range c.errs {

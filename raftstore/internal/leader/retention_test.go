@@ -31,7 +31,7 @@ func (g *testGroup) next() *chain.Commit {
 	}
 }
 
-// stateModel is the State of a node n1 with one group, as an earlier version left it, without Raft.
+// stateModel is the State of a node n1 with one group, as an earlier version left it. It runs without Raft.
 type stateModel struct {
 	t     testing.TB
 	s     *meta.State
@@ -62,7 +62,7 @@ func (m *stateModel) commit(at time.Time) {
 	m.g.head = c.Point()
 }
 
-// round is one of housekeeping. It returns how many points went.
+// round runs one round of housekeeping and returns the number of deleted points.
 func (m *stateModel) round() int {
 	g := m.s.Groups()[0]
 	drop := m.turns.excess(m.s, g, deletesPerEntry, func(uint64) bool { return false })
@@ -70,7 +70,7 @@ func (m *stateModel) round() int {
 	return len(drop)
 }
 
-// fill gives the group so many points, and a rule with a calendar that keeps them.
+// fill gives the group the given number of points, and a calendar rule that retains them.
 func (m *stateModel) fill(points int, at time.Time) {
 	m.apply(&meta.SetRule{Group: m.g.group, Rule: meta.Rule{Last: uint32(points), Daily: 7}})
 	for range points {
@@ -159,14 +159,14 @@ func TestLockClockCountsOnlyWhatItSaw(t *testing.T) {
 	}
 	m.apply(&meta.SetLock{Group: m.g.group, Days: 3, Quota: 1})
 	pass(5 * time.Hour)
-	clock, now = lockClock{}, now.Add(100*time.Hour) // another leader, after the cluster stood still
+	clock, now = lockClock{}, now.Add(100*time.Hour) // a new leader, after the cluster was down
 	pass(5 * time.Hour)
 	if left := m.s.PointsOf(m.g.group).LockedFor(1); left < 62*time.Hour || left > 62*time.Hour+2*tickInterval {
 		t.Errorf("after 10 of 72 hours %v are left", left)
 	}
 }
 
-// The points of an idle group are not looked at, and go all the same when a pin or a disk lets them.
+// The points of an idle group are not scanned, but still expire once a pin or a disk releases them.
 func TestIdleGroupIsNotWalked(t *testing.T) {
 	m, now := newStateModel(t), time.Now()
 	m.commit(now)

@@ -11,8 +11,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestScrubsAreDue follows the schedule of a node's scrubs over restarts, a scrub that was cut off, a clock that is set back, and a
-// file that can not be read.
+// TestScrubsAreDue checks a node's scrub schedule across restarts, an interrupted scrub, a clock that is set back, and an unreadable file.
 func TestScrubsAreDue(t *testing.T) {
 	path, log := filepath.Join(t.TempDir(), "scrubs"), slog.New(slog.DiscardHandler)
 	now := time.Unix(1e9, 0)
@@ -54,8 +53,7 @@ func TestScrubsAreDue(t *testing.T) {
 	}
 }
 
-// TestScrubTurn: a scrub of the schedule gives way to one that is asked for, and to nobody else; what is asked for gives way to
-// nothing.
+// A scheduled scrub yields only to a requested one. A requested scrub never yields.
 func TestScrubTurn(t *testing.T) {
 	var turn slot
 	scheduled, yield := context.WithCancel(t.Context())
@@ -78,7 +76,7 @@ func TestScrubTurn(t *testing.T) {
 	}
 	turn.release()
 	stuck, stop := context.WithCancel(t.Context())
-	if !turn.acquireScheduled(stop) { // it does not end although it should
+	if !turn.acquireScheduled(stop) { // this scrub ignores its cancellation
 		t.Fatal("the turn was not given back")
 	}
 	if turn.acquire(stuck) {

@@ -26,7 +26,7 @@ func TestStraysAreOldAndUnneeded(t *testing.T) {
 	if got := s.find(refs, isNeeded, now.Add(time.Hour), time.Hour, 10); !slices.Equal(got, ids[2:3]) {
 		t.Errorf("after an hour %v, want the third alone", got)
 	}
-	needed[ids[1]] = false // needed in between: its hour begins anew
+	needed[ids[1]] = false // it was needed in between, so its hour starts again
 	if got := s.find(refs, isNeeded, now.Add(time.Hour), 0, 1); len(got) != 1 {
 		t.Errorf("limited to one: %v", got)
 	}

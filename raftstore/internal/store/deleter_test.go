@@ -33,9 +33,8 @@ func (f onWrite) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestDeletionsAreRecordedLater: while the disk takes nothing, deletions are not recorded as done. They must be once it
-// does, without a further one: acknowledgements from before a deletion do not count, and no commit would come that could
-// lead to another deletion.
+// While the disk rejects writes, deletions are not recorded as done. They must be recorded once it recovers, without waiting for another
+// deletion: acknowledgements from before a deletion do not count, so no commit could cause one.
 func TestDeletionsAreRecordedLater(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	warned := make(chan struct{}, 100)

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// A small disk keeps back less than a large one: of 64 MiB the index and Raft's log keep about 2 MiB, not 34.
+// A small disk reserves less than a large one: of 64 MiB, the index and the Raft log reserve about 2 MiB, not 34.
 func TestReserveOfSmallDisks(t *testing.T) {
 	const want = 128 << 20
 	for _, c := range []struct {

@@ -14,12 +14,12 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// slowRemote counts the fetches of objects in memory, and fails those that it is told to.
+// slowRemote counts fetches of in-memory objects, and fails those that fail selects.
 type slowRemote struct {
 	memoryRemote
 	mu     sync.Mutex
 	calls  int
-	longer int // than any frame
+	longer int // fetches longer than any frame
 	bytes  int64
 	fail   func(n uint32) bool
 }
@@ -45,7 +45,7 @@ func (r *slowRemote) Fetch(_ uint32, off, n uint32) ([]byte, error) {
 	return bytes.Clone(r.content[off : off+n]), nil
 }
 
-// longObject is an object of about 4 MiB.
+// longObject returns an object of about 4 MiB.
 func longObject(t *testing.T, rng *rand.Rand) ([]byte, uint32, *Catalogue) {
 	t.Helper()
 	var b Builder
@@ -83,8 +83,8 @@ func openAhead(t *testing.T, r Remote) *Store {
 	return s
 }
 
-// TestReadAhead reads all frames of an object in order, some readers at a time, each at its own place, and some not in order: what comes
-// is right, in order it comes by few calls that stay within the frames, and not much more is fetched than is read.
+// TestReadAhead reads an object's frames sequentially, with concurrent readers at different positions, and out of order. The data must be
+// correct, sequential reads must need few fetches that stay within the frames, and little extra may be fetched.
 func TestReadAhead(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -116,7 +116,7 @@ func TestReadAhead(t *testing.T) {
 	for no := range uint32(6) {
 		wg.Go(func() {
 			for i := range c.Frames {
-				if i%7 != int(no) { // dead in between
+				if i%7 != int(no) { // skip some frames, as if they were dead
 					read(10+no/2, &c.Frames[i])
 				}
 			}
@@ -125,7 +125,7 @@ func TestReadAhead(t *testing.T) {
 	wg.Wait()
 }
 
-// TestReadAheadFails has long fetches fail, and damages what they bring: frames come by themselves, and what fails there is told.
+// TestReadAheadFails fails or corrupts the long fetches. Frames are then fetched singly, and failures of those fetches are reported.
 func TestReadAheadFails(t *testing.T) {
 	content, at, c := longObject(t, rand.New(rand.NewPCG(1, 1)))
 	remote := &slowRemote{memoryRemote: memoryRemote{content: content, end: at}, fail: func(n uint32) bool { return n >= aheadMin/2 }}

@@ -26,8 +26,8 @@ func encryptedObject(t *testing.T, ring *keys.Ring, nonce Nonce) ([]byte, uint32
 	return objectOf(t, &Builder{Encrypter: s, Bound: &nonce}, nonce, rand.New(rand.NewPCG(1, 2)))
 }
 
-// TestEncryptedObject reads an encrypted object by its catalogue. None of its content is in it, each byte that changes is noticed, and a
-// frame is refused at another offset, and in another object.
+// TestEncryptedObject reads an encrypted object by its catalogue. It contains no plaintext, every changed byte is detected, and a frame is
+// rejected at another offset or in another object.
 func TestEncryptedObject(t *testing.T) {
 	ring := keystest.Ring(t, vfs.NewMem(), "keys")
 	content, at, want := encryptedObject(t, ring, Nonce{9})
@@ -79,7 +79,7 @@ func TestEncryptedObject(t *testing.T) {
 	}
 }
 
-// swapped puts frames, whole and with their checksums, where others were.
+// swapped checks that intact frames with valid checksums are rejected in the place of other frames.
 func swapped(t *testing.T, s *Store, remote *memoryRemote, content, other []byte, c *Catalogue) {
 	t.Helper()
 	f := c.Frames[0]
@@ -101,7 +101,7 @@ func swapped(t *testing.T, s *Store, remote *memoryRemote, content, other []byte
 	}
 }
 
-// FuzzBound feeds the reader of objects frames of any bytes: it never takes one for content.
+// FuzzBound checks that the object reader never accepts a forged frame.
 func FuzzBound(f *testing.F) {
 	ring := keystest.Ring(f, vfs.NewMem(), "keys")
 	s, err := ring.Encrypter(f.Context(), ident.GroupID{UUID: ident.UUID{1}})

@@ -74,7 +74,7 @@ func (m *memoryRemote) SetCached(_ uint32, off uint32, b []byte) {
 	}
 }
 
-// TestObject reads an object back by its catalogue; each bit of it that is flipped is noticed by a reader of its frame.
+// TestObject reads an object back by its catalogue. The reader of a frame detects every flipped bit in it.
 func TestObject(t *testing.T) {
 	content, at, want := object(t)
 	got, err := ParseCatalogue(content[at:], at, nil)
@@ -116,7 +116,7 @@ func TestObject(t *testing.T) {
 	}
 }
 
-// TestLeavesAreCompared has a frame whose checksum is right and whose content is not what its leaves say.
+// A frame with a valid checksum is rejected if its content does not match its leaves.
 func TestLeavesAreCompared(t *testing.T) {
 	var b Builder
 	b.Start(0, 1)
@@ -130,7 +130,7 @@ func TestLeavesAreCompared(t *testing.T) {
 	}
 }
 
-// FuzzCatalogue feeds the decoder of catalogues anything: what it accepts, it writes as it was.
+// FuzzCatalogue checks that every catalogue that the decoder accepts survives a round trip.
 func FuzzCatalogue(f *testing.F) {
 	content, at, c := object(f)
 	f.Add(content[at+pack.FrameHeadBytes:], at)

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// frameOf appends one frame of count blocks made from seed, and returns it with their leaves and content.
+// frameOf appends one frame of count blocks made from seed, and returns it with the blocks' leaves and content.
 func frameOf(t *testing.T, s *Store, count int, seed uint64) (Ref, []leaf.Leaf, []byte) {
 	t.Helper()
 	var b Builder
@@ -33,8 +33,8 @@ func frameOf(t *testing.T, s *Store, count int, seed uint64) (Ref, []leaf.Leaf, 
 	return refs[0], leaves, content
 }
 
-// TestReadBlocks reads all ranges of frames without decoding them: what is given is the content with these leaves, and of frames
-// whose blocks are not there as they are, or not the ones asked for, nothing is.
+// TestReadBlocks reads all ranges of frames without decoding them. It must get the content that matches the leaves, and nothing from frames
+// whose blocks are not stored verbatim or are not the requested ones.
 func TestReadBlocks(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{})
@@ -99,7 +99,7 @@ func damage(t *testing.T, fs vfs.FS, s *Store, ref Ref, at int64) {
 	}
 }
 
-// TestReadWhole decodes a frame past the cache, unless it is damaged or has other blocks than were asked for.
+// ReadWhole decodes a frame without caching it, and fails if the frame is damaged or has other blocks than requested.
 func TestReadWhole(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{})

@@ -10,11 +10,11 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// Of packs that were written in bulk only the last stay in the page cache, also when a disk reads all of them late. What is read again
-// after that stays, as do the packs of small points.
+// Of packs written in bulk, only the last stay in the page cache, even if a disk reads them all later. Packs read again after that stay
+// cached, as do those of small points.
 func TestBulkPassesThroughTheCache(t *testing.T) {
 	fs := &durabletest.Drops{FS: vfs.NewMem()}
-	s := open(t, fs, Options{BytesMax: 6 << 10}) // a frame a pack
+	s := open(t, fs, Options{BytesMax: 6 << 10}) // one frame per pack
 	defer closeStore(t, s)
 	content := block(0, 1, leaf.BlockSize)
 	write := func(bulk bool) (refs []Ref, paths []string) {

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A frame whose length can not be hides those after it: that is told, not taken for the end of the pack.
+// A frame with an impossible length hides the frames after it. That is reported, not mistaken for the end of the pack.
 func TestSurveyTellsOfABadLength(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{})
@@ -35,7 +35,7 @@ func TestSurveyTellsOfABadLength(t *testing.T) {
 	if seen, bad := survey(); len(seen) != 3 || len(bad) != 0 {
 		t.Fatalf("sound: %v, bad %v", seen, bad)
 	}
-	damage(t, fs, s, refs[1], 8+2) // 64 KiB more or less
+	damage(t, fs, s, refs[1], 8+2) // changes the length by 64 KiB
 	seen, bad := survey()
 	if len(seen) != 1 || len(bad) != 1 || bad[0] != (Ref{Pack: refs[1].Pack, At: refs[1].At}) {
 		t.Errorf("a bad length: %v, bad %v", seen, bad)

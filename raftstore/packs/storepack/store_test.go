@@ -168,7 +168,7 @@ func TestConcurrentAppends(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				typ, payload, err := s.ReadRaw(ref) // past the cache
+				typ, payload, err := s.ReadRaw(ref) // bypasses the cache
 				if err != nil {
 					t.Error(err)
 					return
@@ -183,8 +183,7 @@ func TestConcurrentAppends(t *testing.T) {
 	wg.Wait()
 }
 
-// TestFailedWrite lets each operation of an append fail in turn: the frame is either there or was refused, and the
-// store goes on.
+// TestFailedWrite fails each operation of an append in turn. The frame is either stored or refused, and the store keeps working.
 func TestFailedWrite(t *testing.T) {
 	for k := int32(0); ; k++ {
 		inj := errorfs.OnIndex(-1)
@@ -212,7 +211,7 @@ func TestFailedWrite(t *testing.T) {
 	}
 }
 
-// TestCrash crashes before each operation: what was synced reads back.
+// TestCrash crashes before each operation. All synced frames must read back.
 func TestCrash(t *testing.T) {
 	const seed = 5
 	t.Log("seed", seed)
@@ -249,8 +248,8 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// TestAppendWaitsForNoSync begins several packs without one sync. After SyncAll they survive a loss of power, names and all; if their
-// names can not be made durable, it says so, also the next time.
+// TestAppendWaitsForNoSync starts several packs without any sync. After SyncAll they and their names survive a power loss. If the names
+// cannot be synced, SyncAll fails, also on the next call.
 func TestAppendWaitsForNoSync(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		mem := vfs.NewCrashableMem()
@@ -315,7 +314,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// smallDisk is a file system that says how much space it has.
+// smallDisk is a file system that reports avail bytes of free space.
 type smallDisk struct {
 	vfs.FS
 	avail uint64
@@ -325,8 +324,7 @@ func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: d.avail}, nil
 }
 
-// TestReserve refuses frames that would take the last space, lets those through that free some, and takes both again
-// when there is space.
+// Frames that would use the reserve are refused unless they free space. Both kinds are accepted again when there is space.
 func TestReserve(t *testing.T) {
 	const keep = 1 << 20
 	disk := &smallDisk{FS: vfs.NewMem()}
