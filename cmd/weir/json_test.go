@@ -21,7 +21,6 @@ const jsonScript = "testdata/json/walk.txtar"
 
 // TestEveryCommandPrintsJSON runs each command that accepts --json against real daemons.
 //
-//weir:full-only
 //weir:no-race
 func TestEveryCommandPrintsJSON(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "qemu-io")
