@@ -29,3 +29,18 @@ func TestMoveOutOfPurgedGroup(t *testing.T) {
 	ok(s.migrations.StartMigration(ctx, "main", api.MigrationStart{Handover: true}))
 	ok(nil, s.gateway.DeleteGroup(ctx, "shop"))
 }
+
+// A group that was cut over and then purged can be taken back, so that its volumes can be protected in another group.
+func TestTakeoverOfPurgedGroup(t *testing.T) {
+	s, ctx, ok := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil)
+	defer stop(t, s)
+	put(t, s, "web", blockOf(1), 0)
+	ok(s.migrations.StartMigration(ctx, "shop", api.MigrationStart{Handover: true}))
+	ok(s.migrations.Cutover(ctx, "shop", quiet))
+	id := s.groups.Named("shop").Current().ID
+	ok(s.cluster.Calls.DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: id.UUID[:]}))
+	ok(s.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActTakeover}))
+	testenv.Until(t, "the end of the decision", func() bool { return shownGroup(s, "shop").Deciding == "" })
+	ok(s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: "main"}, quiet))
+	hasBlock(t, s, "web", 1)
+}

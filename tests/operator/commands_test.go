@@ -363,7 +363,7 @@ func cutover(at, group string) command {
 				if !readOnly(after.group(at, v.GroupID)) {
 					return errors.New("the source still accepts writes")
 				}
-				m.recoverable[[2]string{v.GroupID, v.ID}] = exactly(v.content) // a later restore must have every write
+				m.cutOver = append(m.cutOver, v)
 				if got, err := readImage(places[v.Name]); !out.Handover && !slices.Equal(got, v.content) {
 					return fmt.Errorf("the destination of %s holds %v, want %v: %v", v.Name, got, v.content, err)
 				}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -44,8 +45,14 @@ type result struct {
 // promise checks that a successful command has done what it says.
 type promise func(m *model, after *state) error
 
+// partlyDone matches the errors which say that the command has passed its point of no return.
+var partlyDone = regexp.MustCompile(`the revert is done|is in group \w+, (but|and) |is (already )?fenced`)
+
 // refused reports whether the daemon has rejected the command, as opposed to failing in the middle of it.
 func (r result) refused() bool {
+	if r.err == nil || partlyDone.MatchString(r.err.Error()) {
+		return false
+	}
 	return slices.ContainsFunc([]error{api.ErrInvalid, api.ErrNotFound, api.ErrConflict, api.ErrForbidden, api.ErrUnsupported},
 		func(kind error) bool { return errors.Is(r.err, kind) })
 }
@@ -67,6 +74,7 @@ type model struct {
 	// committed, and everything that was written since.
 	recoverable map[[2]string]choices
 	points      map[api.Point]map[string]content // the content of snapshots, by volume name
+	cutOver     []*volume                        // by the step that is being checked
 	unsettled   []command                        // of the previous step, if their effects may still arrive
 }
 
@@ -104,6 +112,10 @@ func (m *model) run(ctx context.Context, s step) ([]result, error) {
 			}
 		}
 	}
+	for _, v := range m.cutOver {
+		m.recoverable[[2]string{v.GroupID, v.ID}] = exactly(v.content) // a later restore must have every write
+	}
+	m.cutOver = nil
 	if err := m.probe(ctx, after); err != nil {
 		return results, err
 	}
@@ -474,7 +486,8 @@ func (s *state) unrecoverable() error {
 			return violated(ruleStatus, "the provider has no point of %s", v.key())
 		}
 		onDisk := slices.ContainsFunc(s.failovers[i].Disks, func(d api.Disk) bool { return d.VolumeID == v.ID })
-		if !onDisk && (len(st.Disks) > 0 || !slices.Contains(s.failovers[i].Lacking, v.Name)) {
+		usesDisks := slices.ContainsFunc(st.Disks, func(d api.Disk) bool { return !readOnly(s.group(v.gateway, d.GroupID)) })
+		if !onDisk && (usesDisks || !slices.Contains(s.failovers[i].Lacking, v.Name)) {
 			return violated(ruleStatus, "%s has no usable standby disk; the gateway is ok: %v, the node: %v; %+v", v.key(), gatewayOK, nodeOK, s.failovers[i])
 		}
 	}

@@ -62,6 +62,17 @@ func (g *Group) Purged() bool {
 	return errors.Is(refused, rpc.ErrDenied) && !errors.Is(refused, rpc.ErrRevoked) && seen == nil && err == nil
 }
 
+// EndDecisionIfPurged counts a takeover or overwrite of a purged group as carried out. The cluster never grants its session, and a
+// pending decision would keep the volumes from being moved to another group.
+func (g *Group) EndDecisionIfPurged() {
+	if act := g.Record.Get().Act; act != actTakeover && act != ActOverwrite || !g.Purged() {
+		return
+	}
+	if err := g.actDone(); err != nil {
+		g.Proc.Log.Warn("the decision about a purged group is still pending", "group", g.Name, "error", err)
+	}
+}
+
 // UnlessRefused runs work, which waits for commits of the group. If CheckAccepted fails meanwhile, UnlessRefused cancels work and
 // returns that error.
 func (g *Group) UnlessRefused(ctx context.Context, work func(context.Context) error) error {
