@@ -71,6 +71,7 @@ func (gw *Gateway) Start(ctx context.Context) error {
 		gw.each((*group.Group).WarnLostWrites)
 	}
 	gw.cluster.OnPoll(func() { gw.each(migration.UpdateForecast) })
+	gw.cluster.OnPoll(func() { gw.each((*group.Group).EndDecisionIfPurged) })
 	gw.proc.Closers.Every("limits of the link", group.LimitTick, func(context.Context) { gw.each((*group.Group).ApplyLimitSchedule) })
 	gw.proc.Closers.Every("sending of access rules", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.AccessSender.Sync(ctx) }) })
 	gw.proc.Closers.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
