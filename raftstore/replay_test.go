@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// restarted is a node that has made a snapshot of the cluster's state after before, and was started again after behind. It
-// begins with what the snapshot says, and hears of the rest once there is a leader.
+// restarted runs before, takes a Raft snapshot, runs behind, and restarts the node. The node starts from the snapshot and replays the rest
+// once there is a leader.
 func restarted(t *testing.T, before, behind func(c *testCluster, w *writer)) (*testCluster, *writer) {
 	t.Helper()
 	c := startRealCluster(t, 1)
@@ -28,7 +28,7 @@ func restarted(t *testing.T, before, behind func(c *testCluster, w *writer)) (*t
 	return c, w
 }
 
-// TestPointsBehindASnapshot: points that were agreed on after the snapshot with which a node starts are kept there.
+// A restarted node keeps the points that were committed after the Raft snapshot from which it starts.
 func TestPointsBehindASnapshot(t *testing.T) {
 	want := map[ident.Point][]byte{}
 	epochs := func(c *testCluster, w *writer) {
@@ -51,8 +51,8 @@ func TestPointsBehindASnapshot(t *testing.T) {
 	}
 }
 
-// TestDetachedBehindASnapshot: a node that starts with a snapshot in which a disk follows does not touch it when it was detached
-// since. Its guest may be running.
+// A node that starts from a Raft snapshot does not touch a standby disk that was detached after the snapshot, because a guest may be
+// running on it.
 func TestDetachedBehindASnapshot(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
 	var id, guest []byte

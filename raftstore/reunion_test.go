@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestAllNodesMoveAtOnce stops all nodes, and brings each back at another address, knowing where one of the others is now, or
-// nothing but where they were. They find one another, all points are there, and another start needs no more hints.
+// TestAllNodesMoveAtOnce restarts all nodes at new addresses, each knowing at most one other's new address. They find each other, keep all
+// points, and need no hints on the next start.
 func TestAllNodesMoveAtOnce(t *testing.T) {
 	for name, told := range map[string]map[string]string{
 		"in a ring":    {"n1": "n2", "n2": "n3", "n3": "n1"},
@@ -41,7 +41,7 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 	}
 }
 
-// moveAll stops all nodes and starts each at a new address; told maps a node to the one whose new address it is told.
+// moveAll restarts all nodes at new addresses. told maps a node to the node whose new address it is given.
 func (c *testCluster) moveAll(told map[string]string) (moved map[string]string) {
 	c.t.Helper()
 	moved = map[string]string{}
@@ -72,7 +72,7 @@ func (c *testCluster) moveAll(told map[string]string) (moved map[string]string) 
 	return moved
 }
 
-// allAt reports whether a node has all members where they are, in Raft and in the State.
+// allAt reports whether a node has the current address of every member, in Raft and in the State.
 func (c *testCluster) allAt(n *Node, where map[string]string) bool {
 	members := n.raft.Members()
 	for _, m := range members {

@@ -23,7 +23,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// served lists the methods that a node's gRPC server has, as the table of rights names them.
+// served lists the methods of a node's gRPC server, named as in the rights table.
 func served(t *testing.T, n *Node) (methods []string) {
 	for service, info := range n.server.GetServiceInfo() {
 		for _, m := range info.Methods {
@@ -51,7 +51,7 @@ func TestEverythingOnThePortHasRights(t *testing.T) {
 	t.Logf("%d methods, %d protocols", len(rights.Methods), len(rights.Protocols))
 }
 
-// testAudit keeps "NAME ACTION TARGET" of changes, and the same behind "refused ".
+// testAudit records changes as "NAME ACTION TARGET", with the prefix "refused " for refusals.
 type testAudit struct{ sync.Map }
 
 func (a *testAudit) Begin(_ context.Context, c port.Change) (func(error), error) {
@@ -69,7 +69,7 @@ func (a *testAudit) has(prefix string) (found bool) {
 	return found
 }
 
-// oneClone is a node's clone of a point, by any name.
+// oneClone is a Clones that returns the same clone for every name.
 type oneClone struct {
 	Clones
 	group ident.GroupID
@@ -119,7 +119,7 @@ func (e *estate) take(name string) *rpc.OpenSessionRequest {
 	return &rpc.OpenSessionRequest{Group: e.gw.group.UUID[:], Gateway: id[:], GatewayName: name, Takeover: true, Replace: true}
 }
 
-// requests has one about gw's things for each method that takes such.
+// requests returns a request about gw's objects for each method that takes one.
 func (e *estate) requests() map[string]any {
 	group, term, point, volume := e.gw.group.UUID[:], e.gw.term, rpc.FromPoint(e.gw.head), e.gw.volume.UUID[:]
 	clone, disk := &rpc.FindCloneRequest{Name: "c"}, &rpc.VerifyDiskRequest{Id: e.id}
@@ -162,7 +162,7 @@ func (e *estate) requests() map[string]any {
 	}
 }
 
-// TestOtherGatewayGetsNothing asks every method, but for the few that name nothing, with the certificate of another gateway.
+// TestOtherGatewayGetsNothing calls every method with another gateway's certificate, except the few that refer to no object.
 func TestOtherGatewayGetsNothing(t *testing.T) {
 	e := newEstate(t)
 	other, ctx := e.clientAs(e.ca.Issue(rights.Gateway, "gb")), t.Context()
@@ -191,7 +191,7 @@ func TestOtherGatewayGetsNothing(t *testing.T) {
 	}
 }
 
-// TestEveryChangeIsAudited: a method is either known to change nothing that people decide, or its caller is in the audit log.
+// Every method is either listed as making no administrative change, or records its caller in the audit log.
 func TestEveryChangeIsAudited(t *testing.T) {
 	e := newEstate(t)
 	node := e.clientAs(e.nodes["n1"].opt.TLS)
@@ -214,7 +214,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	}
 }
 
-// TestWhoMayTakeAGroup follows a group from its gateway to a standby gateway, and to one that was granted it.
+// TestWhoMayTakeAGroup moves a group from its gateway to a standby gateway, and to one that was granted it.
 func TestWhoMayTakeAGroup(t *testing.T) {
 	const open = "Provider/OpenSession"
 	e := newEstate(t)
@@ -229,7 +229,7 @@ func TestWhoMayTakeAGroup(t *testing.T) {
 	for len(asked) == 0 && backoff.Sleep(t.Context(), 100*time.Millisecond) == nil {
 		wantErr(t, e.ask(e.gw.cl, "Provider/Status", nil), nil)
 	}
-	wantErr(t, <-asked, rpc.ErrDenied) // its holder runs
+	wantErr(t, <-asked, rpc.ErrDenied) // its gateway is still running
 
 	wantErr(t, e.ask(e.gw.cl, "Provider/Status", &rpc.StatusRequest{Gateway: &rpc.GatewayReport{Leaving: true}}), nil)
 	wantErr(t, e.ask(busy.cl, open, e.take("busy")), rpc.ErrDenied)

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestTakenFromOneGateway: of many gateways that take a group from the same one at once, one gets it; it may ask again when the answer
-// was lost, and the others are told whose the group is.
+// When many gateways take a group from the same holder at once, one wins. It may repeat the request after a lost response, and the others
+// learn who owns the group.
 func TestTakenFromOneGateway(t *testing.T) {
 	c := startCluster(t, 3)
 	first := c.gateway()
@@ -46,7 +46,7 @@ func TestTakenFromOneGateway(t *testing.T) {
 	}
 }
 
-// TestOpeningWaitsForItsOwnGroup: while a session of one group is being opened, however long that takes, those of others are.
+// A slow session opening for one group does not block the sessions of other groups.
 func TestOpeningWaitsForItsOwnGroup(t *testing.T) {
 	c := startCluster(t, 1)
 	slow, other := c.gateway(), c.gateway()

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRemoveNeedsTheOthers has one of three replicas lag, and an operator remove another: too few would have the newest point.
+// While one of three replicas lags, removing another is refused, because too few would have the newest point.
 func TestRemoveNeedsTheOthers(t *testing.T) {
 	c, contents := startStalling(t, 3)
 	g := c.gateway()
@@ -42,7 +42,7 @@ func TestRemoveNeedsTheOthers(t *testing.T) {
 	})
 }
 
-// TestForcedRemoval removes a member whose points no other has, because the operator says so.
+// With force, an operator can remove a member that has the only copy of some points.
 func TestForcedRemoval(t *testing.T) {
 	c, contents := startStalling(t, 3)
 	g := c.gateway()
@@ -58,8 +58,7 @@ func TestForcedRemoval(t *testing.T) {
 	}
 }
 
-// TestRefusedNodePutsNobodyOut has a node ask for membership with a new disk, at the address of another: it is refused, and
-// the member of its name stays.
+// A node with a new disk that joins at another member's address is refused, and the existing member with its name stays.
 func TestRefusedNodePutsNobodyOut(t *testing.T) {
 	c := startCluster(t, 3)
 	n := c.nodes[c.leader()]
@@ -73,7 +72,7 @@ func TestRefusedNodePutsNobodyOut(t *testing.T) {
 	}
 }
 
-// TestTokenForNobody has a machine use a token that names nobody to become a node that is only starting anew.
+// A token without a name cannot be used to replace a node that is merely restarting.
 func TestTokenForNobody(t *testing.T) {
 	c := admitting(t, 3, "n1", "n2", "n3")
 	n := c.nodes[c.leader()]

@@ -12,7 +12,7 @@ import (
 
 const slow = 300 * time.Millisecond
 
-// account makes one epoch of a single pack and returns what the cluster says of the time, pack and commit apart.
+// account commits one epoch of a single pack, and returns the server timings of the put and of the commit.
 func (g *testGateway) account() (put, commit rpc.ServerTiming) {
 	g.t.Helper()
 	p := randomPack(1000)
@@ -28,7 +28,7 @@ func (g *testGateway) account() (put, commit rpc.ServerTiming) {
 	return a.Sum(), b.Sum()
 }
 
-// TestSpentOnSlowDisks: two of three replicas are slow to store; the quorum needs one of them, and its disk is named.
+// Two of three replicas are slow to store. The quorum needs one of them, so the time is attributed to its disk.
 func TestSpentOnSlowDisks(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
@@ -56,7 +56,7 @@ func TestSpentOnSlowDisks(t *testing.T) {
 	}
 }
 
-// TestSpentAlone: a cluster of one node waits for no other.
+// A single-node cluster reports no time spent waiting for a quorum.
 func TestSpentAlone(t *testing.T) {
 	g := startCluster(t, 1).gateway()
 	g.mustOpen()
@@ -66,7 +66,7 @@ func TestSpentAlone(t *testing.T) {
 	}
 }
 
-// TestSpentWithoutQuorum: the time of tries that too few replicas answered is the quorum's.
+// Time spent on attempts that too few replicas answered is attributed to the quorum.
 func TestSpentWithoutQuorum(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()

@@ -7,8 +7,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestStraysAreCollected puts packs that are never committed: they go, on every node, and one that is put again after
-// that can be committed.
+// Packs that are never committed are deleted on every node. Such a pack can be put again and then committed.
 func TestStraysAreCollected(t *testing.T) {
 	c := newTestCluster(t)
 	c.orphanAge = time.Millisecond

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// partsOfFolder are what a node can lose of its folder, each by itself.
+// partsOfFolder are the parts of its data directory that a node can lose, one at a time.
 var partsOfFolder = []string{
 	"node.json", "raft", "raft/log", "raft/log.stored", "raft/snapshots", "packs", "replica", "freed", "whereabouts.json", ".",
 }
@@ -23,7 +23,7 @@ func (n *Node) has(p ident.Point) bool {
 	return err == nil
 }
 
-// snapshotAll has a node keep what was agreed on in a snapshot alone.
+// snapshotAll makes a node take a Raft snapshot and truncate its whole log.
 func snapshotAll(t *testing.T, n *Node) {
 	t.Helper()
 	rc := n.raft.Core().ReloadableConfig()
@@ -33,9 +33,8 @@ func snapshotAll(t *testing.T, n *Node) {
 	}
 }
 
-// TestLostPart has one of three nodes lose a part of its folder, each in turn, while another one was away for a moment and the third is
-// being rebooted: a point that was committed before is on all nodes in the end. Had the node voted as the one that it was, whoever was away
-// would have led without the point.
+// TestLostPart deletes each part of one node's directory in turn, while a second node lacks the last point and the third reboots. That
+// point must end up on all nodes. If the damaged node voted under its old identity, the second could become the leader without the point.
 func TestLostPart(t *testing.T) {
 	c := startRealCluster(t, 3)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
@@ -53,7 +52,7 @@ func TestLostPart(t *testing.T) {
 		c.stop(whole)
 		c.open(away)
 		c.open(lossy)
-		time.Sleep(2 * time.Second) // so that they elect one of them, if they can
+		time.Sleep(2 * time.Second) // give the two time to elect a leader, if they can
 		c.open(whole)
 		c.leader()
 		testenv.Until(t, part+" lost: all nodes have the point", func() bool {
@@ -92,7 +91,7 @@ func (c *testCluster) threeNodes() (leader, second, third string) {
 	return leader, second, third
 }
 
-// putBack replaces a node's folder by an earlier state, as a copy or, with inPlace, as the disk of a virtual machine that goes back.
+// putBack replaces a node's directory with an earlier state: as a copy or, with inPlace, as a rolled-back VM disk would.
 func (c *testCluster) putBack(name, before string, inPlace bool) {
 	c.t.Helper()
 	dir := filepath.Join(c.dir, name)
@@ -100,15 +99,15 @@ func (c *testCluster) putBack(name, before string, inPlace bool) {
 		c.t.Fatal(err)
 	}
 	if inPlace {
-		if err := os.Remove(filepath.Join(dir, consensus.OriginFile)); err != nil { // which says that it is a copy
+		if err := os.Remove(filepath.Join(dir, consensus.OriginFile)); err != nil { // this file would reveal the copy
 			c.t.Fatal(err)
 		}
 	}
 }
 
-// TestFolderPutBack has one of three nodes put back to an earlier state while another one was away for a moment and the third is being
-// rebooted. A copy does not vote before it knows the present. On a disk that went back as a whole nothing says so: others are elected without the
-// last point then, and the node that has it follows them no more, and says what to do.
+// TestFolderPutBack rolls one of three nodes back while a second lacks the last point and the third reboots. A copied directory does not
+// vote until it has caught up. A rollback of the whole disk is undetectable, so a leader without the last point is elected; the node that
+// has the point then stops following and says what to do.
 func TestFolderPutBack(t *testing.T) {
 	for _, inPlace := range []bool{false, true} {
 		c := startRealCluster(t, 3)
@@ -145,7 +144,7 @@ func TestFolderPutBack(t *testing.T) {
 			continue
 		}
 		testenv.Until(t, "the others are asked", func() bool { _, heard := n.raft.Abstains(); return heard > 0 })
-		time.Sleep(2 * time.Second) // so that they elect one of them, if they can
+		time.Sleep(2 * time.Second) // give the two time to elect a leader, if they can
 		c.open(whole)
 		c.leader()
 		testenv.Until(t, "all nodes have the point, and vote", func() bool {
@@ -159,7 +158,7 @@ func TestFolderPutBack(t *testing.T) {
 	}
 }
 
-// TestClusterCopied copies the folders of all nodes to new disks: they go on.
+// A cluster keeps working after the directories of all nodes are copied to new disks.
 func TestClusterCopied(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestCommitWalk lets a node die at every step of a commit, the leader and a follower, and the gateway repeat the call
-// until it is answered: each commit becomes exactly one point, on every node.
+// TestCommitWalk kills the leader or a follower at every step of a commit, while the gateway retries until it gets a response. Each commit
+// becomes exactly one point on every node.
 func TestCommitWalk(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
@@ -50,7 +50,7 @@ func TestCommitWalk(t *testing.T) {
 				return
 			}
 			n, err := g.send(next, inline...)
-			if errors.Is(err, rpc.ErrMissing) { // it was on the node that died and one other: a gateway sends it again
+			if errors.Is(err, rpc.ErrMissing) { // only the dead node and one other had the pack; a gateway would resend it
 				n, err = g.send(next, p)
 			}
 			if err == nil && n != uint64(points+1) {
@@ -60,7 +60,7 @@ func TestCommitWalk(t *testing.T) {
 		}()
 		var err error
 		select {
-		case <-died: // a leader that only forwards is never at the step of a follower
+		case <-died: // a leader that only forwards never reaches a follower's step
 			c.stop(victim)
 			c.disarm()
 			err = <-answered

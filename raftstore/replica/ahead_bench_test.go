@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// BenchmarkReadBucket reads a volume of 64 MiB that does not compress in order, by 1 MiB, from a bucket of a real server, with no frame of
-// it in memory or in the cache, and all its objects by plain GETs of the same client, in turn.
+// BenchmarkReadBucket reads an incompressible 64 MiB volume sequentially in 1 MiB pieces from a real S3 server, with cold caches. It
+// alternates that with plain GETs of all its objects by the same client.
 func BenchmarkReadBucket(b *testing.B) {
 	const size = 64 << 20
 	p := newPool(b)

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// A node without a peer takes in a point that replaces or discards damaged blocks: it needs only their leaves.
+// A node without a peer can ingest a point that replaces or discards damaged blocks, because it needs only their leaves.
 func TestDamagedBlocksCanBeReplaced(t *testing.T) {
 	const size = 1 << 20
 	mem, src := vfs.NewMem(), newSource(t, 92)
@@ -41,7 +41,7 @@ func TestDamagedBlocksCanBeReplaced(t *testing.T) {
 	n.check(second)
 }
 
-// coldPacks is a file system in which every read of a store pack waits. It counts the reads that are announced.
+// coldPacks is a file system on which every read of a store pack waits. It counts the prefetch hints.
 type coldPacks struct {
 	vfs.FS
 	announced *atomic.Int64
@@ -70,7 +70,7 @@ func (f coldPack) Prefetch(_, _ int64) error {
 	return nil
 }
 
-// A node that has waited for one block of which a point changes a few bytes tells the kernel of the others.
+// Once a node has waited for one block that a point patches, it prefetches the others.
 //
 //weir:race-full-only
 func TestNodeAnnouncesWhatItPatches(t *testing.T) {

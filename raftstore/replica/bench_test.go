@@ -21,7 +21,7 @@ func benchSource(b *testing.B, size int64, compressible bool) (*source, *sourceV
 	return src, v, src.seal()
 }
 
-// BenchmarkIngest takes in one point of 32 MiB; bytes are those of the volume.
+// BenchmarkIngest ingests one 32 MiB point. The throughput counts volume bytes.
 func BenchmarkIngest(b *testing.B) {
 	for _, compressible := range []bool{false, true} {
 		b.Run(fmt.Sprintf("compressible=%v", compressible), func(b *testing.B) {
@@ -47,7 +47,7 @@ func BenchmarkIngest(b *testing.B) {
 	}
 }
 
-// BenchmarkSmallEpochs takes in points of one 4 KiB write each, of many groups at once.
+// BenchmarkSmallEpochs ingests points of one 4 KiB write each, for many groups at once.
 func BenchmarkSmallEpochs(b *testing.B) {
 	for _, groups := range []int{1, 8, 64, 512} {
 		b.Run(fmt.Sprintf("groups=%d", groups), func(b *testing.B) {
@@ -125,9 +125,8 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// BenchmarkCompaction overwrites a tenth of a volume of 64 MiB at random, block by block, with every point, keeps four
-// points, and empties packs: an operation is one point. Reported are the write amplification and what the store takes in
-// proportion to the content that is live.
+// BenchmarkCompaction overwrites a random tenth of a 64 MiB volume block by block in each point, retains four points, and compacts. One
+// operation is one point. It reports the write amplification, and the store's size relative to the live data.
 func BenchmarkCompaction(b *testing.B) {
 	const size = 64 << 20
 	src, v, p := benchSource(b, size, false)

@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// pool is a bucket in memory and what its nodes have agreed on.
+// pool is an in-memory bucket and the object list that its nodes have agreed on.
 type pool struct {
 	tb  testing.TB
 	mem *buckettest.Memory
@@ -30,7 +30,7 @@ type pool struct {
 	last  uint32
 	all   map[uint32]BucketObject
 	nodes []*node
-	deny  error // of Add
+	deny  error // returned by Add
 }
 
 func newPool(tb testing.TB) *pool {
@@ -84,7 +84,7 @@ func (p *pool) mark(no uint32, condemned bool) {
 	p.tellLocked([]BucketObject{o}, nil)
 }
 
-// node adds a node that does nothing by itself: lift has it lift.
+// node adds a node that uploads only when the test calls lift.
 func (p *pool) node(src *source, turn int, change func(*Options)) *node {
 	b, err := bucket.New(bucket.Options{Client: p.mem, Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Node: "n", RetryMin: time.Millisecond, Tries: 2})
 	if err != nil {
@@ -100,7 +100,7 @@ func (p *pool) node(src *source, turn int, change func(*Options)) *node {
 	return n
 }
 
-// join tells a node, also one that was opened again, what was agreed on.
+// join gives a new or reopened node the list of objects.
 func (p *pool) join(n *node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,7 +114,7 @@ func (p *pool) join(n *node) {
 	}
 }
 
-// lift has a node lift everything that it has.
+// lift makes a node upload all its local content.
 func (n *node) lift() error {
 	n.tb.Helper()
 	n.seal()
@@ -137,7 +137,7 @@ func (p *pool) indexed(n *node) {
 	})
 }
 
-// local returns how many blocks entries find in packs of the node itself.
+// local returns the number of live blocks in the node's local packs.
 func (n *node) local() (blocks int64) {
 	for no, u := range n.store.Index.Packs.All() {
 		if !storepack.IsShared(no) {
@@ -147,8 +147,7 @@ func (n *node) local() (blocks int64) {
 	return blocks
 }
 
-// TestLift has one of two nodes put what both have taken in into the bucket: both read it from there, and their own
-// packs are gone.
+// In TestLift one of two nodes uploads the content that both have ingested. Both then read it from the bucket and delete their local packs.
 //
 //weir:race-full-only
 func TestLift(t *testing.T) {
@@ -203,8 +202,8 @@ func TestLift(t *testing.T) {
 	}
 }
 
-// TestLiftCrash fails each call to the bucket in turn, its answer lost or not, and the agreement, and opens the node again
-// after each: nothing is lost, and in the end everything is in the bucket.
+// TestLiftCrash fails each bucket call in turn, with and without a lost response, and the object's registration, and reopens the node each
+// time. Nothing is lost, and in the end everything is in the bucket.
 //
 //weir:race-full-only
 func TestLiftCrash(t *testing.T) {
@@ -263,7 +262,7 @@ func liftCrash(t *testing.T, change func(*Options)) {
 	}
 }
 
-// TestRefusedObject has the agreement fail: blocks stay on the node and are lifted later, under another name.
+// If registering an object fails, its blocks stay on the node and are uploaded later under another name.
 func TestRefusedObject(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 53)
@@ -285,8 +284,8 @@ func TestRefusedObject(t *testing.T) {
 	n.check(q)
 }
 
-// TestLiftBesideDamage damages one frame of a store pack: the others are lifted, the error says why one is not, and once it
-// is mended nothing stays on the node.
+// TestLiftBesideDamage damages one frame of a store pack. The other frames are uploaded and the error names the damage. After a repair
+// nothing stays on the node.
 func TestLiftBesideDamage(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 57)
@@ -320,7 +319,7 @@ func TestLiftBesideDamage(t *testing.T) {
 	n.check(q)
 }
 
-// lifted returns a node whose point is in the bucket alone, past its caches, and the name of the object.
+// lifted returns a node whose point is only in the bucket and not cached, and the name of the object.
 func lifted(t *testing.T, p *pool, seed uint64, change func(*Options)) (*source, *sourceVolume, *node, string) {
 	t.Helper()
 	src := newSource(t, seed)
@@ -345,7 +344,7 @@ func lifted(t *testing.T, p *pool, seed uint64, change func(*Options)) (*source,
 	return src, v, n, names[0]
 }
 
-// TestLostObject deletes an object, and damages one: a scrub names exactly what they held, and reading does not invent it.
+// TestLostObject deletes one object and damages another. A scrub reports exactly their content, and reads never return wrong data.
 func TestLostObject(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -385,7 +384,7 @@ func TestLostObject(t *testing.T) {
 	}
 }
 
-// TestAway takes the bucket away: what is cached can be read, the rest says so and is not called damage.
+// While the bucket is unavailable, cached data stays readable. Other reads report the outage, not damage.
 func TestAway(t *testing.T) {
 	p := newPool(t)
 	src, v, n, _ := lifted(t, p, 55, nil)
@@ -417,8 +416,8 @@ func TestAway(t *testing.T) {
 	n.check(next)
 }
 
-// TestRepairFromCache damages an object of which the node's cache has everything: the scrub stores the blocks anew, and
-// they are lifted again.
+// TestRepairFromCache loses an object that is fully cached on the node. A scrub restores the blocks from the cache, and they are uploaded
+// again.
 func TestRepairFromCache(t *testing.T) {
 	p := newPool(t)
 	cache, err := bucket.OpenCache(t.TempDir(), 1<<20)
@@ -444,8 +443,7 @@ func TestRepairFromCache(t *testing.T) {
 	}
 }
 
-// TestObjectUse follows an object to its end: it is needed, dead, condemned and confirmed; while it is condemned nothing
-// begins to refer to it.
+// TestObjectUse takes an object through its states: needed, dead, condemned and confirmed. A condemned object gets no new references.
 func TestObjectUse(t *testing.T) {
 	p := newPool(t)
 	src, v, n, _ := lifted(t, p, 57, nil)
@@ -489,7 +487,7 @@ func TestObjectUse(t *testing.T) {
 	n.check(q)
 }
 
-// TestRefresh empties an object that is mostly dead.
+// TestRefresh rewrites an object that is mostly dead.
 func TestRefresh(t *testing.T) {
 	p := newPool(t)
 	src, v, n, _ := lifted(t, p, 58, nil)
@@ -512,8 +510,8 @@ func TestRefresh(t *testing.T) {
 	n.checkCounts(4)
 }
 
-// TestLiftOfReturnedVolume has a volume go and come back with an earlier point, and forgets all points of before: its blocks, which frames
-// know under a number that no point has any more, get to the bucket like all others.
+// TestLiftOfReturnedVolume deletes a volume, restores it from an earlier point, and forgets all older points. Its blocks must be uploaded,
+// although their frames use a volume number that no point has any more.
 func TestLiftOfReturnedVolume(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 61)

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// wrapped returns a ring in dir of fsys that is wrapped by the key of the digit, or, if it was by older ones, is now.
+// wrapped opens a key ring in dir. The first digit selects its wrapping key, and further digits select older wrapping keys.
 func wrapped(t *testing.T, fsys vfs.FS, dir string, digits ...string) *keys.Ring {
 	t.Helper()
 	opt := keys.Options{FS: fsys, Encrypt: true}
@@ -34,9 +34,9 @@ func wrapped(t *testing.T, fsys vfs.FS, dir string, digits ...string) *keys.Ring
 	return r
 }
 
-// TestEncryptedBucket has a node put encrypted objects into the bucket, with data keys that are rotated in between: nothing of the content
-// is readable there, another node reads them all, also one that comes later and has a newer wrapping key, after which the keys in
-// the bucket are wrapped by that. What was put there in the clear before stays readable.
+// TestEncryptedBucket uploads encrypted objects while data keys are rotated. The bucket holds no plaintext of them, and other nodes can
+// read them all, including a later node with a newer wrapping key, which rewraps the bucket's keys. Objects uploaded before encryption stay
+// readable.
 func TestEncryptedBucket(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 61)
@@ -108,8 +108,8 @@ func TestEncryptedBucket(t *testing.T) {
 	}
 }
 
-// TestEncryptedBucketWithoutKey reads what others have encrypted with no encryption configured, and with a foreign wrapping key: it says
-// which key is missing, calls nothing damage, and puts nothing into the bucket.
+// A node with no encryption or the wrong wrapping key cannot read encrypted objects. It names the missing key, reports no damage, and
+// uploads nothing.
 func TestEncryptedBucketWithoutKey(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 62)

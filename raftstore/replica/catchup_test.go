@@ -18,7 +18,7 @@ import (
 
 var errSilent = errors.New("no answer")
 
-// listingPeer is a countedPeer that lists changes, so many in an answer.
+// listingPeer is a countedPeer that lists at most limit changes per response.
 type listingPeer struct {
 	countedPeer
 	limit int
@@ -43,7 +43,7 @@ func (p *hookedPeer) ReadPoint(ctx context.Context, q ident.Point, v ident.Volum
 	return p.peer.ReadPoint(ctx, q, v, off, n)
 }
 
-// pickyPeer is a peer that tells the extents of a point only if refuses returns nil.
+// pickyPeer is a peer that returns a point's extents only if refuses returns nil.
 type pickyPeer struct {
 	*peer
 	refuses func(ident.Point) error
@@ -56,7 +56,7 @@ func (p *pickyPeer) Extents(ctx context.Context, q ident.Point, v ident.VolumeID
 	return p.peer.Extents(ctx, q, v, off, n)
 }
 
-// having returns a node that has taken in all points so far and keeps those given. Nobody has wire packs afterwards.
+// having returns a node that has ingested all points so far and retains the given ones. All wire packs are gone afterwards.
 func having(t *testing.T, src *source, kept ...*sourcePoint) *node {
 	t.Helper()
 	n := newNode(t, vfs.NewMem(), src, nil)
@@ -66,7 +66,7 @@ func having(t *testing.T, src *source, kept ...*sourcePoint) *node {
 	return n
 }
 
-// keep tells a node which points are kept, and waits until it has done what follows from that.
+// keep tells a node which points are retained, and waits until it has finished the resulting work.
 func (n *node) keep(src *source, kept ...*sourcePoint) {
 	n.tb.Helper()
 	n.Reconcile(src.group, entriesOf(kept))
@@ -81,7 +81,7 @@ func entriesOf(points []*sourcePoint) (out []Entry) {
 	return out
 }
 
-// TestDeletedPointsArePassed: a node has heard of points that were deleted before it could take them in.
+// A node skips points that were deleted before it could ingest them.
 func TestDeletedPointsArePassed(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(1 << 20)
@@ -89,7 +89,7 @@ func TestDeletedPointsArePassed(t *testing.T) {
 	kept := []*sourcePoint{all[2], all[5], all[6]}
 	from := &pickyPeer{&peer{having(t, src, kept...)}, func(q ident.Point) error {
 		if !slices.ContainsFunc(kept, func(p *sourcePoint) bool { return p.point == q }) {
-			return errSilent // of those who may have it
+			return errSilent // as if a peer that may have it were unreachable
 		}
 		return nil
 	}}
@@ -106,7 +106,7 @@ func TestDeletedPointsArePassed(t *testing.T) {
 	}
 }
 
-// TestLostPointsAreAGap: kept points that no peer stores keep a node from nothing, and it tells of them as long as they are kept.
+// Retained points that no peer stores do not block a node. It reports them as gaps for as long as they are retained.
 func TestLostPointsAreAGap(t *testing.T) {
 	src := newSource(t, 2)
 	src.addVolume(1 << 20)
@@ -133,7 +133,7 @@ func TestLostPointsAreAGap(t *testing.T) {
 	hasGaps("deleted")
 }
 
-// TestSilentPeerMakesNoGap: a point whose only peer does not answer is waited for, and that is told.
+// A node waits for a point whose only peer is unreachable, and reports the error.
 func TestSilentPeerMakesNoGap(t *testing.T) {
 	src := newSource(t, 3)
 	src.addVolume(1 << 20)
@@ -154,7 +154,7 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 20 { // enough failures to reach the longest wait, as after a minute
+	for range 20 { // enough failures to reach the longest backoff, as after a minute
 		g.MarkFailed(all[0].entry, failure)
 	}
 	if l := b.MissingPoints(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
@@ -166,7 +166,7 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 	b.check(all[0])
 }
 
-// TestPeerThatLagsMakesNoGap: a peer that takes all points in between two questions has not lost the first.
+// A point does not count as lost if a lagging peer ingests it between two requests.
 func TestPeerThatLagsMakesNoGap(t *testing.T) {
 	src := newSource(t, 4)
 	src.addVolume(1 << 20)
@@ -185,7 +185,7 @@ func TestPeerThatLagsMakesNoGap(t *testing.T) {
 	b.check(all[0])
 }
 
-// TestLonePointWaitsForItsPacks: without a peer, a deleted point is not given up: the next is decoded from it.
+// Without a peer, a node cannot skip a deleted point, because the next point is decoded from it.
 func TestLonePointWaitsForItsPacks(t *testing.T) {
 	src := newSource(t, 5)
 	src.addVolume(1 << 20)
@@ -205,7 +205,7 @@ func TestLonePointWaitsForItsPacks(t *testing.T) {
 	n.check(all[1])
 }
 
-// TestCopyTellsWhatItNeeds: while a point is copied, the node names it and its own newest one, and how far it is behind.
+// While a node copies a point, it reports that it needs that point and its own newest one, and how far it is behind.
 func TestCopyTellsWhatItNeeds(t *testing.T) {
 	src := newSource(t, 6)
 	src.addVolume(1 << 20)
@@ -227,7 +227,8 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 	}
 }
 
-// TestCopyOfAnyHistory copies some points of random histories, from peers that list few changes at a time, or have lost what the node has.
+// TestCopyOfAnyHistory copies some points of random histories, from peers that list few changes at a time or no longer have the node's
+// newest point.
 //
 //weir:race-full-only
 func TestCopyOfAnyHistory(t *testing.T) {
@@ -262,7 +263,7 @@ func TestCopyOfAnyHistory(t *testing.T) {
 	}
 }
 
-// TestCopyCostsWhatChanged: of a later point only what has changed is compared.
+// Copying a later point compares only the ranges that changed.
 //
 //weir:race-full-only
 func TestCopyCostsWhatChanged(t *testing.T) {
@@ -285,7 +286,7 @@ func TestCopyCostsWhatChanged(t *testing.T) {
 	}
 }
 
-// TestScatteredBlocksAreReadSideBySide has a peer that answers only when copyCalls reads are under way.
+// TestScatteredBlocksAreReadSideBySide uses a peer that responds only once ingest.CopyCalls reads are in flight.
 func TestScatteredBlocksAreReadSideBySide(t *testing.T) {
 	src := newSource(t, 8)
 	v := src.addVolume(1 << 20)

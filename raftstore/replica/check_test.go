@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 )
 
-// TestIndexLosesItsEnd opens a node whose index is as it was some points ago, or empty, as a database is of which the end does not
-// check: the packs of the points in between are not taken for what a crash has left. They are kept, and the index is made anew.
+// TestIndexLosesItsEnd opens a node whose index lacks the latest points or is empty, as when the end of its log is corrupt. The packs of
+// those points must not be mistaken for crash debris. They are kept, and the index is rebuilt.
 func TestIndexLosesItsEnd(t *testing.T) {
 	for _, known := range []int{0, 2, 4} {
 		src := newSource(t, uint64(800+known))

@@ -24,7 +24,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// seal closes the active store pack, so that packs stay small and can be emptied.
+// seal closes the active store pack, so that packs stay small and can be compacted.
 func (n *node) seal() {
 	n.tb.Helper()
 	if err := n.store.PackStore.FinishPack(); err != nil {
@@ -32,7 +32,7 @@ func (n *node) seal() {
 	}
 }
 
-// compact does what the node's compactor may be doing at the same time, now.
+// compact runs a compaction round now, possibly alongside the node's own compactor.
 func (n *node) compact() {
 	n.tb.Helper()
 	if err := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy).Round(context.Background()); err != nil {
@@ -40,7 +40,7 @@ func (n *node) compact() {
 	}
 }
 
-// checkCounts compares the counts of every pack with what the entries of all slots say.
+// checkCounts compares the counts of every pack with a recount from all slot entries.
 func (n *node) checkCounts(volumes uint32) {
 	n.tb.Helper()
 	if differ := n.countsDiffer(volumes); differ != "" {
@@ -48,7 +48,7 @@ func (n *node) checkCounts(volumes uint32) {
 	}
 }
 
-// countsDiffer says which count is wrong. While packs are emptied in the background any may be.
+// countsDiffer describes a wrong count. Any count may be wrong during background compaction.
 func (n *node) countsDiffer(volumes uint32) string {
 	n.tb.Helper()
 	n.awaitIdle()
@@ -83,8 +83,8 @@ func (n *node) countsDiffer(volumes uint32) string {
 	return ""
 }
 
-// TestCompactRandom empties packs between random epochs, with branches and volumes that reappear: every kept point reads
-// as before, counts agree with entries, and no pack that was mostly dead is left.
+// TestCompactRandom compacts between random epochs, with branches and volumes that reappear. Every retained point reads as before, counts
+// match the entries, and no mostly dead pack remains.
 //
 //weir:race-full-only
 func TestCompactRandom(t *testing.T) {
@@ -129,8 +129,8 @@ func TestCompactRandom(t *testing.T) {
 	}
 }
 
-// TestCompactFreesSpace overwrites all but a sixteenth of a volume again and again: without compaction, each old pack
-// would stay for what it has of that.
+// TestCompactFreesSpace repeatedly overwrites all but a sixteenth of a volume. Without compaction, that remainder would keep each old pack
+// alive.
 //
 //weir:race-full-only
 func TestCompactFreesSpace(t *testing.T) {
@@ -155,7 +155,7 @@ func TestCompactFreesSpace(t *testing.T) {
 	n.check(last)
 }
 
-// TestCompactUnderReaders reads points while the packs that have them are emptied.
+// TestCompactUnderReaders reads points while their packs are compacted.
 func TestCompactUnderReaders(t *testing.T) {
 	src := newSource(t, 22)
 	v := src.addVolume(1 << 20)
@@ -185,7 +185,7 @@ func TestCompactUnderReaders(t *testing.T) {
 			}
 		})
 	}
-	// Whatever is in a closed pack moves, mostly dead or not.
+	// Compact every closed pack, even if it is not mostly dead.
 	for range 8 {
 		for no := range n.store.Index.Packs.All() {
 			c := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy)
@@ -207,7 +207,7 @@ func TestCompactUnderReaders(t *testing.T) {
 	n.check(first)
 }
 
-// TestCompactCrash crashes before each operation of points, forgetting and compaction, and reads every kept point.
+// TestCompactCrash crashes before each operation of ingesting, forgetting and compacting, and reads every retained point.
 func TestCompactCrash(t *testing.T) {
 	const seed = 23
 	t.Log("seed", seed)
@@ -250,7 +250,7 @@ func TestCompactCrash(t *testing.T) {
 	}
 }
 
-// TestCompactDamaged meets a pack with a damaged frame: the pack and what refers to it stay.
+// Compaction keeps a pack with a damaged frame, and the references to it.
 func TestCompactDamaged(t *testing.T) {
 	src := newSource(t, 24)
 	v := src.addVolume(512 << 10)
@@ -288,8 +288,7 @@ func TestCompactDamaged(t *testing.T) {
 	}
 }
 
-// TestDiskFillsUp takes points in while store packs can not grow: the group says that there is no space, and goes on by
-// itself when there is.
+// While store packs cannot grow, the group reports that there is no space. It resumes automatically once there is.
 func TestDiskFillsUp(t *testing.T) {
 	src := newSource(t, 25)
 	v := src.addVolume(1 << 20)

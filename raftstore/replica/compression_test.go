@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// roomy is a file system that tells of so many free bytes.
+// roomy is a file system that reports the given number of free bytes.
 type roomy struct {
 	vfs.FS
 	free uint64
@@ -27,8 +27,8 @@ func (r roomy) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: r.free}, nil
 }
 
-// TestBare stores a large point bare where there is room for that. It reads the same before and after it is compressed, which an index that
-// was made anew does not forget. What does not compress is not written again.
+// A large point is stored uncompressed if there is enough space. It reads the same before and after the later compression, which a rebuilt
+// index still knows to be pending. Incompressible data is not rewritten.
 //
 //weir:race-full-only
 func TestBare(t *testing.T) {
@@ -47,7 +47,7 @@ func TestBare(t *testing.T) {
 		t.Run(c.what, func(t *testing.T) {
 			src := newSource(t, 1)
 			content := src.words(size)
-			for at := 0; at < size; at += store.BatchBytes { // no batch is known by its beginning
+			for at := 0; at < size; at += store.BatchBytes { // so that no batch can be judged by its first bytes
 				copy(content[at:], src.random(storepack.SlotBytes))
 			}
 			if c.random {
@@ -85,7 +85,7 @@ func TestBare(t *testing.T) {
 	}
 }
 
-// TestCompressingPaysTheDebt has bare content count until it is compressed, and no longer.
+// Uncompressed data counts towards the backlog until it is compressed, and no longer.
 //
 //weir:race-full-only
 func TestCompressingPaysTheDebt(t *testing.T) {
@@ -105,8 +105,7 @@ func TestCompressingPaysTheDebt(t *testing.T) {
 	testenv.Until(t, "nothing is owed", func() bool { return owed() == 0 })
 }
 
-// TestFullDiskIsNoHurry has a large point find no room, try after try. That does not keep what was stored in a hurry from being compressed,
-// which is what makes room.
+// Repeated attempts to store a large point on a full disk must not postpone the recompression of earlier data, which is what frees space.
 //
 //weir:race-full-only
 func TestFullDiskIsNoHurry(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestDeleteBesideAnIntake: all that a group had in a store pack is forgotten while a point of another group, which was appended to the
-// same pack last, is on its way to stable storage. The point is there before the pack's turn to be deleted comes.
+// All of a group's data in a store pack is forgotten while another group's point, last appended to the same pack, is being synced. That
+// point is complete before the pack is considered for deletion, and must survive.
 func TestDeleteBesideAnIntake(t *testing.T) {
 	a, b := newSource(t, 900), newSource(t, 901)
 	ours, theirs := a.addVolume(64<<10), b.addVolume(64<<10)
@@ -34,7 +34,7 @@ func TestDeleteBesideAnIntake(t *testing.T) {
 			<-synced
 		case op.Kind == errorfs.OpRemove && strings.HasSuffix(op.Path, storepack.FileName(1)):
 			end()
-			_ = n.WaitApplied(t.Context(), late.point) // the check below tells
+			_ = n.WaitApplied(t.Context(), late.point) // the check below reports any failure
 		}
 		return nil
 	}))
@@ -73,7 +73,7 @@ func TestDeleteBesideAnIntake(t *testing.T) {
 	n.check(last)
 }
 
-// TestDeleteAfterAnError: store packs whose turn to be deleted did not come, since another could not be, are deleted later.
+// Store packs that were skipped because deleting another one failed are deleted later.
 func TestDeleteAfterAnError(t *testing.T) {
 	src := newSource(t, 902)
 	v := src.addVolume(64 << 10)
@@ -110,7 +110,7 @@ func TestDeleteAfterAnError(t *testing.T) {
 	}
 }
 
-// TestPackOfRecords leaves a pack that has only records of kept points alone, at a start and later, and deletes it after the points.
+// A pack that holds only records of retained points is left alone, at startup and later. It is deleted after those points.
 func TestPackOfRecords(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(4096)

@@ -13,10 +13,10 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// hangs is a backing whose reads wait until it is closed, as for a server that does not answer.
+// hangs is a backing whose reads block until it is closed, like an unresponsive server.
 type hangs struct {
 	disk.Backing
-	asked chan struct{} // gets one for each read
+	asked chan struct{} // receives one value per read
 	ended chan struct{}
 	once  sync.Once
 }
@@ -35,8 +35,7 @@ func (h *hangs) Close() error {
 	return nil
 }
 
-// TestHungDiskKeepsNobody: a disk whose server takes a request and never answers keeps no other disk from being added or let go, is let
-// go itself, and does not keep the node from stopping.
+// A disk whose server never responds does not block adding or detaching other disks, its own detachment, or the node's shutdown.
 func TestHungDiskKeepsNobody(t *testing.T) {
 	asked := make(chan struct{}, 16)
 	src := newSource(t, 31)
@@ -61,7 +60,7 @@ func TestHungDiskKeepsNobody(t *testing.T) {
 	if err := n.WaitApplied(t.Context(), p.point, first.ID); err != nil {
 		t.Fatal(err)
 	}
-	n.SetDisks([]DiskSpec{hung, second}) // one goes, one comes
+	n.SetDisks([]DiskSpec{hung, second}) // detach one, add another
 	if err := n.WaitApplied(t.Context(), p.point, second.ID); err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +78,7 @@ func TestHungDiskKeepsNobody(t *testing.T) {
 	n.close()
 }
 
-// A node that has a group only for a disk gives up the last point of it too when the disk has left, for good or with its volume.
+// A node that holds a group only for a disk drops the group's last point once the disk is detached or moves away with its volume.
 func TestLastPointGoesWithItsDisk(t *testing.T) {
 	src := newSource(t, 32)
 	src.addVolume(1 << 20)

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// rawDisk makes the node keep a raw file that follows the source's first volume.
+// rawDisk gives the node a raw standby disk for the source's first volume.
 func (n *node) rawDisk(src *source, path string, policy disk.Policy) DiskSpec {
 	spec := DiskSpec{ID: ident.NewUUID(), Group: src.group, Volume: src.volumes[0].id, Kind: disk.Raw, Place: path, Policy: policy}
 	n.SetDisks([]DiskSpec{spec})

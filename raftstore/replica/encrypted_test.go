@@ -25,8 +25,8 @@ func (s *source) fill(v *sourceVolume, blocks int) {
 	}
 }
 
-// TestEncryptedStore takes points in while the node encrypts: the content is nowhere in its folder, wire packs and store
-// packs alike, points read right over a restart, and what was stored in the clear before still does.
+// An encrypting node keeps no plaintext in its wire packs or store packs. Points read correctly after a restart, including those stored
+// before encryption was enabled.
 func TestEncryptedStore(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 50)
@@ -66,8 +66,8 @@ func TestEncryptedStore(t *testing.T) {
 	}
 }
 
-// TestEncryptedRepair damages encrypted packs: scrub repairs them from a peer, which has other keys, and what is repaired is
-// encrypted again. A new data key takes over in between.
+// TestEncryptedRepair damages encrypted packs across data key rotations. A scrub repairs them from a peer with different keys, and encrypts
+// the repaired data.
 func TestEncryptedRepair(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 51)
@@ -101,8 +101,8 @@ func TestEncryptedRepair(t *testing.T) {
 	keystest.Grep(t, mem, "node", secret)
 }
 
-// TestEncryptedWithoutKey opens a node whose ring was lost: reads and scrub name group and key, and neither call it damage
-// nor replace anything; with the ring again all is there.
+// TestEncryptedWithoutKey opens a node whose key ring was lost. Reads and scrubs name the group and key, and neither report damage nor
+// replace data. With the ring restored, everything is readable.
 func TestEncryptedWithoutKey(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 52)

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// changedBlocks returns, for every block of now, whether it is another one than in before.
+// changedBlocks reports for each block of now whether it differs from before.
 func changedBlocks(before, now []byte) []bool {
 	block := func(b []byte, at int) leaf.Leaf {
 		if at >= len(b) {
@@ -29,7 +29,7 @@ func changedBlocks(before, now []byte) []bool {
 	return out
 }
 
-// explains compares what a point is said to have changed in a volume, in [off, end), with the source's memory.
+// explains compares the changes reported for a point in [off, end) of a volume with the source's records.
 func (n *node) explains(src *source, p *sourcePoint, v ident.VolumeID, off, end int64) {
 	n.tb.Helper()
 	q, err := n.Point(p.point)

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// failedSync is what a node finds after a process that ended because a sync had failed.
+// failedSync is the state left by a process that exited after a failed sync.
 type failedSync struct {
 	mem   *vfstest.Mem
 	file  string
@@ -18,7 +18,7 @@ type failedSync struct {
 }
 
 // TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, assembly log and descriptions, and ends the process. The next
-// one takes further points in, and then the power goes: every point that either had taken in is there, whole.
+// process ingests more points, and then power is lost. Every point that either process ingested must be intact.
 //
 //weir:race-full-only
 func TestPowerLossAfterFailedSync(t *testing.T) {

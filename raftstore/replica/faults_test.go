@@ -57,7 +57,7 @@ func (p *peer) Extents(_ context.Context, q ident.Point, v ident.VolumeID, off, 
 	return r.Extents(v, off, n)
 }
 
-// failing waits until the group tells of an error that is want.
+// failing waits until the group reports an error that matches want.
 func (n *node) failing(src *source, want error) error {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
@@ -89,7 +89,7 @@ func (s *source) seals(k int) []*sourcePoint {
 	return out
 }
 
-// TestCatchUp gives a node the newest entries only, when nobody has the wire packs of the others any more.
+// TestCatchUp gives a node only the newest entries, after the wire packs of the others are gone.
 func TestCatchUp(t *testing.T) {
 	src := newSource(t, 31)
 	v := src.addVolume(3<<20 + 512)
@@ -151,8 +151,8 @@ func TestGoneWithoutPeer(t *testing.T) {
 	}
 }
 
-// TestMismatch alters what the decoder hands out: the point is not offered, the error names the volume and where, and
-// nothing of the attempt is left.
+// TestMismatch corrupts the decoder's output. The point is not offered, the error names the volume and range, and the attempt leaves
+// nothing behind.
 func TestMismatch(t *testing.T) {
 	for _, assembly := range []int64{1, 1 << 20} {
 		src := newSource(t, 33)
@@ -216,8 +216,7 @@ func TestShrunkVolume(t *testing.T) {
 	n.failing(src, ErrMismatch)
 }
 
-// TestDamageIsNamed changes bytes of a store pack: reads of the block fail with its range, others go on, those of the same frame
-// too.
+// TestDamageIsNamed corrupts a store pack. Reads of the damaged block fail with its range, and other reads succeed, even in the same frame.
 func TestDamageIsNamed(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 35)

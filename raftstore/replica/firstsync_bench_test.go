@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// BenchmarkFirstSync measures the node's share of a first sync: from wire packs in memory, in epochs of 64 MiB, until a standby disk
-// shows the last one.
+// BenchmarkFirstSync measures the node's share of an initial sync: from wire packs in memory, in 64 MiB epochs, until a standby disk holds
+// the last one.
 func BenchmarkFirstSync(b *testing.B) {
 	for _, kind := range []string{"programs", "random"} {
 		b.Run(kind, func(b *testing.B) {
@@ -45,7 +45,7 @@ func BenchmarkFirstSync(b *testing.B) {
 	}
 }
 
-// firstSync gives all points of src to a new node with a disk, and returns the processor time that took.
+// firstSync gives all points of src to a new node with a disk, and returns the CPU time that took.
 func firstSync(b *testing.B, src *source) time.Duration {
 	b.StopTimer()
 	n := newNode(b, nil, src, nil)
@@ -82,7 +82,7 @@ func processorTime(tb testing.TB) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// fillWithFiles fills p with the files of folders, as far as there are any that can be read.
+// fillWithFiles fills p with as many readable files from the given directories as it can.
 func fillWithFiles(p []byte, folders ...string) {
 	for _, dir := range folders {
 		_ = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -98,17 +98,17 @@ func fillWithFiles(p []byte, folders ...string) {
 	}
 }
 
-// BenchmarkMemory floods a node with a large point for each of 16 groups with a disk, and reports the most memory that was in use. Run one
-// budget at a time: the second would find decoders that the first has left.
+// BenchmarkMemory floods a node with a large point for each of 16 groups with a disk, and reports the peak memory use. Run one budget at a
+// time, or the second reuses the first one's decoders.
 func BenchmarkMemory(b *testing.B) {
 	src := newSource(b, 1)
 	v := src.addVolume(32 << 20)
 	v.write(0, src.words(32<<20))
 	commit := *src.seal().entry.Commit
-	defer debug.SetGCPercent(debug.SetGCPercent(5)) // what is live is known after a collection
+	defer debug.SetGCPercent(debug.SetGCPercent(5)) // the live heap is known only after a collection
 	for _, budget := range []int64{memoryMin, memoryDefault} {
 		b.Run(fmt.Sprint(budget>>20, "MiB"), func(b *testing.B) {
-			runtime.GC() // pools take two
+			runtime.GC() // emptying sync.Pools takes two collections
 			before, most, live := heapInUse(), uint64(0), []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 			for b.Loop() {
 				n := newNode(b, nil, src, func(o *Options) { o.MemoryBytes, o.Workers = budget, 8 })

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// BenchmarkIdleGroups starts a node with 200 groups of one small volume, each with a standby disk, and leaves it alone.
+// BenchmarkIdleGroups measures an idle node with 200 groups, each with one small volume and a standby disk.
 func BenchmarkIdleGroups(b *testing.B) {
 	const groups, rest = 200, 4 * time.Second
 	first := newSource(b, 0)
@@ -37,7 +37,7 @@ func BenchmarkIdleGroups(b *testing.B) {
 		}
 	}
 	follow()
-	runtime.GC() // pools take two
+	runtime.GC() // emptying sync.Pools takes two collections
 	heap := heapInUse()
 	for b.Loop() {
 		n.close()

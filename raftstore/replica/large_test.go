@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// words returns content that compresses, and clearly better with care than in a hurry.
+// words returns compressible content that compresses clearly better at a high level than at a fast one.
 func (s *source) words(n int) []byte {
 	dictionary, b := s.random(512), s.random(n)
 	for i := 0; i+32 <= n; i += 32 {
@@ -40,7 +40,7 @@ func inHurry(o *Options) {
 // framesOfType counts the frames of a type in the node's store.
 func (n *node) framesOfType(want uint8) (count int) {
 	for no := range n.store.PackStore.Packs() {
-		_ = n.store.PackStore.Scan(no, func(_ storepack.Ref, typ uint8, _ []byte) error { // the pack may go meanwhile
+		_ = n.store.PackStore.Scan(no, func(_ storepack.Ref, typ uint8, _ []byte) error { // the pack may be deleted meanwhile
 			if typ == want {
 				count++
 			}
@@ -50,8 +50,8 @@ func (n *node) framesOfType(want uint8) (count int) {
 	return count
 }
 
-// TestHurry stores a large point in a hurry. It reads the same before and after it is compressed again, which a restart and an index
-// that was made anew do not forget, and takes less then, also by the count of its group.
+// TestHurry stores a large point with fast compression. It reads the same before and after recompression, which a restart and an index
+// rebuild still know to be pending. Afterwards it is smaller, also in its group's accounting.
 //
 //weir:race-full-only
 func TestHurry(t *testing.T) {
@@ -104,8 +104,8 @@ func TestHurry(t *testing.T) {
 	}
 }
 
-// TestFloodStarvesNobody has more groups stand still in large points than there are workers: no more of them are in memory than the
-// budget allows, and the small points of another group are taken in meanwhile.
+// TestFloodStarvesNobody stalls more groups in large points than there are workers. Memory stays within the budget, and another group's
+// small points are still ingested.
 func TestFloodStarvesNobody(t *testing.T) {
 	quiet := newSource(t, 1)
 	quiet.addVolume(1 << 20)
@@ -142,7 +142,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 	}
 }
 
-// TestVolumeComesBack has a disk look at what is written, not at all of a volume that has left its group and come back.
+// When a volume leaves its group and returns, a disk compares only the written ranges, not the whole volume.
 func TestVolumeComesBack(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(4096)
@@ -170,7 +170,7 @@ func TestVolumeComesBack(t *testing.T) {
 	}
 }
 
-// TestHurryCrash loses power while a large point is stored, side by side and partly bare, and while it is compressed again.
+// TestHurryCrash loses power while a large point is stored in parallel and partly uncompressed, and while it is recompressed.
 //
 //weir:race-full-only
 func TestHurryCrash(t *testing.T) {

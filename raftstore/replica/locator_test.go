@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// countedPeer counts what is read from a peer, bytes.
+// countedPeer counts the bytes read from a peer.
 type countedPeer struct {
 	peer
 	content, leaves atomic.Int64
@@ -31,7 +31,7 @@ func (p *countedPeer) Leaves(ctx context.Context, q ident.Point, v ident.VolumeI
 	return p.peer.Leaves(ctx, q, v, first, n)
 }
 
-// joinable is a node whose points are in the bucket but for the last one, and which nobody has wire packs of.
+// joinable returns a node whose points, except the last, are in the bucket. Their wire packs are gone.
 func joinable(t *testing.T, p *pool, seed uint64) (*source, *node) {
 	t.Helper()
 	src := newSource(t, seed)
@@ -57,7 +57,7 @@ func joinable(t *testing.T, p *pool, seed uint64) (*source, *node) {
 	return src, a
 }
 
-// join has a node take in all points of a source, and looks at each.
+// join makes a node ingest all points of a source, and checks each.
 func (n *node) join(p *pool, src *source) {
 	n.tb.Helper()
 	p.join(n)
@@ -67,21 +67,21 @@ func (n *node) join(p *pool, src *source) {
 	}
 }
 
-// takeIn has a node take in all points of a source.
+// takeIn makes a node ingest all points of a source.
 func (n *node) takeIn(src *source) {
 	n.tb.Helper()
 	n.offer(src)
 	n.wait(src.points[len(src.points)-1], false)
 }
 
-// offer tells a node of all points of a source.
+// offer announces all points of a source to a node.
 func (n *node) offer(src *source) {
 	n.tb.Helper()
 	n.Reconcile(src.group, entriesOf(src.points))
 }
 
-// TestJoinFromBucket has an empty node take a group in: of what is in the bucket it reads catalogues alone, of what is not content from
-// a peer. It then ingests, uploads and scrubs like the others, and its locator is removed.
+// TestJoinFromBucket adds a group to an empty node. For content in the bucket it reads only the catalogues, and it fetches the rest from a
+// peer. It then ingests, uploads and scrubs like the others, and its locator is removed.
 //
 //weir:race-full-only
 func TestJoinFromBucket(t *testing.T) {
@@ -99,7 +99,7 @@ func TestJoinFromBucket(t *testing.T) {
 		c := p.node(src, 1, func(o *Options) { o.Peer, o.assemblyBytes = whole, assembly })
 		p.nodes = p.nodes[:2]
 		c.close()
-		c.open() // nobody tells it of objects
+		c.open() // reopen without the object list
 		c.takeIn(src)
 		t.Logf("points that hold %d bytes of blocks: %d bytes of content and %d of leaves from the peer, at most %d of catalogues; without the bucket %d and %d",
 			held, from.content.Load(), from.leaves.Load(), read, whole.content.Load(), whole.leaves.Load())
@@ -139,7 +139,7 @@ func TestJoinFromBucket(t *testing.T) {
 	}
 }
 
-// TestJoinBesideCondemned has a node join while objects are condemned, of which it must not make use, and while one is damaged.
+// TestJoinBesideCondemned joins a node while objects are condemned, which it must not use, and while one is damaged.
 func TestJoinBesideCondemned(t *testing.T) {
 	p := newPool(t)
 	src, a := joinable(t, p, 72)
@@ -162,7 +162,7 @@ func TestJoinBesideCondemned(t *testing.T) {
 	c.join(p, src)
 }
 
-// TestJoinCrash ends the process and the machine while a node joins: opened again, it ends with all points.
+// TestJoinCrash crashes the process and the machine while a node joins. After reopening, it gets all points.
 //
 //weir:race-full-only
 func TestJoinCrash(t *testing.T) {
@@ -181,7 +181,7 @@ func TestJoinCrash(t *testing.T) {
 	crashes := rec.Stop()
 	b.close()
 	p.nodes = p.nodes[:1]
-	for len(crashes) > 12 { // the others by other seeds
+	for len(crashes) > 12 { // other seeds cover the rest
 		i := rand.IntN(len(crashes))
 		crashes = append(crashes[:i], crashes[i+1:]...)
 	}
@@ -198,7 +198,7 @@ func TestJoinCrash(t *testing.T) {
 	}
 }
 
-// TestJoinAway has the bucket fail at each call while a node joins: it goes on when the bucket is back.
+// TestJoinAway fails bucket calls while a node joins. The node resumes when the bucket is back.
 func TestJoinAway(t *testing.T) {
 	p := newPool(t)
 	src, a := joinable(t, p, 73)

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// tell has a node tell the past of its groups now.
+// tell makes a node upload the manifests of its groups now.
 func (n *node) tell(t *cloud.ManifestWriter) {
 	n.tb.Helper()
 	if err := t.WriteNow(context.Background()); err != nil {
@@ -26,7 +26,7 @@ func (n *node) tell(t *cloud.ManifestWriter) {
 	}
 }
 
-// pasts is what the bucket tells of a source's group.
+// pasts returns the manifest of a source's group from the bucket.
 func (p *pool) pasts(n *node, src *source) []index.Manifest {
 	p.tb.Helper()
 	m := n.opt.Bucket.(*member)
@@ -56,7 +56,7 @@ func (p *pool) pasts(n *node, src *source) []index.Manifest {
 	}}}
 }
 
-// remake makes the node's index anew from the bucket, and from its own packs unless they are lost too.
+// remake rebuilds the node's index from the bucket, and from its local packs unless packsToo deletes them.
 func (p *pool) remake(n *node, src *source, packsToo bool) index.Rebuilt {
 	p.tb.Helper()
 	n.close()
@@ -81,9 +81,9 @@ func (p *pool) remake(n *node, src *source, packsToo bool) index.Rebuilt {
 	return out
 }
 
-// TestPastOfNode has a node with a bucket lose its index, or all that it has, between random epochs, with branches, volumes that
-// reappear, points that are forgotten and objects that are emptied and deleted. What the bucket was told of reads as before, the point
-// that was told last in any case; with the packs of the node nothing is missing. Then the node goes on.
+// TestPastOfNode makes a node with a bucket lose its index, or all its data, between random epochs, with branches, volumes that reappear,
+// forgotten points, and objects that are rewritten and deleted. Points in the manifest read as before, the latest one in every case. With
+// the node's packs, nothing is missing. The node then continues.
 //
 //weir:race-full-only
 func TestPastOfNode(t *testing.T) {
@@ -111,7 +111,7 @@ func TestPastOfNode(t *testing.T) {
 				n.Reconcile(src.group, kept(keep))
 				n.awaitIdle()
 				if i%4 == 1 {
-					testenv.Until(t, "all blocks are in the bucket", func() bool { // packs may be emptied into others meanwhile
+					testenv.Until(t, "all blocks are in the bucket", func() bool { // packs may be compacted into others meanwhile
 						n.mustLift()
 						p.indexed(n)
 						return n.local() == 0
@@ -173,7 +173,7 @@ func (p *pool) pair(src *source) (first, second *node) {
 	return first, second
 }
 
-// TestPastIsHandedOver has another node begin to tell of a group: what the past of the first one names stays until the second's is there.
+// When another node takes over a group's manifest, the objects in the first node's manifest are kept until the new manifest exists.
 func TestPastIsHandedOver(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 72)
@@ -194,8 +194,8 @@ func TestPastIsHandedOver(t *testing.T) {
 	}
 }
 
-// TestPastWasHandedOver has another node tell of a group while the first one is away, and nothing new to tell after that: the first one
-// finds a past that is not its own, and keeps no object for its own any more.
+// Another node takes over a group's manifest while the first is down, and nothing changes afterwards. The first node must notice the
+// foreign manifest and stop keeping objects for its own.
 func TestPastWasHandedOver(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 73)
@@ -237,8 +237,8 @@ func (p *pool) collect(n *node) {
 	}
 }
 
-// TestLostIndexIsNoticed removes the index of a node with next to nothing: it does not start with an empty one, also when making it anew is
-// cut off where neither the old nor the new one is in its place.
+// A node with very little data does not start with an empty index after losing its own, even if a rebuild was interrupted while neither the
+// old nor the new index was in place.
 func TestLostIndexIsNoticed(t *testing.T) {
 	src := newSource(t, 71)
 	src.addVolume(100<<10).write(0, src.random(50<<10))

@@ -22,8 +22,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// source is a gateway in memory: volumes whose content at every point is remembered, and the packs and commits that
-// carry the points.
+// source is an in-memory gateway. It records its volumes' content at every point, and the packs and commits that carry the points.
 type source struct {
 	tb       testing.TB
 	group    ident.GroupID
@@ -47,7 +46,7 @@ type sourceVolume struct {
 	changed []codec.Extent
 }
 
-// sourcePoint is what a point must read as.
+// sourcePoint is the expected content of a point.
 type sourcePoint struct {
 	entry   Entry
 	point   ident.Point
@@ -132,7 +131,7 @@ func (v *sourceVolume) note(off, n int64) {
 	v.changed = out
 }
 
-// mutate makes random changes, in number about n.
+// mutate makes about n random changes.
 func (s *source) mutate(n int) {
 	for range n {
 		v := s.volumes[s.rng.IntN(len(s.volumes))]
@@ -145,7 +144,7 @@ func (s *source) mutate(n int) {
 		case 1:
 			v.write(off, bytes.Repeat([]byte{byte(s.rng.IntN(256))}, int(length)))
 		case 2:
-			v.write(off, v.content[off:off+length]) // the same again
+			v.write(off, v.content[off:off+length]) // rewrite the same data
 		default:
 			v.write(off, s.random(int(length)))
 		}
@@ -163,7 +162,7 @@ func (s *source) random(n int) []byte {
 	return b
 }
 
-// seal makes a point of what was changed since the last one.
+// seal makes a point from the changes since the last one.
 func (s *source) seal() *sourcePoint {
 	s.tb.Helper()
 	changes := make([]codec.VolumeChange, len(s.volumes))
@@ -203,7 +202,7 @@ func (s *source) seal() *sourcePoint {
 	return p
 }
 
-// back has the source go on from an earlier point, on a new timeline.
+// back makes the source continue from an earlier point, on a new timeline.
 func (s *source) back(p *sourcePoint) {
 	s.head = p.point
 	s.timeline = ident.Timeline{UUID: ident.NewUUID()}
@@ -263,10 +262,10 @@ func (n *node) open() {
 	n.tb.Helper()
 	n.openWithoutDisks()
 	n.SetDisks(nil)
-	n.awaitIdle() // until the disks are known nothing is forgotten, and workers look idle although they will be called again
+	n.awaitIdle() // nothing is forgotten until the disks are known, and until then workers only look idle
 }
 
-// openWithoutDisks leaves the node without a word on which disks there are, as it is when it has just started.
+// openWithoutDisks opens the node without giving it the list of disks, as just after startup.
 func (n *node) openWithoutDisks() {
 	n.tb.Helper()
 	n.specs = nil
@@ -292,7 +291,7 @@ func (n *node) close() {
 	n.Set = nil
 }
 
-// wait waits for a point, and with disks until all that SetDisks named show it, with the test's patience.
+// wait waits until a point is ingested and, if disks is set, until all disks from SetDisks hold it.
 func (n *node) wait(p *sourcePoint, disks bool) {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)

@@ -17,16 +17,15 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 )
 
-// noPins pins nothing: what that costs is a commit of the cluster.
+// noPins pins nothing. A real pin costs one cluster commit.
 type noPins struct{}
 
 func (noPins) Pin(context.Context, ident.UUID, ident.Point, string) error { return nil }
 func (noPins) Unpin(context.Context, ident.UUID) error                    { return nil }
 func (noPins) Pinned(context.Context) ([]ident.UUID, error)               { return nil, nil }
 
-// BenchmarkOpenPoint opens one of many kept points and reads the first 4 KiB of a place of it, with no frame in memory: read-only, and as
-// a writable clone that is on stable storage. The points beyond the first are entries of the index alone. With WEIR_S3_SERVER the
-// content is in the bucket of a real server too.
+// BenchmarkOpenPoint opens one of many retained points and reads 4 KiB with no frame in memory, both read-only and as a durable writable
+// clone. Points after the first exist only as index entries. With WEIR_S3_SERVER it also reads from a real bucket.
 func BenchmarkOpenPoint(b *testing.B) {
 	for _, kept := range []int{10, 1000, 100000} {
 		for _, where := range []string{"local", "s3"} {
@@ -39,7 +38,7 @@ func BenchmarkOpenPoint(b *testing.B) {
 	}
 }
 
-// manyPoints returns a node with so many points of a volume of 1 MiB, each of which has changed one slot.
+// manyPoints returns a node with kept points of a 1 MiB volume, each of which changed one slot.
 func manyPoints(b *testing.B, kept int, s3 bool) (*node, *sourceVolume, ident.Point) {
 	p := newPool(b)
 	src := newSource(b, 1)
@@ -79,7 +78,7 @@ func manyPoints(b *testing.B, kept int, s3 bool) (*node, *sourceVolume, ident.Po
 	return n, v, first.point
 }
 
-// addPoint adds a point to the index in which one block of a slot is zero, or is there again.
+// addPoint adds a point to the index that zeroes or restores one block of a slot.
 func addPoint(b *testing.B, n *node, first *sourcePoint, number uint64) {
 	rec, err := n.store.Index.Points.Newest(first.point.Group)
 	if err != nil {
@@ -142,7 +141,7 @@ func realBucket(b *testing.B) *bucket.Bucket {
 	return out
 }
 
-// somePoint is one of the points, and a block that each of them has.
+// somePoint returns a random point, and the offset of a block that every point has.
 func somePoint(first ident.Point, kept int) (ident.Point, int64) {
 	first.End += ident.Seq(rand.IntN(kept))
 	return first, int64(rand.IntN(16)) * index.SlotBytes

@@ -26,7 +26,7 @@ func kept(points []*sourcePoint) []Entry {
 	return out
 }
 
-// awaitIdle waits until no worker has anything to do, which they can not say before they know the disks.
+// awaitIdle waits until all workers are idle, which is only meaningful once the disks are known.
 func (n *node) awaitIdle() {
 	for !n.Set.disks.PinsKnown(nil) {
 		runtime.Gosched()
@@ -36,8 +36,8 @@ func (n *node) awaitIdle() {
 	}
 }
 
-// TestRandomEpochs takes random epochs in, with an assembly so small that most points are written in parts, forgets
-// random points, goes back to earlier ones, reopens, and compares every kept point with the source's memory.
+// TestRandomEpochs ingests random epochs with an assembly buffer so small that most points are written in parts. It forgets random points,
+// branches from earlier ones, reopens, and compares every retained point with the source.
 func TestRandomEpochs(t *testing.T) {
 	for _, seed := range []uint64{1, 2, 3, 4, 5, 6} {
 		t.Run("", func(t *testing.T) {
@@ -99,15 +99,14 @@ func (s *source) step(mayGoBack bool, keep []*sourcePoint) {
 	s.mutate(s.rng.IntN(8))
 }
 
-// forget drops random points but the newest and the one that the source builds on.
+// forget drops random points, except the newest and the source's head.
 func (s *source) forget(keep []*sourcePoint, newest *sourcePoint) []*sourcePoint {
 	return slices.DeleteFunc(slices.Clone(keep), func(p *sourcePoint) bool {
 		return p != newest && p.point != s.head && s.rng.IntN(2) == 0
 	})
 }
 
-// TestKeptBeforeDisksAreKnown takes a point in between a Reconcile and the time when disks are known and points can be
-// forgotten: it is not one of those to be forgotten, then or later.
+// A point ingested after a Reconcile, but before the disks are known and forgetting can start, is not forgotten, then or later.
 func TestKeptBeforeDisksAreKnown(t *testing.T) {
 	src := newSource(t, 11)
 	v := src.addVolume(1 << 20)
@@ -134,8 +133,7 @@ func TestKeptBeforeDisksAreKnown(t *testing.T) {
 	n.check(p)
 }
 
-// TestReconcileWithOldNews starts a node again: what was agreed on is told to it once more from the beginning, so that
-// Reconcile does not know the latest points at first. All of them stay.
+// A restarted node replays the Raft log from the start, so at first Reconcile does not know the latest points. They must all be kept.
 func TestReconcileWithOldNews(t *testing.T) {
 	src := newSource(t, 12)
 	src.addVolume(1 << 20)
@@ -162,8 +160,7 @@ func TestReconcileWithOldNews(t *testing.T) {
 	n.check(src.points[4])
 }
 
-// TestDeletedBeforeTakenIn tells a node of points that are deleted already, which others build on, and Reconcile comes before
-// they are taken in. They do not stay.
+// Already deleted points that others build on are announced, and Reconcile runs before they are ingested. They must not be kept.
 func TestDeletedBeforeTakenIn(t *testing.T) {
 	src := newSource(t, 13)
 	src.addVolume(1 << 20)
@@ -239,8 +236,8 @@ func TestLeftGroupIsDropped(t *testing.T) {
 
 type kepts []*sourcePoint
 
-// TestCrash crashes before each operation while points are taken in and forgotten. Every point that was offered before
-// the crash and is kept reads back whole after it; taking in goes on where it was.
+// TestCrash crashes before each operation while points are ingested and forgotten. Every retained point offered before the crash reads back
+// intact, and ingestion resumes.
 func TestCrash(t *testing.T) {
 	const seed = 21
 	t.Log("seed", seed)
@@ -282,7 +279,7 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// after opens what a crash left, compares it, and goes on from there.
+// after opens the state left by a crash, checks it, and continues from there.
 func after(t *testing.T, src *source, c durabletest.Crash) {
 	t.Helper()
 	n := newNode(t, c.FS, src, nil)
@@ -291,7 +288,7 @@ func after(t *testing.T, src *source, c durabletest.Crash) {
 	}
 	for _, p := range src.points {
 		if _, err := n.Point(p.point); err == nil {
-			n.check(p) // taken in, not told before the crash; or not forgotten yet
+			n.check(p) // ingested but not reported before the crash, or not forgotten yet
 		} else if !errors.Is(err, ErrNotIngested) {
 			t.Fatalf("operation %d, point %d: %v", c.Op, p.entry.Number, err)
 		}
@@ -308,8 +305,8 @@ func after(t *testing.T, src *source, c durabletest.Crash) {
 	n.close()
 }
 
-// TestLeavingCutOff stops a node while it drops the newest point of a group that it does not have any more. What is left of the
-// point is not offered, and is no part of what the node takes in when the group comes back.
+// TestLeavingCutOff stops a node while it drops the newest point of a group that it has left. The remains of the point are not offered, and
+// are not mixed into the group's data when it returns.
 func TestLeavingCutOff(t *testing.T) {
 	src := newSource(t, 22)
 	src.addVolume(1 << 20)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// uncache drops what the page cache has of the files below dir.
+// uncache evicts the files below dir from the page cache.
 func uncache(b *testing.B, dir string) {
 	b.Helper()
 	err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
@@ -33,10 +33,10 @@ func uncache(b *testing.B, dir string) {
 	}
 }
 
-// BenchmarkColdRead reads a point of 256 MiB, of content that does not compress and that does, and a raw file with the same content on
-// the same disk, with nothing of either cached: in order by 1 MiB, and 2,000 random 4 KiB. They take turns, part by part, and who begins
-// a part changes too, so that a disk that others use as well is slow for both. Reported is the time of the file by that of the point, and
-// the processor time of the point by that of the file. The cache of frames has one.
+// BenchmarkColdRead reads an uncached 256 MiB point, compressible and not, and a raw file with the same content on the same disk:
+// sequentially in 1 MiB pieces, and 2,000 random 4 KiB blocks. The two alternate part by part, in changing order, so that a busy disk slows
+// both equally. It reports the file's time divided by the point's, and the point's CPU time divided by the file's. The frame cache holds
+// one frame.
 func BenchmarkColdRead(b *testing.B) {
 	const size = 256 << 20
 	for _, compressible := range []bool{false, true} {
@@ -90,14 +90,14 @@ func BenchmarkColdRead(b *testing.B) {
 	}
 }
 
-// coldRead is a way to read: count times so many bytes, in parts; in order where rng is nil.
+// coldRead is a read pattern: count reads of the given size, in parts. It is sequential if rng is nil.
 type coldRead struct {
 	name               string
 	bytes, count, part int
 	rng                *rand.Rand
 }
 
-// offsets returns where the part that begins with a read reads.
+// offsets returns the offsets of the part that begins with read number first.
 func (c coldRead) offsets(first, size int) []int64 {
 	var offs []int64
 	for i := first; i < min(first+c.part, c.count); i++ {
@@ -110,7 +110,7 @@ func (c coldRead) offsets(first, size int) []int64 {
 	return offs
 }
 
-// timed is what something took, of time and of processor time.
+// timed is an elapsed time and a CPU time.
 type timed struct{ took, cpu time.Duration }
 
 func (t *timed) reads(b *testing.B, offs []int64, read func(off int64) error) {
@@ -126,7 +126,7 @@ func (t *timed) reads(b *testing.B, offs []int64, read func(off int64) error) {
 	t.cpu += spent(b) - cpu
 }
 
-// spent is what the process has used of the processors so far.
+// spent returns the CPU time that the process has used so far.
 func spent(b *testing.B) time.Duration {
 	b.Helper()
 	var r unix.Rusage

@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// rebuild makes the node's index anew; lose says what happens to the old one before.
+// rebuild calls lose on the old index directory, and then rebuilds the node's index.
 func (n *node) rebuild(lose func(dir string)) index.Rebuilt {
 	n.tb.Helper()
 	n.close()
@@ -36,8 +36,8 @@ func (n *node) rebuild(lose func(dir string)) index.Rebuilt {
 	return out
 }
 
-// TestRebuildIndex loses the index between random epochs, with branches, volumes that reappear, points that are forgotten and
-// packs that are emptied: every kept point reads as before, counts agree with entries, and the node goes on.
+// TestRebuildIndex loses the index between random epochs, with branches, volumes that reappear, forgotten points and compaction. Every
+// retained point reads as before, counts match the entries, and the node continues.
 //
 //weir:race-full-only
 func TestRebuildIndex(t *testing.T) {
@@ -88,12 +88,12 @@ func TestRebuildIndex(t *testing.T) {
 
 var rebuildSeeds = flag.Int("rebuild-seeds", 4, "how many seeds TestRebuildIndex runs")
 
-// TestRebuildAfterOneThatWasCutOff: the call before had made its index, and not put it in place.
+// A rebuild succeeds after an earlier one that built its index but did not move it into place.
 func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
 	src := newSource(t, 7)
 	src.addVolume(64 << 10)
 	t.Chdir(t.TempDir())
-	n := newNode(t, vfs.Default, src, func(*Options) {}) // the one in memory renames over a folder
+	n := newNode(t, vfs.Default, src, func(*Options) {}) // the in-memory FS would allow renaming over a directory
 	src.step(false, nil)
 	p := src.seal()
 	n.Advance(p.entry)
@@ -107,8 +107,8 @@ func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
 	n.check(p)
 }
 
-// A bad sector costs a rebuild only the points that need its pack, also where it hides the head of a frame. A pack that does not open
-// stops the rebuild, which changes nothing then: the wrong user would lose every point.
+// With a bad sector, a rebuild loses only the points that need its pack, even if a frame header is affected. A pack that cannot be opened
+// aborts the rebuild without changes; otherwise running as the wrong user would lose every point.
 func TestRebuildMeetsAnUnreadablePack(t *testing.T) {
 	for _, c := range []struct {
 		what   string
@@ -153,7 +153,7 @@ func TestRebuildMeetsAnUnreadablePack(t *testing.T) {
 	}
 }
 
-// TestRebuildSyncsWhatItAdopts makes the index anew from a pack that a killed node has not synced, and then loses power.
+// TestRebuildSyncsWhatItAdopts rebuilds the index from a pack that a killed node has not synced, and then loses power.
 func TestRebuildSyncsWhatItAdopts(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(1<<20).write(0, src.random(1<<20))

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestRebuildKeepsWhatIsLeftOut makes an index anew beside a frame that is damaged: no point comes out whole, the node is
-// started, and what the packs held is still there. Another rebuild does not touch it.
+// TestRebuildKeepsWhatIsLeftOut rebuilds an index with a damaged frame, so that no point is complete. The packs' data must survive the
+// node's start and another rebuild.
 func TestRebuildKeepsWhatIsLeftOut(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 81)

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestMend damages the packs of a node that has no peer and offers it the head's content: what the head shares with older points
-// can be read again at all of them, what only older points have is named, and content that is not what was lost changes nothing.
+// TestMend damages the packs of a node without a peer, and offers it the head's content. Blocks that the head shares with older points
+// become readable in all of them, blocks that only older points had are reported, and wrong content changes nothing.
 func TestMend(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 91)
@@ -84,7 +84,7 @@ func TestMend(t *testing.T) {
 	if len(r.Damages) != len(left) {
 		t.Errorf("a scrub finds %+v, left were %+v", r.Damages, left)
 	}
-	n.rebuild(func(string) {}) // what was mended is found without the old index too
+	n.rebuild(func(string) {}) // the repaired blocks survive an index rebuild
 	for _, p := range points {
 		if len(gone[p.point]) == 0 {
 			n.check(p)
@@ -95,8 +95,8 @@ func TestMend(t *testing.T) {
 	}
 }
 
-// readsBut compares a point block by block: only blocks in gone can not be read. Of a frame that is gone as a whole those can that
-// are sound by themselves.
+// readsBut compares a point block by block. Only blocks in gone may be unreadable. Blocks of a lost frame may still read if they are intact
+// by themselves.
 func (n *node) readsBut(p *sourcePoint, id ident.VolumeID, gone []Damage) {
 	n.tb.Helper()
 	q, err := n.Point(p.point)

@@ -37,8 +37,8 @@ func damage(t *testing.T, fs vfs.FS, name string, off int64) {
 	}
 }
 
-// TestScrubNamesPointsAndRanges damages what two of three points show: scrub names the two, and the range, and nothing
-// else; a pack that is gone, with all that lay in it; what is repaired by being written again, not any more.
+// TestScrubNamesPointsAndRanges damages data that two of three points share. Scrub reports exactly those two points and the range. It
+// reports a missing pack with all its content, and no longer reports data that has been rewritten.
 func TestScrubNamesPointsAndRanges(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 36)
@@ -103,7 +103,7 @@ func TestScrubNamesPointsAndRanges(t *testing.T) {
 	}
 }
 
-// TestScrubRepairs from a peer what it can: every point reads right again, and a second scrub finds nothing.
+// A scrub repairs damage from a peer. Every point reads correctly again, and a second scrub finds nothing.
 func TestScrubRepairs(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 37)

@@ -38,7 +38,7 @@ func TestPointsReadBack(t *testing.T) {
 	}
 }
 
-// A point whose intake fails after the node has left its group is nothing that the status goes on to complain of.
+// An ingest error after the node has left the group does not linger in the status.
 func TestLeftGroupKeepsNoError(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(1 << 20)
@@ -60,7 +60,7 @@ func TestLeftGroupKeepsNoError(t *testing.T) {
 	}
 }
 
-// A node dies in the middle of a point, and the group is deleted or moved before it is back: what it has of that point goes too.
+// A node dies while ingesting a point, and the group is deleted or moved before it restarts. The partial point is deleted too.
 func TestLeftGroupKeepsNoUnfinishedPoint(t *testing.T) {
 	src := newSource(t, 1)
 	v := src.addVolume(1 << 20)

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// BenchmarkStart opens a node with store packs of 1 TiB: files of 8 MiB without content, and an index with counts for
-// each and with one entry in eight of the 64 slots of 64 KiB that a pack would have.
+// BenchmarkStart opens a node with 1 TiB of store packs, simulated by empty 8 MiB files. The index has counts for each pack, and entries
+// for one in eight of the 64 slots of 64 KiB that a pack would have.
 func BenchmarkStart(b *testing.B) {
 	const packCount, slotsPerPack = 1 << 17, 8
 	dir := b.TempDir()

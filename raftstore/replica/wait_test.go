@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// TestPointBeingTakenIn: a point that the index has counts as reached only once it is the newest that disks go by. The one before may
-// have a volume in part, which no disk follows, and whoever waits would be told that disks show what they do not.
+// A point in the index counts as reached only once it is the newest point for disks. The previous point may have a partial volume, which no
+// disk receives, so a waiter would wrongly conclude that the disks are up to date.
 func TestPointBeingTakenIn(t *testing.T) {
 	src := newSource(t, 3)
 	src.addVolume(1 << 20)

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// wirePacks has the wire packs that a source has sent. Safe for concurrent use: nodes fetch while the source encrypts.
+// wirePacks holds the wire packs that a source has sent. It is safe for concurrent use, because nodes fetch while the source seals.
 type wirePacks struct {
 	mu    sync.Mutex
 	packs map[pack.ID][]byte
@@ -28,7 +28,7 @@ func (w *wirePacks) get(id pack.ID) []byte {
 	return w.packs[id]
 }
 
-// all returns what is there at this moment.
+// all returns a copy of the current packs.
 func (w *wirePacks) all() map[pack.ID][]byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()

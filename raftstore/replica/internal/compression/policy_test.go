@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// TestHasteTakesTheFasterWay has the disk become slow and fast again.
+// The policy picks the faster way to store as the disk becomes slow and then fast again.
 func TestHasteTakesTheFasterWay(t *testing.T) {
 	var h Policy
 	for _, c := range []struct {
 		what        string
 		bare, loose time.Duration
-		want        int // bare stretches of otherEvery
+		want        int // uncompressed segments per probeEvery
 	}{
 		{"a fast disk", time.Second, 3 * time.Second, probeEvery - 1},
 		{"a slow disk", 10 * time.Second, 5 * time.Second, 1},
@@ -33,7 +33,7 @@ func TestHasteTakesTheFasterWay(t *testing.T) {
 	}
 }
 
-// TestBareTakesAPartOfWhatIsFree stores bare until that has taken its part, and again when all has been compressed.
+// Data is stored uncompressed until it uses its share of the free space, and again once the backlog is compressed.
 func TestBareTakesAPartOfWhatIsFree(t *testing.T) {
 	var h Policy
 	for range 2 {
