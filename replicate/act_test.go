@@ -61,7 +61,7 @@ func (s *store) Retain(_ context.Context, p ident.Point, _ string) error {
 	})
 }
 
-// restored returns a rig of another gateway whose folder is filled from r's store.
+// restored returns a rig for another gateway whose directory is restored from r's store.
 func (r *rig) restored(name string) *rig {
 	r.t.Helper()
 	o := &rig{t: r.t, dir: r.t.TempDir() + "/" + name, store: r.store, gateway: ident.NewUUID(), act: Restored}
@@ -79,7 +79,7 @@ func (r *rig) restored(name string) *rig {
 	return o
 }
 
-// fenced waits until the shipper ends by itself with want, and checks that the group takes no write any more.
+// fenced waits until the shipper stops by itself with want, and checks that the group rejects writes.
 func (r *rig) fenced(want error) {
 	r.t.Helper()
 	err := <-r.done
@@ -93,8 +93,8 @@ func (r *rig) fenced(want error) {
 	}
 }
 
-// TestRestoreAndOverwrite lets two gateways take a group from each other. The second restores it and goes on; the first
-// is fenced, also after a restart, and then makes its own content the next point although it has another history.
+// TestRestoreAndOverwrite has two gateways take a group from each other. The second restores it and continues. The first is fenced, also
+// after a restart, and then commits its own diverged content as the next point.
 func TestRestoreAndOverwrite(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -138,7 +138,7 @@ func TestRestoreAndOverwrite(t *testing.T) {
 	first.act = Overwrite
 	replaced := second.group.Ledger().Committed
 	faults := 0
-	first.store.fault = func(call string, after bool) error { // the answer to the commit is lost once
+	first.store.fault = func(call string, after bool) error { // lose the response to the commit once
 		if call == "commit" && after && faults == 0 {
 			faults++
 			return errors.New("the link broke")
@@ -160,7 +160,7 @@ func TestRestoreAndOverwrite(t *testing.T) {
 	second.fenced(rpc.ErrStaleTerm)
 }
 
-// A gateway that dies around the commit which overwrites goes on after a restart, whether it was committed or not.
+// A gateway that dies around the overwriting commit resumes after a restart, whether or not the commit took effect.
 func TestOverwriteSurvivesARestart(t *testing.T) {
 	for _, after := range []bool{false, true} {
 		first := newRig(t)
@@ -202,7 +202,7 @@ func TestOverwriteSurvivesARestart(t *testing.T) {
 	}
 }
 
-// What comes damaged from the provider is not taken for the group's content.
+// A restore rejects damaged data from the provider.
 func TestRestoreChecksWhatItGets(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
@@ -231,7 +231,7 @@ func TestRestoreChecksWhatItGets(t *testing.T) {
 	}
 }
 
-// A group whose first sync is not complete stays with its gateway: nobody else has all of it.
+// A group whose initial sync is incomplete stays with its gateway, because nobody else has all its data.
 func TestPartialIsNotTaken(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
@@ -253,7 +253,7 @@ func TestPartialIsNotTaken(t *testing.T) {
 	}
 }
 
-// What is near is taken where it has the point's hash, and nothing else of it.
+// A restore reuses local blocks only if their hash matches the point.
 func TestRestoreTakesWhatIsNear(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)

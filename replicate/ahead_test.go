@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// burst seals epochs of one pack each, which also copy from the one before and write over a part of it.
+// burst seals epochs of one pack each. Each also copies from the previous epoch and overwrites part of it.
 func (r *rig) burst(epochs int) *intercept.Volume {
 	const fresh, copied = inlineBytesMax + 4096, 64 << 10
 	v := r.volume("v", int64(epochs+1)*fresh)
@@ -35,7 +35,7 @@ func (r *rig) burst(epochs int) *intercept.Volume {
 	return v
 }
 
-// lateStore answers the commit of point-1 only when the pack of the next epoch has come.
+// lateStore answers the commit of point-1 only after the next epoch's pack has arrived.
 type lateStore struct {
 	*store
 	t    *testing.T
@@ -75,7 +75,8 @@ func TestNextEpochTravelsBeforeTheCommit(t *testing.T) {
 	}
 }
 
-// TestBurstBreaksAtEveryCall fails each call while two epochs are on their way, before and after its effect: each point is made once, in order.
+// TestBurstBreaksAtEveryCall fails each call, before and after its effect, while two epochs are in flight. Each point is committed once, in
+// order.
 func TestBurstBreaksAtEveryCall(t *testing.T) {
 	const first, last = 7, 14 // after the session and the first epoch, two puts and two commits
 	for k := first; k <= last; k++ {
@@ -85,7 +86,7 @@ func TestBurstBreaksAtEveryCall(t *testing.T) {
 				r := newRig(t)
 				v, calls := r.burst(3), 0
 				r.store.fault = func(call string, _ bool) error {
-					if call == "open" && r.ship.ahead != nil { // by the goroutine of Run
+					if call == "open" && r.ship.ahead != nil { // safe: called on Run's goroutine
 						t.Error("an epoch ahead outlives its session, whose term its puts have")
 					}
 					if calls++; calls == k {

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// rotten is a rig whose volume ends with a short block. All of it is committed, and then damaged in the base; nothing is shipped.
+// rotten is a rig whose volume ends with a short block. The volume is fully committed and then damaged in the base; no shipper runs.
 type rotten struct {
 	*rig
 	v    *intercept.Volume
@@ -58,7 +58,7 @@ func (r *rotten) write(off int64, p []byte) {
 	}
 }
 
-// arrives commits, and compares the provider with what hosts wrote.
+// arrives commits, and compares the provider's content with the hosts' writes.
 func (r *rotten) arrives() {
 	r.t.Helper()
 	r.commit()
@@ -69,7 +69,7 @@ func (r *rotten) arrives() {
 	}
 }
 
-// Whatever hosts do to blocks that are damaged on the gateway gets to the provider, with the rest of the blocks as it was.
+// Every host write to blocks that are damaged on the gateway reaches the provider, with the rest of each block unchanged.
 func TestProviderStandsInForDamage(t *testing.T) {
 	for name, change := range map[string]func(*rotten) error{
 		"a whole block": func(r *rotten) error { r.write(leaf.BlockSize, bytes.Repeat([]byte{1}, leaf.BlockSize)); return nil },
@@ -100,7 +100,8 @@ func TestProviderStandsInForDamage(t *testing.T) {
 	}
 }
 
-// A write that has gone to a damaged block of the base is lost. That is told, and replication goes on when a host writes the block anew.
+// A write that was destaged into a damaged block of the base is lost. That is reported, and replication resumes when a host rewrites the
+// block.
 func TestDamageThatNobodyCanStandInFor(t *testing.T) {
 	r := newRotten(t)
 	r.group.SetReplication(false)

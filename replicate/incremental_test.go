@@ -20,8 +20,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// standbyOf is an IncrementalRestore for another gateway, in a folder of its own, with the content of the store's present head counted as
-// it is asked for.
+// standbyOf returns an IncrementalRestore of r's group for another gateway in dir. near holds the local content of each volume.
 func (r *rig) standbyOf(dir string, near [][]byte) *IncrementalRestore {
 	return NewIncrementalRestore(RestoreOptions{
 		Group: r.group.ID(), GroupName: "g", Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), GatewayName: "other",
@@ -37,7 +36,7 @@ func (r *rig) standbyOf(dir string, near [][]byte) *IncrementalRestore {
 	})
 }
 
-// head is the store's.
+// head returns the store's head.
 func (r *rig) head() Head {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
@@ -49,8 +48,8 @@ func (r *rig) head() Head {
 	return h
 }
 
-// TestFilling follows a gateway that goes on, is closed and opened again in between, and takes the group: nothing travels
-// that is there by hash.
+// TestFilling tracks a gateway that keeps committing, is closed and reopened in between, and then takes the group. Blocks whose hash
+// already matches are not transferred.
 func TestFilling(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -112,8 +111,7 @@ func TestFilling(t *testing.T) {
 	}
 }
 
-// TestFillingFinishesAgain has the disk fail when a folder is finished: the next attempt makes it whole, also for a machine that
-// loses power then.
+// TestFillingOnABadDisk fails the disk while a restore is finished. The next attempt completes it, and the result survives a power loss.
 func TestFillingOnABadDisk(t *testing.T) {
 	for _, fails := range []string{"base", ".leaf", ".seg"} {
 		t.Run(fails, func(t *testing.T) {
@@ -161,14 +159,14 @@ func TestFillingOnABadDisk(t *testing.T) {
 	}
 }
 
-// lying tells of too few changes, or of none.
+// lying reports too few changes, or none.
 type lying struct{ err error }
 
 func (l lying) Changes(_ context.Context, _, _ ident.Point, _ ident.VolumeID, _ int64) ([]target.Range, int64, error) {
 	return nil, 4 << 20, l.err
 }
 
-// TestFillingIsNotLiedTo has a provider that does not tell of what changed: the state hash does.
+// If the provider omits changes, the state hash reveals that.
 func TestFillingIsNotLiedTo(t *testing.T) {
 	for name, c := range map[string]Changes{"too few": lying{}, "none": lying{errors.New("injected")}} {
 		t.Run(name, func(t *testing.T) {
@@ -194,7 +192,7 @@ func TestFillingIsNotLiedTo(t *testing.T) {
 	}
 }
 
-// TestFillingFinishesAgain has the folder refuse to become a group once, and asks again after that and after it has become one.
+// TestFillingFinishesAgain fails once to turn the directory into a group, and retries both after the failure and after the success.
 func TestFillingFinishesAgain(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 4<<20)

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestCopiesAfterRestart has a gateway find copies of what it had written before it was stopped: for next to nothing on the wire, once
-// it has read its volumes again. What it reads for that is not counted as a host's.
+// After a restart and a rescan of its volumes, a gateway sends copies of earlier data for almost nothing. The rescan does not count as host
+// reads.
 func TestCopiesAfterRestart(t *testing.T) {
 	const size, file, from, to = 24 << 20, 1 << 20, 3<<20 + 4096, 17 << 20
 	r := newRig(t)
@@ -37,12 +37,12 @@ func TestCopiesAfterRestart(t *testing.T) {
 	if wire := r.store.commits[len(r.store.commits)-1].PackBytes(); wire > 2000 {
 		t.Errorf("a copy of %d bytes took %d bytes of packs", file, wire)
 	}
-	if got := v.Stats().Reads.Bytes; got != size { // by same
+	if got := v.Stats().Reads.Bytes; got != size { // read by r.same
 		t.Errorf("hosts read %d bytes, %d are counted", size, got)
 	}
 }
 
-// learned waits until the shipper's encoder knows all content.
+// learned waits until the shipper's encoder has indexed all content.
 func (r *rig) learned() {
 	r.t.Helper()
 	l := r.ship.indexer
@@ -53,7 +53,7 @@ func (r *rig) learned() {
 	})
 }
 
-// TestStopWhileLearning stops shippers in the middle of learning: Run returns, and no goroutine is left (TestMain).
+// TestStopWhileLearning stops shippers while they are indexing. Run returns and no goroutine leaks (checked by TestMain).
 func TestStopWhileLearning(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 32<<20)

@@ -22,7 +22,7 @@ import (
 type sender struct {
 	Provider
 	weight         int
-	stuck, limited bool // its packs are never answered; they trickle
+	stuck, limited bool // its packs are never acknowledged; its packs trickle
 	link           chan struct{}
 	packs          atomic.Int64
 }
@@ -52,7 +52,7 @@ func (s *sender) run(ctx context.Context, p *Pool) {
 	_, _ = out.wait() // it was cancelled
 }
 
-// TestLinkIsShared counts what a group of weight 100 gets of 1000 packs, on a simulated clock.
+// TestLinkIsShared counts how many of 1000 packs a group of weight 100 gets to send, on a simulated clock.
 func TestLinkIsShared(t *testing.T) {
 	for name, c := range map[string]struct {
 		neighbour *sender
@@ -159,7 +159,7 @@ func TestIndexBudget(t *testing.T) {
 	expect("when it is not", light, 100, 400, false)
 }
 
-// TestManyIdleIndexes has room for all. Of 200 small ones the latest stay, and a large one however old it is.
+// Even if the budget fits all idle indexes, only the latest of 200 small ones stay. A large one stays however old it is.
 func TestManyIdleIndexes(t *testing.T) {
 	now := time.Now()
 	b := newIndexBudget(64<<30, func() time.Time { return now })
@@ -178,7 +178,7 @@ func TestManyIdleIndexes(t *testing.T) {
 	}
 }
 
-// TestIndexIsGivenBackAndLearnedAgain has a neighbour need the memory of an idle group.
+// An idle group gives up its index when another group needs the memory, and rebuilds it later.
 func TestIndexIsGivenBackAndLearnedAgain(t *testing.T) {
 	r := newRig(t)
 	v, file := r.volume("v", 1<<20), make([]byte, 128<<10)
@@ -218,7 +218,7 @@ func TestPacer(t *testing.T) {
 	for i, step := range []struct {
 		bytes, backlog int64
 		want           codec.Pace
-		link           time.Duration // that the epoch then waits for, beside 100 of packaging
+		link           time.Duration // the epoch's wait for the link, against 100 for packaging
 	}{
 		{large, large, codec.PaceBalanced, 10},
 		{large, large, codec.PaceCPUBound, 100},

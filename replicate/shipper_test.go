@@ -27,7 +27,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// store is a Provider in memory that decodes what it is sent and keeps the content of every point.
+// store is an in-memory Provider that decodes the packs it receives and keeps the content of every point.
 type store struct {
 	mu      sync.Mutex
 	term    uint64
@@ -37,7 +37,7 @@ type store struct {
 	kept    []ident.Point
 	content map[ident.VolumeID][]byte
 
-	// fault, when set, is asked before and after the effect of each call and may fail it.
+	// fault, if set, is called before and after the effect of each call and may fail it.
 	fault func(call string, after bool) error
 }
 
@@ -46,7 +46,7 @@ func newStore() *store {
 		content: map[ident.VolumeID][]byte{}}
 }
 
-// around runs f between the two moments at which a call may fail: its effect is lost, or only its answer is.
+// around runs f between the two points at which a call may fail, which lose either its effect or only its response.
 func (s *store) around(call string, f func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,7 +92,7 @@ func (s *store) CheckSession(_ context.Context, _ ident.GroupID, term uint64, _ 
 	return s.checkLocked(term)
 }
 
-// checkLocked refuses a term that is not the present one, as a provider does.
+// checkLocked refuses any term but the current one, as a provider does.
 func (s *store) checkLocked(term uint64) error {
 	switch {
 	case term < s.term:
@@ -209,7 +209,7 @@ func (f flat) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// rig is a group in a folder, a store and a shipper between them.
+// rig is a group in a directory, a store, and a shipper between them.
 type rig struct {
 	t        *testing.T
 	dir      string
@@ -222,7 +222,7 @@ type rig struct {
 	gateway  ident.UUID
 	act      Act
 	acted    int
-	burstMin int64  // 0: the usual
+	burstMin int64  // 0 for the default
 	term     uint64 // of the last session
 }
 
@@ -262,7 +262,7 @@ func (r *rig) start() {
 	go func() { r.done <- r.ship.Run(ctx) }()
 }
 
-// halt stops the shipper and returns what Run returned.
+// halt stops the shipper and returns Run's error.
 func (r *rig) halt() error {
 	if r.stop == nil {
 		return nil
@@ -356,8 +356,8 @@ func TestShipperFollows(t *testing.T) {
 	}
 }
 
-// TestExactlyOnce lets every call fail before or after its effect in turn, with a restart of the gateway now and then:
-// every point is committed once, in order, and the content is right.
+// TestExactlyOnce fails calls before or after their effect, with occasional gateway restarts. Every point is committed once, in order, with
+// the right content.
 //
 //weir:race-full-only
 func TestExactlyOnce(t *testing.T) {
@@ -366,7 +366,7 @@ func TestExactlyOnce(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	r := newRig(t)
 	v := r.volume("v", 2<<20)
-	faults := rand.New(rand.NewPCG(seed, 1)) // asked under the store's lock
+	faults := rand.New(rand.NewPCG(seed, 1)) // used under the store's lock
 	r.store.fault = func(string, bool) error {
 		if faults.IntN(5) == 0 {
 			return errors.New("the link broke")
@@ -397,8 +397,8 @@ func TestExactlyOnce(t *testing.T) {
 	}
 }
 
-// TestStopWhileCommitIsOpen stops a gateway while it does not know whether its last commit was agreed on. It was, and the
-// gateway goes on after it when it is back.
+// TestStopWhileCommitIsOpen stops a gateway that does not know whether its last commit succeeded. It did, and the restarted gateway
+// continues from it.
 func TestStopWhileCommitIsOpen(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
@@ -433,7 +433,7 @@ func TestStopWhileCommitIsOpen(t *testing.T) {
 	r.same(v)
 }
 
-// A gateway from which the group was taken learns of it without being written to.
+// A gateway whose group was taken over notices that even without any writes.
 func TestFencedGatewayRefusesWrites(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
@@ -484,7 +484,7 @@ func TestMissingPacksAreSentAgain(t *testing.T) {
 	}
 }
 
-// TestCommittedAllTheSame: the provider says that packs are missing, the link breaks, and the next session finds the commit made.
+// The provider reports missing packs and the link breaks, but the next session finds that the commit succeeded.
 func TestCommittedAllTheSame(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 4<<20)
@@ -513,7 +513,7 @@ func TestCommittedAllTheSame(t *testing.T) {
 	}
 }
 
-// TestRefusedUntilCommitted: while the provider has no room, that is told between the sessions that begin anew too.
+// While the provider is full, the status says so even between session attempts.
 func TestRefusedUntilCommitted(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
@@ -549,8 +549,8 @@ func TestRefusedUntilCommitted(t *testing.T) {
 	r.same(v)
 }
 
-// TestRefusedMakesRoom: the provider has no room for packs, and hosts discard what they contain. The epoch that was refused is merged with that,
-// and what is left goes along with a commit.
+// The provider has no space for packs, and hosts discard their content. The refused epoch is merged with the discards, and the remainder is
+// inlined in a commit.
 func TestRefusedMakesRoom(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 4<<20)
@@ -580,11 +580,11 @@ func TestRefusedMakesRoom(t *testing.T) {
 	r.same(v)
 }
 
-// A long epoch over a link that breaks again and again gets to its end: a session sends what those before it did not.
+// A long epoch completes over a link that keeps breaking, because each session sends only the packs that are still missing.
 //
 //weir:race-full-only
 func TestBrokenEpochGoesOn(t *testing.T) {
-	const packs = 6 // of the longest kind; each session brings one over
+	const packs = 6 // of maximum size; each session transfers one
 	r := newRig(t)
 	v := r.volume("v", 64<<20)
 	noise := make([]byte, 1<<20)

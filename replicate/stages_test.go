@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// slowStore answers each call late, and says what it did with the time.
+// slowStore delays each response and reports the given server timing.
 type slowStore struct {
 	*store
 	late time.Duration
@@ -38,13 +38,13 @@ func (s *slowStore) Commit(ctx context.Context, term uint64, c *chain.Commit, in
 	return s.store.Commit(ctx, term, c, inline)
 }
 
-// TestStages slows one stage of the real path down at a time, and sees the time there.
+// TestStages slows one stage of the real path at a time, and checks that the time is attributed to it.
 //
 //weir:race-full-only
 func TestStages(t *testing.T) {
 	const (
-		late   = time.Second // of each call
-		epochs = 2           // each has a call at least
+		late   = time.Second // per call
+		epochs = 2           // each makes at least one call
 	)
 	for _, tc := range []struct {
 		want stages.Stage
@@ -73,7 +73,7 @@ func TestStages(t *testing.T) {
 			}
 			for _, other := range []stages.Stage{stages.Packaging, stages.Link, stages.ProviderDisk, stages.Quorum} {
 				if other == stages.Packaging && tc.late > 0 {
-					continue // it takes what the processor needs, on a loaded machine any time
+					continue // depends on the CPU, so it is unbounded on a loaded machine
 				}
 				if other != tc.want && got[other] >= got[tc.want] {
 					t.Errorf("%v took %v, %v took %v", other, got[other], tc.want, got[tc.want])

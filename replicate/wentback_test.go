@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// state returns what puts the store back to as it is now.
+// state returns a function that rolls the store back to its current state.
 func (s *store) state() (putBack func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,8 +23,8 @@ func (s *store) state() (putBack func()) {
 	}
 }
 
-// TestProviderGoesBack puts the provider back to an earlier state again and again, and to before its first point, while the gateway runs and while it does not:
-// hosts go on writing, and the provider has their content again.
+// TestProviderGoesBack repeatedly rolls the provider back, also to before its first point, with the gateway running and stopped. Hosts keep
+// writing, and the provider gets their content again.
 //
 //weir:race-full-only
 func TestProviderGoesBack(t *testing.T) {
@@ -65,7 +65,7 @@ func TestProviderGoesBack(t *testing.T) {
 	}
 }
 
-// forgetful is a provider that belongs to another gateway again.
+// forgetful is a provider at which the group belongs to another gateway again.
 type forgetful struct{ *store }
 
 func (f forgetful) OpenSession(ctx context.Context, q SessionRequest) (Session, error) {
@@ -75,7 +75,7 @@ func (f forgetful) OpenSession(ctx context.Context, q SessionRequest) (Session, 
 	return Session{}, rpc.ErrForgotten
 }
 
-// TestForgottenTakeover: a gateway whose takeover the cluster has forgotten waits for a decision, and its hosts go on.
+// A gateway whose takeover the cluster has forgotten waits for a decision, while its hosts keep writing.
 func TestForgottenTakeover(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)

@@ -39,7 +39,7 @@ func TestFound(t *testing.T) {
 	})
 }
 
-// TestSplitJoin takes packs apart and puts them together from a store that has the blocks, and from one that has others.
+// TestSplitJoin splits packs and reassembles them from a store with the right blocks, and from one with different blocks.
 func TestSplitJoin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		store := map[pack.Location][]byte{}
@@ -93,7 +93,7 @@ func TestSplitJoin(t *testing.T) {
 	})
 }
 
-// TestProofIsBound changes each of what a proof is keyed by.
+// TestProofIsBound checks that a proof depends on each of its keys.
 func TestProofIsBound(t *testing.T) {
 	sum := func(c, g, k byte) string {
 		return string(Proof(ident.ClusterID{UUID: ident.UUID{c}}, ident.GroupID{UUID: ident.UUID{g}}, []byte{k}).Sum(nil))

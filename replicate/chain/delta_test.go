@@ -33,7 +33,7 @@ func changing(r *rand.Rand, n int) (commits [][]byte) {
 	return commits
 }
 
-// Each commit comes back from the deltas before it, whichever of those were folded into their successors.
+// Each commit can be reconstructed from the deltas, whichever of them were folded into their successors.
 func TestDeltas(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec/lanes"
 )
 
-// maxima are the anchors of content by their definition.
+// maxima returns the anchors of content, computed directly from their definition.
 func maxima(content []byte, lo, sub int) (list []anchor) {
 	var hs []uint32
 	for i := range len(content) - anchorBytes + 1 {

@@ -19,7 +19,7 @@ import (
 
 const benchBytes = 16 << 20
 
-// workloads make the new content of a volume from its old content and return what was written.
+// workloads each modify a volume's content and return the written extents.
 var workloads = []struct {
 	name string
 	make func(rnd *rand.Rand, b []byte) []Extent
@@ -71,8 +71,7 @@ var workloads = []struct {
 	{"the same again", func(_ *rand.Rand, b []byte) []Extent { return []Extent{{Len: int64(len(b))}} }},
 }
 
-// goFiles fills b with the Go files of this module, each from a leaf block on as file systems have them, and returns how many bytes of
-// leaf blocks they are.
+// goFiles fills b with this module's Go files, each aligned to a leaf block as in a file system. It returns the bytes used.
 func goFiles(b []byte) int64 {
 	at := 0
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
@@ -95,7 +94,7 @@ func goFiles(b []byte) int64 {
 	return int64(at)
 }
 
-// benchOld is old content without repetition worth mentioning.
+// benchOld returns old content without significant repetition.
 func benchOld(rnd *rand.Rand) []byte {
 	old := make([]byte, benchBytes)
 	for i := 0; i < len(old); i += 16 {
@@ -105,8 +104,8 @@ func benchOld(rnd *rand.Rand) []byte {
 	return old
 }
 
-// BenchmarkEncode packages 16 MiB of one kind of change, decode-and-compare included. MB/s counts host bytes by time,
-// core-MB/s by the processor time of the thread that packages, which a busy machine changes less.
+// BenchmarkEncode packages 16 MiB of one kind of change, including decode-and-compare. MB/s is host bytes per elapsed time. core-MB/s is
+// per CPU time of the packaging thread, which varies less on a busy machine.
 func BenchmarkEncode(b *testing.B) {
 	for _, w := range workloads {
 		for _, s := range []Sensitivity{Fast, Balanced, Thorough} {
@@ -145,7 +144,7 @@ func benchEpochs(b *testing.B, e *Encoder, ch []VolumeChange, n int64) {
 	if err := e.Prepare(context.Background(), ch); err != nil {
 		b.Fatal(err)
 	}
-	epoch() // the memory is there
+	epoch() // warm up the buffers
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	b.SetBytes(n)
@@ -159,7 +158,7 @@ func benchEpochs(b *testing.B, e *Encoder, ch []VolumeChange, n int64) {
 	b.ReportMetric(float64(wire)/float64(n), "wire/host")
 }
 
-// threadTime is the processor time of this thread.
+// threadTime returns the CPU time of this thread.
 func threadTime(b *testing.B) time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {
@@ -195,7 +194,7 @@ func BenchmarkScattered(b *testing.B) {
 	}
 }
 
-// sparseView is blocks by index; the others are zeroes.
+// sparseView holds blocks by index. Missing blocks read as zeroes.
 type sparseView map[int64][]byte
 
 func (v sparseView) ReadAt(p []byte, off int64) error {
@@ -249,7 +248,7 @@ func BenchmarkSmallEpoch(b *testing.B) {
 	b.ReportMetric(float64(wire), "wire-bytes")
 }
 
-// BenchmarkScan reads old content for the index, as after a restart; learn-ms is the longest time for which that keeps the Encoder.
+// BenchmarkScan reads old content into the index, as after a restart. learn-ms is the longest time for which it blocks the Encoder.
 func BenchmarkScan(b *testing.B) {
 	const size = scanSubBlocks * minSubBlock
 	old := make([]byte, size)

@@ -8,8 +8,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestSpent packages two epochs over the same location and one over another: what they cost is told by location, and only for
-// epochs that were accepted.
+// TestSpent packages two epochs at one location and one at another. Their cost is reported by location, and only for accepted epochs.
 func TestSpent(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	old, now := make([]byte, 1<<20), make([]byte, 1<<20)
@@ -47,7 +46,7 @@ func TestSpent(t *testing.T) {
 	}
 }
 
-// TestSpentIsBounded adds more locations than are told apart: the dearest stay, and nothing is lost from the sum.
+// TestSpentIsBounded adds more locations than are tracked separately. The most expensive ones stay, and the total is preserved.
 func TestSpentIsBounded(t *testing.T) {
 	a := newAccount()
 	var want int64

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestZeroWord compares zeroWord with what it means, over content with many zeroes.
+// TestZeroWord compares zeroWord with a naive implementation, on content with many zeroes.
 func TestZeroWord(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 8))
 	for range 3000 {

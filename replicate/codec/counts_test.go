@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// TestEncodings makes one change of each kind and asks how it travelled.
+// TestEncodings makes one change of each kind and checks which encoding it gets.
 func TestEncodings(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 5))
 	old := make([]byte, 1<<20)

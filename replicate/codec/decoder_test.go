@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// text fills p with words that repeat, of a vocabulary of its own for each seed.
+// text fills p with repeating words, varied by the seed.
 func text(rnd *rand.Rand, p []byte) {
 	for i := 0; i < len(p); {
 		n := copy(p[i:], []string{"alpha ", "beta ", "gamma ", "delta\n", "x=", "0123"}[rnd.IntN(6)])
@@ -29,8 +29,8 @@ func text(rnd *rand.Rand, p []byte) {
 	}
 }
 
-// sample is an old and a new content with something of everything: edits in place, a moved stretch, zeroes, new text
-// and random bytes. The file system is not known.
+// sample returns old and new content with every kind of change: edits in place, moved data, zeroes, new text and random bytes. It has no
+// known file system.
 func sample() (old, new []byte, xs []Extent) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	old = make([]byte, 512<<10)
@@ -111,7 +111,7 @@ func TestDecodeSample(t *testing.T) {
 	}
 }
 
-// TestBaseMismatch changes the old content at the receiver: a delta must not build on it, wherever it is used.
+// TestBaseMismatch changes the old content at the receiver. Decoding must fail wherever a delta depends on the changed bytes.
 func TestBaseMismatch(t *testing.T) {
 	old, new, packs := samplePacks(t)
 	for _, c := range []struct {
@@ -138,8 +138,7 @@ func TestBaseMismatch(t *testing.T) {
 	}
 }
 
-// TestDamage flips bytes within frames and mends the envelope's checksum: the codec itself must find it, or the result
-// must be the same.
+// TestDamage flips bytes within frames and fixes the envelope's checksum. The codec must detect the damage or produce the same result.
 func TestDamage(t *testing.T) {
 	old, new, packs := samplePacks(t)
 	rnd := rand.New(rand.NewPCG(3, 4))
@@ -153,8 +152,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// checkHostile decodes a frame payload that may be anything: no panic, no chunk beyond the volume, and only errors of
-// known kinds.
+// checkHostile decodes an arbitrary frame payload. There must be no panic, no chunk beyond the volume, and only known errors.
 func checkHostile(t testing.TB, old, new, payload []byte) {
 	t.Helper()
 	for frameType := oldestFrameType; frameType <= FrameType; frameType++ {
@@ -185,7 +183,7 @@ func checkHostileFrame(t testing.TB, old, new, b []byte) {
 	}
 }
 
-// TestRefused lists frames that no encoder writes.
+// TestRefused checks that frames that no encoder writes are rejected.
 func TestRefused(t *testing.T) {
 	frame := func(build func(w *frameWriter)) []byte {
 		w := &frameWriter{}
@@ -261,7 +259,7 @@ func TestWrongEnvelope(t *testing.T) {
 	}
 }
 
-// FuzzDecode feeds the decoder frames that may be anything.
+// FuzzDecode feeds the decoder arbitrary frames.
 func FuzzDecode(f *testing.F) {
 	old, new, packs := samplePacks(f)
 	f.Add(packs[0][pack.HeaderBytes+pack.FrameHeadBytes:])

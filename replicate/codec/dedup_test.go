@@ -27,8 +27,8 @@ func (h storedFails) Stored(context.Context, int64, int64) (map[int64]pack.Locat
 	return nil, h.err
 }
 
-// TestStoredIsNamed encodes content of which the provider is said to store parts: packs decode as ever, and what they say they
-// borrow is that content, at the locations that were told.
+// TestStoredIsNamed encodes content of which the provider already stores parts. The packs decode normally, and their deduplicated ranges
+// refer to that content at the reported locations.
 func TestStoredIsNamed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))

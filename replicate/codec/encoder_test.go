@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// holedView can not be read within [lo, hi).
+// holedView cannot be read within [lo, hi).
 type holedView struct {
 	View
 	lo, hi int64
@@ -27,8 +27,7 @@ func (v holedView) ReadAt(p []byte, off int64) error {
 
 func discard(pack.Pack) error { return nil }
 
-// TestUnreadableSources copies content whose source has become unreadable: it must travel as it is. Damage beneath the
-// write itself is an error.
+// A copy whose source has become unreadable is sent as literal data. Damage under the write itself is an error.
 func TestUnreadableSources(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(9, 9))
 	old := make([]byte, 1<<20)
@@ -95,7 +94,7 @@ func TestNothingWritten(t *testing.T) {
 	}
 }
 
-// TestClasses makes changes of known kinds and looks at what they are taken for.
+// TestClasses makes changes of known kinds and checks their classification.
 func TestClasses(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(4, 4))
 	for _, c := range []struct {

@@ -12,14 +12,14 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// sealExt writes the checksum of an inode as ext4 does: over what the file system, the number and the generation seed, and the inode
-// with zeroes for both halves.
+// sealExt writes an inode's checksum as ext4 does: seeded by the file system, inode number and generation, over the inode with both
+// checksum halves zeroed.
 func sealExt(b []byte, seed uint32) {
 	putSum(b, 0)
 	putSum(b, ^crc32c.Update(^seed, b))
 }
 
-// TestSumsOfInodes changes inodes: what they travel as has the checksum of the inode before, and turns back.
+// A changed inode is sent with its previous checksum, and the conversion is reversible.
 func TestSumsOfInodes(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 1))
 	for range 200 {
@@ -49,8 +49,8 @@ func inodeTable(known *classify.Map) int64 {
 	return at
 }
 
-// TestInodeFromTheBeginning has what the volume begins with copied into an inode table, after the first bytes of an inode: where
-// these would have been before lies before the volume.
+// TestInodeFromTheBeginning copies the start of the volume into an inode table, after an inode's first bytes. The source of those first
+// bytes would then lie before the start of the volume.
 func TestInodeFromTheBeginning(t *testing.T) {
 	const size = 32 << 20
 	path := fstest.Empty(t, size)
@@ -72,15 +72,15 @@ func TestInodeFromTheBeginning(t *testing.T) {
 	v, e := volumeID(1), NewEncoder(Options{})
 	e.WriteUpTo(extInodeFrameType)
 	change := []VolumeChange{{Volume: v, Size: size, Old: old, New: new, Map: known, Extents: []Extent{{Off: table, Len: 2 * blockSize}}}}
-	_, _ = encodeAll(t, e, change) // learns what the volume contains
+	_, _ = encodeAll(t, e, change) // indexes the volume's content
 	_, packs := encodeAll(t, e, change)
 	if got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: size}); !bytes.Equal(got[v], new) {
 		t.Errorf("differs at %d", matchForward(got[v], new))
 	}
 }
 
-// TestInodesWithoutSums changes the times of many inodes of an ext4, one of which has a wrong checksum: each costs four bytes less than
-// in the older format, and all come back.
+// TestInodesWithoutSums changes the times of many ext4 inodes, one of which has a wrong checksum. Each costs four bytes less than in the
+// older format, and all decode correctly.
 func TestInodesWithoutSums(t *testing.T) {
 	const size, count = 32 << 20, 512
 	path := fstest.Empty(t, size)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// newContent is an epoch of n bytes, 4 MiB of text and as much of what nothing compresses in turns, or of text alone.
+// newContent returns an epoch of n bytes of text. If mixed is set, every second 4 MiB is incompressible.
 func newContent(n int, mixed bool) []VolumeChange {
 	rnd := rand.NewChaCha8([32]byte{1})
 	b := make([]byte, 0, n)
@@ -24,7 +24,7 @@ func newContent(n int, mixed bool) []VolumeChange {
 	return []VolumeChange{{Volume: volumeID(1), Size: int64(n), Extents: []Extent{{Len: int64(n)}}, New: memView(b[:n])}}
 }
 
-// Packs that are made anew after a break have to be those that were sent, also by a machine with other cores.
+// Packs that are rebuilt after an interruption must equal those already sent, even with a different number of cores.
 func TestWorkersChangeNothing(t *testing.T) {
 	changes := newContent(20<<20, true)
 	encode := func(workers int, refusal error) (Summary, []float64, error) {

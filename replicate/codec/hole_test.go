@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/classify"
 )
 
-// holeyView is a volume with one block of data at each of blocks, and counts what is asked of it.
+// holeyView is a volume with data only at the offsets in blocks. It counts the requests to it.
 type holeyView struct {
 	blocks []int64 // offsets, in order
 	reads  *int64  // bytes
@@ -36,8 +36,8 @@ func (v holeyView) DataFrom(off, end int64) int64 {
 	return end
 }
 
-// TestDiscardOfNothing discards a volume of 16 TiB that contains three blocks, beside a write to another one: what is read is what those blocks
-// take, and all that the host discarded is counted.
+// TestDiscardOfNothing discards a 16 TiB volume that contains three blocks, and writes to another volume. Reads are proportional to those
+// blocks, and the whole discarded range is counted.
 func TestDiscardOfNothing(t *testing.T) {
 	const size = 16<<40 + 512
 	var reads int64

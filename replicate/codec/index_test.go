@@ -33,7 +33,7 @@ func TestEveryAlignment(t *testing.T) {
 	}
 }
 
-// TestAnchorsOfRuns searches content that repeats: the number of anchors stays low.
+// Repetitive content yields few anchors.
 func TestAnchorsOfRuns(t *testing.T) {
 	for period := 1; period < 50; period++ {
 		content := make([]byte, anchorStep)
@@ -49,8 +49,8 @@ func TestAnchorsOfRuns(t *testing.T) {
 	}
 }
 
-// TestCopyWithEmptyBeginning copies a file that begins with next to nothing but zeroes, as many do, to where zeroes were. That the
-// same address has as much is no reason to refuse the whole copy.
+// TestCopyWithEmptyBeginning copies a file that starts almost entirely with zeroes, as many do, over zeroes. That the old content at the
+// destination matches this start must not prevent finding the whole copy.
 func TestCopyWithEmptyBeginning(t *testing.T) {
 	const size, from, to, n = 4 << 20, 1 << 20, 3 << 20, 512 << 10
 	rnd := rand.New(rand.NewPCG(6, 6))
@@ -70,8 +70,7 @@ func TestCopyWithEmptyBeginning(t *testing.T) {
 	}
 }
 
-// TestIndexOverEpochs moves content from volume to volume: what one epoch brought serves the next after Accept, and
-// not after Forget.
+// TestIndexOverEpochs copies content between volumes. An epoch's content is available to the next one after Accept, but not after Forget.
 func TestIndexOverEpochs(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(2, 2))
 	const size = 1 << 20
@@ -110,7 +109,7 @@ func TestIndexOverEpochs(t *testing.T) {
 	}
 }
 
-// tailView is a volume of so many bytes, the last of which is 1.
+// tailView is a volume of the given size whose last byte is 1.
 type tailView int64
 
 func (v tailView) ReadAt(p []byte, off int64) error {
@@ -121,8 +120,8 @@ func (v tailView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// TestMovedRecords moves records of one length by that length, as a database does that takes one out of a page: the same address has
-// most of each, and what differs is too little for a look into the index each. All of it comes from beside it.
+// TestMovedRecords shifts fixed-length records by one record, as a database does when it changes a page. Each record mostly matches the old
+// one at its address, and each difference is too small for an index lookup. All of it must be found as a nearby copy.
 func TestMovedRecords(t *testing.T) {
 	const size, record, page, pages = 4 << 20, 128, 8192, 64
 	rnd := rand.New(rand.NewPCG(8, 8))

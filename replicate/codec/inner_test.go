@@ -15,13 +15,13 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// zlibOf is what zlib makes of content at the level.
+// zlibOf returns zlib's output for content at the given level.
 func zlibOf(content []byte, level int) []byte {
 	return deflateAs(deflate.NewCompressor(), nil, content, level|innerZlib)
 }
 
-// TestDeflateStreams writes zlib streams of content that the volume contains already, at odd locations: they must cost next to
-// nothing, and come out bit by bit.
+// TestDeflateStreams writes zlib streams of content that the volume already contains, at odd offsets. They must cost almost nothing and
+// decode bit for bit.
 func TestDeflateStreams(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	old := make([]byte, 2<<20)
@@ -73,8 +73,8 @@ func TestDeflateStreams(t *testing.T) {
 	}
 }
 
-// TestHiddenStream writes a stream that begins with the same bytes as one that the volume contains: copying these must not hide
-// that the rest contains known content too.
+// TestHiddenStream writes a stream that starts with the same bytes as one on the volume. Copying those bytes must not hide that the rest
+// also contains known content.
 func TestHiddenStream(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(9, 10))
 	old := make([]byte, 2<<20)
@@ -100,7 +100,7 @@ func TestHiddenStream(t *testing.T) {
 	}
 }
 
-// TestInnerRefused lists deflate streams that no encoder writes.
+// TestInnerRefused checks that deflate streams that no encoder writes are rejected.
 func TestInnerRefused(t *testing.T) {
 	plain := make([]byte, 5000)
 	text(rand.New(rand.NewPCG(7, 8)), plain)
@@ -147,7 +147,7 @@ func TestInnerRefused(t *testing.T) {
 	}
 }
 
-// TestMayBegin checks the quick look at a stream's beginning against streams of all levels and kinds of content.
+// TestMayBegin checks the quick test for the start of a stream against streams of all levels and kinds of content.
 func TestMayBegin(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 5))
 	random, passed := make([]byte, 64), 0

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestInodeLogsAreBounded fills the logs of several volumes beyond their bounds; those of volumes that leave make room.
+// TestInodeLogsAreBounded fills the logs of several volumes beyond their limits. Removing a volume frees its share.
 func TestInodeLogsAreBounded(t *testing.T) {
 	s := inodeLogs{of: map[ident.VolumeID]*inodeLog{}}
 	var changes []VolumeChange

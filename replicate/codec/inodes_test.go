@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Where things are on the volume of these tests, bytes.
+// Byte offsets and sizes on the test volume.
 const (
 	xfsSize   = 16 << 20
 	xfsLog    = 4 << 20
@@ -39,7 +39,7 @@ func xfsImage() []byte {
 	return b
 }
 
-// xfsInode is inode number n after some change, as it is in its location.
+// xfsInode returns inode number n after some change, in its on-disk form.
 func xfsInode(rnd *rand.Rand, n uint64, bigTime bool) []byte {
 	b := make([]byte, inodeBytes)
 	for i := 8; i < inodeCore; i++ {
@@ -57,14 +57,14 @@ func xfsInode(rnd *rand.Rand, n uint64, bigTime bool) []byte {
 	return b
 }
 
-// item is the inode as the log has it: the core, and after another header its extents.
+// item returns the inode in its log form: the core, another header, and the extents.
 func item(t testing.TB, inode []byte) []byte {
 	t.Helper()
 	b := make([]byte, inodeBytes)
 	if !logged(b, inode) {
 		t.Fatal("not taken for an inode")
 	}
-	clear(b[112:120]) // the log does not know yet where it will be in the log
+	clear(b[112:120]) // its own log position is not known yet
 	return slices.Concat(make([]byte, 80), b[:inodeCore], make([]byte, opHeader), b[inodeCore:inodeCore+16])
 }
 
@@ -96,8 +96,8 @@ func sealed(b []byte) []byte {
 	return c
 }
 
-// TestInodesFromLog lets the log of a volume have inodes, and then writes these to their location: they cost a few bytes each,
-// whether the log was seen as it was written, or is read by a new encoder. Not in the older format.
+// TestInodesFromLog writes inodes to a volume's log and then to their home locations. They cost a few bytes each, whether the encoder saw
+// the log being written or reads it later. The older format lacks this saving.
 func TestInodesFromLog(t *testing.T) {
 	const count = 400
 	for _, c := range []struct {
@@ -159,7 +159,7 @@ func TestInodesFromLog(t *testing.T) {
 	}
 }
 
-// TestOverlay replaces matches in all ways in which they may lie.
+// TestOverlay replaces matches in every possible arrangement.
 func TestOverlay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(name string) (out []match) {

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestLocations gives locations to sub-blocks of two volumes: each has its own, and leads back.
+// TestLocations assigns locations to sub-blocks of two volumes. Each is unique and maps back to its address.
 func TestLocations(t *testing.T) {
 	const size = 100 << 20
 	x := newIndex(1<<20, 2*size)
@@ -25,7 +25,7 @@ func TestLocations(t *testing.T) {
 	}
 }
 
-// TestLocationsServeAnew asks for more locations than there are: the latest ones lead back, and memory has an end.
+// TestLocationsServeAnew requests more locations than exist. The latest ones map back, and memory stays bounded.
 func TestLocationsServeAnew(t *testing.T) {
 	x := newLocations(maxSubBlock)
 	x.allow(1 << 14)
@@ -48,8 +48,8 @@ func TestLocationsServeAnew(t *testing.T) {
 	}
 }
 
-// TestIndexFollowsContent encodes epochs of volumes of 1 PiB together, one with each write at another end of them: the index takes what
-// the few blocks take, and keeps what it has learned.
+// TestIndexFollowsContent encodes small writes at the ends of volumes that total 1 PiB. The index's size depends only on the few written
+// blocks, and it keeps its entries.
 func TestIndexFollowsContent(t *testing.T) {
 	e := NewEncoder(Options{})
 	var ch []VolumeChange

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// pieces is an item of the log: runs of pieces of the sectors from a sector on, out of content, each after the header of an
-// operation of the transaction id.
+// pieces returns a log item with runs of pieces from content, which starts at sector. Each run follows an operation header of transaction
+// id.
 func pieces(id uint32, sector uint64, content []byte, runs ...[2]int) []byte {
 	le := binary.LittleEndian
 	h := make([]byte, pieceMap+4)
@@ -36,9 +36,8 @@ func pieces(id uint32, sector uint64, content []byte, runs ...[2]int) []byte {
 	return append(h, out...)
 }
 
-// TestLogFromLog lets the log of a volume have inodes and pieces, changes each a little, and writes them to the log again, in another
-// order: they cost a few bytes each, whether the log was seen as it was written, or is read by a new encoder. Where the file system
-// begins within a volume makes no difference.
+// TestLogFromLog writes inodes and pieces to a volume's log, changes each a little, and logs them again in another order. They cost a few
+// bytes each, whether the encoder saw the log being written or reads it later. The file system's offset in the volume does not matter.
 func TestLogFromLog(t *testing.T) {
 	const count = 300
 	for _, c := range []struct {
@@ -151,7 +150,7 @@ func TestWithout(t *testing.T) {
 	})
 }
 
-// patched is base with b at at.
+// patched is base with b overlaid at offset at.
 type patched struct {
 	base memView
 	at   int64
@@ -168,7 +167,7 @@ func (p patched) ReadAt(b []byte, off int64) error {
 	return nil
 }
 
-// FuzzEncodeLog encodes logs that contain anything; Encode decodes and compares.
+// FuzzEncodeLog encodes logs with arbitrary content. Encode itself decodes and compares.
 func FuzzEncodeLog(f *testing.F) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	f.Add(item(f, xfsInode(rnd, 9, true)), item(f, xfsInode(rnd, 9, false)))

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// TestScanMissesNothing holds scan to a look at each position, with origins that end, load and go out of reach anywhere.
+// TestScanMissesNothing compares scan with a check of every position, with origins that end, load and go out of reach anywhere.
 func TestScanMissesNothing(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	random := func(b []byte) []byte {

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// coldView is a StoredView whose reads all wait. It notes the offsets of what is read and announced.
+// coldView is a StoredView whose reads all wait. It records the offsets that are read and prefetched.
 type coldView struct {
 	memView
 	read, unannounced []int64
@@ -43,7 +43,7 @@ func (v *coldView) Leaves(first uint64, out []leaf.Leaf) error {
 func (v *coldView) Waited() bool          { return true }
 func (v *coldView) Prefetch(off, _ int64) { v.announced[off] = true }
 
-// Blocks that are replaced or discarded are checked by their leaves alone. Those that are edited are read, and all but the first of a frame were announced.
+// Replaced or discarded blocks are checked by their leaves alone. Edited blocks are read, and all but the first of a frame are prefetched.
 func TestStoredContentIsReadOnlyWhereNeeded(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	old := make([]byte, 1200*blockSize)
@@ -100,7 +100,7 @@ func TestStoredContentIsReadOnlyWhereNeeded(t *testing.T) {
 	}
 }
 
-// FuzzStored decodes frames that may be anything over a StoredView, which takes the prefetcher through them, and over a plain one: the outcome is the same.
+// FuzzStored decodes arbitrary frames over a StoredView, which runs the prefetcher on them, and over a plain view. The results must match.
 func FuzzStored(f *testing.F) {
 	old, _, packs := samplePacks(f)
 	f.Add(packs[0][pack.HeaderBytes+pack.FrameHeadBytes:])

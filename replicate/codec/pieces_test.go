@@ -69,7 +69,7 @@ func (r *seekCounter) ReadAt(p []byte, off int64) error {
 	return r.View.ReadAt(p, off)
 }
 
-// TestCuttingReadsInLongSteps: no worker has begun while an epoch is cut, and each read may be a seek.
+// Cutting an epoch into pieces uses few, long reads, because no worker has started yet and each read may be a seek.
 func TestCuttingReadsInLongSteps(t *testing.T) {
 	const size, fileEnd = 800 * blockSize, 703 * blockSize
 	b := bytes.Repeat([]byte{1}, 2*size)
@@ -81,7 +81,7 @@ func TestCuttingReadsInLongSteps(t *testing.T) {
 	}
 }
 
-// slowPool gives a processor after a second, and counts what is not given back.
+// slowPool grants a processor after a second, and counts those not returned.
 type slowPool struct {
 	Goroutines
 	out atomic.Int32
@@ -99,10 +99,10 @@ func (c *slowPool) AcquireCPU(context.Context, int64) (func(), error) {
 	return func() { c.out.Add(-1) }, nil
 }
 
-// TestEightSideBySide has 24 pieces take three rounds of a simulated clock. An epoch that is cancelled gives all back.
+// With eight workers, 24 pieces take three rounds of a simulated clock. A cancelled epoch returns all processors.
 func TestEightSideBySide(t *testing.T) {
 	changes := newContent(24*blockSize, false)
-	decompressor() // its channel belongs to no simulation
+	decompressor() // create its channel outside the synctest bubble
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct{ limit, want time.Duration }{{time.Hour, 3 * time.Second}, {1500 * time.Millisecond, 2 * time.Second}} {
 			crew, began := &slowPool{Goroutines: 8}, time.Now()
@@ -117,7 +117,7 @@ func TestEightSideBySide(t *testing.T) {
 	})
 }
 
-// TestEffortOfABurst orders what a part of a burst becomes: the class of its writes counts only in a hurry.
+// TestEffortOfABurst checks the order of pack sizes for each pace. The class of the writes matters only when CPU-bound.
 func TestEffortOfABurst(t *testing.T) {
 	changes := newContent(256<<10, false)
 	text(rand.New(rand.NewPCG(9, 9)), changes[0].New.(memView))

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// countedReads counts the reads of what lies before an offset.
+// countedReads counts the reads below an offset.
 type countedReads struct {
 	memView
 	before int64
@@ -25,8 +25,8 @@ func (v countedReads) ReadAt(p []byte, off int64) error {
 	return v.memView.ReadAt(p, off)
 }
 
-// TestRushReadsWhatPays writes content that has scraps of the old all over, and among them a few files that are copies. In a rush the
-// scraps are not worth their reads, and the files are still found.
+// TestRushReadsWhatPays writes content with small scraps of the old content everywhere, and a few copied files. Under time pressure the
+// scraps are not worth reading, but the files are still found.
 func TestRushReadsWhatPays(t *testing.T) {
 	const known, fresh, file, files = 4 << 20, 6 << 20, 64 << 10, 16
 	rnd, v := rand.New(rand.NewPCG(1, 2)), volumeID(1)
@@ -69,7 +69,7 @@ func TestRushReadsWhatPays(t *testing.T) {
 	}
 }
 
-// TestOnlyTheSearchPays has a chunk sampled for the model. Those reads are not the search's, which would leap over copies for them.
+// Reads that sample a chunk for the model are not charged to the search, which would otherwise skip copies.
 func TestOnlyTheSearchPays(t *testing.T) {
 	rnd, v := rand.New(rand.NewPCG(5, 6)), volumeID(1)
 	old := make([]byte, windowBytes)

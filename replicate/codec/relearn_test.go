@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestRelearned makes a new encoder for a volume with old content, as a restart does: each epoch, however small, learns
-// a bounded part of it, and what lies in a part that was learned is found.
+// TestRelearned creates a new encoder for a volume with old content, as a restart does. Each epoch, however small, indexes a bounded part
+// of it, and content in indexed parts is found.
 func TestRelearned(t *testing.T) {
 	const size, warm = 4 << 20, 1 << 20
 	rnd := rand.New(rand.NewPCG(4, 4))

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestLongStream makes more in one epoch than the encoder keeps of the stream of results, with copies of what is just within
-// reach and just beyond it, over frames of all kinds.
+// TestLongStream encodes an epoch longer than the encoder's window of results, with copies from just inside and just outside that window,
+// in frames of all kinds.
 func TestLongStream(t *testing.T) {
 	const size = 2*MaxRepeat + 6<<20
 	rnd := rand.New(rand.NewPCG(9, 9))
@@ -33,7 +33,7 @@ func TestLongStream(t *testing.T) {
 	v := volumeID(1)
 	ch := []VolumeChange{{Volume: v, Size: size, Extents: []Extent{{Len: size}}, Old: memView(nil), New: memView(now)}}
 	e := NewEncoder(Options{IndexBytes: -1})
-	e.pieceSize *= metaTimes // as long as one of metadata
+	e.pieceSize *= metaTimes // as long as a metadata piece
 	_, packs := encodeAll(t, e, ch)
 	wire := 0
 	for _, p := range packs {
@@ -48,8 +48,7 @@ func TestLongStream(t *testing.T) {
 	}
 }
 
-// TestWrongLeaf has an encoder find what it wrote wrong: the leaf of what a chunk became, and of what it was made from. The next
-// epoch in the same memory is none the worse.
+// The encoder's self-check detects a wrong literal, result leaf or base leaf. The next epoch in the same memory is unaffected.
 func TestWrongLeaf(t *testing.T) {
 	old, now := make([]byte, 8*blockSize), make([]byte, 8*blockSize)
 	fill(rand.New(rand.NewPCG(1, 1)), now)
@@ -83,7 +82,7 @@ func TestWrongLeaf(t *testing.T) {
 	}
 }
 
-// TestRoom fills the stream of results in place and by copying, in turns, over its end again and again, and reads back what is stored.
+// TestRoom fills the ring of results both in place and by copying, wrapping around many times, and reads it back.
 func TestRoom(t *testing.T) {
 	var r, want results
 	r.ahead, want.ahead = MaxRepeat, MaxRepeat

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// memView is content in memory; beyond it there are zeroes.
+// memView is content in memory. Reads beyond its end return zeroes.
 type memView []byte
 
 func (m memView) ReadAt(p []byte, off int64) error {
@@ -31,7 +31,7 @@ func (m memView) ReadAt(p []byte, off int64) error {
 
 func volumeID(n byte) ident.VolumeID { return ident.VolumeID{UUID: ident.UUID{15: n}} }
 
-// stateOf computes the state hash of content from nothing.
+// stateOf computes the state hash of content from scratch.
 func stateOf(v ident.VolumeID, b []byte) leaf.State {
 	var s leaf.State
 	var page [blockSize]byte
@@ -101,7 +101,7 @@ func put(b []byte, c Chunk) error {
 	return nil
 }
 
-// edit changes content at random and returns what was written.
+// edit changes content at random and returns the written extents.
 func edit(r *rapid.T, b []byte) []Extent {
 	var xs []Extent
 	for range rapid.IntRange(0, 12).Draw(r, "edits") {
@@ -116,16 +116,16 @@ func edit(r *rapid.T, b []byte) []Extent {
 		case 1:
 			clear(p)
 			x.Zero = true
-		case 2: // the same again
+		case 2: // unchanged data
 		case 3: // a few bytes in between
 			for i := rnd.IntN(50); i < len(p); i += 1 + rnd.IntN(200) {
 				p[i]++
 			}
-		case 4: // from somewhere else
+		case 4: // a copy from elsewhere
 			copy(p, b[rnd.IntN(len(b)):])
 		case 5: // shifted within itself
 			copy(p[min(len(p), rnd.IntN(60)):], slices.Clone(p))
-		case 6: // what zlib makes of other content
+		case 6: // other content, compressed with zlib
 			from := rnd.IntN(len(b))
 			copy(p, zlibOf(b[from:min(len(b), from+60000)], 1+rnd.IntN(9)))
 		case 7: // text
@@ -144,7 +144,7 @@ func fill(rnd *rand.Rand, p []byte) {
 	}
 }
 
-// flatten sorts and joins extents; what overlaps is no longer known to be zero.
+// flatten sorts and joins extents. Overlapping extents lose their Zero flag.
 func flatten(xs []Extent) []Extent {
 	slices.SortFunc(xs, func(a, b Extent) int { return int(a.Off - b.Off) })
 	var out []Extent
@@ -159,8 +159,8 @@ func flatten(xs []Extent) []Extent {
 	return out
 }
 
-// TestRoundTrip encodes epochs of random changes to several volumes, one after the other with one encoder, and
-// decodes them again: content and state hashes must come out.
+// TestRoundTrip encodes successive epochs of random changes to several volumes with one encoder, and decodes them. Content and state hashes
+// must match.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		opt := Options{Sensitivity: Sensitivity(rapid.IntRange(0, 2).Draw(r, "sensitivity")), IndexBytes: 64 << 10,

@@ -20,7 +20,7 @@ func pagesOf(rows [][]byte) (b []byte) {
 	return b
 }
 
-// TestMovedRows rewrites a table without every other row: each that stays costs a token.
+// TestMovedRows rewrites a table without every other row. Each remaining row costs one token.
 func TestMovedRows(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	var rows, left [][]byte
@@ -47,7 +47,7 @@ func TestMovedRows(t *testing.T) {
 	})
 }
 
-// TestLinesAreNoRows has a log go on whose lines are much like those before: copies of their parts would cost more than they save.
+// TestLinesAreNoRows appends log lines that resemble earlier ones. Copying their parts would cost more than it saves.
 func TestLinesAreNoRows(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(2, 2))
 	var days [2][]byte

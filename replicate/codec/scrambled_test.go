@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestScrambled encrypts readable content and then what is random or zero: only the first counts.
+// TestScrambled overwrites readable, random and zero content with noise. Only the first counts as scrambled.
 func TestScrambled(t *testing.T) {
 	const size = 1 << 20
 	rnd := rand.New(rand.NewPCG(5, 6))

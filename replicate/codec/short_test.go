@@ -24,8 +24,8 @@ func smallEdit() (old, new []byte, changes []VolumeChange) {
 	return old, new, changes
 }
 
-// TestShortPack encodes an edit of 11 bytes: it must fit into 45 bytes of pack for whoever reads short ones, and have the form
-// that others read for them. What is decoded against other volumes must not pass.
+// TestShortPack encodes an 11-byte edit. It must fit into a 45-byte pack for readers of short packs, and use the normal form for other
+// readers. Decoding it against other volumes must fail.
 func TestShortPack(t *testing.T) {
 	old, new, changes := smallEdit()
 	var chunks []Chunk
@@ -72,7 +72,7 @@ func TestShortPack(t *testing.T) {
 	}
 }
 
-// TestShortDamage flips bytes of a short pack's payload: an error, or a result that its digest guards.
+// TestShortDamage flips bytes of a short pack's payload. Decoding must fail, or give a result that the digest protects.
 func TestShortDamage(t *testing.T) {
 	old, new, changes := smallEdit()
 	_, packs := encodeAll(t, NewEncoder(Options{}), changes)
@@ -85,8 +85,7 @@ func TestShortDamage(t *testing.T) {
 	}
 }
 
-// checkShort decodes what may be anything after the head of a short pack: no panic, errors of known kinds, and nothing but what was
-// packaged.
+// checkShort decodes a short pack with an arbitrary payload. There must be no panic, only known errors, and no invalid chunk.
 func checkShort(t testing.TB, old, new, b []byte) {
 	t.Helper()
 	var chunks []Chunk
@@ -103,7 +102,7 @@ func checkShort(t testing.TB, old, new, b []byte) {
 	}
 }
 
-// FuzzShort feeds the decoder short packs that may contain anything.
+// FuzzShort feeds the decoder arbitrary short packs.
 func FuzzShort(f *testing.F) {
 	old, new, changes := smallEdit()
 	_, packs := encodeAll(f, NewEncoder(Options{}), changes)

@@ -48,7 +48,7 @@ func (v *nightVolume) changes() []VolumeChange {
 	return []VolumeChange{c}
 }
 
-// commit ends an epoch, which must decode to what was written, and take so many bytes.
+// commit ends an epoch, which must decode to the written content and take between least and most bytes.
 func (v *nightVolume) commit(least, most int) [][]byte {
 	v.Helper()
 	id := volumeID(1)
@@ -64,7 +64,7 @@ func (v *nightVolume) commit(least, most int) [][]byte {
 	return packs
 }
 
-// logLines are n bytes that gzip makes about half of.
+// logLines returns n bytes that gzip compresses to about half.
 func logLines(seed uint64, n int) (b []byte) {
 	for rnd := rand.New(rand.NewPCG(seed, 1)); len(b) < n; {
 		b = fmt.Appendf(b, "GET /%d %x%x\n", rnd.IntN(9000), rnd.Uint64(), rnd.Uint64())
@@ -82,7 +82,7 @@ func gzipOf(t *testing.T, b []byte, level int) []byte {
 	return out
 }
 
-// TestGzipFile writes what gzip makes of known content in the ways in which file systems do.
+// TestGzipFile writes gzipped known content in the patterns that file systems use.
 func TestGzipFile(t *testing.T) {
 	const k = blockSize
 	known, noise := logLines(1, 200<<10), make([]byte, 8*k)
@@ -182,7 +182,7 @@ func TestGzipFile(t *testing.T) {
 	}
 }
 
-// TestLongGzipFile has more content than one slice takes.
+// TestLongGzipFile uses more content than fits in one slice.
 func TestLongGzipFile(t *testing.T) {
 	var known []byte
 	for line := range slices.Chunk(logLines(2, 64<<10), 40) {
@@ -238,7 +238,7 @@ func (v *readCounter) ReadAt(p []byte, off int64) error {
 	return v.View.ReadAt(p, off)
 }
 
-// TestTraceInVain counts what the search for streams reads of 16 MiB in which it has nothing to gain.
+// TestTraceInVain limits how much the stream search reads of 16 MiB in which it finds nothing useful.
 func TestTraceInVain(t *testing.T) {
 	text, noise := logLines(5, 128<<10), make([]byte, 128<<10)
 	fill(rand.New(rand.NewPCG(5, 5)), noise)
@@ -252,7 +252,7 @@ func TestTraceInVain(t *testing.T) {
 		e.makeIndex(changes)
 		ep, err := newEpoch(e, changes)
 		if err == nil {
-			now.bytes.Store(0) // what cutting has read is counted by TestCuttingReadsInLongSteps
+			now.bytes.Store(0) // TestCuttingReadsInLongSteps covers the reads for cutting
 			_, err = ep.trace(context.Background())
 		}
 		if n := now.bytes.Load(); err != nil || n == 0 || n > c.most {
@@ -261,7 +261,7 @@ func TestTraceInVain(t *testing.T) {
 	}
 }
 
-// TestSliceRefused lists slices that no encoder writes.
+// TestSliceRefused checks that slices that no encoder writes are rejected.
 func TestSliceRefused(t *testing.T) {
 	content := logLines(6, 3000)
 	z := deflate.NewCompressor().Append(nil, content, 6)
@@ -292,7 +292,7 @@ func TestSliceRefused(t *testing.T) {
 	}
 }
 
-// FuzzArchives lays parts of a gzip file and any bytes anywhere, over some epochs: all must arrive.
+// FuzzArchives writes parts of a gzip file and arbitrary bytes anywhere, over several epochs. Everything must decode correctly.
 func FuzzArchives(f *testing.F) {
 	known := logLines(7, 64<<10)
 	z := deflate.NewCompressor().Append([]byte("\x1f\x8b\x08\x08\x00\x00\x00\x00\x00\x03name\x00"), known, 2)

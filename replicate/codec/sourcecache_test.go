@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// scarredView can not be read from bad to bad+512; it counts its reads.
+// scarredView cannot be read from bad to bad+512. It counts its reads.
 type scarredView struct {
 	memView
 	bad   int64

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// splitContent is content that asks for all kinds of elements: text, repetition near and far, random bytes, runs of one byte.
+// splitContent returns content that needs every kind of element: text, near and far repetition, random bytes and runs of one byte.
 func splitContent(rnd *rand.Rand, n int) []byte {
 	b := make([]byte, 0, n)
 	for len(b) < n {
@@ -75,7 +75,7 @@ func TestSplitRefuses(t *testing.T) {
 	}
 }
 
-// FuzzSplit expands hostile columns: an error, or the bytes that were asked for.
+// FuzzSplit expands hostile columns. The result must be an error or have the requested length.
 func FuzzSplit(f *testing.F) {
 	for seed := range uint64(4) {
 		b := splitContent(rand.New(rand.NewPCG(seed, 2)), 3000)

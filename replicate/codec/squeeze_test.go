@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestHurry packages text with less effort: only at balanced, with more bytes but not many, and nothing else is different.
+// A CPU-bound pace compresses text with less effort, but only at sensitivity Balanced. The pack is slightly larger and decodes the same.
 func TestHurry(t *testing.T) {
 	content := make([]byte, 1<<20)
 	text(rand.New(rand.NewPCG(9, 9)), content)

@@ -13,8 +13,7 @@ func newTestTable(limit int64) *table {
 	return t
 }
 
-// TestTableGrows inserts more and more: what was inserted long ago is found as what is new is, the memory stays in proportion, and few
-// entries are found that are not meant.
+// As the table grows, old entries are found as reliably as new ones, memory stays proportional, and false matches stay rare.
 func TestTableGrows(t *testing.T) {
 	const all = 1 << 20
 	x := newTestTable(64 << 20)
@@ -45,7 +44,7 @@ func TestTableGrows(t *testing.T) {
 	}
 }
 
-// bitsFor is how many bits a location up to n has.
+// bitsFor returns the number of bits needed for locations up to n.
 func bitsFor(n int) (bits int) {
 	for ; n > 0; n /= 2 {
 		bits++
@@ -72,7 +71,7 @@ func TestLatestEntriesStay(t *testing.T) {
 	}
 }
 
-// TestIndexIsBounded fills the index of volumes of many sizes with more than it has room for.
+// TestIndexIsBounded overfills the index for volumes of many sizes.
 func TestIndexIsBounded(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(12, 12))
 	for size := int64(1 << 20); size <= 1<<50; size *= 8 {

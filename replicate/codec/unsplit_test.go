@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// blockOf puts the block of n bytes together from streams element by element, as the format describes it.
+// blockOf assembles a block of n bytes from streams element by element, as the format describes.
 func blockOf(n int, streams [numStreams][]byte) []byte {
 	b := binary.AppendUvarint(nil, uint64(n))
 	take := func(i, n int) []byte {
@@ -37,7 +37,7 @@ func blockOf(n int, streams [numStreams][]byte) []byte {
 	return b
 }
 
-// TestSplitIsABlock checks what the streams say against the block that they come from, and what is made of them to what S2 makes of it.
+// TestSplitIsABlock checks that the streams reassemble into their original block, and decode to the same bytes as with S2.
 func TestSplitIsABlock(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.OneOf(rapid.IntRange(1, 300), rapid.IntRange(1, 400000)).Draw(t, "bytes")
@@ -62,7 +62,7 @@ func TestSplitIsABlock(t *testing.T) {
 	})
 }
 
-// FuzzTogether puts hostile streams together: what S2 makes of the block that they stand for, or an error.
+// FuzzTogether decodes hostile streams. The result must be an error, or match S2's decoding of the equivalent block.
 func FuzzTogether(f *testing.F) {
 	for seed := range uint64(4) {
 		b := splitContent(rand.New(rand.NewPCG(seed, 3)), 2000)

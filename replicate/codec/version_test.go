@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestFrameTypeOne decodes what the builds before S2 columns wrote of sample.
+// TestFrameTypeOne decodes sample as encoded by builds from before S2 columns.
 func TestFrameTypeOne(t *testing.T) {
 	b, err := os.ReadFile("testdata/frame-type-1.pack")
 	if err != nil {
@@ -24,7 +24,7 @@ func TestFrameTypeOne(t *testing.T) {
 	}
 }
 
-// TestEveryAnswer encodes sample with each answer to each question.
+// TestEveryAnswer encodes sample with every combination of search and compression level.
 func TestEveryAnswer(t *testing.T) {
 	old, new, xs := sample()
 	v := volumeID(1)
@@ -40,8 +40,7 @@ func TestEveryAnswer(t *testing.T) {
 	}
 }
 
-// TestWriteUpTo encodes sample for whoever decodes less than this build writes: every frame is of the type that was asked for,
-// with each answer to how hard it is compressed.
+// TestWriteUpTo encodes sample for older decoders. Every frame has the requested type, at each compression level.
 func TestWriteUpTo(t *testing.T) {
 	old, new, xs := sample()
 	v := volumeID(1)
@@ -63,7 +62,7 @@ func TestWriteUpTo(t *testing.T) {
 	}
 }
 
-// samples counts what a recorder gets.
+// samples counts the samples that a recorder receives.
 type samples struct{ runs, columns int }
 
 func (s *samples) RunSample(_ *engine.Run, out *[engine.NumSearch]engine.Outcome) {

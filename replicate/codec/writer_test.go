@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestPut checks a column of literals against what was put into it, however much of it is one piece of content that stays, and the
-// content to what it was.
+// TestPut compares a column of literals with its input, however much of it aliases one contiguous piece of the content. The content must
+// stay unchanged.
 func TestPut(t *testing.T) {
 	content := make([]byte, 4096)
 	for i := range content {

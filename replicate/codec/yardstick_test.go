@@ -11,10 +11,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// BenchmarkYardstick measures what packaging can not do without, in the same run, so that its figures can be compared on
-// any machine: compressing a text and expanding it again, naming a pack, copying. "At least" is everything that content of a
-// kind can not be packaged without: reading it and what was there before, their leaves, compressing and expanding, the leaves of that,
-// the sum of a frame, the name of the pack and its memory.
+// BenchmarkYardstick measures the unavoidable steps of packaging in the same run, so that figures are comparable on any machine:
+// compressing and expanding text, hashing a pack, copying. "At least" is the minimum work for one kind of content: reading the new and old
+// content, their leaves, compressing and expanding, the result's leaves, the frame checksum, and the pack's ID and memory.
 func BenchmarkYardstick(b *testing.B) {
 	const n = 3 << 20
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -77,7 +76,7 @@ func BenchmarkYardstick(b *testing.B) {
 	}
 }
 
-// least is what packaging can not do without for content that is one column, a frame for each piece.
+// least is the minimum packaging work for content that forms one column, with one frame per piece.
 type least struct {
 	old, content []byte
 	piece, col   int

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestTimeGoesByWeight has turns of different lengths taken, on a simulated clock, by a group that was busy and one that was idle.
+// TestTimeGoesByWeight lets a previously busy group and a previously idle one take turns of different lengths, on a simulated clock.
 func TestTimeGoesByWeight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -18,7 +18,7 @@ func TestTimeGoesByWeight(t *testing.T) {
 		work := func(weight int, ms int64) *atomic.Int64 {
 			s, had := q.Share(), new(atomic.Int64)
 			s.SetWeight(weight)
-			// Both turns can end in one instant, and a group of which nobody waits then counts as idle: so two wait beside two that work.
+			// Both turns can end at the same instant, and a group without waiters would then count as idle. So two wait while two work.
 			for range 4 {
 				all.Go(func() {
 					for ctx.Err() == nil {

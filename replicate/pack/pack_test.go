@@ -77,8 +77,7 @@ func TestWriterAndReaderAgree(t *testing.T) {
 	})
 }
 
-// TestEveryByteCounts flips each byte of a pack: Open must refuse each, and the frame reader each but those that no
-// checksum of its own covers, of which there are none.
+// TestEveryByteCounts flips each byte of a pack. Both Open and the frame reader must reject every case.
 func TestEveryByteCounts(t *testing.T) {
 	p := build(t, Wire, []byte("one"), nil, bytes.Repeat([]byte("two"), 50))
 	for i := range p.Bytes {
@@ -93,7 +92,7 @@ func TestEveryByteCounts(t *testing.T) {
 	}
 }
 
-// TestEveryPrefix cuts a pack at each length: what is left contains whole frames, or is an error.
+// TestEveryPrefix truncates a pack at each length. The result is whole frames or an error.
 func TestEveryPrefix(t *testing.T) {
 	p := build(t, Store, []byte("one"), []byte("two and a half"))
 	ends := map[int]int{HeaderBytes: 0, HeaderBytes + FrameHeadBytes + 3: 1, len(p.Bytes): 2}
@@ -189,7 +188,7 @@ func TestID(t *testing.T) {
 	}
 }
 
-// FuzzFrames feeds the frame reader anything: it must not panic, and what it accepts must survive being written again.
+// FuzzFrames feeds the frame reader arbitrary input. It must not panic, and accepted input must survive a round trip.
 func FuzzFrames(f *testing.F) {
 	f.Add(build(f, Wire).Bytes)
 	f.Add(build(f, Store, []byte("one"), nil, make([]byte, 100)).Bytes)

@@ -9,8 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// TestClientLearnsWhereNodesAre asks one node, whose answer tells of the others: these are found when all are stopped that
-// the client was told of.
+// One node's response lists the others, so the client finds them after all its configured nodes have stopped.
 func TestClientLearnsWhereNodesAre(t *testing.T) {
 	nodes, stop, conf := startNodes(t, 3)
 	var all []string
@@ -46,7 +45,7 @@ func TestClientLearnsWhereNodesAre(t *testing.T) {
 	}
 }
 
-// TestBookRefusesNonsense holds lists that can not be one to be no news, and what is remembered to a bound.
+// Invalid address lists are ignored, and the number of remembered addresses is bounded.
 func TestBookRefusesNonsense(t *testing.T) {
 	_, conf := testTLS(t)
 	c := dialNodes(t, conf, nil, "127.0.0.1:1")

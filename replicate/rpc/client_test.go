@@ -29,7 +29,7 @@ type fakeNode struct {
 	address string
 	calls   atomic.Int32
 	put     *PutPackRequest
-	book    func() []string // that answers tell; nil: none
+	book    func() []string // addresses to include in responses; nil for none
 }
 
 func (n *fakeNode) Points(ctx context.Context, _ *PointsRequest) (*PointsReply, error) {
@@ -57,7 +57,7 @@ func (n *fakeNode) FetchPack(context.Context, *FetchPackRequest) (*PackData, err
 	return &PackData{Data: n.put.Data}, nil
 }
 
-// testTLS returns the two sides of TLS with one self-made certificate.
+// testTLS returns server and client configurations that share one self-signed certificate.
 func testTLS(t *testing.T) (server, client *tls.Config) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -127,7 +127,7 @@ func askLeader(t *testing.T, c *Client) string {
 
 func TestClientFollowsTheLeader(t *testing.T) {
 	nodes, stop, conf := startNodes(t, 3)
-	c := dialNodes(t, conf, nil, nodes[1].address) // knows only one that does not lead
+	c := dialNodes(t, conf, nil, nodes[1].address) // knows only a follower
 	if got := askLeader(t, c); got != nodes[0].address {
 		t.Fatalf("answered by %s, want the leader %s", got, nodes[0].address)
 	}

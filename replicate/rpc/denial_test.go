@@ -7,7 +7,7 @@ import (
 )
 
 func TestDenialsCrossTheWire(t *testing.T) {
-	kinds := []error{ErrBadRequest, ErrDenied, ErrRevoked} // each is also those before it
+	kinds := []error{ErrBadRequest, ErrDenied, ErrRevoked} // each also matches those before it
 	for i, kind := range kinds {
 		got := FromStatus(ToStatus(FromStatus(ToStatus(fmt.Errorf("%w: why", kind))))) // passed on by a node
 		for j, other := range kinds {

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// TestErrorsCrossTheWire holds that each sentinel that is declared keeps its identity and its text.
+// TestErrorsCrossTheWire checks that each declared sentinel keeps its identity and its text.
 func TestErrorsCrossTheWire(t *testing.T) {
 	for _, r := range reasons {
 		sent := fmt.Errorf("group g: %w: detail", r.err)
@@ -48,8 +48,7 @@ func TestUnknownErrorsPass(t *testing.T) {
 	}
 }
 
-// TestSentinelAroundStatus: a sentinel crosses the wire although it wraps the status of another call, and a status alone
-// stays what it is.
+// A sentinel crosses the wire even if it wraps another call's status. A bare status is unchanged.
 func TestSentinelAroundStatus(t *testing.T) {
 	gone := status.Error(codes.Unavailable, "connection refused")
 	if got := FromStatus(ToStatus(fmt.Errorf("%w: n2: %w", ErrNoQuorum, gone))); !errors.Is(got, ErrNoQuorum) {
@@ -60,7 +59,7 @@ func TestSentinelAroundStatus(t *testing.T) {
 	}
 }
 
-// TestEndedCallsAreTold: the server's clock may end a call before the caller's own does; the caller sees its deadline all the same.
+// If the server's clock ends a call before the caller's does, the caller still gets the context error.
 func TestEndedCallsAreTold(t *testing.T) {
 	for _, want := range []error{context.DeadlineExceeded, context.Canceled} {
 		if got := FromStatus(status.FromContextError(want).Err()); !errors.Is(got, want) || got.Error() != want.Error() {

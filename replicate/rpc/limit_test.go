@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// What a limit lets through in a time is bounded by its rate, a burst, and one write of each connection; and it does not
-// starve: when it says how long to wait, that is enough.
+// The bytes that a limit admits are bounded by its rate, a burst, and one write per connection. It does not starve writers: the wait that
+// it returns is sufficient.
 func TestLimitTakes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Float64Range(64_000, 1e9).Draw(t, "rate")
@@ -38,7 +38,7 @@ func TestLimitTakes(t *testing.T) {
 	})
 }
 
-// A write that waits goes on when the limit is lifted, and ends when its connection is closed.
+// A waiting write continues when the limit is lifted, and fails when its connection is closed.
 func TestLimitChanges(t *testing.T) {
 	var traffic Traffic
 	traffic.Limit.Set(1)

@@ -15,15 +15,15 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// knocked answers who leads, and Points when it is let.
+// knocked is a node that answers leader probes, and answers Points once held is closed.
 type knocked struct {
 	UnimplementedClusterServer
 	UnimplementedProviderServer
 	leading atomic.Bool
 	knocks  atomic.Int32
-	now     atomic.Int32  // knocks under way
-	most    atomic.Int32  // of them at once, about
-	takes   time.Duration // each of them
+	now     atomic.Int32  // probes in progress
+	most    atomic.Int32  // approximate maximum of now
+	takes   time.Duration // duration of each probe
 	held    chan struct{} // Points is answered when it is closed
 }
 
@@ -58,8 +58,7 @@ func (k *knocked) serve(t *testing.T, server credentials.TransportCredentials) s
 	return l.Addr().String()
 }
 
-// TestSlowNodeIsWaitedFor: a node that takes long for a call but answers who leads keeps the call, though another node says
-// that it leads.
+// A call stays with a slow node as long as it answers leader probes, even if another node claims to be the leader.
 func TestSlowNodeIsWaitedFor(t *testing.T) {
 	server, conf := testTLS(t)
 	slow, other := &knocked{held: make(chan struct{})}, &knocked{held: make(chan struct{})}
@@ -82,7 +81,7 @@ func TestSlowNodeIsWaitedFor(t *testing.T) {
 	}
 }
 
-// TestSilentNodeIsLeft: a node from which nothing comes any more is left for one that says that it leads.
+// The client leaves an unresponsive node for one that claims to be the leader.
 func TestSilentNodeIsLeft(t *testing.T) {
 	server, conf := testTLS(t)
 	silent, other := &knocked{held: make(chan struct{})}, &knocked{held: make(chan struct{})}
@@ -105,7 +104,7 @@ func TestSilentNodeIsLeft(t *testing.T) {
 	}
 }
 
-// TestLooksAreShared: calls that wait for the same node look after it together, one at a time.
+// Calls that wait for the same node share their probes, with one in flight at a time.
 func TestLooksAreShared(t *testing.T) {
 	server, conf := testTLS(t)
 	slow := &knocked{held: make(chan struct{}), takes: 5 * time.Millisecond}
@@ -130,7 +129,7 @@ func TestLooksAreShared(t *testing.T) {
 	wg.Wait()
 }
 
-// wall passes connections on to a server until it is closed: then they stand still, and so do new ones.
+// wall forwards connections to a server until it is closed. After that, existing and new connections hang.
 type wall struct {
 	l      net.Listener
 	server string

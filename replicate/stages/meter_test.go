@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// clock is a time that only the test moves.
+// clock is a fake clock that only the test advances.
 type clock struct{ at time.Time }
 
 func newClock() *clock { return &clock{time.Unix(1_000_000, 0)} }
@@ -38,7 +38,7 @@ func TestStagesOfAnEpoch(t *testing.T) {
 	c.pass(5 * time.Second)
 	m.AddCPUTime(time.Second)
 	m.Enter(Sending)
-	c.pass(6 * time.Second) // not answered: the link's
+	c.pass(6 * time.Second) // no response, so the time counts as the link's
 	m.End(1000, 100)
 	s := m.Reading()
 	want := times(map[Stage]int{Connecting: 1, Idle: 2, Packaging: 3, Log: 5, Link: 1 + 6, ProviderDisk: 2, Quorum: 1})
@@ -58,7 +58,7 @@ func TestStagesOfAnEpoch(t *testing.T) {
 	}
 }
 
-// TestTimesAddUp: whatever is called in whatever order, the stages' times are the time that has passed.
+// For any sequence of calls, the stages' times add up to the elapsed time.
 func TestTimesAddUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newClock()
@@ -112,7 +112,7 @@ func BenchmarkEpoch(b *testing.B) {
 	}
 }
 
-// TestLimitedBy lets packaging take more and more of each ten seconds.
+// TestLimitedBy varies the share of each ten seconds that packaging takes.
 func TestLimitedBy(t *testing.T) {
 	for _, tc := range []struct {
 		epochs, packaging int

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// inputs are contents of different kinds and lengths; they never change, since golden digests stand for them.
+// inputs returns data of different kinds and lengths. It must never change, because the golden digests depend on it.
 func inputs() map[string][]byte {
 	rnd := rand.New(rand.NewPCG(11, 12))
 	words := make([][]byte, 400)
@@ -69,8 +69,8 @@ func inputs() map[string][]byte {
 	return in
 }
 
-// golden is, by level, the SHA-256 of what zlib 1.2.13 makes of all inputs, in the order of their names, one after the
-// other, with windowBits -15 and memLevel 8.
+// golden holds for each level the SHA-256 of zlib 1.2.13's concatenated output for all inputs in name order, with windowBits -15 and
+// memLevel 8.
 var golden = [10]string{
 	1: "069297f21728a668246807de6bc6965369c6b5aea8d6464a03e05749e59bf317",
 	2: "912a395cab0cb0a9c4399d0ed20d1d1943dae7612140619e1470ab320bc38c45",
@@ -98,7 +98,7 @@ func TestLikeZlib(t *testing.T) {
 	}
 }
 
-// TestRoundTrip has the standard library decompress what we make, and our Inflater find its end.
+// TestRoundTrip checks that the standard library decompresses our output, and that our Inflater finds its end.
 func TestRoundTrip(t *testing.T) {
 	c, f := NewCompressor(), NewInflater()
 	for name, b := range inputs() {
@@ -118,7 +118,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// TestNotEqual changes streams: Equal must see it.
+// TestNotEqual checks that Equal detects modified streams.
 func TestNotEqual(t *testing.T) {
 	c := NewCompressor()
 	b := inputs()["prose 65800"]
@@ -175,7 +175,7 @@ func TestGitObject(t *testing.T) {
 	}
 }
 
-// FuzzCompress compresses anything at any level: the standard library must give it back.
+// FuzzCompress compresses any input at any level. The standard library must decompress it.
 func FuzzCompress(f *testing.F) {
 	f.Add([]byte("abcabcabcabcdabcd"), byte(6))
 	f.Add(bytes.Repeat([]byte("0123456789"), 7000), byte(1))
@@ -188,8 +188,7 @@ func FuzzCompress(f *testing.F) {
 	})
 }
 
-// FuzzInflate decompresses anything: no panic, no more than the limit, and what is accepted the standard library
-// accepts too.
+// FuzzInflate decompresses any input without a panic or exceeding the limit. The standard library must accept every stream that we accept.
 func FuzzInflate(f *testing.F) {
 	f.Add(NewCompressor().Append(nil, []byte("abcabcabcabcdabcd"), 6))
 	inf := NewInflater()

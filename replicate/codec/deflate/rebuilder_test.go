@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// gzipped is the deflate stream that the machine's gzip makes of b.
+// gzipped returns the deflate stream that the system's gzip produces for b.
 func gzipped(t *testing.T, b []byte, level int) []byte {
 	cmd := exec.Command("gzip", fmt.Sprint(-level))
 	cmd.Stdin = bytes.NewReader(b)
@@ -25,7 +25,8 @@ func gzipped(t *testing.T, b []byte, level int) []byte {
 	return out[10 : len(out)-8]
 }
 
-// eachSlice cuts the stream z after as many bytes as next says, and has another Rebuilder make each slice. It returns the recipes.
+// eachSlice cuts the stream z into slices with the sizes that next returns, and rebuilds each with a second Rebuilder. It returns the
+// recipes.
 func eachSlice(t *testing.T, z, content []byte, next func() int) (recipes [][]byte) {
 	t.Helper()
 	var r Reader
@@ -56,7 +57,7 @@ func eachSlice(t *testing.T, z, content []byte, next func() int) (recipes [][]by
 	return recipes
 }
 
-// TestGzip makes gzip's streams again: as a whole from a few bytes, and cut anywhere.
+// TestGzip reproduces gzip's streams, both whole from a recipe of a few bytes and cut anywhere.
 func TestGzip(t *testing.T) {
 	in, rnd := inputs(), rand.New(rand.NewPCG(1, 2))
 	text := slices.Concat(in["prose 65800"], in["digits 66000"], in["mixed"])
@@ -82,7 +83,7 @@ func TestEveryCut(t *testing.T) {
 	}
 }
 
-// TestRecipesStay pins what recipes mean, with history, a stored block and a correction: stored packs depend on it.
+// TestRecipesStay pins the meaning of recipes with history, a stored block and a correction, because stored packs depend on it.
 func TestRecipesStay(t *testing.T) {
 	content, m, h := inputs()["prose 65800"], NewRebuilder(), sha256.New()
 	for level := byte(1); level <= 9; level++ {
@@ -99,7 +100,7 @@ func TestRecipesStay(t *testing.T) {
 	}
 }
 
-// TestNoRecipe sets a bit that only fills the last byte: the content is the same, the stream is not.
+// A stream with a padding bit set in its last byte has the same content but gets no recipe.
 func TestNoRecipe(t *testing.T) {
 	z := NewCompressor().Append(nil, []byte("abca"), 6)
 	z[len(z)-1] |= 0x80
@@ -120,7 +121,7 @@ func TestStepsAreBounded(t *testing.T) {
 	}
 }
 
-// FuzzMake follows any recipe: no panic, and what was made before changes nothing.
+// FuzzMake runs arbitrary recipes. There must be no panic, and earlier calls must not affect the result.
 func FuzzMake(f *testing.F) {
 	content := inputs()["digits 300"]
 	z, m := NewCompressor().Append(nil, content, 1), NewRebuilder()
@@ -141,7 +142,7 @@ func FuzzMake(f *testing.F) {
 	})
 }
 
-// FuzzReader reads anything, in two slices: no panic, and the content that the standard library finds.
+// FuzzReader reads arbitrary input in two slices. There must be no panic, and the content must match the standard library's.
 func FuzzReader(f *testing.F) {
 	for _, b := range inputs() {
 		if len(b) <= 300 {

@@ -8,8 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// like is n bytes of few kinds, so that equal ones, zeroes and runs of them are frequent, and a second slice that is often
-// the same.
+// like returns two slices of n bytes that often match. They use few distinct values, so that equal bytes, zeroes and runs are frequent.
 func like(rnd *rand.Rand, n int) (a, b []byte) {
 	a, b = make([]byte, n), make([]byte, n)
 	kinds, copied := 1+rnd.IntN(256), rnd.IntN(20)
@@ -22,7 +21,7 @@ func like(rnd *rand.Rand, n int) (a, b []byte) {
 	return a, b
 }
 
-// changed, sameWord and pickMax are what the functions mean.
+// changed, sameWord and pickMax are the reference implementations.
 func changed(a, b []byte) (n int) {
 	for i := range a {
 		if a[i] != b[i] {
@@ -84,7 +83,7 @@ func check(t interface{ Fatalf(string, ...any) }, a, b []byte) {
 	}
 }
 
-// TestDefinitions compares each function with what it means, over content of all lengths and at all alignments.
+// TestDefinitions compares each function with its reference implementation, for all lengths and alignments.
 func TestDefinitions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.OneOf(rapid.IntRange(0, 300), rapid.IntRange(0, 20000)).Draw(t, "bytes")
@@ -136,7 +135,7 @@ func BenchmarkLanes(b *testing.B) {
 	}
 }
 
-// TestZlibHeads asks for all pairs of bytes.
+// TestZlibHeads tries all pairs of bytes.
 func TestZlibHeads(t *testing.T) {
 	b := make([]byte, 80)
 	for x := range 1 << 16 {

@@ -23,7 +23,7 @@ func written(runs []run) []byte {
 	return w.Finish()[len("before"):]
 }
 
-// checkRead reads the runs back, and nothing must be left.
+// checkRead reads the runs back and checks that no input is left.
 func checkRead(t rapid.TB, b []byte, runs []run) {
 	t.Helper()
 	r := NewReader(b)
@@ -53,7 +53,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// TestSmall checks what the model is for: what it has learned costs next against nothing, what it has not costs hardly more than it is.
+// TestSmall checks the model's purpose: data that it was trained on costs almost nothing, and other data hardly more than its size.
 func TestSmall(t *testing.T) {
 	for at := 0; at < len(trainingData); {
 		if trainingData[at] == newStream {
@@ -76,7 +76,7 @@ func TestSmall(t *testing.T) {
 	}
 }
 
-// TestModelStays checks the model against what it was when its type of frame was new: packs are decoded by other builds, on other machines.
+// TestModelStays pins the model as of the introduction of its frame type, because other builds on other machines decode the packs.
 func TestModelStays(t *testing.T) {
 	b := written([]run{{0, []byte("\x00\x03digests.")}, {7, []byte("some content, and some content again")}, {7, []byte{1, 2, 3, 4, 5, 250, 251}}})
 	if got, want := hex.EncodeToString(b), "f7a1acd1d96ab1d4fdd3dc569dbf81156509755156e7a02cdc19cb89deba2380c18c98e455cadd6180b8db"; got != want {
@@ -84,7 +84,7 @@ func TestModelStays(t *testing.T) {
 	}
 }
 
-// TestLimit asks a Reader for more than any Writer takes.
+// TestLimit asks a Reader for more than any Writer accepts.
 func TestLimit(t *testing.T) {
 	r := NewReader(nil)
 	if err := r.Read(0, make([]byte, BytesMax)); err != nil {
@@ -101,7 +101,7 @@ func TestLimit(t *testing.T) {
 	}
 }
 
-// FuzzReader reads anything as a stream, and has what came out written and read again.
+// FuzzReader reads arbitrary input as a stream, and round-trips the result.
 func FuzzReader(f *testing.F) {
 	f.Add(written([]run{{0, []byte("one")}, {7, []byte("two and two")}}), uint16(3), byte(7))
 	f.Add([]byte{}, uint16(900), byte(1))
