@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// serveItself serves with the server's own limits, which the tests' usual one does not have.
+// serveItself serves with the server's own limits, which the usual test server lacks.
 func serveItself(t *testing.T) (addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -44,7 +44,7 @@ func serveOn(t *testing.T, l net.Listener) (addr string) {
 	return l.Addr().String()
 }
 
-// raw sends bytes as they are and returns the status of the answer; 0 when the connection ends without one.
+// raw sends text verbatim and returns the response status, or 0 if the connection closes without a response.
 func raw(t *testing.T, addr, text string) (status int, header http.Header) {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
@@ -64,7 +64,7 @@ func raw(t *testing.T, addr, text string) (status int, header http.Header) {
 	return resp.StatusCode, resp.Header
 }
 
-// TestHostileRequests: none of them gets in, none of them ends anything.
+// Every hostile request is rejected, and none stops the server.
 func TestHostileRequests(t *testing.T) {
 	addr := serveItself(t)
 	token := "Authorization: Bearer " + testToken + "\r\n"
@@ -105,7 +105,7 @@ func TestHostileRequests(t *testing.T) {
 	get(t, "http://"+addr+"/api/v1/status")
 }
 
-// TestSlowBodies: those who send a byte at a time keep nobody from anything.
+// Clients that send their bodies slowly do not block other requests.
 func TestSlowBodies(t *testing.T) {
 	addr := serveItself(t)
 	h := &httptest.Server{URL: "http://" + addr}
@@ -125,7 +125,7 @@ func TestSlowBodies(t *testing.T) {
 	}
 }
 
-// TestTokenGuesses: what is nearly a token is none, and says no more than what is not.
+// An almost correct token is rejected with the same response as any other wrong token.
 func TestTokenGuesses(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: "ci", Role: "admin"})
@@ -136,7 +136,7 @@ func TestTokenGuesses(t *testing.T) {
 	for _, guess := range []string{"", " ", "x", tok.Secret[:len(tok.Secret)-1], tok.Secret + "A", "weir_" + strings.Repeat("A", 26), strings.Repeat("x", 30_000)} {
 		for _, scheme := range []string{"Bearer ", "Basic ", "bearer\t", ""} {
 			if strings.TrimSpace(scheme+guess) == "" {
-				continue // no guess at all, which is told apart
+				continue // a missing token gets a different response
 			}
 			resp, text := call(t, h, "GET", "/status", "", "Authorization", scheme+guess)
 			if resp.StatusCode != 401 {

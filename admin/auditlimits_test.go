@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// TestAuditIsNotPushedAround: a caller who changes too much is refused and told when to go on; others are not. What is
-// long is cut, and what is too much in sum is left out, both visibly.
+// A caller who makes too many changes is refused and told when to retry; others are unaffected. Long entries are truncated and excess data
+// is omitted, both visibly.
 func TestAuditIsNotPushedAround(t *testing.T) {
 	s, _ := start(t, newFake(), true)
 	now := time.Now()
@@ -59,8 +59,7 @@ func TestAuditIsNotPushedAround(t *testing.T) {
 	}
 }
 
-// TestRefusedLoginsAreKept: in the audit log stands who could not log in, a few times; how many more there were says the
-// next.
+// The first few failed logins are recorded in the audit log. The next entry says how many more were left out.
 func TestRefusedLoginsAreKept(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	now := time.Now()

@@ -14,7 +14,7 @@ func (f *fake) Backup(w io.Writer) error {
 	return err
 }
 
-// TestBackup: who took the keys stands in the audit log, and what they are does not.
+// The audit log records who took a backup, but not the keys in it.
 func TestBackup(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	var b bytes.Buffer

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// call makes a request with the token of the machine; headers come in pairs.
+// call makes a request with the local token. headers are name and value pairs.
 func call(t *testing.T, h *httptest.Server, method, path, body string, headers ...string) (*http.Response, string) {
 	t.Helper()
 	r := asking(t, method, h.URL+calls.Root+path, strings.NewReader(body))
@@ -166,7 +166,7 @@ func TestAuditOfChanges(t *testing.T) {
 	}
 }
 
-// TestAuditThatCanNotBeWritten: an operator can still act, and everybody is told.
+// If the audit log cannot be written, operators can still make changes, and an event reports the failure.
 func TestAuditThatCanNotBeWritten(t *testing.T) {
 	dir := t.TempDir()
 	s, h := startIn(t, dir, newFake(), true)

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// openConns is a listener that knows how many of its connections were open at a time.
+// openConns is a listener that tracks the peak number of open connections.
 type openConns struct {
 	net.Listener
 	mu        sync.Mutex
@@ -56,8 +56,7 @@ func (c *openConn) Close() error {
 	return c.Conn.Close()
 }
 
-// TestFloodOfConnections: somebody without a login who opens connection after connection takes neither the process its
-// files nor those who look on their page.
+// An unauthenticated flood of connections neither exhausts the process's file descriptors nor disconnects users' pages.
 func TestFloodOfConnections(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -84,7 +83,7 @@ func TestFloodOfConnections(t *testing.T) {
 		defer c.Close()
 		_ = c.SetDeadline(time.Now().Add(time.Minute))
 		switch i % 3 {
-		case 0: // says nothing
+		case 0: // sends nothing
 		case 1:
 			_, _ = io.WriteString(c, "GET /healthz HTTP/1.1\r\nHost: localhost\r\nX: ") // it may be cut off already
 		case 2:
@@ -92,7 +91,7 @@ func TestFloodOfConnections(t *testing.T) {
 		}
 	}
 	get(t, "http://"+addr+"/api/v1/status")
-	if most := count.mostOpen(); most > connsMax+1 { // the one too many is seen before another ends
+	if most := count.mostOpen(); most > connsMax+1 { // the extra connection is accepted before another is closed
 		t.Errorf("%d connections were open at a time", most)
 	}
 	states := 0
@@ -106,7 +105,7 @@ func TestFloodOfConnections(t *testing.T) {
 	}
 }
 
-// TestWhoseConnectionEnds: of those that serve nobody the oldest of whoever has most.
+// The evicted connection is the oldest idle one of the peer that has the most.
 func TestWhoseConnectionEnds(t *testing.T) {
 	var s connTracker
 	at := func(ip string, port int) net.Conn {
@@ -134,7 +133,7 @@ func TestWhoseConnectionEnds(t *testing.T) {
 	}
 }
 
-// addressed is a connection of which only its peer matters.
+// addressed is a fake connection with only a peer address.
 type addressed struct {
 	net.Conn
 	from   net.Addr
@@ -144,7 +143,7 @@ type addressed struct {
 func (a *addressed) RemoteAddr() net.Addr { return a.from }
 func (a *addressed) Close() error         { a.closed = true; return nil }
 
-// TestTooManyCalls: a user who has as many requests as one may is told so.
+// A user who exceeds the limit of concurrent requests gets an error that says so.
 func TestTooManyCalls(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: "ci", Role: "viewer"})
@@ -171,7 +170,7 @@ func TestTooManyCalls(t *testing.T) {
 	}
 }
 
-// TestCloseWithSilentConnection: a connection on which nothing was asked does not keep the server.
+// A connection that never sent a request does not delay Close.
 func TestCloseWithSilentConnection(t *testing.T) {
 	s, err := New(Options{Backend: backendOf(newFake()), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: t.TempDir(), Loopback: true})
 	if err != nil {
@@ -194,7 +193,7 @@ func TestCloseWithSilentConnection(t *testing.T) {
 	_ = resp.Body.Close()
 	http.DefaultClient.CloseIdleConnections()
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // Close has no time at all for connections that live
+	cancel() // give Close no time for active connections
 	if err := s.Close(ctx); err != nil && !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}

@@ -57,7 +57,7 @@ func TestViewersSeeNoFileNames(t *testing.T) {
 	}
 }
 
-// pathsIn lists the fields of a type that name files, but for those that are documented as the gateway's own.
+// pathsIn lists the fields of a type that name files, except those documented as paths on the gateway.
 func pathsIn(t reflect.Type) (found []string) {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:
@@ -117,7 +117,7 @@ func TestEachBodyHasALimit(t *testing.T) {
 	}
 }
 
-// FuzzEntries: whatever a string holds, it is one entry.
+// FuzzEntries checks that a string counts as one entry, whatever it contains.
 func FuzzEntries(f *testing.F) {
 	f.Add(`a,",\`)
 	f.Fuzz(func(t *testing.T, s string) {
@@ -197,7 +197,7 @@ func TestBehindAProxy(t *testing.T) {
 	}
 }
 
-// FuzzForwardedFor: nothing that a client writes changes whom it is taken for.
+// FuzzForwardedFor checks that a client cannot spoof its address with a header.
 func FuzzForwardedFor(f *testing.F) {
 	for _, s := range []string{"", "10.0.0.1", "127.0.0.1, [::1]:80,", "unknown"} {
 		f.Add(s)

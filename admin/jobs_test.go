@@ -48,7 +48,7 @@ func TestJobs(t *testing.T) {
 	}
 }
 
-// TestCancelledJob: what goes on by itself outlives its request, and ends when asked to.
+// A background job outlives its request and can be cancelled.
 func TestCancelledJob(t *testing.T) {
 	f := newFake()
 	f.block = make(chan struct{})

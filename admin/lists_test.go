@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// eachList calls visit for every list that v may hold, with the way to it filled in meanwhile.
+// eachList calls visit for every list that v may hold, allocating the values on the path to it.
 func eachList(v reflect.Value, path string, visit func(list reflect.Value, path string)) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -31,7 +31,7 @@ func eachList(v reflect.Value, path string, visit func(list reflect.Value, path 
 	}
 }
 
-// Every list of every route's answer is made one item too long: the server does not send it.
+// Every list in every route's response is made one item too long. The server must refuse to send it.
 func TestEveryListHasALimit(t *testing.T) {
 	s, lists, long := &dispatcher{status: new(statusCache)}, 0, map[reflect.Type]reflect.Value{}
 	for _, c := range calls.All() {

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/auth"
 )
 
-// TestOperatorsNameNoFilesOfMachines: whoever has all volumes in hand still does not get at the rest of the machine.
+// The operator role controls all volumes, but gives no access to other files on the machine.
 func TestOperatorsNameNoFilesOfMachines(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: "op", Role: "operator"})
@@ -39,7 +39,7 @@ func TestOperatorsNameNoFilesOfMachines(t *testing.T) {
 	}
 }
 
-// TestResultsOfJobsAreForOperators: what a viewer may not ask for is not read in the job that somebody else began.
+// A viewer cannot read privileged data from the result of somebody else's job.
 func TestResultsOfJobsAreForOperators(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	c, ctx := connect(t, h, testToken), t.Context()

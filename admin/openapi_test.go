@@ -19,7 +19,7 @@ import (
 
 var update = flag.Bool("update", false, "write openapi.json from the routes and the types of admin/api")
 
-// TestOpenAPIDocument holds openapi.json to the table of routes. After a change: go test ./admin -update
+// TestOpenAPIDocument compares openapi.json with the route table. After a change, run: go test ./admin -update
 func TestOpenAPIDocument(t *testing.T) {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/client"
 )
 
-// TestClonesOverTheWire makes, fills and deletes a clone by the client.
+// TestClonesOverTheWire creates, fills and deletes a clone through the client.
 func TestClonesOverTheWire(t *testing.T) {
 	c, _ := serveFake(t)
 	made, err := c.CreateClone(t.Context(), api.CloneCreate{Group: "main", Point: "p", Name: "a", Writable: true})

@@ -61,7 +61,7 @@ func TestReleasedPageLength(t *testing.T) {
 	}
 }
 
-// statementsOf returns each value of an OpenAPI document with the path to it, but for what is written for people.
+// statementsOf returns each value of an OpenAPI document with its path, except descriptive text.
 func statementsOf(t *testing.T, file string) map[string]bool {
 	t.Helper()
 	f, err := os.Open(file)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestBodiesThatAreWrong: who sends one reads which field it is, and no name of a type of this program.
+// The error for an invalid body names the field, and no Go type.
 func TestBodiesThatAreWrong(t *testing.T) {
 	_, h := start(t, newFake(), true)
 	for body, want := range map[string]string{
@@ -24,7 +24,7 @@ func TestBodiesThatAreWrong(t *testing.T) {
 	}
 }
 
-// TestTraceIsBounded: nobody fills the disk of the data folder with it.
+// Trace limits are bounded, so that a trace cannot fill the data directory's disk.
 func TestTraceIsBounded(t *testing.T) {
 	_, h := start(t, newFake(), true)
 	for _, q := range []string{"bytes=1", "bytes=1073741825", "bytes=9223372036854775807", "seconds=86401"} {
@@ -34,7 +34,7 @@ func TestTraceIsBounded(t *testing.T) {
 	}
 }
 
-// TestWrongTokenIsSaid: who has a token that is none is not told to bring one.
+// An unknown token gets a different error from a missing one.
 func TestWrongTokenIsSaid(t *testing.T) {
 	_, h := start(t, newFake(), true)
 	for header, want := range map[string]string{"": "needs a login", "Bearer weir_OLD": "not known here"} {

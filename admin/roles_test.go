@@ -13,8 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// TestEveryRouteForEveryRole walks the table of routes: whoever has less than the role of a route is refused before
-// anything is done, whoever has it is not.
+// For every route, a caller with a lower role is refused before anything is done, and one with the required role is admitted.
 func TestEveryRouteForEveryRole(t *testing.T) {
 	s, _ := start(t, newFake(), true)
 	secrets := map[auth.Role]string{"": "", "wrong": "weir_WRONG"}
@@ -25,7 +24,7 @@ func TestEveryRouteForEveryRole(t *testing.T) {
 		}
 		secrets[r] = tok.Secret
 	}
-	for _, r := range s.dispatcher.routes { // so a new call needs no part in the fake
+	for _, r := range s.dispatcher.routes { // so that a new call needs no support in the fake
 		r.serve = func(context.Context, any, func(api.Progress)) (any, error) { return nil, api.ErrUnsupported }
 		r.write = func(http.ResponseWriter, *http.Request, any) error { return api.ErrUnsupported }
 	}
@@ -54,5 +53,5 @@ func TestEveryRouteForEveryRole(t *testing.T) {
 	}
 }
 
-// viewersChange are the calls of viewers that change something: what is their own.
+// viewersChange are the calls with which viewers may change their own data.
 var viewersChange = map[string]bool{"changePassword": true}

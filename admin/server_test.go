@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const testToken = "weir_TESTTOKEN"
 
-// asking makes a request with the token of the machine itself.
+// asking returns a request with the local token.
 func asking(t *testing.T, method, url string, body io.Reader) *http.Request {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, body)
@@ -38,7 +38,7 @@ func asking(t *testing.T, method, url string, body io.Reader) *http.Request {
 	return r
 }
 
-// testGate knows nobody but the token of the machine itself.
+// testGate returns a gate that knows only the local token.
 func testGate(t *testing.T) *auth.Gate {
 	t.Helper()
 	g, err := auth.Open(auth.Options{Dir: t.TempDir(), Local: testToken, Sessions: auth.NewSessions(), Logger: slog.New(slog.DiscardHandler)})
@@ -72,7 +72,7 @@ func startIn(t *testing.T, dir string, f allTopics, loopback bool) (*Server, *ht
 	return s, h
 }
 
-// checked validates requests and JSON answers against the document.
+// checked validates requests and JSON responses against the OpenAPI document.
 func checked(t *testing.T, next http.Handler) http.Handler {
 	doc, err := openapi3.NewLoader().LoadFromData(openapiDocument)
 	if err != nil {
@@ -318,7 +318,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 	}
 }
 
-// TestUnknownPage: a browser is shown a page that leads on, a program gets problem details.
+// For an unknown path, a browser gets a page with a link, and a program gets problem details.
 func TestUnknownPage(t *testing.T) {
 	s, _ := start(t, newFake(), true)
 	for accept, want := range map[string]string{"text/html,*/*": `<a href="/">`, "*/*": `"status":404`} {
@@ -333,7 +333,7 @@ func TestUnknownPage(t *testing.T) {
 	}
 }
 
-// TestHealthForStrangers: from another machine nobody learns without a login what is wrong, and where.
+// A remote caller without a login gets the health state, but no details.
 func TestHealthForStrangers(t *testing.T) {
 	f := newFake()
 	f.health, f.reason = api.HealthDegraded, "disk /srv/payroll.img of volume payroll does not answer"
@@ -392,7 +392,7 @@ func TestMetrics(t *testing.T) {
 	}
 	body := get(t, h.URL+"/metrics")
 	for end := time.Now().Add(time.Minute); !strings.Contains(body, `volume="v"`) && time.Now().Before(end); {
-		body = get(t, h.URL+"/metrics") // a status from before the volume serves for a while
+		body = get(t, h.URL+"/metrics") // a cached status from before the volume is served for a while
 	}
 	for _, want := range []string{
 		`weir_host_written_bytes_total{volume="v"} 4096`,
@@ -433,7 +433,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// A page shows what a call has changed as soon as that is answered, however new the status that others were given is.
+// A page shows a change as soon as the call has returned, however fresh the cached status is.
 func TestPageShowsChange(t *testing.T) {
 	_, h := start(t, newFake(), true)
 	c, ctx := connect(t, h, testToken), t.Context()

@@ -39,7 +39,7 @@ func newBrowser(t *testing.T, h *httptest.Server) *browser {
 	}}, h.URL}
 }
 
-// do makes a request as a page of the same origin does; headers come in pairs.
+// do makes a same-origin request. headers are name and value pairs.
 func (b *browser) do(method, path, body string, headers ...string) (*http.Response, string) {
 	b.t.Helper()
 	r, err := http.NewRequestWithContext(b.t.Context(), method, b.base+path, strings.NewReader(body))
@@ -81,7 +81,7 @@ func (b *browser) wants(what string, resp *http.Response, status int, location s
 
 var csrfField = regexp.MustCompile(`name="csrf" (?:value|content)="([0-9a-f]{64})"`)
 
-// TestFirstVisit is the way of the first person: setup, page, a change, logout, login.
+// TestFirstVisit follows the first user: setup, a page, a change, logout and login.
 func TestFirstVisit(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	b := newBrowser(t, h)
@@ -129,7 +129,7 @@ func TestFirstVisit(t *testing.T) {
 	b.wants("login again", resp, 303, "/jobs")
 }
 
-// checkChanges makes changes in a session with and without what belongs to them.
+// checkChanges makes changes in a session with and without a valid CSRF token and origin.
 func checkChanges(t *testing.T, b *browser, csrf string) {
 	t.Helper()
 	const body = `{"name":"v","size":1048576}`
@@ -152,7 +152,7 @@ func checkChanges(t *testing.T, b *browser, csrf string) {
 	}
 }
 
-// TestForgedCookies: nothing but what a login gave is a session.
+// Only the exact cookie from a login is accepted as a session.
 func TestForgedCookies(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	if _, err := s.guard.gate.AddUser(t.Context(), api.UserCreate{Name: "admin", Role: "admin", Password: goodPassword}); err != nil {
@@ -175,7 +175,7 @@ func TestForgedCookies(t *testing.T) {
 	}
 }
 
-// TestStreamEndsWithItsSession: a page that is open when its user loses the role shows nothing more.
+// An open page receives no more events once its user loses the role.
 func TestStreamEndsWithItsSession(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -205,7 +205,7 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 	}
 }
 
-// TestCallerOfAPage: a page learns who asks for it.
+// A page can get its caller from the context.
 func TestCallerOfAPage(t *testing.T) {
 	ctx := auth.With(t.Context(), auth.Caller{Name: "eve", Role: auth.Operator})
 	if c := auth.From(ctx); c.Name != "eve" || !c.Role.May(auth.Viewer) || c.Role.May(auth.Admin) {
@@ -216,7 +216,7 @@ func TestCallerOfAPage(t *testing.T) {
 	}
 }
 
-// TestManySetUpAtOnce: of many with the setup token one is in, whatever the others fail at, and the others are not.
+// Of many concurrent requests with the setup token, exactly one succeeds, however the others fail.
 func TestManySetUpAtOnce(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	token := s.guard.gate.SetupToken()

@@ -21,16 +21,16 @@ import (
 	"github.com/weirstor/weir/admin/auth/sso"
 )
 
-// identities is an OpenID provider of others on loopback.
+// identities is a third-party OpenID provider on loopback.
 type identities struct {
 	*storage.Storage
 	http    *httptest.Server
 	clients map[string]*storage.Client
-	groups  atomic.Pointer[[]string] // of everybody
-	nonce   atomic.Pointer[string]   // told instead of the one that was asked for
+	groups  atomic.Pointer[[]string] // the groups of every user
+	nonce   atomic.Pointer[string]   // returned instead of the requested nonce
 }
 
-// SetUserinfoFromToken adds the groups to what the provider says of somebody.
+// SetUserinfoFromToken adds the groups to the user's claims.
 func (i *identities) SetUserinfoFromToken(ctx context.Context, u *oidc.UserInfo, tokenID, subject, origin string) error {
 	if err := i.Storage.SetUserinfoFromToken(ctx, u, tokenID, subject, origin); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (i *identities) SetUserinfoFromToken(ctx context.Context, u *oidc.UserInfo,
 	return nil
 }
 
-// AuthRequestByCode may tell another nonce than the one that was asked for, as an answer to somebody else's login would.
+// AuthRequestByCode may return a different nonce than requested, as the response to somebody else's login would.
 func (i *identities) AuthRequestByCode(ctx context.Context, code string) (op.AuthRequest, error) {
 	r, err := i.Storage.AuthRequestByCode(ctx, code)
 	if n := i.nonce.Load(); n != nil && err == nil {
@@ -71,7 +71,7 @@ func newIdentities(t *testing.T) *identities {
 	return i
 }
 
-// startSSO serves a system that people log in to by i.
+// startSSO serves a system that uses i for single sign-on.
 func startSSO(t *testing.T, i *identities) (*Server, *httptest.Server) {
 	t.Helper()
 	tr := &http.Transport{}
@@ -96,7 +96,7 @@ func startSSO(t *testing.T, i *identities) (*Server, *httptest.Server) {
 	return s, h
 }
 
-// visit asks for a URL and returns where it leads.
+// visit requests a URL and returns the response and its body.
 func (b *browser) visit(to string) (*http.Response, string) {
 	b.t.Helper()
 	r, err := http.NewRequestWithContext(b.t.Context(), http.MethodGet, to, nil)
@@ -116,7 +116,7 @@ func (b *browser) visit(to string) (*http.Response, string) {
 	return resp, string(text)
 }
 
-// authenticate goes the way from our login page through the provider, and returns the address that it sends back to.
+// authenticate goes from our login page through the provider, and returns the callback URL.
 func (i *identities) authenticate(b *browser, next string) string {
 	b.t.Helper()
 	resp, text := b.visit(b.base + "/login/sso?next=" + url.QueryEscape(next))
@@ -175,7 +175,7 @@ func TestLoginByOpenIDConnect(t *testing.T) {
 	}
 }
 
-// TestForgedOpenIDLogins: an answer that this browser has not asked for, has used, or that is of another login, is none.
+// A callback is rejected if this browser did not request it, already used it, or it belongs to another login.
 func TestForgedOpenIDLogins(t *testing.T) {
 	i := newIdentities(t)
 	_, h := startSSO(t, i)
@@ -194,7 +194,7 @@ func TestForgedOpenIDLogins(t *testing.T) {
 	back := i.authenticate(b, "/")
 	refused("another browser", newBrowser(t, h), back)
 	victim := newBrowser(t, h)
-	i.authenticate(victim, "/") // it has a cookie, of a login of its own
+	i.authenticate(victim, "/") // gives it a cookie from its own login
 	refused("the login of an attacker in a browser that has begun one", victim, back)
 	change := func(key, value string) string {
 		u, err := url.Parse(i.authenticate(b, "/"))
@@ -226,7 +226,7 @@ func TestForgedOpenIDLogins(t *testing.T) {
 	}
 }
 
-// TestProviderOfIdentitiesIsDown: people are told, and can log in by password.
+// If the identity provider is down, the error says so and points to the password login.
 func TestProviderOfIdentitiesIsDown(t *testing.T) {
 	i := newIdentities(t)
 	_, h := startSSO(t, i)

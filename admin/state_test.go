@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// TestLockName: one thing has one lock, however it is called; two things have two.
+// A resource has the same lock by name and by ID, and different resources have different locks.
 func TestLockName(t *testing.T) {
 	f := newFake()
 	s, h := start(t, f, true)
@@ -41,7 +41,7 @@ func TestLockName(t *testing.T) {
 	}
 }
 
-// A declared state gives If-Match, and before and after in the audit log.
+// A call that declares a state supports If-Match, and its audit entry has the state before and after.
 func TestDeclaredStates(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	for path, body := range map[string]string{"/groups/main/quota": `{"quota_bytes":4096}`, "/cluster/autopilot": `{"cleanup":true,"grace_seconds":4096,"keep":0}`} {

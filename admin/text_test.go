@@ -29,7 +29,7 @@ func TestTextIsChecked(t *testing.T) {
 	}
 }
 
-// FuzzCheckText: no body makes the check fail in another way than by an error.
+// FuzzCheckText checks that no body makes the check panic.
 func FuzzCheckText(f *testing.F) {
 	f.Add([]byte(`{"a":["b",{"c":"\u202e"}]}`))
 	f.Add([]byte("\xff"))

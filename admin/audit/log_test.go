@@ -86,7 +86,7 @@ func TestQuery(t *testing.T) {
 	}
 }
 
-// TestEveryPrefix: whatever is left of the file after a crash, every whole line is there, and the log goes on behind it.
+// However a crash truncates the file, every complete line survives and the log continues after it.
 func TestEveryPrefix(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
@@ -128,7 +128,7 @@ func TestEveryPrefix(t *testing.T) {
 	}
 }
 
-// TestDamage: a line that rotted is skipped, counted, and takes nothing else along.
+// A corrupted line is skipped and counted, and does not affect other lines.
 func TestDamage(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
@@ -167,7 +167,7 @@ func TestRotation(t *testing.T) {
 		}
 		return list
 	}
-	next := uint64(1) // that goes
+	next := uint64(1) // the next entry to be dropped
 	l.OnDrop(func(first, last uint64) {
 		if first != next || last < first {
 			t.Errorf("told that %d to %d go, want from %d on", first, last, next)
@@ -197,7 +197,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestFullDisk: an entry that could not be written does not spoil those that can be later.
+// A failed write does not corrupt later entries.
 func TestFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)

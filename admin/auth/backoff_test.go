@@ -44,7 +44,7 @@ func TestBackoffOfAnAddress(t *testing.T) {
 	}
 }
 
-// TestBackoffOfAnAccount: guessing from many addresses slows down strangers, not the owner at the usual place.
+// Guessing from many addresses slows down strangers, but not the account's owner at a familiar address.
 func TestBackoffOfAnAccount(t *testing.T) {
 	b, now := newBackoff(), time.Unix(1_800_000_000, 0)
 	if err := b.begin("adam", "192.0.2.1", now); err != nil {
@@ -82,7 +82,7 @@ func TestNetworks(t *testing.T) {
 	}
 }
 
-// TestBackoffIsBounded: addresses without end cost no memory without end.
+// Memory use is bounded for any number of addresses.
 func TestBackoffIsBounded(t *testing.T) {
 	b, now := newBackoff(), time.Unix(1_800_000_000, 0)
 	for i := range 3 * countersMax {

@@ -151,7 +151,7 @@ func TestSessionsEnd(t *testing.T) {
 	}
 }
 
-// TestStreamsEndWithTheirCaller: what is revoked goes on with nothing.
+// Revoking a caller's access ends its open streams.
 func TestStreamsEndWithTheirCaller(t *testing.T) {
 	g, _ := open(t, t.TempDir())
 	add(t, g, "adam", Admin)
@@ -251,7 +251,7 @@ func TestTheLastAdminStays(t *testing.T) {
 	}
 }
 
-// TestDamagedFiles: a file that is not understood opens nothing, and is left as it is.
+// An invalid file fails to open and is left unchanged.
 func TestDamagedFiles(t *testing.T) {
 	h, err := hashPassword(t.Context(), good)
 	if err != nil {
@@ -273,7 +273,7 @@ func TestDamagedFiles(t *testing.T) {
 	}
 }
 
-// TestFailedWriteChangesNothing: who can not be kept is not let in.
+// A token that cannot be saved is not created.
 func TestFailedWriteChangesNothing(t *testing.T) {
 	dir := t.TempDir()
 	g, _ := open(t, dir)
@@ -302,7 +302,7 @@ func FuzzHash(f *testing.F) {
 	})
 }
 
-// TestHeldUntilTheEnd: what a token or session has open ends with it, also when it ends by itself.
+// The open requests of a token or session end with it, also when it expires.
 func TestHeldUntilTheEnd(t *testing.T) {
 	g, c := open(t, t.TempDir())
 	add(t, g, "adam", Viewer)

@@ -13,7 +13,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const localToken = "weir_LOCAL"
 
-// clock is a time that tests move.
+// clock is a fake clock that tests advance.
 type clock struct {
 	mu sync.Mutex
 	at time.Time

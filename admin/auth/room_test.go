@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// hold begins a request that has to be let in.
+// hold starts a request that must be admitted.
 func hold(t *testing.T, g *Gate, c Caller) (held context.Context, done func()) {
 	t.Helper()
 	held, done, err := g.Enter(t.Context(), c)
@@ -19,8 +19,7 @@ func hold(t *testing.T, g *Gate, c Caller) (held context.Context, done func()) {
 	return held, done
 }
 
-// TestRoomForCalls: one user has so many requests at a time, however many sessions they are of, and takes no room from
-// others.
+// A user's concurrent requests are limited across all sessions, and do not count against other users.
 func TestRoomForCalls(t *testing.T) {
 	g, _ := open(t, t.TempDir())
 	sessions := []string{g.Admit("ann", Viewer, ""), g.Admit("ann", Viewer, "")}
@@ -45,7 +44,7 @@ func TestRoomForCalls(t *testing.T) {
 	d()
 }
 
-// TestRoomForSessions: the session that has to go for a new one takes its streams along; the others' go on.
+// A session that is evicted for a new one loses its streams. Other sessions keep theirs.
 func TestRoomForSessions(t *testing.T) {
 	g, c := open(t, t.TempDir())
 	oldest := g.Admit("ann", Viewer, "")
@@ -60,7 +59,7 @@ func TestRoomForSessions(t *testing.T) {
 	if held.Err() != nil || !g.Cookie(oldest).Known() {
 		t.Fatal("the session ended before there were too many")
 	}
-	c.at = c.at.Add(-time.Second) // so that looking has not made it the one used last
+	c.at = c.at.Add(-time.Second) // so that the lookup does not make it the most recently used
 	g.Cookie(oldest)
 	c.at = c.at.Add(time.Second)
 	g.Admit("ann", Viewer, "")

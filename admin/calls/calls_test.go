@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// What the client encodes, the server decodes, for every parameter of every call.
+// The server decodes every parameter of every call as the client encoded it.
 func TestInputsTravel(t *testing.T) {
 	text := rapid.StringN(1, 8, -1)
 	rapid.Check(t, func(t *rapid.T) {
@@ -53,7 +53,7 @@ func TestInputsTravel(t *testing.T) {
 	})
 }
 
-// FuzzDecode: a request is invalid, or within what its call declares.
+// FuzzDecode checks that a request is either rejected as invalid or within its call's declared limits.
 func FuzzDecode(f *testing.F) {
 	for _, query := range []string{"", "limit=-1", "limit=1048577&from=a", "timeout=NaN&off=-1", "disk=a&group=g&time=now&force=1"} {
 		f.Add(query, []byte("{}"))

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// TestTokenInTheClear: a token that was given leaves the machine over TLS, unless somebody has written http.
+// A given token is sent to another machine only over TLS, unless the address explicitly says http.
 func TestTokenInTheClear(t *testing.T) {
 	fingerprint := strings.Repeat("ab", 32)
 	for _, x := range []struct {

@@ -51,7 +51,7 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// TestStrict: what is not valid is refused with its line.
+// Invalid content is rejected with its line number.
 func TestStrict(t *testing.T) {
 	for text, want := range map[string]string{
 		"contexts:\n- name: a\n  admin: h:1\n  tokenfile: /x\n":                                 "line 4",
@@ -94,7 +94,7 @@ func TestMode(t *testing.T) {
 	}
 }
 
-// FuzzParse: whatever the file holds, it is read or refused; what is read can be written and read again.
+// FuzzParse checks that any file is either parsed or rejected, and that parsed contexts survive a round trip.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("current: a\ncontexts:\n- {name: a, admin: 'h:1'}\n"))
 	f.Add([]byte("x: &x {contexts: [{name: a}]}\n<<: *x\n"))

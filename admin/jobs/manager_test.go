@@ -49,7 +49,7 @@ func over(t *testing.T, m *Manager, id string) api.Job {
 	}
 }
 
-// until works until it is told to end.
+// until is a job that runs until it is cancelled.
 func until(ctx context.Context, report func(api.Progress)) (any, error) {
 	report(api.Progress{What: "waiting", Total: 1})
 	<-ctx.Done()
@@ -103,8 +103,7 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// TestRestart: a job that ran when the process ended, in order or not, is said to be interrupted, and its number is not
-// given again.
+// A job that was running at a shutdown or crash is reported as interrupted, and its number is not reused.
 func TestRestart(t *testing.T) {
 	dir, copied := t.TempDir(), t.TempDir()
 	m := open(t, dir)
@@ -187,7 +186,7 @@ func TestBounds(t *testing.T) {
 	long.Wait()
 }
 
-// TestLogKeepsBothEnds: work that says much does not fill the memory.
+// A job that logs a lot uses bounded memory, and keeps its first and last lines.
 func TestLogKeepsBothEnds(t *testing.T) {
 	m := open(t, t.TempDir())
 	j, err := m.Start("verify", "verify", "eve", func(_ context.Context, report func(api.Progress)) (any, error) {
@@ -205,7 +204,7 @@ func TestLogKeepsBothEnds(t *testing.T) {
 	}
 }
 
-// TestNothingBeginsThatIsNotKept: without its file a job does not begin.
+// A job does not start if its file cannot be written.
 func TestNothingBeginsThatIsNotKept(t *testing.T) {
 	dir := t.TempDir()
 	m := open(t, dir)

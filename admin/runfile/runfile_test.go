@@ -52,7 +52,7 @@ func TestFound(t *testing.T) {
 	}
 }
 
-// A pointer that a killed daemon has left must not lead to the daemon that uses the folder now at another address.
+// A pointer left by a killed daemon must not lead to the daemon that now uses the directory at another address.
 func TestStalePointer(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	data := t.TempDir()

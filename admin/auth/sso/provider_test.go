@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/auth"
 )
 
-// refusing counts what is asked of a provider that does not answer.
+// refusing counts the requests to an identity provider that refuses them all.
 type refusing int
 
 var errRefused = errors.New("refused")
@@ -21,7 +21,7 @@ func (n *refusing) RoundTrip(*http.Request) (*http.Response, error) {
 	return nil, errRefused
 }
 
-// TestDeadProviderIsAskedSeldom: logins that anybody can begin do not wait for it one after the other.
+// Anybody can start a login, so logins must not each wait for an unreachable identity provider.
 func TestDeadProviderIsAskedSeldom(t *testing.T) {
 	asked, now := refusing(0), time.Unix(1_800_000_000, 0)
 	p, err := New(Options{Issuer: "https://id.example", ClientID: "weir", HTTP: &http.Client{Transport: &asked},
