@@ -24,7 +24,7 @@ func tool(t testing.TB, name string, args ...string) string {
 	return fstest.Tool(t, "e2fsprogs", name, args...)
 }
 
-// wanted is what dumpe2fs says of each block, the kinds of later lines over earlier ones.
+// wanted returns each block's kind according to dumpe2fs. Later lines override earlier ones.
 func wanted(t testing.TB, path string) (block int64, kinds []Region) {
 	out := tool(t, "dumpe2fs", path)
 	number := func(field string) int64 {
@@ -125,7 +125,7 @@ func TestExt4Regions(t *testing.T) {
 	}
 }
 
-// checkKinds compares a map, of a file system that begins at off, block by block.
+// checkKinds compares the map of a file system that starts at off with kinds, block by block.
 func checkKinds(t *testing.T, m *Map, off, block int64, kinds []Region) {
 	t.Helper()
 	wrong := 0
@@ -141,7 +141,7 @@ func checkKinds(t *testing.T, m *Map, off, block int64, kinds []Region) {
 	}
 }
 
-// TestFragmentedJournal moves parts of the journal away, so that its extents are many.
+// TestFragmentedJournal uses a journal with many extents.
 //
 //weir:race-full-only
 func TestFragmentedJournal(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// memView is content in memory; beyond it there are zeroes.
+// memView is content in memory. Reads beyond its end return zeroes.
 type memView []byte
 
 func (m memView) ReadAt(p []byte, off int64) error {
@@ -25,7 +25,7 @@ func (m memView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// shifted is a view within another, at off, over a head of its own.
+// shifted is a view that starts with head and has another view at off.
 type shifted struct {
 	head []byte
 	off  int64
@@ -178,7 +178,7 @@ func TestNothingKnown(t *testing.T) {
 	}
 }
 
-// FuzzReadMap changes the metadata of real file systems: ReadMap must neither panic nor fail nor lose its bounds.
+// FuzzReadMap corrupts the metadata of real file systems. ReadMap must not panic, fail or exceed its bounds.
 func FuzzReadMap(f *testing.F) {
 	const size = 8 << 20
 	for _, args := range [][]string{{"-b", "1024"}, {"-b", "1024", "-O", "meta_bg,^resize_inode", "-g", "256"}, {"-b", "1024", "-O", "^extent,^64bit"}} {

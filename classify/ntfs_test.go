@@ -11,7 +11,7 @@ import (
 
 var clusterRun = regexp.MustCompile(`^\s+\d+\s+(\d+)\s+(\d+)\s*$`)
 
-// ntfsRuns are the clusters that ntfscluster names for an attribute of a file record: pairs of first and count.
+// ntfsRuns returns the clusters that ntfscluster lists for an attribute of a file record, as pairs of first and count.
 func ntfsRuns(t *testing.T, path, record, attribute string) [][2]int64 {
 	t.Helper()
 	var out [][2]int64
@@ -28,7 +28,7 @@ func ntfsRuns(t *testing.T, path, record, attribute string) [][2]int64 {
 	return out
 }
 
-// TestNTFSRegions compares the map of a file system that was worked with to what ntfscluster says.
+// TestNTFSRegions compares the map of a populated file system with the output of ntfscluster.
 func TestNTFSRegions(t *testing.T) {
 	for _, cluster := range []int64{512, 4096, 65536} {
 		t.Run(strconv.FormatInt(cluster, 10), func(t *testing.T) {

@@ -19,7 +19,7 @@ func TestTagHoldsItsParts(t *testing.T) {
 	}
 }
 
-// TestAnyByteIsATag reads all 256 tags: a log record may hold any.
+// TestAnyByteIsATag decodes all 256 tags, because a log record may hold any byte.
 func TestAnyByteIsATag(t *testing.T) {
 	for i := range 256 {
 		tag := Tag(i)
@@ -74,7 +74,7 @@ func TestGuess(t *testing.T) {
 	}
 }
 
-// TestTagWhileLearning has writers and a teacher at the same time; the race detector looks on.
+// TestTagWhileLearning tags writes while the map is replaced, for the race detector.
 func TestTagWhileLearning(t *testing.T) {
 	tagger := NewTagger()
 	p := make([]byte, 4096)

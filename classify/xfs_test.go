@@ -8,13 +8,13 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// xfsKinds are the kinds of blocks that xfs_db's blockuse tells apart; all others are file content or free.
+// xfsKinds are the block kinds that xfs_db's blockuse distinguishes. All others are file content or free.
 var xfsKinds = map[string]Region{
 	"sb": Superblock, "btbno": BlockBitmap, "btcnt": BlockBitmap, "btrmap": BlockBitmap, "btrefcnt": BlockBitmap,
 	"btino": InodeBitmap, "btfino": InodeBitmap, "inode": InodeTable, "log": Journal, "dir": Directory, "btbmapd": ExtentTree,
 }
 
-// TestXFSRegions compares the map of file systems that were worked with to what xfs_db says of each block.
+// TestXFSRegions compares the map of populated file systems with xfs_db's report for each block.
 //
 //weir:race-full-only
 func TestXFSRegions(t *testing.T) {
@@ -22,7 +22,7 @@ func TestXFSRegions(t *testing.T) {
 		name string
 		size int64
 		args []string
-		work bool // by the kernel, which refuses version 4
+		work bool // populate through the kernel, which refuses version 4
 	}{
 		{"1 KiB blocks, no sparse inodes", 320 << 20, []string{"-b", "size=1024", "-i", "sparse=0"}, true},
 		{"rmapbt, large directory blocks", 320 << 20, []string{"-m", "rmapbt=1,reflink=1", "-n", "size=16384"}, true},

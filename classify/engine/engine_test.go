@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// samples are those of a world in which runs that the index knows are worth a look, and long streams one more.
+// samples returns synthetic samples in which searching pays for runs that the index knows, and a deeper search pays for long streams.
 func samples(rnd *rand.Rand, n int) (runs, columns []Sample) {
 	for range n {
 		x := Run{RunKnown: rnd.Float32(), RunStreams: rnd.Float32(), RunLength: 12 + 8*rnd.Float32(), RunEpoch: 26}
@@ -61,7 +61,7 @@ func TestLearn(t *testing.T) {
 	}
 }
 
-// TestLearnTwice learns the same model from the same samples, and one that survives its file.
+// Training twice on the same samples gives the same model, which survives a round trip through its file.
 func TestLearnTwice(t *testing.T) {
 	var files [2][]byte
 	for i := range files {
@@ -85,7 +85,7 @@ func TestLearnTwice(t *testing.T) {
 	}
 }
 
-// TestShipped reads the embedded model; every path of it ends with an answer.
+// TestShipped loads the embedded model. Every path through it must give a valid answer.
 func TestShipped(t *testing.T) {
 	m := Shipped()
 	rapid.Check(t, func(t *rapid.T) {

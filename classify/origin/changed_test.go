@@ -36,7 +36,7 @@ func changedIn(t *testing.T, old, new fstest.FileView) (out []ClassedRange) {
 	}
 }
 
-// checkChanged holds what ReadChanged finds against a comparison of all files. It returns the bytes that each of them read.
+// checkChanged compares the result of ReadChanged with a comparison of all files. It returns the bytes that each method read.
 func checkChanged(t *testing.T, oldPath, newPath string, size int64) (some, all int64) {
 	t.Helper()
 	a, b := fstest.Open(t, oldPath), fstest.Open(t, newPath)

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// changedRanges compares two images by sectors: no block of a file system is smaller.
+// changedRanges compares two images by sector, because no file system block is smaller.
 func changedRanges(a, b []byte) []ClassedRange {
 	var out []ClassedRange
 	for off := 0; off < len(b); off += 512 {
@@ -23,7 +23,7 @@ func changedRanges(a, b []byte) []ClassedRange {
 	return out
 }
 
-// TestCompare does to a file system what it knows, and asks what was done.
+// TestCompare makes known changes to a file system and checks that they are reported.
 func TestCompare(t *testing.T) {
 	for _, m := range []made{systems[0], systems[4], systems[6]} {
 		t.Run(m.name, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 var manyFiles = flag.Int("files", 8000, "files on the file systems of TestRangeAmongManyFiles")
 
-// sameParts holds the first parts of a range against the tree of all files.
+// sameParts compares the first parts of a range with the tree of all files.
 func sameParts(t *testing.T, got, all *Tree, r target.Range, first int) {
 	t.Helper()
 	for off, stop := r.Off, r.Off+r.Len; off < stop && first > 0; first-- {
@@ -60,7 +60,7 @@ func TestRangesAnswerAsAllFilesDo(t *testing.T) {
 	}
 }
 
-// A question about 4 KiB reads the inodes near them, beside the map of regions, which has a bound of its own.
+// A query for 4 KiB reads only the nearby inodes and the region map, which has its own limit.
 func TestRangeAmongManyFiles(t *testing.T) {
 	for _, m := range []made{
 		{"ext4", "ext4", 64 << 30, []string{"mkfs.ext4", "-q", "-F", "-O", "^has_journal"}, "e2fsprogs"},
@@ -115,7 +115,7 @@ func TestRangeAmongManyFiles(t *testing.T) {
 	}
 }
 
-// NTFS keeps no record near its blocks: records are read up to the owner's, and none for a free block.
+// NTFS records are not stored near their blocks, so records are read up to the owner's. None is read for a free block.
 func TestRangeOnNTFS(t *testing.T) {
 	m := systems[6]
 	path := m.image(t)
@@ -146,7 +146,7 @@ func TestRangeOnNTFS(t *testing.T) {
 	}
 }
 
-// cost returns a function that passes a tree on, with the bytes that were read since its last call.
+// cost returns a function that passes a tree through, adding the bytes read since its last call.
 func (view *counted) cost(t *testing.T) func(*Tree, error) (*Tree, int64) {
 	return func(tree *Tree, err error) (_ *Tree, bytes int64) {
 		if err != nil {

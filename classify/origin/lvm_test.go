@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// TestTreeOverLVM looks at file systems that lie in two pieces within a logical volume: every path, inode, size and byte of
-// each file as a walk of the file system itself saw them, and the file behind an address of the disk.
+// TestTreeOverLVM reads file systems in a logical volume of two pieces. Every path, inode, size and byte must match a walk of the mounted
+// file system, and disk offsets must map to the right files.
 func TestTreeOverLVM(t *testing.T) {
 	for _, m := range systems {
 		if m.name != "ext4" && m.name != "xfs" {

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// TestRootOfTheMachine has a copy of the root before the real one, an EFI partition, and links.
+// TestRootOfTheMachine uses a disk with a copy of the root before the real one, an EFI partition, and symbolic links.
 func TestRootOfTheMachine(t *testing.T) {
 	const size = 32 << 20
 	table := "UUID=" + uuidOfRoot + " / ext4 defaults\nUUID=1234-5678 /boot/efi vfat defaults\n"
@@ -35,7 +35,7 @@ func TestRootOfTheMachine(t *testing.T) {
 	}
 }
 
-// TestRootIsEncrypted does not take /boot for the root, though it is the only file system that is read.
+// If the root is encrypted, /boot is not mistaken for it, even though it is the only readable file system.
 func TestRootIsEncrypted(t *testing.T) {
 	luks := fstest.Empty(t, 0)
 	if err := os.WriteFile(luks, []byte("LUKS\xba\xbe"), 0o600); err != nil {

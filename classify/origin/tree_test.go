@@ -40,8 +40,8 @@ func (m made) image(t testing.TB) string {
 	return path
 }
 
-// TestTreeAgainstKernel fills file systems through the kernel (NTFS through ntfs-3g) and compares what a Tree knows with
-// what a walk saw: every path, inode and size, and the bytes of each file, read from the image by its runs.
+// TestTreeAgainstKernel fills file systems through the kernel (NTFS through ntfs-3g) and compares a Tree with a walk: every path, inode and
+// size, and each file's bytes as read from the image by its runs.
 func TestTreeAgainstKernel(t *testing.T) {
 	for _, m := range systems {
 		t.Run(m.name, func(t *testing.T) {
@@ -94,7 +94,7 @@ func checkTree(t *testing.T, tree *Tree, view fs.View, want map[string]fstest.En
 	}
 }
 
-// isReserved tells the files that NTFS shows in its root although they are its own.
+// isReserved reports whether f is one of the internal files that NTFS shows in its root.
 func (s *system) isReserved(f *File) bool { return s.kind == "ntfs" && f.Number < 27 }
 
 func checkContent(t *testing.T, tree *Tree, view fs.View, f *File, p string, e fstest.Entry) {
@@ -108,7 +108,7 @@ func checkContent(t *testing.T, tree *Tree, view fs.View, f *File, p string, e f
 		if e.Size > 2000 {
 			t.Errorf("%s: %d bytes, no runs", p, e.Size)
 		}
-		return // within its inode
+		return // the data is inline in the inode
 	}
 	b := make([]byte, e.Size)
 	for _, r := range runs {

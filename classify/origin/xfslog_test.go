@@ -56,7 +56,7 @@ func TestLogIsReplayed(t *testing.T) {
 	}
 }
 
-// checkRecovered lets the kernel recover a file system, and compares all inodes with what they were said to be before.
+// checkRecovered lets the kernel recover a file system, and compares all inodes with the tree read before.
 func checkRecovered(t *testing.T, path string, m made, before *Tree) {
 	t.Helper()
 	copied := path + ".recovered"
@@ -81,7 +81,7 @@ func checkRecovered(t *testing.T, path string, m made, before *Tree) {
 	}
 }
 
-// compared is what Compare finds without looking at content.
+// compared returns the changes that Compare finds without looking at content.
 func compared(t *testing.T, a, b *Tree) []FileChange {
 	t.Helper()
 	d, err := Compare(context.Background(), a, b, nil)
@@ -127,7 +127,7 @@ func churn(t *testing.T, dir string, seed uint64) {
 	do(f.Close())
 }
 
-// force changes a file and has the log written, n times.
+// force changes a file and forces a log write, n times.
 func force(t *testing.T, path string, n int) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)

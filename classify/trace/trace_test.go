@@ -43,7 +43,7 @@ func TestTrace(t *testing.T) {
 	}
 }
 
-// TestBound keeps to the limit, and keeps room for the epochs and the end.
+// A trace stays within its size limit, and reserves space for the epochs and the end marker.
 func TestBound(t *testing.T) {
 	const limit = 300 << 10
 	b := fill(t, 5000, limit)

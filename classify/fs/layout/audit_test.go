@@ -19,7 +19,7 @@ func wantDamaged(t *testing.T, path string) {
 	}
 }
 
-// oneFile makes a folder with a file of 1 MiB.
+// oneFile creates a directory with a 1 MiB file.
 func oneFile(t *testing.T) (dir, file string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -73,7 +73,7 @@ func TestZeroedBitmapsOfExt4(t *testing.T) {
 	}
 }
 
-// Groups of all shapes pass the audit.
+// Block groups of every layout pass the audit.
 func TestSoundExt4IsTrimmed(t *testing.T) {
 	dir, _ := oneFile(t)
 	for _, options := range []string{"-t ext2 -r 0", "-t ext4 -O ^64bit,^metadata_csum,uninit_bg", "-t ext4 -O quota,project,mmp,inline_data,ea_inode",

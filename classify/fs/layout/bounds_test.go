@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// selfHolding is an LVM2 physical volume each of whose logical volumes is the physical volume.
+// selfHolding returns an LVM2 physical volume in which each logical volume maps the whole physical volume.
 func selfHolding(volumes int) []byte {
 	var text strings.Builder
 	uuid := strings.Repeat("w", 32)
@@ -27,7 +27,7 @@ func selfHolding(volumes int) []byte {
 	le.PutUint32(label[20:], 32)
 	copy(label[24:], "LVM2 001")
 	copy(label[32:], uuid)
-	le.PutUint64(label[32+40+16:], 4096) // behind an empty list of data areas
+	le.PutUint64(label[32+40+16:], 4096) // after an empty list of data areas
 	le.PutUint64(label[32+40+24:], size-4096)
 	copy(b[4096+4:], " LVM2 x[5A%r0N*>")
 	le.PutUint64(b[4096+40:], 512)
@@ -51,7 +51,7 @@ func (v *countedView) ReadAt(p []byte, off int64) error {
 	return v.View.ReadAt(p, off)
 }
 
-// TestLayersThatHoldThemselves looks at a volume that would be looked at eight million times.
+// TestLayersThatHoldThemselves probes a recursive volume that would take eight million probes without a limit.
 func TestLayersThatHoldThemselves(t *testing.T) {
 	b := selfHolding(200)
 	if _, err := Find(&countedView{bytesView(b), 64 * maxLayers}, int64(len(b)), false, nil); err != nil {

@@ -24,7 +24,7 @@ func wantTrimmed(t *testing.T, path string) {
 	}
 }
 
-// A compressed file has fewer clusters than its size asks for.
+// A compressed file has fewer clusters than its size implies, which is not damage.
 func TestCompressedFileIsNoDamage(t *testing.T) {
 	m := ntfsMaker
 	m.mkfs += " -C"
@@ -37,7 +37,7 @@ func TestCompressedFileIsNoDamage(t *testing.T) {
 	wantTrimmed(t, path)
 }
 
-// inodeSized returns the last inode of a size.
+// inodeSized returns the last inode with the given size.
 func inodeSized(t *testing.T, path string, size int64) (found *fs.Inode) {
 	t.Helper()
 	must(t, onlySystem(t, path).Inodes(func(ino *fs.Inode) bool {

@@ -29,7 +29,7 @@ func inodeOf(t *testing.T, l *Layout, number uint64) *fs.Inode {
 	return ino
 }
 
-// eachBit sets one after the other of the 32 bits at a place: exactly those that are not known lead to a refusal.
+// eachBit sets each of the 32 bits at an offset in turn. Exactly the unknown bits must cause a refusal.
 func eachBit(t *testing.T, v fs.View, at int64, order binary.AppendByteOrder, known uint32, refused func(*Layout) bool) {
 	t.Helper()
 	for bit := uint32(1); bit != 0; bit <<= 1 {
@@ -39,7 +39,7 @@ func eachBit(t *testing.T, v fs.View, at int64, order binary.AppendByteOrder, kn
 	}
 }
 
-// TestUnknownFlags has those of inodes, journals and arrays.
+// TestUnknownFlags covers the flags of inodes, journals and arrays.
 func TestUnknownFlags(t *testing.T) {
 	le, be := binary.LittleEndian, binary.BigEndian
 	root := func(l *Layout) *fs.Inode { return inodeOf(t, l, l.Systems[0].Root()) }
@@ -52,7 +52,7 @@ func TestUnknownFlags(t *testing.T) {
 	v := fstest.Open(t, path)
 	eachBit(t, v, root(replayed(t, v)).Record.Off+0x20, le, 0x72fff5ff, opaque)
 	journal := inodeOf(t, replayed(t, v), 8).Runs[0].Off
-	eachBit(t, patched{v, journal + 28, be.AppendUint32(nil, 1)}, journal+40, be, 0x1f, cut) // it is not empty
+	eachBit(t, patched{v, journal + 28, be.AppendUint32(nil, 1)}, journal+40, be, 0x1f, cut) // with a non-empty journal
 
 	path = fstest.Empty(t, flagsImageBytes)
 	fstest.Tool(t, "xfsprogs", "mkfs.xfs", "-q", "-f", path)
@@ -64,7 +64,7 @@ func TestUnknownFlags(t *testing.T) {
 	eachBit(t, bytesView(mdMember(2<<20, 4096, 1<<20, 1, nil)), 4096+8, le, 0x101, func(l *Layout) bool { return l.Name() == "md (not read)" })
 }
 
-// TestNamed has what is not read, each made by its own tool.
+// Unsupported formats, each created by its own tool, are recognized by name.
 func TestNamed(t *testing.T) {
 	for _, c := range []struct{ kind, debian, tool, script string }{
 		{"fat", "dosfstools", "mkfs.vfat", `mkfs.vfat -F 32 "$0"`},
@@ -72,7 +72,7 @@ func TestNamed(t *testing.T) {
 		{"btrfs", "btrfs-progs", "mkfs.btrfs", `mkfs.btrfs -q "$0"`},
 		{"swap", "util-linux", "mkswap", `mkswap "$0"`},
 		{"luks", "cryptsetup-bin", "cryptsetup", `echo x | cryptsetup -q luksFormat --pbkdf pbkdf2 --pbkdf-force-iterations 1000 --luks2-keyslots-size 1M --offset 4096 "$0" -`},
-		{"ext4", "e2fsprogs", "mkfs.ext4", `mkfs.ext4 -q -F "$0" 400M`}, // a copy that is cut off
+		{"ext4", "e2fsprogs", "mkfs.ext4", `mkfs.ext4 -q -F "$0" 400M`}, // a truncated copy
 	} {
 		t.Run(c.kind, func(t *testing.T) {
 			if _, err := exec.LookPath(c.tool); err != nil {
@@ -87,7 +87,7 @@ func TestNamed(t *testing.T) {
 	}
 }
 
-// TestRareExt4 has options with which the descriptors lie one block further, and a file that is the file system's own.
+// TestRareExt4 uses options that move the descriptors by one block, and one that adds an internal file.
 func TestRareExt4(t *testing.T) {
 	for _, options := range []string{"bigalloc", "bigalloc,meta_bg,^resize_inode", "orphan_file"} {
 		path := fstest.Empty(t, flagsImageBytes)

@@ -40,7 +40,7 @@ func TestLVM(t *testing.T) {
 	checkSame(t, l.Systems[0], content)
 }
 
-// checkSame reads a file system through its place and compares it with its image.
+// checkSame reads a file system through its mapping and compares it with its image.
 func checkSame(t *testing.T, s Found, content []byte) {
 	t.Helper()
 	b := make([]byte, 1000003)

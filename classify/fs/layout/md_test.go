@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// mdMember is a member of an array: a superblock of version 1 at a byte offset, data at another.
+// mdMember returns an array member with a version 1 superblock at offset at, and content at offset data.
 func mdMember(size, at, data int64, level int32, content []byte) []byte {
 	b := make([]byte, size)
 	sb, le := b[at:], binary.LittleEndian
@@ -33,7 +33,7 @@ func (v bytesView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// TestMD has a file system on members of arrays with each place that the superblock may have.
+// TestMD finds a file system on array members with each possible superblock location.
 func TestMD(t *testing.T) {
 	path := fstest.Empty(t, 8<<20)
 	fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", path)

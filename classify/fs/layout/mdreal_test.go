@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// TestRealMD reads members of mirrors that Linux made, with each place that the metadata may have. testdata was written by
-// TestArrayMembers of tests/system, with -update-arrays.
+// TestRealMD reads members of Linux-made mirrors with each possible metadata location. TestArrayMembers in tests/system writes the testdata
+// when run with -update-arrays.
 func TestRealMD(t *testing.T) {
 	d, err := zstd.NewReader(nil)
 	if err != nil {
@@ -45,7 +45,7 @@ func TestRealMD(t *testing.T) {
 	}
 }
 
-// list is what a directory of the root lists.
+// list returns the entries of a directory in the root.
 func list(t *testing.T, s Found, dir string) (names []string) {
 	t.Helper()
 	inodes := map[uint64]*fs.Inode{}

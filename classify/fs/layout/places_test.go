@@ -37,7 +37,7 @@ func numberIn(t *testing.T, text, pattern string) int64 {
 	return n
 }
 
-// wantNeeded fails unless the files are found to have something in the 512 bytes at off.
+// wantNeeded fails unless some file is found to use the 512 bytes at off.
 func wantNeeded(t *testing.T, path, what string, off int64) {
 	t.Helper()
 	if avoid, err := onlySystem(t, path).filesOutside(t.Context(), fs.Ranges{{Off: off, Len: 512}}); avoid || err != nil {
@@ -53,7 +53,7 @@ func withAttributes(t *testing.T, n, size int) func(dir string) {
 		for i := range n {
 			must(t, unix.Setxattr(file, fmt.Sprint("user.", i), noise(size), 0))
 			must(t, os.WriteFile(fmt.Sprint(file, i), noise(4096), 0o600))
-			synced(t, fmt.Sprint(file, i)) // its block parts those of the attributes
+			synced(t, fmt.Sprint(file, i)) // its block separates the attributes' blocks
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestPlacesOfXFS(t *testing.T) {
 	for _, c := range []struct {
 		options    string
 		attributes int
-		block      string // the field of the inode that names one
+		block      string // the inode field that names an attribute block
 	}{
 		{"", 1, `a\.bmx.* = .*\s+0:\[0,(\d+),`},
 		{" -i nrext64=1", 1, `a\.bmx.* = .*\s+0:\[0,(\d+),`},
@@ -105,7 +105,7 @@ func withStreams(t *testing.T) string {
 	return path
 }
 
-// Each cluster that a sound NTFS has in use belongs to some attribute.
+// Each used cluster of an intact NTFS belongs to some attribute.
 func TestPlacesOfNTFS(t *testing.T) {
 	path := withStreams(t)
 	s := onlySystem(t, path)

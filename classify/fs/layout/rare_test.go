@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// wantKept returns the file of 1 MiB, of whose places a trim takes none.
+// wantKept returns the 1 MiB file, after checking that a trim would discard none of it.
 func wantKept(t *testing.T, path string) *fs.Inode {
 	t.Helper()
 	wantTrimmed(t, path)
@@ -32,7 +32,7 @@ func TestXFSInodeOfVersion1(t *testing.T) {
 		path := m.image(t)
 		at := inodeSized(t, path, 1<<20).Record.Off
 		overwrite(t, path, at+4, []byte{1})
-		overwrite(t, path, at+6, []byte{0, 1}) // the count of links moves here
+		overwrite(t, path, at+6, []byte{0, 1}) // the link count moves here
 		overwrite(t, path, at+16, make([]byte, 4))
 		return path
 	}
@@ -51,7 +51,8 @@ func TestXFSInodeOfVersion1(t *testing.T) {
 	t.Run("is damage in version 5", func(t *testing.T) { wantDamaged(t, image(t, "")) })
 }
 
-// splitMFT moves the end of an MFT of one run and clusters of 512 bytes elsewhere, from an offset of the volume on. It returns where that lies.
+// splitMFT relocates the end of a single-run MFT with 512-byte clusters, starting at volume offset from. It returns the new offset of that
+// part.
 func splitMFT(t *testing.T, path string, from int64) int64 {
 	t.Helper()
 	const cluster = 512
@@ -87,7 +88,7 @@ func splitMFT(t *testing.T, path string, from int64) int64 {
 		le.PutUint16(runs[7*i+1:], uint16(r.Len/cluster))
 		le.PutUint32(runs[7*i+3:], uint32(r.Off/cluster))
 	}
-	record := read(mft.Off, 510) // all that it has lies before its first fixup
+	record := read(mft.Off, 510) // all its content lies before its first fixup
 	at := uint32(le.Uint16(record[0x14:]))
 	for le.Uint32(record[at:]) != 0x80 {
 		at += le.Uint32(record[at+4:])

@@ -78,11 +78,11 @@ func overwrite(t *testing.T, path string, off int64, p []byte) {
 
 func noise(n int) []byte {
 	b := make([]byte, n)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // it does not fail
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
 	return b
 }
 
-// Nothing that the file system's checker or driver misses lies in what is unused, and a deleted file does.
+// Destroying the unused ranges harms nothing that the file system's checker or driver needs. A deleted file's blocks count as unused.
 func TestUnusedCanBeDestroyed(t *testing.T) {
 	old := maker{"ext4", "e2fsprogs", 96 << 20, "mkfs.ext3 -q -F -b 1024", "e2fsck -fn"}
 	apart := maker{"ext4", "e2fsprogs", 96 << 20, "mkfs.ext4 -q -F -b 1024 -O ^flex_bg,^resize_inode,meta_bg", "e2fsck -fn"}
@@ -135,7 +135,7 @@ func TestUnusedCanBeDestroyed(t *testing.T) {
 	}
 }
 
-// What is unused in a logical volume of two pieces is told where it lies on the disk.
+// The unused ranges of a logical volume in two pieces are reported as disk offsets.
 func TestUnusedInLVM(t *testing.T) {
 	content := maker{"ext4", "e2fsprogs", 64 << 20, "mkfs.ext4 -q -F", ""}.image(t)
 	disk, _ := fstest.LVM(t, content)

@@ -11,8 +11,7 @@ func (zeroView) ReadAt(p []byte, _ int64) error {
 	return nil
 }
 
-// TestRunBeyondFile reads a stream whose second run begins where no file reaches: behind a hole of so many clusters that
-// their bytes are no number of 63 bits.
+// TestRunBeyondFile reads a stream whose second run follows a hole so large that its byte offset overflows 63 bits.
 func TestRunBeyondFile(t *testing.T) {
 	for _, cluster := range []int64{512, 4096, 64 << 10, 2 << 20} {
 		f := &FileSystem{r: zeroView{}, cluster: cluster, total: 8 * cluster}

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// TestReparsed has files whose content Windows keeps elsewhere: their own stream is sparse and reads as zeroes. Each says what it is.
+// TestReparsed uses files whose content Windows keeps elsewhere, so that their own stream is sparse and reads as zeroes. Each must report
+// its kind.
 func TestReparsed(t *testing.T) {
 	const size = 32 << 20
 	image := fstest.Empty(t, size)
