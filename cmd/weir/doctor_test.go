@@ -53,7 +53,7 @@ func TestPlanCommand(t *testing.T) {
 	}
 }
 
-// TestCommandsOfTheGuide: what the guide tells to run is there.
+// The commands that the guide mentions exist.
 func TestCommandsOfTheGuide(t *testing.T) {
 	for _, args := range [][]string{{"alert", "list"}, {"alert", "test"}, {"alert", "rules"}, {"group", "lag"}, {"doctor"}, {"support-bundle"}, {"plan"}} {
 		var out, errOut bytes.Buffer

@@ -18,7 +18,7 @@ func eventually(ts *testscript.TestScript, check func() error) {
 	ts.Check(testenv.Poll(ctx, check))
 }
 
-// waitFor returns when there is a file at path.
+// waitFor waits until a file exists at path.
 func waitFor(ts *testscript.TestScript, path string) {
 	eventually(ts, func() error {
 		_, err := os.Stat(path)

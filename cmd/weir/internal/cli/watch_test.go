@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// watching runs a watch of what looks answers, one after the other, until they are used up.
+// watching runs a watch whose command returns each of looks in turn, until they are used up.
 func watching(t *testing.T, asJSON bool, out *bytes.Buffer, looks ...any) (stderr string, err error) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
@@ -41,7 +41,7 @@ func watching(t *testing.T, asJSON bool, out *bytes.Buffer, looks ...any) (stder
 	return errOut.String(), err
 }
 
-// With --json every look is one line.
+// With --json every refresh is one line.
 func TestWatchJSON(t *testing.T) {
 	var out bytes.Buffer
 	type v struct {
@@ -58,7 +58,7 @@ func TestWatchJSON(t *testing.T) {
 	}
 }
 
-// What is wrong at the first look ends the watch with its exit code, later only what is not an interruption.
+// Any error on the first refresh ends the watch with its exit code. Later, only errors other than an interruption do.
 func TestWatchEnds(t *testing.T) {
 	for what, looks := range map[string][]any{"first": {api.ErrUnavailable}, "later": {1, api.ErrUnavailable, 2, api.ErrNotFound}} {
 		var out bytes.Buffer
@@ -72,7 +72,7 @@ func TestWatchEnds(t *testing.T) {
 	}
 }
 
-// A screen never holds more than the terminal, so that drawing it again covers the one before.
+// A screen never exceeds the terminal, so that each redraw covers the previous one.
 func TestScreenFits(t *testing.T) {
 	s := &screen{width: 10, height: 5, terminal: true}
 	for i := range 9 {

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// applyFlags parses the flags of weir volume access set and lays them over a.
+// applyFlags parses the flags of weir volume access set and applies them to a.
 func applyFlags(t *testing.T, a *api.Access, stdin string, args ...string) error {
 	t.Helper()
 	f := &accessFlags{stdin: strings.NewReader(stdin)}
@@ -32,7 +32,7 @@ func applyFlags(t *testing.T, a *api.Access, stdin string, args ...string) error
 	return f.apply(c, a)
 }
 
-// A flag replaces its kind and leaves the others; secrets come from files and standard input, one line.
+// A flag replaces the rules of its kind and keeps the others. Secrets are read as one line from a file or standard input.
 func TestAccessFlags(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte("from a file 123\r\n"), 0o600); err != nil {
