@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// patchy has data where it says so, and counts how often it is asked.
+// patchy has data in the listed units, and counts the requests to it.
 type patchy struct {
 	size   int64
 	data   map[int64]bool // units of patchUnit
 	asked  int
-	coarse bool // says data of everything behind the first data
+	coarse bool // reports everything after the first data as data
 }
 
 const patchUnit = 1 << 20
@@ -41,7 +41,7 @@ func (p *patchy) Extents(off, n int64) (out []Extent, _ error) {
 	return out, nil
 }
 
-// TestContent compares what Content finds with the two sides, unit by unit.
+// TestContent compares the ranges that Content finds with both sides, unit by unit.
 func TestContent(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -81,7 +81,7 @@ func TestContent(t *testing.T) {
 	}
 }
 
-// TestContentOfNothing goes through 64 TiB of holes in some steps.
+// TestContentOfNothing skips 64 TiB of holes in a few steps.
 func TestContentOfNothing(t *testing.T) {
 	a, b := &patchy{size: 64 << 40}, &patchy{size: 64 << 40}
 	if err := Content(0, 64<<40, 1<<20, func(off, n int64) error { t.Errorf("%d+%d", off, n); return nil }, a, b); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// place is an Options.Attach that lets one initiator in at a time.
+// place is an Options.Attach that admits one initiator at a time.
 type place struct {
 	mu       sync.Mutex
 	readOnly bool
@@ -51,8 +51,7 @@ func (p *place) gone(t *testing.T) {
 	}
 }
 
-// A session takes its place once it has proved who it is, and gives it back when it ends; one that comes again takes
-// its own place over.
+// A session attaches once it has authenticated, and detaches when it ends. A reinstated session takes over its own attachment.
 func TestAttach(t *testing.T) {
 	p := &place{detached: make(chan struct{}, 10)}
 	users := func(i *iscsi.TargetInfo) {
@@ -97,7 +96,7 @@ func TestAttach(t *testing.T) {
 	}
 }
 
-// A place may be read-only.
+// An attachment may be read-only.
 func TestAttachReadOnly(t *testing.T) {
 	p := &place{detached: make(chan struct{}, 10), readOnly: true}
 	addr, srv := serve(t, new(shelf).with("v", memory.New(mib, 512)), iscsi.Options{Attach: p.attach})
@@ -110,7 +109,7 @@ func TestAttachReadOnly(t *testing.T) {
 	}
 }
 
-// Hosts keeps initiators of other addresses out, of discovery too.
+// Access.Hosts excludes initiators at other addresses, also from discovery.
 func TestHosts(t *testing.T) {
 	from := func(prefix string) func(*iscsi.TargetInfo) {
 		return func(i *iscsi.TargetInfo) { i.Access.Hosts = []netip.Prefix{netip.MustParsePrefix(prefix)} }

@@ -15,12 +15,12 @@ type hooks struct {
 	zero        func(off, n int64) error
 }
 
-// hooked is a memory device whose calls a test can watch, delay and fail.
+// hooked is a memory device whose calls a test can observe, delay and fail.
 type hooked struct {
 	*memory.Device
 	hooks    atomic.Pointer[hooks]
 	readOnly atomic.Bool
-	grown    atomic.Int64 // added to the size that is told
+	grown    atomic.Int64 // added to the reported size
 }
 
 func newHooked(size int64) *hooked {
@@ -76,7 +76,7 @@ func (d *hooked) Flush() error {
 func (d *hooked) ReadOnly() bool { return d.readOnly.Load() }
 func (d *hooked) Size() int64    { return d.Device.Size() + d.grown.Load() }
 
-// gate holds callers back until it is opened, and counts who has come.
+// gate blocks callers until it is opened, and announces each arrival.
 type gate struct {
 	came chan struct{}
 	open chan struct{}
@@ -159,7 +159,7 @@ func (d *holey) Extents(off, n int64) ([]target.Extent, error) {
 	return list, nil
 }
 
-// keeper keeps reservations in memory.
+// keeper stores reservations in memory.
 type keeper struct {
 	mu      sync.Mutex
 	records map[[16]byte][]byte

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// docs/iscsi.md tells the limits that the code has.
+// The limits in docs/iscsi.md match the code.
 func TestDocumentedLimits(t *testing.T) {
 	text, err := os.ReadFile("../../docs/iscsi.md")
 	if err != nil {

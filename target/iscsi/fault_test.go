@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// Backend errors become the right sense, with the LBA, and the session goes on.
+// Backend errors become the right sense data, with the LBA, and the session continues.
 func TestBackendErrors(t *testing.T) {
 	damage := &target.MediumError{Off: 8 * 512, Len: 512, Err: errors.New("checksum")}
 	cases := []struct {
@@ -77,7 +77,7 @@ func checkSense(t *testing.T, what string, err error, want scsi.Code, hasInfo bo
 	}
 }
 
-// Many slow commands of one session are with the device at the same time (gotgt: one at a time).
+// Many slow commands of one session run in the device concurrently (gotgt: one at a time).
 func TestConcurrency(t *testing.T) {
 	const n = 64
 	for _, what := range []string{"read", "write"} {
@@ -92,7 +92,7 @@ func TestConcurrency(t *testing.T) {
 				op = func(p []byte, off int64) error { return s.WriteAt(p, off, true) }
 			}
 			dev.set(hooks{read: hook})
-			if what == "write" { // one batch is one call, so each write is sent when the one before is with the device
+			if what == "write" { // a batch is one call, so send each write once the previous one is in the device
 				dev.set(hooks{write: hook})
 			}
 			errs := make(chan error, n)
@@ -104,7 +104,7 @@ func TestConcurrency(t *testing.T) {
 			}
 			for range n {
 				if what == "read" {
-					<-g.came // all of them come before the first may go
+					<-g.came // all must arrive before the first is released
 				}
 			}
 			if _, err := s.Ping([]byte("are you there")); err != nil {
@@ -120,7 +120,7 @@ func TestConcurrency(t *testing.T) {
 	}
 }
 
-// A NOP-Out that is not immediate takes a command number and holds nothing up (gotgt: the session stalls).
+// A non-immediate NOP-Out consumes a command number and blocks nothing (gotgt: the session stalls).
 func TestPing(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	s := dial(t, addr, "v", initiator.Options{})

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// verifier is the good client that runs on meanwhile: it writes stamped blocks and reads them back.
+// verifier is a well-behaved client that runs in the background, writing stamped blocks and reading them back.
 type verifier struct {
 	s      *initiator.Session
 	rounds atomic.Int64
@@ -58,7 +58,7 @@ func (v *verifier) run() error {
 	}
 }
 
-// check ends the good client and fails the test if it noticed anything.
+// check stops the verifier and fails the test if it saw any error.
 func (v *verifier) check(t *testing.T) {
 	t.Helper()
 	close(v.stop)
@@ -75,8 +75,7 @@ func change(h *wire.Header, f func(h *wire.Header)) *wire.Header {
 	return h
 }
 
-// Each way to break the protocol ends the connection that does it, or is answered with an error; nobody else notices
-// (gotgt: the whole process ends).
+// Each protocol violation ends its own connection or gets an error, and other clients are unaffected (gotgt: the whole process exits).
 func TestHostile(t *testing.T) {
 	cases := []struct {
 		name string
@@ -286,7 +285,7 @@ func TestHostile(t *testing.T) {
 	}
 }
 
-// ignoredThenServed sends a read that is in order and expects its answer next.
+// ignoredThenServed sends a valid read and expects its response next.
 func ignoredThenServed(r *raw) {
 	r.t.Helper()
 	h := r.command(read10(0, 1), wire.CommandRead, 512, nil)
@@ -295,7 +294,7 @@ func ignoredThenServed(r *raw) {
 	}
 }
 
-// Data that does not fit what was asked for fails its command and changes nothing.
+// Data that does not match the R2T fails its command and changes nothing.
 func TestBadData(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
@@ -340,8 +339,8 @@ func TestBadData(t *testing.T) {
 	}
 }
 
-// A write never reaches beyond its transfer length, whatever the initiator says it has (gotgt: the next blocks are
-// overwritten), and the residual tells.
+// A write never exceeds its transfer length, whatever the initiator claims to have (gotgt: the next blocks are overwritten). The residual
+// reports the difference.
 func TestResidual(t *testing.T) {
 	addr, dev := newDisk(t, mib, 512)
 	r := dialRaw(t, addr)
@@ -362,7 +361,7 @@ func TestResidual(t *testing.T) {
 	}
 }
 
-// Logins during I/O, far more than there may be half-open connections, harm nobody (gotgt: they end the process).
+// Logins during I/O, far beyond the limit of half-open connections, harm no client (gotgt: the process exits).
 func TestLoginFlood(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512)).with("good", memory.New(mib, 512)),
 		iscsi.Options{HalfOpenMax: 8})

@@ -26,7 +26,7 @@ func (s single) Target(iqn string) (target.Device, TargetInfo, error) {
 
 func (s single) List() []TargetInfo { return []TargetInfo{{IQN: IQN("v")}} }
 
-// Session handles are used again, so that logins go on after 65,535 of them (gotgt: all are refused then).
+// Session handles are reused, so logins still work after 65,535 of them (gotgt: all further logins are refused).
 func TestHandlesWrap(t *testing.T) {
 	s := NewServer(single{memory.New(1<<20, 512)}, Options{})
 	defer s.Close()
@@ -55,7 +55,7 @@ func TestHandlesWrap(t *testing.T) {
 	s.mu.Unlock()
 }
 
-// The budget never gives out more than it has, serves in order, and leaves nobody waiting when all have given back.
+// The budget never grants more than it has, serves in order, and leaves no waiter once everything is released.
 func TestBudget(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const total = 100
@@ -112,8 +112,7 @@ func TestBudget(t *testing.T) {
 	})
 }
 
-// FuzzConnection: whatever bytes come, before the login or after it, the connection ends when the client goes, and all
-// that it began.
+// FuzzConnection sends arbitrary bytes before or after the login. The connection and all its work must end when the client disconnects.
 func FuzzConnection(f *testing.F) {
 	var h wire.Header
 	h.SetOpcode(wire.SCSICommand)

@@ -28,7 +28,7 @@ func program(t *testing.T, name string) string {
 	return name
 }
 
-// run returns what a program prints; it fails the test if the program fails or takes too long.
+// run returns a program's output. It fails the test if the program fails or takes too long.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
@@ -133,8 +133,8 @@ func TestQemuIO(t *testing.T) {
 	}
 }
 
-// conformance runs iscsi-test-cu and returns the numbers of its summary and the reasons of skips. It exits with 0 even
-// when tests fail, so what it prints is what counts.
+// conformance runs iscsi-test-cu and returns its summary counts and the reasons for skips. The program exits with 0 even when tests fail,
+// so the output decides.
 func conformance(t *testing.T, tests string, urls ...string) (ran, failed int, skips []string, out string) {
 	t.Helper()
 	cu := program(t, "iscsi-test-cu")
@@ -162,7 +162,7 @@ var skipReasons = map[string]string{
 	"WRITESAME16 does not support 0-blocks.":              "WSNZ: a length of 0 is refused rather than taken for the whole volume",
 }
 
-// conformanceVolume has what the suite looks for: a removable medium, atomic writes, extents that tell holes.
+// conformanceVolume has the features that the suite tests: a removable medium, atomic writes, and extents that report holes.
 func conformanceVolume(t *testing.T, blockSize int) (portal, second string) {
 	dev := &holey{Device: memory.New(256*mib, blockSize)}
 	addr, srv := serve(t, new(shelf).with("v", dev, func(i *iscsi.TargetInfo) {
@@ -182,9 +182,8 @@ func conformanceVolume(t *testing.T, blockSize int) (portal, second string) {
 	return url(addr, "v"), url(l.Addr().String(), "v")
 }
 
-// The whole suite of libiscsi: no failure, and at most 20 skips with a reason each. It has two paths to the unit,
-// through two portals.
-// Under the race detector it takes five minutes; TestConformance512 runs a part of it there.
+// The whole libiscsi suite passes over two portals, with at most 20 skips, each for a known reason. It takes five minutes under the race
+// detector, where TestConformance512 runs a part of it instead.
 //
 //weir:no-race
 func TestConformance(t *testing.T) {
@@ -203,7 +202,7 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// The parts of the suite that look at block sizes, with 512-byte blocks.
+// The parts of the suite that depend on the block size pass with 512-byte blocks.
 //
 //weir:race-full-only
 func TestConformance512(t *testing.T) {

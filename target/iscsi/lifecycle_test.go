@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A silent initiator is asked for a sign of life and dropped when it gives none; one that answers stays.
+// A silent initiator is pinged, and dropped if it does not respond. One that responds stays.
 func TestSilence(t *testing.T) {
 	addr, srv := serve(t, new(shelf).with("v", memory.New(mib, 512)),
 		iscsi.Options{PingAfter: time.Second, DropAfter: 3 * time.Second})
@@ -34,8 +34,7 @@ func TestSilence(t *testing.T) {
 	sessionsBecome(t, srv, 1)
 }
 
-// sessionsBecome waits until the server knows n sessions: it lets go of one after the client has seen its connection
-// end.
+// sessionsBecome waits until the server has n sessions. It removes a session only after the client has seen the connection close.
 func sessionsBecome(t *testing.T, srv *iscsi.Server, n int) {
 	t.Helper()
 	testenv.Eventually(t, "the number of sessions settles", func() error {
@@ -46,13 +45,13 @@ func sessionsBecome(t *testing.T, srv *iscsi.Server, n int) {
 	})
 }
 
-// A connection that does not log in ends by itself.
+// A connection that does not log in is closed.
 func TestLoginTimeout(t *testing.T) {
 	addr, _ := serve(t, new(shelf), iscsi.Options{LoginTimeout: 100 * time.Millisecond})
 	dialRaw(t, addr).ends()
 }
 
-// Drop ends the sessions of one target only, and waits for what is with the device.
+// Drop ends the sessions of one target only, and waits for their commands in the device.
 func TestDrop(t *testing.T) {
 	dev := newHooked(mib)
 	addr, srv := serve(t, new(shelf).with("v", dev).with("w", memory.New(mib, 512)), iscsi.Options{})
@@ -78,7 +77,7 @@ func TestDrop(t *testing.T) {
 	}
 }
 
-// A reservation outlives its session; the state of a unit that nobody needs does not pile up.
+// A reservation outlives its session, and the state of unused units does not accumulate.
 func TestReservationOutlivesSession(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	s := dial(t, addr, "v", initiator.Options{})
@@ -115,7 +114,7 @@ func TestReadOnlyInitiator(t *testing.T) {
 	}
 }
 
-// More sessions than there may be are refused, and there is room again when one has gone.
+// Sessions beyond the limit are refused until one ends.
 func TestSessionLimit(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512)), iscsi.Options{SessionsMax: 2})
 	a := dial(t, addr, "v", initiator.Options{ISID: [6]byte{1}})
@@ -128,7 +127,7 @@ func TestSessionLimit(t *testing.T) {
 	if err := a.Logout(); err != nil {
 		t.Fatal(err)
 	}
-	for range 100 { // the handle is free when the connection has ended, a moment after the answer
+	for range 100 { // the handle is freed when the connection closes, just after the response
 		s, err := initiator.Dial(context.Background(), addr, iscsi.IQN("v"), initiator.Options{ISID: [6]byte{3}})
 		if err == nil {
 			_ = s.Logout()

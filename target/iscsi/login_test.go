@@ -28,7 +28,7 @@ func TestIQN(t *testing.T) {
 	}
 }
 
-// What each key is answered with (RFC 7143, section 13).
+// Each key gets the expected response (RFC 7143, section 13).
 func TestNegotiation(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	r := dialRaw(t, addr)
@@ -57,8 +57,8 @@ func TestNegotiation(t *testing.T) {
 	}
 }
 
-// The initiator's limits hold: no data segment is longer than it takes, no sequence longer than the burst, and the
-// status comes with the last (gotgt ignores what was negotiated).
+// The target respects the initiator's limits on data segment and burst length, and sends the status with the last segment (gotgt ignores
+// the negotiated values).
 func TestLimitsOfInitiator(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	r := dialRaw(t, addr)
@@ -90,7 +90,7 @@ func TestLimitsOfInitiator(t *testing.T) {
 	}
 }
 
-// A login that can not be is refused with the status of RFC 7143, section 11.13.5.
+// An invalid login is refused with the status from RFC 7143, section 11.13.5.
 func TestLoginRefused(t *testing.T) {
 	name := []string{"InitiatorName", "iqn.2026-11.io.weir.test:raw"}
 	with := func(kv ...string) []string { return append(append([]string(nil), name...), kv...) }
@@ -140,7 +140,7 @@ func TestLoginRefused(t *testing.T) {
 	}
 }
 
-// A login whose text comes in several PDUs (C bit) and whose stages are gone through one by one.
+// A login may send its text in several PDUs (C bit) and pass through the stages one by one.
 func TestLoginInParts(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	r := dialRaw(t, addr)
@@ -215,7 +215,7 @@ func TestCHAP(t *testing.T) {
 	}
 }
 
-// An initiator that insists on CHAP may ask for the targets as a user of any of them, though nobody has to: ESXi does.
+// Discovery needs no authentication, but an initiator that insists on CHAP, as ESXi does, may log in as a user of any target.
 func TestDiscoveryByUsersOfTargets(t *testing.T) {
 	users := func(name string) func(*iscsi.TargetInfo) {
 		return func(i *iscsi.TargetInfo) {
@@ -239,7 +239,7 @@ func TestDiscoveryByUsersOfTargets(t *testing.T) {
 	}
 }
 
-// An exclusive target has one initiator at a time, which may come again.
+// An exclusive target admits one initiator at a time, which may open more sessions.
 func TestExclusive(t *testing.T) {
 	only := func(i *iscsi.TargetInfo) { i.Access.Exclusive = true }
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512), only), iscsi.Options{})
@@ -256,8 +256,8 @@ func TestExclusive(t *testing.T) {
 	}
 }
 
-// Discovery tells the address that was set, else the one that the client reached (gotgt: portals must equal the local
-// address, so no NAT).
+// Discovery reports the configured address, or else the one that the client reached (gotgt: portals must equal the local address, so no
+// NAT).
 func TestPortal(t *testing.T) {
 	for _, set := range []string{"", "192.0.2.7:3260", "[2001:db8::1]:3260"} {
 		targets := new(shelf).with("v", memory.New(mib, 512))

@@ -26,8 +26,8 @@ func manageHeader(function byte, ref uint32) *wire.Header {
 	return &h
 }
 
-// After the answer to a task management function, no command that it ended changes the device any more, and none of
-// them is answered (gotgt: LUN RESET answers complete and the write lands later).
+// After the response to a task management function, no aborted command changes the device or gets a response (gotgt: LUN RESET reports
+// completion and the write lands later).
 func TestManagementStopsCommands(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
@@ -76,9 +76,9 @@ func TestManagementStopsCommands(t *testing.T) {
 				t.Fatalf("opcode %#x, response %d; want a complete task management response", got.Opcode(), got[2])
 			}
 			if tc.function == initiator.AbortTask {
-				return // the waiting command goes on waiting
+				return // the waiting command keeps waiting
 			}
-			var out wire.Header // data for a command that is no more
+			var out wire.Header // data for an aborted command
 			out.SetOpcode(wire.DataOut)
 			out.SetFlags(wire.Final)
 			out.SetITT(waiting.ITT())
@@ -94,7 +94,7 @@ func TestManagementStopsCommands(t *testing.T) {
 	}
 }
 
-// CLEAR TASK SET by one session stops the commands of another, which learns of it; a third that had none does not.
+// CLEAR TASK SET by one session aborts the commands of another, which is notified. A third session without commands is not.
 func TestClearTaskSetOfOthers(t *testing.T) {
 	dev := newHooked(mib)
 	g := newGate()
@@ -135,7 +135,7 @@ func TestClearTaskSetOfOthers(t *testing.T) {
 	}
 }
 
-// TARGET COLD RESET stops the commands and ends all sessions to the target; reservations and the unit go on.
+// TARGET COLD RESET aborts the commands and ends all sessions to the target. Reservations and the unit survive.
 func TestColdReset(t *testing.T) {
 	addr, srv := serve(t, new(shelf).with("v", newHooked(mib)).with("w", newHooked(mib)), iscsi.Options{})
 	other, elsewhere := dial(t, addr, "v", initiator.Options{}), dial(t, addr, "w", initiator.Options{})
@@ -169,7 +169,7 @@ func pingHeader(cmdSN uint32) *wire.Header {
 	return &h
 }
 
-// An abort of a command that is answered already says so.
+// Aborting a completed command returns "task does not exist".
 func TestAbortUnknown(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	s := dial(t, addr, "v", initiator.Options{})
@@ -184,7 +184,7 @@ func TestAbortUnknown(t *testing.T) {
 	}
 }
 
-// A reset by one initiator is told to the others as a unit attention, once.
+// A reset by one initiator is reported to the others as a unit attention, once.
 func TestResetAttention(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	a := dial(t, addr, "v", initiator.Options{})
@@ -200,8 +200,8 @@ func TestResetAttention(t *testing.T) {
 	}
 }
 
-// A login of the same initiator port ends the session before, and the new session begins only when the commands of the
-// old one have left the device (RFC 7143, section 6.3.5).
+// A login from the same initiator port ends the previous session. The new session starts only after the old one's commands have left the
+// device (RFC 7143, section 6.3.5).
 func TestReinstatement(t *testing.T) {
 	dev := newHooked(mib)
 	g := newGate()
@@ -244,7 +244,7 @@ func TestReinstatement(t *testing.T) {
 	sessionsBecome(t, srv, 1)
 }
 
-// Close answers what is with the device, asks initiators to log out and ends all sessions.
+// Close completes the commands in the device, asks initiators to log out and ends all sessions.
 func TestClose(t *testing.T) {
 	dev := newHooked(mib)
 	g := newGate()
@@ -273,7 +273,7 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// A well-behaved initiator follows the request to log out, so that Close does not wait for the whole grace.
+// A well-behaved initiator logs out on request, so Close does not wait for the whole grace period.
 func TestCloseLogsOut(t *testing.T) {
 	targets := new(shelf).with("w", newHooked(mib))
 	addr, srv := serve(t, targets, iscsi.Options{LogoutGrace: time.Hour})
@@ -286,7 +286,7 @@ func TestCloseLogsOut(t *testing.T) {
 	}
 }
 
-// Commands wait in order for the memory of their connection; a burst of large ones neither fails nor takes more.
+// Commands wait in order for their connection's memory. A burst of large ones neither fails nor exceeds the limit.
 func TestFlowControl(t *testing.T) {
 	dev := newHooked(64 * mib)
 	addr, _ := serve(t, new(shelf).with("v", dev), iscsi.Options{Memory: 1})
@@ -326,8 +326,8 @@ func TestFlowControl(t *testing.T) {
 	}
 }
 
-// What comes behind a write in one segment is answered although the write, which was expected to be quick, keeps the reader so
-// long that another one goes on.
+// A request that follows a write in the same segment is answered, even if the supposedly quick write blocks the reader long enough for
+// another reader to take over.
 func TestRequestBehindSlowWrite(t *testing.T) {
 	var logout wire.Header
 	logout.SetOpcode(wire.LogoutReq)

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// A window full of writes, each with the first part of its data unsolicited and the rest still to be asked for, goes
-// on: what came unsolicited takes nothing from what is asked for.
+// A full window of writes, each with unsolicited data and more to be solicited, makes progress: unsolicited data does not use the memory
+// for solicited data.
 func TestUnsolicitedDataLeavesRoom(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", memory.New(64*mib, 512)), iscsi.Options{Memory: 1})
 	s := dial(t, addr, "v", initiator.Options{})
@@ -34,7 +34,7 @@ func TestUnsolicitedDataLeavesRoom(t *testing.T) {
 	}
 }
 
-// meter counts bytes that are with a device at a time.
+// meter tracks the bytes that are in a device at the same time.
 type meter struct{ busy, most atomic.Int64 }
 
 func (m *meter) count(p []byte, _ int64) error {
@@ -46,7 +46,7 @@ func (m *meter) count(p []byte, _ int64) error {
 	return nil
 }
 
-// All sessions together keep to what there is for all, without an error: each waits for its own commands only.
+// All sessions together stay within the total memory limit without errors. Each waits only for its own commands.
 //
 //weir:race-full-only
 func TestMemoryOfAllSessions(t *testing.T) {
@@ -77,7 +77,7 @@ func TestMemoryOfAllSessions(t *testing.T) {
 	}
 }
 
-// A session that has done its work and waits holds less than 1 MiB.
+// An idle session that has done I/O holds less than 1 MiB.
 func TestIdleSessionIsSmall(t *testing.T) {
 	const sessions = 50
 	addr, srv := serve(t, new(shelf).with("v", memory.New(4*mib, 512)), iscsi.Options{})
@@ -93,7 +93,7 @@ func TestIdleSessionIsSmall(t *testing.T) {
 		t.Fatalf("%d sessions, want %d", n, sessions)
 	}
 	each := int64(0)
-	for range 500 { // pools let go after some collections; the initiators in this process count too
+	for range 500 { // pools empty after a few collections; the in-process initiators count too
 		if each = (inUse() - before) / sessions; each < mib {
 			return
 		}

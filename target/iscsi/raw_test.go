@@ -33,7 +33,7 @@ func dialRaw(t testing.TB, addr string) *raw {
 	return r
 }
 
-// send writes a PDU; a test that expects the connection to break does not care whether it did.
+// send writes a PDU. It ignores errors, because some tests expect the connection to break.
 func (r *raw) send(h *wire.Header, data []byte) {
 	_, _ = r.nc.Write(wire.AppendPDU(nil, h, data, r.rd.HeaderDigest, r.rd.DataDigest))
 }
@@ -57,7 +57,7 @@ func (r *raw) next() (wire.Header, []byte, error) {
 	return h, data, r.rd.Data(data, len(data))
 }
 
-// ends waits until the server closes the connection; whatever it says before is dropped.
+// ends waits until the server closes the connection, discarding any PDUs.
 func (r *raw) ends() {
 	r.t.Helper()
 	for {
@@ -110,7 +110,7 @@ func (r *raw) login(volume string, extra ...string) []wire.Pair {
 	header, _ := wire.Lookup(answer, "HeaderDigest")
 	content, _ := wire.Lookup(answer, "DataDigest")
 	r.rd.HeaderDigest, r.rd.DataDigest = header == "CRC32C", content == "CRC32C"
-	r.command([]byte{0: 0}, 0, 0, nil) // takes the unit attention
+	r.command([]byte{0: 0}, 0, 0, nil) // consumes the unit attention
 	r.receive()
 	return answer
 }

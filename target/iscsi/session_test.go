@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// What is written reads back, in every way in which data can travel.
+// Written data reads back with every data transfer mode.
 func TestDataPaths(t *testing.T) {
 	cases := []struct {
 		name string

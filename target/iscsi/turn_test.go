@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// queuing is a target.Queuer that counts the turns which can tell that their initiator has left, once they are awaited.
+// queuing is a target.Queuer that counts the awaited turns that can detect a disconnected initiator.
 type queuing struct {
 	target.Device
 	intakes target.Intakes
@@ -62,7 +62,7 @@ func TestEveryWriteHasATurn(t *testing.T) {
 	}
 }
 
-// slowStore keeps the second unit that is made waiting for its reservations.
+// slowStore blocks the second unit while it loads its reservations.
 type slowStore struct {
 	loads          atomic.Int32
 	entered, leave chan struct{}
@@ -78,7 +78,7 @@ func (s *slowStore) Load([16]byte) ([]byte, error) {
 
 func (*slowStore) Save([16]byte, []byte) error { return nil }
 
-// A device asks whether an initiator has left while it keeps all its writers waiting, so the answer waits for no login.
+// A device checks for a disconnected initiator while it blocks all its writers, so the check must not wait for a login.
 func TestHungUpWaitsForNoLogin(t *testing.T) {
 	store := &slowStore{entered: make(chan struct{}), leave: make(chan struct{})}
 	addr, _ := serve(t, new(shelf).with("v", &queuing{Device: memory.New(mib, 512)}).with("w", memory.New(mib, 512)),

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// gate is an Options.Attach that lets one client in at a time.
+// gate is an Options.Attach that admits one client at a time.
 type gate struct {
 	mu       sync.Mutex
 	taken    bool
@@ -45,12 +45,12 @@ func (g *gate) last() Attempt {
 	return g.attempts[len(g.attempts)-1]
 }
 
-// Each connection is asked for once, is told why it is refused, and gives its slot back when it ends.
+// Attach is called once per connection. A refused client gets the reason, and a slot is released when its connection ends.
 func TestAttach(t *testing.T) {
 	g := &gate{}
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: g.attach})
 	one := attach(t, addr, "v", structured)
-	testenv.Until(t, "session", func() bool { return len(s.Sessions()) > 0 }) // it begins after the last answer of the handshake
+	testenv.Until(t, "session", func() bool { return len(s.Sessions()) > 0 }) // the session starts after the last handshake reply
 	if list := s.Sessions(); len(list) != 1 || list[0].Attachment != Attachment(g) || list[0].InFlight != 0 {
 		t.Errorf("sessions %+v", list)
 	}
@@ -71,7 +71,7 @@ func TestAttach(t *testing.T) {
 	}
 }
 
-// A client is cut off from outside: its connection ends, and its slot is free after that and not before.
+// Cutting a client off closes its connection, and frees its slot only after that.
 func TestCut(t *testing.T) {
 	g := &gate{}
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: g.attach})
@@ -84,7 +84,7 @@ func TestCut(t *testing.T) {
 	if n := len(s.Sessions()); n != 0 {
 		t.Errorf("%d sessions after the cut", n)
 	}
-	g.last().Cut(errors.New("again")) // has no effect on what comes after
+	g.last().Cut(errors.New("again")) // does not affect later connections
 	attach(t, addr, "v", simple).mustWrite(0, make([]byte, 512))
 }
 
@@ -105,7 +105,7 @@ func TestCutEarly(t *testing.T) {
 	testenv.Until(t, "detach", func() bool { return g.detached.Load() == 1 })
 }
 
-// Other errors than a Refusal are not told to clients.
+// Errors other than a Refusal are not revealed to clients.
 func TestAttachHidesErrors(t *testing.T) {
 	hide := func(context.Context, Attempt) (Attachment, error) { return nil, os.ErrPermission }
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: hide})
@@ -116,7 +116,7 @@ func TestAttachHidesErrors(t *testing.T) {
 	}
 }
 
-// At a Unix socket the client is known by its process.
+// On a Unix socket the client is identified by its process.
 func TestPeerOfUnixSocket(t *testing.T) {
 	l, err := net.Listen("unix", t.TempDir()+"/s")
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// BenchmarkRequests keeps depth requests in flight on one connection over loopback TCP. The client is as frugal as can
-// be, so that allocations per operation are those of the server.
+// BenchmarkRequests keeps depth requests in flight on one connection over loopback TCP. The client avoids allocating, so the allocations
+// per operation are the server's.
 func BenchmarkRequests(b *testing.B) {
 	cases := []struct {
 		name  string

@@ -56,7 +56,7 @@ func startServer(t testing.TB, e Exports, opt Options) (*Server, string) {
 	return s, l.Addr().String()
 }
 
-// client is a plain NBD client that can also say things which no good client says.
+// client is a plain NBD client that can also send invalid requests.
 type client struct {
 	t    testing.TB
 	conn net.Conn
@@ -246,12 +246,12 @@ func (c *client) submit(cmd command, flags uint16, off, n uint64, payload []byte
 	return c.next
 }
 
-// result is the whole answer to one request.
+// result is the complete reply to one request.
 type result struct {
 	errno  errno
 	text   string
 	errOff uint64
-	data   []byte // of a READ, put together
+	data   []byte // the reassembled data of a READ
 	chunks int
 	holes  int
 	status map[uint32][]extent
@@ -272,8 +272,7 @@ func (c *client) call(cmd command, flags uint16, off, n uint64, payload []byte) 
 	return res
 }
 
-// answer receives one whole answer. lens and offs tell, for each cookie in flight, the bytes that a READ expects and
-// where.
+// answer receives one complete reply. lens and offs give the expected length and offset of each READ in flight, by cookie.
 func (c *client) answer(lens map[uint64]int, offs map[uint64]uint64) (uint64, result) {
 	c.t.Helper()
 	res := result{status: map[uint32][]extent{}}

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRequestsAreServedTogether: many reads of a device that waits are inside it at the same time.
+// Many reads of a blocking device run in it concurrently.
 func TestRequestsAreServedTogether(t *testing.T) {
 	dev := newProbe(1<<20, 512)
 	_, addr := startServer(t, shelf{"v": dev}, Options{Workers: 64})
@@ -37,7 +37,7 @@ func TestRequestsAreServedTogether(t *testing.T) {
 	}
 }
 
-// makeFast has the device prove that it is fast, so that commands are served in place.
+// makeFast runs enough commands for the device to count as fast, so that commands are served inline.
 func makeFast(t *testing.T, c *client) {
 	t.Helper()
 	for range 60 {
@@ -47,8 +47,8 @@ func makeFast(t *testing.T, c *client) {
 	}
 }
 
-// TestSlowCommandHoldsNobodyUp: whatever hangs, on a device known as fast, other requests of the same connection are
-// answered meanwhile, those that came in one packet with it included.
+// While any command hangs on a device that counts as fast, other requests on the connection are answered, including those from the same
+// packet.
 func TestSlowCommandHoldsNobodyUp(t *testing.T) {
 	slow := []struct {
 		method  string
@@ -108,7 +108,7 @@ func TestSlowCommandHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-// TestWritesAreBatched: writes that arrive while the device is busy are handed over together.
+// Writes that arrive while the device is busy are passed to it as one batch.
 func TestWritesAreBatched(t *testing.T) {
 	dev := newProbe(1<<20, 512)
 	_, addr := startServer(t, shelf{"v": dev}, Options{})
@@ -240,7 +240,7 @@ func TestFlushCoversOtherConnections(t *testing.T) {
 	}
 }
 
-// TestCloseLetsRequestsFinish: what was received before Close is answered, then the connection ends.
+// Requests received before Close are answered, and then the connection ends.
 func TestCloseLetsRequestsFinish(t *testing.T) {
 	dev := newProbe(1<<20, 512)
 	s, addr := startServer(t, shelf{"v": dev}, Options{})
@@ -355,14 +355,14 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-// TestBudgetIsFlowControl: large reads of many connections at once wait for each other instead of failing.
+// Concurrent large reads on many connections wait for each other instead of failing.
 func TestBudgetIsFlowControl(t *testing.T) {
 	dev := newProbe(32<<20, 512)
 	want := pattern(7, 32<<20)
 	if err := dev.Device.WriteAt(want, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	_, addr := startServer(t, shelf{"v": dev}, Options{ConnBytes: 1, TotalBytes: 1}) // raised to the least possible
+	_, addr := startServer(t, shelf{"v": dev}, Options{ConnBytes: 1, TotalBytes: 1}) // raised to the minimum
 	var clients sync.WaitGroup
 	for range 3 {
 		c := attach(t, addr, "v", simple)
@@ -383,7 +383,7 @@ func TestBudgetIsFlowControl(t *testing.T) {
 
 var errGone = errors.New("gone")
 
-// TestExportFails: an Exports that fails does not end the handshake.
+// An error from Exports does not end the handshake.
 func TestExportFails(t *testing.T) {
 	_, addr := startServer(t, failing{}, Options{})
 	c := dial(t, addr, clientFixedNewstyle)

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// probe is a device that watches its calls and can be told to fail or to wait.
+// probe is a device that records its calls and can be made to fail or block.
 type probe struct {
 	*memory.Device
 	readOnly bool
@@ -32,7 +32,7 @@ func newProbe(size int64, blockSize int) *probe {
 	}
 }
 
-// enter counts a call of method, waits at its gate, and returns the error it shall fail with.
+// enter counts a call of method, waits at its gate, and returns the error to fail with.
 func (p *probe) enter(method string) error {
 	n := p.inside.Add(1)
 	defer p.inside.Add(-1)
@@ -64,7 +64,7 @@ func (p *probe) setFail(method string, err error) {
 	p.fail[method] = err
 }
 
-// hold makes calls of method wait; open lets all of them go on.
+// hold blocks calls of method until open is called.
 func (p *probe) hold(method string) (open func()) {
 	gate := make(chan struct{})
 	p.mu.Lock()

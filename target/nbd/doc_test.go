@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestDocumentedLimits holds docs/nbd.md against the code.
+// TestDocumentedLimits compares docs/nbd.md with the code.
 func TestDocumentedLimits(t *testing.T) {
 	b, err := os.ReadFile("../../docs/nbd.md")
 	if err != nil {

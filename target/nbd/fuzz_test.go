@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// script is a connection whose other side has said all that it will ever say. What is written to it is dropped.
+// script is a connection that reads fixed input and discards writes.
 type script struct {
 	*bytes.Reader
 }
@@ -34,7 +34,7 @@ func scripted(said []byte, opt *Options) *handshake {
 	}
 }
 
-// FuzzHandshake: whatever a client says, the handshake ends with terms or an error, and terms are valid.
+// FuzzHandshake checks that for any client input the handshake ends, with valid terms or an error.
 func FuzzHandshake(f *testing.F) {
 	say := func(parts ...[]byte) []byte {
 		return bytes.Join(append([][]byte{binary.BigEndian.AppendUint32(nil, 3)}, parts...), nil)
@@ -59,7 +59,7 @@ func FuzzHandshake(f *testing.F) {
 	})
 }
 
-// FuzzParse: the parsers of option data return what encodes to the same bytes, or an error.
+// FuzzParse checks that the option parsers return an error, or a value that encodes to the same bytes.
 func FuzzParse(f *testing.F) {
 	f.Add(infoData("v", 1, 2, 3))
 	f.Add(metaData("v", "base:", baseAllocation))
@@ -74,8 +74,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzTransmission: whatever a client sends, cut into packets of any size, each request with valid magic is answered
-// or the connection ends; the device stays as large as it is.
+// FuzzTransmission sends arbitrary input in packets of any size. Each request with valid magic is answered or the connection ends, and the
+// device's size does not change.
 func FuzzTransmission(f *testing.F) {
 	c := &client{form: simple}
 	f.Add(c.header(request{cmd: cmdRead, n: 512}), uint8(0), uint8(7))
@@ -100,7 +100,7 @@ func FuzzTransmission(f *testing.F) {
 	})
 }
 
-// packets is a transport that delivers what was said in packets of one size.
+// packets is a transport that delivers its input in packets of one size.
 type packets struct {
 	said []byte
 	size int

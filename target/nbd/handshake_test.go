@@ -61,8 +61,7 @@ func TestInfo(t *testing.T) {
 	c.mustRead(0, make([]byte, 512))
 }
 
-// TestUnknownExport: INFO and GO of a name that does not exist fail, each time, and what was asked for before is not
-// served instead.
+// INFO and GO for an unknown name always fail, and a previously requested export is not served instead.
 func TestUnknownExport(t *testing.T) {
 	e, addr := twoExports(t, Options{})
 	c := dial(t, addr, clientFixedNewstyle)
@@ -156,7 +155,7 @@ func TestExtendedHeadersTakePrecedence(t *testing.T) {
 	c.gone()
 }
 
-// mapped has two contexts of its own.
+// mapped is a device with two metadata contexts of its own.
 type mapped struct {
 	*probe
 }
@@ -170,7 +169,7 @@ func (m mapped) Context(name string) (Context, bool) {
 	return nil, false
 }
 
-// halves says 1 of the first half of a device and 2 of the second.
+// halves reports status 1 for the first half of a device and 2 for the second.
 type halves struct{ size int64 }
 
 func (h halves) Status(off, n int64) ([]Status, error) {
@@ -317,7 +316,7 @@ func TestAuthorize(t *testing.T) {
 	c.mustCall(ePERM, cmdWrite, 0, 0, 512, make([]byte, 512))
 }
 
-// TestGrowth: a connection keeps the size that it was told; the next one sees the new size.
+// A connection keeps the size from its handshake. The next connection sees the new size.
 func TestGrowth(t *testing.T) {
 	e := shelf{"v": newProbe(1<<20, 512)}
 	dev := &growing{probe: newProbe(2<<20, 512)}

@@ -13,8 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// attack is what a hostile client does. It must leave the connection in a state in which the server has closed it, or
-// close it itself.
+// attack is the behaviour of a hostile client. It must get the server to close the connection, or close it itself.
 type attack struct {
 	name string
 	do   func(t *testing.T, addr string)
@@ -151,7 +150,7 @@ var attacks = []attack{
 	}},
 }
 
-// TestHostileClients runs every attack while a good client works on the same server and notices nothing.
+// TestHostileClients runs every attack while a well-behaved client on the same server must be unaffected.
 func TestHostileClients(t *testing.T) {
 	dev := newProbe(32<<20, 512)
 	s, addr := startServer(t, shelf{"v": dev}, Options{HandshakeTimeout: 5 * time.Second})
@@ -178,7 +177,7 @@ func TestHostileClients(t *testing.T) {
 	good.mustCall(0, cmdFlush, 0, 0, 0, nil)
 }
 
-// TestLengthsAreBoundedBeforeAllocation: a header that announces much costs nothing.
+// A header that announces a huge length causes no large allocation.
 func TestLengthsAreBoundedBeforeAllocation(t *testing.T) {
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{})
 	var before, after runtime.MemStats
@@ -218,7 +217,7 @@ func TestHandshakeFlood(t *testing.T) {
 	}
 }
 
-// TestHandshakeTimeout: whoever does not finish the handshake is disconnected.
+// A client that does not finish the handshake in time is disconnected.
 func TestHandshakeTimeout(t *testing.T) {
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{HandshakeTimeout: 50 * time.Millisecond})
 	c := dial(t, addr, 3)
@@ -226,7 +225,7 @@ func TestHandshakeTimeout(t *testing.T) {
 	c.gone()
 }
 
-// TestStalledClient: half a request, then silence.
+// A client that stalls in the middle of a request is dropped after StallTimeout, and an idle one after IdleTimeout.
 func TestStalledClient(t *testing.T) {
 	l := &lane{in: make([]byte, 100), pos: 0, end: 10}
 	c := &conn{opt: &Options{StallTimeout: time.Minute, IdleTimeout: time.Hour}}
@@ -247,7 +246,7 @@ func TestStalledClient(t *testing.T) {
 	}
 }
 
-// TestBusyClient is never idle for longer than StallTimeout: it has sent each of its requests whole, and stays.
+// A client that keeps sending complete requests for longer than StallTimeout is not dropped.
 func TestBusyClient(t *testing.T) {
 	const stall = 50 * time.Millisecond
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{StallTimeout: stall})

@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// run runs a foreign client to its end and returns what it printed.
+// run runs a third-party client to completion and returns its output.
 func run(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	out, err := try(t, program, args...)
@@ -262,7 +262,7 @@ func TestNbdkitPlugin(t *testing.T) {
 	compareFile(t, path+".back", want)
 }
 
-// TestForeignClientsOverTLS: with certificates as libnbd, nbdcopy and qemu expect them in a folder.
+// libnbd, nbdcopy and qemu work over TLS, with certificates in the directory layout that they expect.
 func TestForeignClientsOverTLS(t *testing.T) {
 	testenv.Need(t, "nbdcopy")
 	ca := newAuthority(t)

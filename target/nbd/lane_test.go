@@ -35,7 +35,7 @@ func (*steps) Socket(func(int))               {}
 func (*steps) Abort()                         {}
 func (*steps) Close() error                   { return nil }
 
-// TestIdleConnectionParks: a connection that is silent gives its memory back, and goes on as before.
+// An idle connection releases its memory, and then works as before.
 func TestIdleConnectionParks(t *testing.T) {
 	s := NewServer(shelf{}, Options{})
 	defer s.Close()

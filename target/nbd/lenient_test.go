@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestWriteWithoutPayloadFlag: QEMU's client agrees on extended headers and sends WRITE without PAYLOAD_LEN.
+// QEMU's client negotiates extended headers, but sends WRITE without PAYLOAD_LEN.
 func TestWriteWithoutPayloadFlag(t *testing.T) {
 	dev := newProbe(16<<20, 512)
 	_, addr := startServer(t, shelf{"v": dev}, Options{})
@@ -26,7 +26,7 @@ func TestWriteWithoutPayloadFlag(t *testing.T) {
 	c.mustRead(0, pattern(0, 4<<20))
 }
 
-// TestFlushWithRange: WNBD passes on what SYNCHRONIZE CACHE had.
+// FLUSH accepts a range, because WNBD passes on the one from SYNCHRONIZE CACHE.
 func TestFlushWithRange(t *testing.T) {
 	inStyles(t, func(t *testing.T, dev *probe, c *client) {
 		c.mustCall(0, cmdFlush, 0, 512, 1<<31, nil)
@@ -37,8 +37,7 @@ func TestFlushWithRange(t *testing.T) {
 	})
 }
 
-// TestClosedDevice: a request whose device was closed under it is not answered with an error, which a client would take
-// for the disk's: the connection ends, and the client tries again.
+// If the device is closed under a request, the connection ends so that the client retries. An error reply would look like a disk error.
 func TestClosedDevice(t *testing.T) {
 	for name, form := range styles {
 		for method, cmd := range map[string]command{"flush": cmdFlush, "read": cmdRead, "trim": cmdTrim} {
@@ -54,8 +53,7 @@ func TestClosedDevice(t *testing.T) {
 	}
 }
 
-// TestCloseUnderLoad: a client that always has requests in flight gets no error from a server that closes, and does not
-// keep it from closing.
+// A client that always has requests in flight gets no error from a closing server, and does not prevent it from closing.
 func TestCloseUnderLoad(t *testing.T) {
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{DrainTimeout: time.Hour})
 	c := attach(t, addr, "v", simple)
@@ -82,7 +80,7 @@ func TestCloseUnderLoad(t *testing.T) {
 	}
 }
 
-// TestDeadHostIsNoticed: the kernel is told to end connections whose host does not answer, whatever they are doing.
+// TCP options make the kernel close connections whose host does not respond, whatever their state.
 func TestDeadHostIsNoticed(t *testing.T) {
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{})
 	attach(t, addr, "v", simple)

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// serveEnv makes the test binary a server of a memory device, at the address that it holds, until SIGTERM. Benchmarks
-// start it so that the server's processor time can be told from the client's.
+// serveEnv holds an address at which the test binary serves a memory device until SIGTERM. Benchmarks use it to separate the server's CPU
+// time from the client's.
 const serveEnv = "WEIR_NBD_TEST_SERVE"
 
 func TestMain(m *testing.M) {

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The connections together never hold more than their parts and the pool; each always gets what fits into its part;
-// and nothing is left when all have given back.
+// The connections together never hold more than their shares plus the pool. Each always gets whatever fits in its share, and nothing is
+// held once all have released.
 func TestBudget(t *testing.T) {
 	const total = 64 << 20
 	rapid.Check(t, func(t *rapid.T) {
@@ -67,7 +67,7 @@ func TestBudget(t *testing.T) {
 	})
 }
 
-// Whoever waits is woken by memory of its own connection, by the pool, and by the end of the connection.
+// A waiter is woken when its own connection or the pool frees memory, and when the connection ends.
 func TestBudgetWakes(t *testing.T) {
 	const big = 20 << 20
 	for name, wake := range map[string]func(a, b *budget, ofA, ofB grant){
@@ -101,8 +101,7 @@ func TestBudgetWakes(t *testing.T) {
 	}
 }
 
-// TestDeafClientsHoldNobodyUp: clients that ask for as much as they may and take no replies use up the pool; another
-// client is served from its own part.
+// Clients that request the maximum and read no replies use up the pool. Another client is still served from its own share.
 func TestDeafClientsHoldNobodyUp(t *testing.T) {
 	dev := newProbe(32<<20, 512)
 	srv, addr := startServer(t, shelf{"v": dev}, Options{ConnBytes: 1, TotalBytes: 1, DrainTimeout: time.Millisecond})
@@ -123,7 +122,7 @@ func TestDeafClientsHoldNobodyUp(t *testing.T) {
 	}
 }
 
-// TestIdleConnectionIsSmall: a connection that has done its work and waits holds less than 1 MiB.
+// An idle connection that has done I/O holds less than 1 MiB.
 func TestIdleConnectionIsSmall(t *testing.T) {
 	const conns = 50
 	_, addr := startServer(t, shelf{"v": newProbe(4<<20, 512)}, Options{})

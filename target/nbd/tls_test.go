@@ -81,7 +81,7 @@ func (a *authority) clientConfig(certs ...tls.Certificate) *tls.Config {
 	return &tls.Config{Certificates: certs, RootCAs: a.pool, ServerName: "localhost", MinVersion: tls.VersionTLS12}
 }
 
-// startTLS sends the option and goes on over TLS. It returns the error of the handshake.
+// startTLS sends the option and switches to TLS. It returns the handshake's error.
 func (c *client) startTLS(cfg *tls.Config) error {
 	c.t.Helper()
 	c.mustOption(optStartTLS, nil, repAck)
@@ -126,7 +126,7 @@ func TestTLSClientWithoutCertificate(t *testing.T) {
 	for _, certs := range [][]tls.Certificate{nil, {other.issue("stranger")}} {
 		c := dial(t, addr, clientFixedNewstyle)
 		if err := c.startTLS(ca.clientConfig(certs...)); err == nil {
-			_, err = c.conn.Read(make([]byte, 1)) // TLS 1.3 tells the client only now
+			_, err = c.conn.Read(make([]byte, 1)) // with TLS 1.3 the client sees the rejection only now
 			if err == nil {
 				t.Error("a client without a valid certificate was let in")
 			}

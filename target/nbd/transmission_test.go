@@ -78,7 +78,7 @@ func TestFUAReachesTheDevice(t *testing.T) {
 		if fmt.Sprint(flags) != fmt.Sprint(want) {
 			t.Errorf("write zeroes had flags %v, want %v", flags, want)
 		}
-		// Larger than the window: stored in pieces, so one flush stands for the FUA of all.
+		// A write larger than the window is stored in pieces, and one flush provides FUA for all of them.
 		before := dev.count("flush")
 		c.mustCall(0, cmdWrite, cmdFlagFUA, 0, 4<<20, pattern(2, 4<<20))
 		if dev.count("flush") != before+1 {
@@ -133,7 +133,7 @@ func TestErrnos(t *testing.T) {
 			if c.form != simple && test.name == "damage" && res.errOff != 4096 {
 				t.Errorf("damage is reported at %d, want 4096", res.errOff)
 			}
-			c.mustCall(0, cmdRead, 0, 0, 512, nil) // the connection goes on
+			c.mustCall(0, cmdRead, 0, 0, 512, nil) // the connection still works
 		}
 	})
 }
@@ -224,8 +224,7 @@ func TestReadOnlyExport(t *testing.T) {
 	c.mustCall(0, cmdRead, 0, 0, 512, nil)
 }
 
-// TestAlignment: proto.md, "Size constraints": a client that asked for the block sizes has to keep to them, another may
-// send what it likes.
+// proto.md, "Size constraints": a client that requested the block sizes must respect them. Other clients may send unaligned requests.
 func TestAlignment(t *testing.T) {
 	dev := newProbe(1<<20, 4096)
 	_, addr := startServer(t, shelf{"v": dev}, Options{})
@@ -252,7 +251,7 @@ func TestSparseRead(t *testing.T) {
 		dev.holes = []target.Extent{
 			{Off: 0, Len: 2 * m, Kind: target.Hole}, {Off: 2 * m, Len: m, Kind: target.Data},
 			{Off: 3 * m, Len: 2 * m, Kind: target.Zero}, {Off: 5 * m, Len: 1024, Kind: target.Data},
-			{Off: 5*m + 1024, Len: 1024, Kind: target.Hole}, // too short to be told
+			{Off: 5*m + 1024, Len: 1024, Kind: target.Hole}, // too short to be reported
 			{Off: 5*m + 2048, Len: 3*m - 2048, Kind: target.Hole},
 		}
 		_, addr := startServer(t, shelf{"v": dev}, Options{})
@@ -268,7 +267,7 @@ func TestSparseRead(t *testing.T) {
 		dev.setFail("read", target.ErrIO)
 		c.mustCall(eIO, cmdRead, 0, 0, 8*m, nil)
 		dev.setFail("read", nil)
-		dev.setFail("extents", target.ErrIO) // a device that can not tell its extents can still be read
+		dev.setFail("extents", target.ErrIO) // a device that cannot report its extents can still be read
 		c.mustRead(0, want)
 	}
 }

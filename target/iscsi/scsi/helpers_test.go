@@ -11,7 +11,7 @@ import (
 
 const mib = 1 << 20
 
-// unit returns a unit over dev with two nexuses that have heard their unit attentions.
+// unit returns a unit over dev with two nexuses whose unit attentions are cleared.
 func unit(t testing.TB, dev target.Device, id scsi.Identity) (u *scsi.Unit, a, b *scsi.Nexus) {
 	t.Helper()
 	id.Name = "iqn.2026-11.io.weir:v"
@@ -25,7 +25,7 @@ func unit(t testing.TB, dev target.Device, id scsi.Identity) (u *scsi.Unit, a, b
 	return u, a, b
 }
 
-// quiet takes all unit attentions.
+// quiet clears all unit attentions.
 func quiet(n *scsi.Nexus) {
 	for op := do(n, testUnitReady, nil); op.Sense.Code.Key() == scsi.KeyUnitAttention; {
 		op = do(n, testUnitReady, nil)

@@ -24,7 +24,7 @@ func cached(t *testing.T, n *scsi.Nexus) bool {
 	return op.In[4+2]&0x04 != 0
 }
 
-// An initiator that has switched the write cache off does not flush, whatever happens to the target meanwhile.
+// An initiator that has disabled the write cache does not flush, so the setting must survive resets and restarts of the target.
 func TestWriteCacheIsKept(t *testing.T) {
 	k := new(keeper)
 	u, a, _ := unit(t, disk(), scsi.Identity{Modes: k})

@@ -36,7 +36,7 @@ const (
 	register, reserve, release, clearAll, preempt, preemptAbort, registerIgnore, registerMove = 0, 1, 2, 3, 4, 5, 6, 7
 )
 
-// Who may read and write under each type of reservation (SPC-4, table 66).
+// Each reservation type allows the right initiators to read and write (SPC-4, table 66).
 func TestPersistentAccess(t *testing.T) {
 	type rights struct{ read, write bool }
 	for kind, w := range map[byte]struct{ registered, stranger rights }{
@@ -118,7 +118,7 @@ func TestPreempt(t *testing.T) {
 	}
 }
 
-// When the last registrant that shares a reservation goes, the others hear that it ended.
+// When the holder of a shared reservation unregisters, the other registrants are notified of its release.
 func TestReleaseIsTold(t *testing.T) {
 	for _, kind := range []byte{5, 6} {
 		_, a, b := unit(t, disk(), scsi.Identity{})
@@ -156,7 +156,7 @@ func TestRegisterAndMove(t *testing.T) {
 	}
 }
 
-// keeper keeps records, until it fails.
+// keeper stores a record, unless err is set.
 type keeper struct {
 	record []byte
 	err    error
@@ -171,7 +171,7 @@ func (k *keeper) Save(_ [16]byte, r []byte) error {
 	return k.err
 }
 
-// With APTPL a reservation is there after a restart; without, it is not (SPC-4, section 5.13.5).
+// A reservation survives a restart only with APTPL (SPC-4, section 5.13.5).
 func TestReservationsSurvive(t *testing.T) {
 	k := new(keeper)
 	_, a, b := unit(t, disk(), scsi.Identity{Persistent: k})
@@ -215,7 +215,7 @@ func TestReserve6(t *testing.T) {
 	conflict(t, "reserve beside registrations", do(c, []byte{0x16}, nil))
 }
 
-// FuzzReservations: a record of reservations from the disk is taken or refused, and what was taken can be asked for.
+// FuzzReservations checks that a stored reservation record is either rejected, or accepted and can be queried.
 func FuzzReservations(f *testing.F) {
 	k := new(keeper)
 	_, a, b := unit(f, disk(), scsi.Identity{Persistent: k})

@@ -72,8 +72,8 @@ func TestRangeLockOrder(t *testing.T) {
 	}
 }
 
-// A batch of writes and an atomic command over several of them do not wait for each other: no span of a batch stands behind
-// one that waits for another span of it.
+// A batch of writes does not deadlock with an atomic command that covers several of them: no span of a batch queues behind one that waits
+// for another span of that batch.
 func TestRangeLockOfBatch(t *testing.T) {
 	u, err := NewUnit(memory.New(1<<20, 512), Identity{})
 	if err != nil {

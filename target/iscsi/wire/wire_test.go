@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// What AppendPDU writes, Reader takes, whatever the fragmentation, the buffer and the digests.
+// Reader decodes the output of AppendPDU with any fragmentation, buffer size and digests.
 func TestReaderTakesWhatIsAppended(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		hd, dd := rapid.Bool().Draw(t, "headerDigest"), rapid.Bool().Draw(t, "dataDigest")
@@ -52,7 +52,7 @@ func TestReaderTakesWhatIsAppended(t *testing.T) {
 	})
 }
 
-// Each flipped bit is noticed where a digest covers it.
+// Every flipped bit that a digest covers is detected.
 func TestDigests(t *testing.T) {
 	var h wire.Header
 	h.SetOpcode(wire.DataOut)
@@ -60,7 +60,7 @@ func TestDigests(t *testing.T) {
 	good := wire.AppendPDU(nil, &h, data, true, true)
 	for i := range good {
 		if i >= 4 && i <= 7 {
-			continue // lengths: what follows is read elsewhere
+			continue // a changed length shifts everything after it
 		}
 		bad := bytes.Clone(good)
 		bad[i] ^= 0x10

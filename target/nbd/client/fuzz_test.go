@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// FuzzHandshake: whatever a server answers, the handshake ends, with an export whose size is a size or an error.
+// FuzzHandshake checks that for any server response the handshake ends, with a valid export size or an error.
 func FuzzHandshake(f *testing.F) {
 	greeting := binary.BigEndian.AppendUint64(nil, 0x4e42444d41474943)
 	greeting = binary.BigEndian.AppendUint64(greeting, 0x49484156454f5054)

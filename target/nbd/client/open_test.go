@@ -35,7 +35,7 @@ func TestParseURI(t *testing.T) {
 	}
 }
 
-// The server of this module answers structured, and tells where data is.
+// This module's server sends structured replies and reports where the data is.
 func TestOpen(t *testing.T) {
 	const size = 4 << 20
 	d := memory.New(size, 512)
@@ -102,7 +102,7 @@ func be64(n uint64, more ...byte) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, n), more...)
 }
 
-// read lets a client read 4 bytes at 8 from a server that answers so.
+// readFrom makes a client read 4 bytes at offset 8 from a server that sends answer.
 func readFrom(answer []byte) ([]byte, error) {
 	conn, server := net.Pipe()
 	c := &Client{conn: conn, joined: make(chan struct{}), hasAllocation: true}
@@ -121,7 +121,7 @@ func readFrom(answer []byte) ([]byte, error) {
 	return p, err
 }
 
-// Chunks come in any order; what is not all of the answer, or more than that, is no success.
+// Chunks may come in any order. An incomplete or excessive reply is an error.
 func TestChunks(t *testing.T) {
 	join := func(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 	hole := func(flags uint16, off uint64, n byte) []byte {
@@ -161,7 +161,7 @@ func TestChunks(t *testing.T) {
 	}
 }
 
-// FuzzChunks: whatever a server answers, a read ends, and with success only when all of it was answered.
+// FuzzChunks checks that for any server response a read ends, and succeeds only if the reply is complete.
 func FuzzChunks(f *testing.F) {
 	f.Add(chunk(1, chunkData, be64(8, 1, 2, 3, 4)...))
 	f.Add(append(chunk(0, chunkHole, be64(8, 0, 0, 0, 2)...), chunk(1, chunkData, be64(10, 1, 2)...)...))
@@ -174,7 +174,7 @@ func FuzzChunks(f *testing.F) {
 	})
 }
 
-// TestAnswersAreBounded: no answer takes the memory, or the time, of who asked.
+// No reply can exhaust the client's memory or time.
 func TestAnswersAreBounded(t *testing.T) {
 	p := &call{read: make([]byte, 1<<20)}
 	for i := range partsMax {

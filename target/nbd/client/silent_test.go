@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// piped is a client whose requests the test answers itself.
+// piped returns a client whose requests the test answers itself.
 func piped() (*Client, net.Conn) {
 	conn, server := net.Pipe()
 	c := &Client{conn: conn, joined: make(chan struct{}), hasAllocation: true}
@@ -19,7 +19,7 @@ func piped() (*Client, net.Conn) {
 	return c, server
 }
 
-// TestLongRanges: the length of a request has 32 bits; what is longer goes in parts that together are the whole range.
+// A request's length has 32 bits, so longer ranges are split into parts that cover the whole range.
 func TestLongRanges(t *testing.T) {
 	c, server := piped()
 	asked := make(chan [2]int64, 16) // offset and length of requests
@@ -65,7 +65,7 @@ func TestLongRanges(t *testing.T) {
 	wg.Wait()
 }
 
-// silent accepts connections, reads what comes, and never says anything after the first greeted bytes.
+// silent accepts connections, sends greeting, and then only reads.
 func silent(t *testing.T, greeting []byte) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -93,8 +93,7 @@ func silent(t *testing.T, greeting []byte) string {
 	return l.Addr().String()
 }
 
-// TestSilentServer: a server that takes everything and answers nothing keeps nobody who wants to end: not in the handshake, and not
-// after it.
+// A client can be cancelled or closed while its server never responds, both during and after the handshake.
 func TestSilentServer(t *testing.T) {
 	for _, greeting := range []string{"", "NBDMAGICIHAVEOPT\x00\x03"} {
 		ctx, cancel := context.WithCancel(context.Background())
