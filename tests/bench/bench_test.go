@@ -53,7 +53,7 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// What job classes replaces is still in the code.
+// The code that the classes job replaces still exists.
 func TestClassUses(t *testing.T) {
 	for _, u := range classUses {
 		if u.file == "" {

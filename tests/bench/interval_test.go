@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestMedianInterval: the ranks of the tables of the sign test.
+// TestMedianInterval checks the ranks against the tables of the sign test.
 func TestMedianInterval(t *testing.T) {
 	for _, c := range []struct{ n, low, high int }{{1, 1, 1}, {5, 1, 5}, {6, 1, 6}, {9, 2, 8}, {12, 3, 10}, {20, 6, 15}, {30, 10, 21}} {
 		var v []float64

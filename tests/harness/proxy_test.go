@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// echoThrough returns an address behind which a proxy and a server are that says what it hears.
+// echoThrough starts an echo server behind a proxy, and returns the proxy and a function that connects to it.
 func echoThrough(t *testing.T) (p *Proxy, dial func() *net.TCPConn) {
 	t.Helper()
 	t.Cleanup(func() { goleak.VerifyNone(t) })
@@ -78,7 +78,7 @@ func hear(t *testing.T, c net.Conn, want string) {
 	}
 }
 
-// What is late comes in order, all of it, and the end behind it.
+// Delayed data arrives complete and in order, followed by EOF.
 func TestProxyDelays(t *testing.T) {
 	p, dial := echoThrough(t)
 	p.Set(Trouble{Delay: time.Millisecond, Jitter: 10 * time.Millisecond})
@@ -116,7 +116,7 @@ func TestProxyStalls(t *testing.T) {
 	}
 }
 
-// Only connections from where the trouble is have it.
+// Trouble affects only the connections that From selects.
 func TestProxyTroublesSome(t *testing.T) {
 	p, dial := echoThrough(t)
 	c := dial()
@@ -128,8 +128,7 @@ func TestProxyTroublesSome(t *testing.T) {
 	}
 }
 
-// A connection of which one side knows nothing: its client sees a reset; a new one is made and nobody answers; in the end
-// both are reset.
+// With HalfOpen, an existing client sees a reset and a new connection gets no response. When the trouble ends, both are reset.
 func TestProxyHalfOpens(t *testing.T) {
 	p, dial := echoThrough(t)
 	old := dial()

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestRecipe makes the table of short packs anew: it is the one that is built in.
+// TestRecipe regenerates the table for short packs, which must equal the built-in one.
 func TestRecipe(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("../..", recipePath))
 	if err != nil {
@@ -34,7 +34,7 @@ func TestRecipe(t *testing.T) {
 	}
 }
 
-// TestFrameText takes a frame out of a short pack, writes it down and reads it again.
+// TestFrameText extracts a frame from a short pack, formats it as text and parses it again.
 func TestFrameText(t *testing.T) {
 	want := []run{{kindHeadSize, "\x0b"}, {kindHead, "\x01\x00\x01\x03\x00\x00\x00\x00\x00\x00\x05"}, {0, "a\"\\"}}
 	for k := range uint8(columns - 1) {

@@ -109,8 +109,8 @@ func TestFormat(t *testing.T) {
 	}
 }
 
-// unfinished matches what marks work that was left for later. The words are written in pieces so that this file does
-// not match itself. A loop over a variable called now is no such mark.
+// unfinished matches markers of work that was left for later. The words are written in pieces so that this file does not match itself. A
+// loop over a variable called now is not such a marker.
 var unfinished = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X)\b|(?i:\b(place` + `holder|simp` +
 	`lified|not imple` + `mented)\b|\bfor` + ` now\b(?: ?[^ :]|$))`)
 
@@ -190,8 +190,8 @@ func TestReplacing(t *testing.T) {
 	}
 }
 
-// rangeDeletions are the files that may delete a range of keys from a pebble database: nothing in them runs for each point. Deletions
-// that overlap cost each reader of the memtable the square of their number.
+// rangeDeletions are the files that may delete a range of keys from a Pebble database, because none of their code runs per point.
+// Overlapping range deletions cost each memtable reader time quadratic in their number.
 var rangeDeletions = []string{"raftstore/index/rebuild.go"}
 
 func TestRangeDeletionsAreRare(t *testing.T) {

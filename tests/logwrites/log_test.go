@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// record makes a record of entries by hand. Each entry's data are sectors of its number.
+// record builds a write log from entries. Each entry's data is filled with its number.
 func record(sector int, entries ...Entry) []byte {
 	b := make([]byte, sector)
 	binary.LittleEndian.PutUint64(b, magic)
@@ -81,7 +81,7 @@ func TestStableAt(t *testing.T) {
 	}
 }
 
-// Of the writes that no flush covers each is there, torn or not there; one with FUA is always there.
+// Each unflushed write is present, torn or missing. A FUA write is always present.
 func TestTail(t *testing.T) {
 	l := open(t, record(512, course...))
 	rng := rand.New(rand.NewPCG(1, 1))

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// story builds histories in tables: "+3:5" submits write 3 at block 5, "+3:5-7" at blocks 5 to 7, "+3:5z" zeroes,
-// "+3:5f" with FUA, "=3" answers it, "F" flushes.
+// story builds a history for table tests. "+3:5" submits write 3 at block 5, "+3:5-7" at blocks 5 to 7, "+3:5z" as zeroes and "+3:5f" with
+// FUA. "=3" acknowledges write 3, and "F" flushes.
 func story(t *testing.T, steps string) *History {
 	t.Helper()
 	h := NewHistory(7)
@@ -35,7 +35,7 @@ func story(t *testing.T, steps string) *History {
 	return h
 }
 
-// blocks reads "102": block 0 shows write 1, block 1 zeroes, block 2 write 2.
+// blocks parses a state such as "102": block 0 holds write 1, block 1 zeroes, block 2 write 2.
 func blocks(s string) State {
 	state := State{}
 	for i, c := range s {
@@ -128,11 +128,11 @@ func TestNextRound(t *testing.T) {
 	}
 }
 
-// world is a model: writes enter an order of their own when the model pleases between submission and answer.
+// world is a model in which each write takes its place in the order at any time between submission and acknowledgement.
 type world struct {
 	h       *History
 	flying  []*Op // submitted, not yet in the order
-	ordered []*Op // in the order, maybe not yet answered
+	ordered []*Op // in the order, perhaps not yet acknowledged
 }
 
 func run(t *rapid.T, blocks int64) *world {
@@ -177,7 +177,7 @@ func after(ops []*Op) State {
 	return s
 }
 
-// Every prefix of the true order is accepted, and what must survive decides with ProcessDeath.
+// Every prefix of the true order is accepted, and the complete order also satisfies ProcessDeath.
 func TestEveryPrefixIsAccepted(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := run(t, 6)
@@ -191,7 +191,7 @@ func TestEveryPrefixIsAccepted(t *testing.T) {
 	})
 }
 
-// For small histories the answer equals that of trying every order and every cut.
+// For small histories, Check agrees with trying every order and every prefix.
 func TestCheckEqualsBruteForce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := NewHistory(1)
@@ -249,7 +249,7 @@ func holds(ops, chosen []*Op, d Demand) bool {
 	return true
 }
 
-// ready reports whether everything that was answered before op was submitted has been chosen.
+// ready reports whether every write acknowledged before op was submitted has been chosen.
 func ready(ops, chosen []*Op, op *Op) bool {
 	for _, o := range ops {
 		if o.Answered < op.Submitted && !contains(chosen, o) {

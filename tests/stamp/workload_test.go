@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// mortal fails every request after a number of writes; spoil, when set, changes what it stores.
+// mortal fails every request after a number of writes. spoil, if set, modifies the data that it stores.
 type mortal struct {
 	target.Device
 	mu    sync.Mutex

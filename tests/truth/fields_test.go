@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// tens is what a single change of metadata must cost less than, bytes.
+// tens is the limit in bytes for the cost of a single metadata change.
 const tens = 100
 
-// TestFields bounds what changes of metadata cost, with room for inodes that a slow machine brings to their place in between.
+// TestFields limits the cost of metadata changes, with a margin for inodes that a slow machine writes back in between.
 func TestFields(t *testing.T) {
 	most := map[string][2]int64{"ext4": {1500, 30}, "xfs": {2500, 40}} // one file; each of many
 	of := map[string][]Field{}

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestTruth wants at least 95 % of the changed bytes in the right class, over all and for each kind of work.
+// TestTruth requires at least 95 % of the changed bytes to get the right class, overall and for each workload.
 func TestTruth(t *testing.T) {
 	for kind, fs := range kinds {
 		t.Run(kind, func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestTruth(t *testing.T) {
 	}
 }
 
-// needed checks the prerequisites for mounting an image that the tools make.
+// needed checks the prerequisites for creating an image with the tools and mounting it.
 func needed(t *testing.T, tools ...string) {
 	testenv.NeedRoot(t, "mount file systems")
 	testenv.Need(t, tools...)
