@@ -80,8 +80,8 @@ func (n *nemesis) delays() harness.Trouble {
 	return harness.Trouble{Delay: time.Duration(n.rng.IntN(most)) * time.Millisecond, Jitter: time.Duration(most) * time.Millisecond}
 }
 
-// trouble applies to to a node's incoming connections and from to its outgoing ones, until the others make progress. An empty name selects
-// the gateway; unless its traffic is only delayed, nothing is committed until the fault ends.
+// trouble disturbs a node's incoming (to) and outgoing (from) connections until the others make progress. An empty name selects the
+// gateway; unless its traffic is only delayed, nothing is committed until the fault ends.
 func (n *nemesis) trouble(t *testing.T, ctx context.Context, name string, to, from harness.Trouble) {
 	t.Helper()
 	source := harness.HubAddress
