@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -93,6 +94,9 @@ func (s *scenario) run() (err error) {
 		return err
 	}
 	s.created = true
+	if s.pool != nil {
+		defer s.endWaitsAfterFault(s.group)()
+	}
 	s.group.SetReplication(!s.local)
 	a, err := s.add(VolumeSpec{Name: "a", Size: 40 << 10, BlockSize: 512})
 	if err != nil {
@@ -215,6 +219,29 @@ func (s *scenario) writes(a, b *Volume) error {
 		return err
 	}
 	return s.h.put(a, 20_000, s.pattern(3000), false)
+}
+
+// endWaitsAfterFault fails the log of g soon after the fault has fired, until the returned function is called. In a pool, a write
+// waits a minute for space, because its neighbours may be slow. After the fault no space becomes free, so it would wait that long.
+func (s *scenario) endWaitsAfterFault(g *Group) (stop func()) {
+	done := make(chan struct{})
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		select {
+		case <-s.stopped:
+		case <-done:
+			return
+		}
+		select {
+		case <-time.After(scenarioOptions(nil).SpaceWait):
+			g.log.Fail(s.fault)
+		case <-done:
+		}
+	})
+	return func() {
+		close(done)
+		watcher.Wait()
+	}
 }
 
 // commit takes the next epoch through to its commit and waits until it is in the base.
