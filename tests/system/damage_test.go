@@ -32,10 +32,9 @@ func pattern(seed uint64, n int) []byte {
 }
 
 // flip changes one byte in the middle of what, in every file below dir whose name matches glob and that holds it. It
-// returns the files' names and how to undo the damage.
-func flip(t *testing.T, dir, glob string, what []byte) (names []string, undo func()) {
+// returns the files' names.
+func flip(t *testing.T, dir, glob string, what []byte) (names []string) {
 	t.Helper()
-	var undos []func()
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
@@ -57,7 +56,6 @@ func flip(t *testing.T, dir, glob string, what []byte) (names []string, undo fun
 		at += len(what) / 2
 		poke(t, path, int64(at), data[at]^0x10)
 		names = append(names, entry.Name())
-		undos = append(undos, func() { poke(t, path, int64(at), data[at]) })
 		return nil
 	})
 	if err != nil {
@@ -66,11 +64,7 @@ func flip(t *testing.T, dir, glob string, what []byte) (names []string, undo fun
 	if len(names) == 0 {
 		t.Fatalf("no file %s below %s holds the content", glob, dir)
 	}
-	return names, func() {
-		for _, u := range undos {
-			u()
-		}
-	}
+	return names
 }
 
 func poke(t *testing.T, path string, at int64, b byte) {
@@ -117,7 +111,7 @@ func TestDamagedLog(t *testing.T) {
 	if err := d.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	names, _ := flip(t, spec.Data, "log-*", first)
+	names := flip(t, spec.Data, "log-*", first)
 	segment := filepath.Join(spec.Data, "groups", "main", names[0])
 	poke(t, segment, 0, 'X')
 	refused(t, ctx, spec, "log-*.seg")
@@ -243,7 +237,7 @@ func TestDamagedPack(t *testing.T) {
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	names, _ := flip(t, filepath.Join(spec.Data, "provider"), "*", content[:2048])
+	names := flip(t, filepath.Join(spec.Data, "provider"), "*", content[:2048])
 	d = start(t, ctx, spec)
 	reads(t, d, content, 1<<20)
 	result, err := d.Client.Verify(ctx, "v", nil)
