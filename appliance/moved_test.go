@@ -67,8 +67,8 @@ func startToMove(t *testing.T) (*System, config.Config) {
 	return s, c
 }
 
-// TestStoppedMoveIsTrouble: a cutover that stops beyond its point of no return is told as trouble, since somebody has to finish it; while
-// it goes on it is none, nor when a later process has finished it.
+// A cutover that stops after its point of no return is reported as a fault, because an operator must finish it. It is no fault while
+// it runs, or after a later process has finished it.
 func TestStoppedMoveIsTrouble(t *testing.T) {
 	s, c := startToMove(t)
 	started := make(chan bool, 1)

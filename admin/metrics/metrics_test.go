@@ -164,7 +164,7 @@ func typeLineAll(text []byte) (out []string) {
 	return out
 }
 
-// weirOnly leaves out what the libraries' collectors tell.
+// weirOnly removes the metrics of the libraries' collectors.
 func weirOnly(text []byte) []byte {
 	var out []byte
 	for line := range bytes.Lines(text) {

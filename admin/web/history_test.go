@@ -41,7 +41,7 @@ func TestHistory(t *testing.T) {
 	if len(mixes) != 30 || mixes[3].Bytes[classIndex("SmallData")] != 700 {
 		t.Errorf("%d steps, %+v, want 30 of 700 bytes", len(mixes), mixes)
 	}
-	host.WrittenBytes = 5 // the process began anew
+	host.WrittenBytes = 5 // the process has restarted
 	note()
 	if got := h.samples("v", last); len(got) != 1 || got[0].Written != 5 {
 		t.Errorf("after a new start %+v", got)

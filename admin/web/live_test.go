@@ -64,7 +64,7 @@ func ids(t *testing.T, data string) []string {
 	return idsOf(parts)
 }
 
-// The stream tells everything at first, then what changed alone, and ends when the page has other parts.
+// The stream sends all parts first, then only the changed ones, and ends when the set of parts changes.
 func TestStream(t *testing.T) {
 	f := &fake{status: manyGroups(2)}
 	h := httptest.NewServer(newSite(t, f))
@@ -136,7 +136,7 @@ func TestSamples(t *testing.T) {
 	t.Fatal("the stream ended before it told a rate")
 }
 
-// What takes long tells how far it is, and then what it has found as HTML, or what went wrong.
+// A long operation reports its progress, and then its result as HTML, or its error.
 func TestLongFragment(t *testing.T) {
 	h := httptest.NewServer(newSite(t, &fake{status: manyGroups(1)}))
 	t.Cleanup(h.Close)

@@ -85,7 +85,7 @@ func TestProblemPages(t *testing.T) {
 	}
 }
 
-// A move can not begin while a volume has no disk: the page says how to give it one.
+// A migration cannot start while a volume has no standby disk. The page says how to add one.
 func TestMoveLacksDisk(t *testing.T) {
 	st := manyGroups(1)
 	st.Groups[0].Volumes = append(st.Groups[0].Volumes, "data")

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// wantPages checks that each page has its texts, and that none has a lie.
-func wantPages(t *testing.T, st api.Status, pages map[string][]string, lies ...string) {
+// wantPages checks that each page has its texts, and that none has one of the forbidden texts.
+func wantPages(t *testing.T, st api.Status, pages map[string][]string, forbidden ...string) {
 	t.Helper()
 	site := newSite(t, &fake{status: st})
 	for path, texts := range pages {
@@ -23,7 +23,7 @@ func wantPages(t *testing.T, st api.Status, pages map[string][]string, lies ...s
 				t.Errorf("%s lacks %q", path, s)
 			}
 		}
-		for _, s := range lies {
+		for _, s := range forbidden {
 			if strings.Contains(w.Body.String(), s) {
 				t.Errorf("%s says %q", path, s)
 			}

@@ -36,10 +36,10 @@ func TestAlertLife(t *testing.T) {
 		want  string
 	}{
 		{0, 10, ""}, {5, 11, ""}, {30, 11, ""}, {34, 11, ""}, {35, 11, "firing"}, {40, 12, ""},
-		{45, 9.5, ""}, {100, 9.5, ""}, {200, 9.5, ""}, // between clear and limit: it goes on
+		{45, 9.5, ""}, {100, 9.5, ""}, {200, 9.5, ""}, // between clear and limit, it keeps firing
 		{210, 9, ""}, {260, 9, ""}, {265, 9.2, ""}, // not long enough
 		{300, 8, ""}, {359, 8, ""}, {360, 8, "resolved"}, {400, 8, ""},
-		{500, 11, ""}, {510, 10, ""}, {520, 11, ""}, {540, 11, ""}, {551, 11, "firing"}, // below the limit it begins anew
+		{500, 11, ""}, {510, 10, ""}, {520, 11, ""}, {540, 11, ""}, {551, 11, "firing"}, // a value below the limit restarts the wait
 	} {
 		if got := at(step.at, step.value); got != step.want {
 			t.Errorf("at %d s with %v: %q, want %q", step.at, step.value, got, step.want)
@@ -195,7 +195,7 @@ func TestRise(t *testing.T) {
 	if !strings.Contains(fired.text("v"), "v@") || !strings.Contains(fired.action("v"), "weir snapshot") {
 		t.Error(fired.text("v"))
 	}
-	s.Scrambled, s.Changed = 0, 0 // the counters begin anew
+	s.Scrambled, s.Changed = 0, 0 // the counters are reset
 	if r := step(0, 0); r.Scrambled != 0 {
 		t.Errorf("after a restart: %+v", r)
 	}

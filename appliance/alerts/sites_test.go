@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// TestSites goes through states that last five minutes each, and sees what receivers are told in each.
+// TestSites goes through states that last five minutes each, and checks the notifications in each.
 func TestSites(t *testing.T) {
 	type step struct {
 		status api.Status

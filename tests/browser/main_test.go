@@ -82,7 +82,7 @@ type line struct {
 	Seconds float64 `json:"seconds"`
 }
 
-// play runs a scenario; facts is what it is told.
+// play runs a scenario with facts as its input.
 func play(t *testing.T, ctx context.Context, scenario string, facts map[string]any) {
 	t.Helper()
 	shots := filepath.Join("..", "..", "build", "browser", scenario)

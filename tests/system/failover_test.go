@@ -147,7 +147,7 @@ func TestTestFailover(t *testing.T) {
 	t.Logf("the drill saw writes %d and %d; the source was at %d behind it", nv, nw, count.last.Load())
 
 	atLeast(count.last.Load() + 10)
-	weir(t, ctx, d, "wait", "v", "--timeout", "60s") // replication goes on
+	weir(t, ctx, d, "wait", "v", "--timeout", "60s") // replication continues
 	weir(t, ctx, d, "clone", "delete", "failover")
 	if out := weir(t, ctx, d, "clone", "list"); strings.Contains(out, "failover") {
 		t.Errorf("the clone is listed still: %s", out)

@@ -21,7 +21,7 @@ type moveSites struct {
 	*site
 	gw2  *harness.Daemon
 	page *guide.Reader
-	back *guide.Reader // return.md, with which both go on
+	back *guide.Reader // return.md, with which both tests continue
 	disk string
 }
 
@@ -116,7 +116,7 @@ func TestGuideMoveAndBack(t *testing.T) {
 	s.comesBack(t, ctx)
 }
 
-// TestFailoverUnderAWriter forces a failover while a host writes in mode sync: all that it was told is done is on the disk. Volumes without
+// TestFailoverUnderAWriter forces a failover while a host writes in mode sync: every acknowledged write is on the disk. Volumes without
 // a disk are refused first, and a node that is killed meanwhile finishes with the same command.
 func TestFailoverUnderAWriter(t *testing.T) {
 	testenv.Need(t, "qemu-img")

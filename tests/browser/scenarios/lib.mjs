@@ -1,4 +1,4 @@
-// What all scenarios share: a browser, steps that are told to the Go test, and the check for accessibility.
+// What all scenarios share: a browser, steps that are reported to the Go test, and the check for accessibility.
 import { readFileSync } from "node:fs";
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";

@@ -1,7 +1,7 @@
 // Roles and what they may do, the whole way by keyboard, and every page looked at for accessibility.
 import { scenario, open, step, sees, accessible, firstLogin, login, password } from "./lib.mjs";
 
-// tabTo presses Tab until the focus is on what has a text or label, as a person would who can not use a mouse.
+// tabTo presses Tab until the focus is on the element with the given text or label, as a keyboard user would.
 async function tabTo(page, text, most = 60) {
   for (let i = 0; i < most; i++) {
     await page.keyboard.press("Tab");
