@@ -27,7 +27,7 @@ type mailServer struct {
 	got      chan received
 }
 
-// habit is what a server answers to a line in place of the usual; "": the usual. It hangs up behind 421.
+// habit returns a server's special reply to a line, or "" for the usual one. The server disconnects after a 421.
 type habit func(line string, r *received) string
 
 type received struct {
@@ -37,7 +37,7 @@ type received struct {
 	secure     bool
 }
 
-// startMail serves one connection after the other; ca is the file with its authority.
+// startMail serves connections one at a time. ca is the file with its CA certificate.
 func startMail(t *testing.T, mode string, own habit) (m *mailServer, ca string) {
 	t.Helper()
 	web := httptest.NewTLSServer(nil)
@@ -150,7 +150,7 @@ func TestMail(t *testing.T) {
 	}
 }
 
-// checkMail: what came from a name is in no header of its own, and the text is whole.
+// checkMail checks that no name has injected a header, and that the text is complete.
 func checkMail(t *testing.T, text string) {
 	t.Helper()
 	m, err := mail.ReadMessage(strings.NewReader(text))
@@ -175,7 +175,7 @@ func TestMailRefused(t *testing.T) {
 	}
 }
 
-// TestMailWithoutTLS: a server that can not do STARTTLS gets neither password nor mail.
+// TestMailWithoutTLS checks that a server without STARTTLS gets neither the password nor the mail.
 func TestMailWithoutTLS(t *testing.T) {
 	server, ca := startMail(t, "off", nil)
 	conf := config.SMTP{Server: server.listener.Addr().String(), TLS: "starttls", CAFile: ca, User: "u", PasswordFile: keep(t, "p", "p"),

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// answers is the habit to answer lines that begin in some way.
+// answers returns a habit that replies to lines with a given prefix.
 func answers(prefix, answer string) habit {
 	return func(line string, _ *received) string {
 		if strings.HasPrefix(line, prefix) {
@@ -25,7 +25,7 @@ func answers(prefix, answer string) habit {
 	}
 }
 
-// microsoft knows no PLAIN, and takes passwords only where an admin allows it.
+// microsoft does not offer PLAIN, and accepts passwords only if an administrator allows it.
 func microsoft(passwords bool) habit {
 	coded := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	return func(line string, r *received) string {
@@ -50,7 +50,7 @@ func microsoft(passwords bool) habit {
 	}
 }
 
-// greylist puts b off twice.
+// greylist defers the recipient b twice.
 func greylist() habit {
 	tries := 0
 	return func(line string, _ *received) string {
@@ -63,7 +63,7 @@ func greylist() habit {
 	}
 }
 
-// Whatever a service's habits, everybody who can get an alert gets it, once.
+// With every kind of mail service, each recipient that can be reached gets the alert exactly once.
 func TestMailServices(t *testing.T) {
 	tokens := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -118,7 +118,7 @@ func TestGreeting(t *testing.T) {
 	}
 }
 
-// Two nodes that go down in the same second are two mails to a service that keeps one of each ID.
+// Alerts for two nodes in the same second need different IDs, because mail services deduplicate by ID.
 func TestMailsHaveIDsOfTheirOwn(t *testing.T) {
 	id := func(subject string) string {
 		m := message

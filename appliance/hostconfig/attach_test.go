@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The disk for libvirt has its place in a domain, by libvirt's own schema, and asks for reconnection.
+// The disk element is valid by libvirt's schema, and enables reconnection.
 func TestDiskForLibvirtIsValid(t *testing.T) {
 	testenv.Need(t, "virt-xml-validate")
 	testenv.Need(t, "xmllint")

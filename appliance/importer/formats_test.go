@@ -20,10 +20,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// diskBytes is no multiple of what a VHD's geometry can say.
+// diskBytes is a size that a VHD's geometry cannot express.
 const diskBytes = 20<<20 + 7*512
 
-// plainDisk is a disk with data at its beginning, in the middle and in its last sector, and its path.
+// plainDisk returns the content and path of a raw disk with data at its start, in the middle and in its last sector.
 func plainDisk(t *testing.T) ([]byte, string) {
 	t.Helper()
 	b := make([]byte, diskBytes)
@@ -48,7 +48,7 @@ func tool(t *testing.T, name string, args ...string) []byte {
 	return out
 }
 
-// brought imports what is at path.
+// brought imports the file at path and returns the disk.
 func brought(t *testing.T, path string) ([]byte, error) {
 	t.Helper()
 	src, err := Open(t.Context(), path, "", false)
@@ -109,7 +109,7 @@ func zstdOf(w io.Writer, content []byte) error {
 	return errors.Join(err, z.Close())
 }
 
-// TestArchives brings disks in that are packed in the ways in which people publish and export them. Their names tell nothing.
+// TestArchives imports disks from the common kinds of archives. The file names do not reveal the format.
 func TestArchives(t *testing.T) {
 	disk, path := plainDisk(t)
 	vmdk := filepath.Join(t.TempDir(), "x")
@@ -142,7 +142,7 @@ func TestArchives(t *testing.T) {
 	}
 }
 
-// spoil changes bytes of a VHD's footer, and of its copy, and makes the checksum right again.
+// spoil changes a VHD's footer and its copy, and corrects the checksum.
 func spoil(t *testing.T, path string, change func(footer []byte)) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -167,7 +167,7 @@ func spoil(t *testing.T, path string, change func(footer []byte)) {
 	}
 }
 
-// TestWholeVHD has disks whose makers QEMU does not believe the size of, Azure and VirtualBox among them: none loses its end.
+// TestWholeVHD covers creators, such as Azure and VirtualBox, whose stated size QEMU ignores. No disk may lose its end.
 func TestWholeVHD(t *testing.T) {
 	disk, path := plainDisk(t)
 	for _, kind := range []string{"fixed", "dynamic"} {
@@ -186,7 +186,7 @@ func TestWholeVHD(t *testing.T) {
 	}
 }
 
-// TestNotWhole refuses files that hold a part of a disk, or need another program, and says what to do.
+// TestNotWhole checks that a partial disk, or a file that needs another program, is refused with advice.
 func TestNotWhole(t *testing.T) {
 	disk, path := plainDisk(t)
 	dir := t.TempDir()

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sample is a folder with disk.img, which has holes, in which the formats' own tools make other files.
+// sample is a directory with the sparse file disk.img, from which the tests make other files with the real tools.
 type sample struct {
 	dir  string
 	disk []byte
@@ -55,7 +55,7 @@ func (s sample) refused(t *testing.T, name, says string) {
 	}
 }
 
-// TestImages has each format that QEMU writes: alone, in a tar archive, compressed, and cut off.
+// TestImages imports each format that QEMU writes: alone, in a tar archive, compressed, and truncated.
 func TestImages(t *testing.T) {
 	for _, format := range []string{"qcow2", "qcow2 -c", "qcow2 -o preallocation=metadata", "qcow", "qed", "vdi", "parallels", "vhdx -o block_size=1M", "vmdk",
 		"vmdk -o subformat=streamOptimized", "vpc -o force_size=on", "vpc -o force_size=on,subformat=fixed"} {
@@ -79,7 +79,7 @@ func TestImages(t *testing.T) {
 	}
 }
 
-// TestLayers has archives as clouds and hypervisors export them.
+// TestLayers imports nested archives, as clouds and hypervisors export them.
 func TestLayers(t *testing.T) {
 	s := newSample(t)
 	s.sh(t, `qemu-img convert -O vmdk -o subformat=streamOptimized disk.img a.vmdk; qemu-img create -f vmdk b.vmdk 1M; echo hello >README
@@ -108,7 +108,7 @@ func (s sample) change(t *testing.T, f func(image []byte)) {
 	}
 }
 
-// vhdxItems is where qemu-img puts the items of metadata: block size, flags, size, ID, logical and physical size of a sector.
+// vhdxItems is the offset at which qemu-img stores the metadata items: block size, flags, size, ID, and the logical and physical sector size.
 const vhdxItems = 3<<20 + 64<<10
 
 func TestVHDX(t *testing.T) {
@@ -131,7 +131,7 @@ func TestVHDX(t *testing.T) {
 	s.refused(t, "x", "merge it first")
 }
 
-// TestUnknownFlags sets each bit that no specification gives a meaning.
+// TestUnknownFlags sets each flag bit that no specification defines.
 func TestUnknownFlags(t *testing.T) {
 	for _, c := range []struct {
 		format string
@@ -177,8 +177,8 @@ func TestUnknownFlags(t *testing.T) {
 	}
 }
 
-// TestSpoolShrinks copies an image whose second half lies first in its file. Spool and copy together never take the room of two, and
-// what was given back is still read right.
+// TestSpoolShrinks copies an image whose second half comes first in its file. The spool and the copy together never need the space of
+// two copies, and freed chunks can still be read.
 func TestSpoolShrinks(t *testing.T) {
 	const size = 96 << 20
 	s := newSample(t)

@@ -37,7 +37,7 @@ func scriptParams() testscript.Params {
 	}
 }
 
-// exits CODE args... runs weir and wants exactly this exit code.
+// exits CODE args... runs weir and requires exactly this exit code.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE args...")
@@ -52,7 +52,7 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// ready DIR waits until a daemon in the background has left its addresses below DIR, and is through with its start.
+// ready DIR waits until a daemon in the background has written its addresses below DIR and has finished starting.
 func ready(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: ready DIR")
@@ -94,7 +94,7 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-// TestHelp checks that every command explains itself.
+// TestHelp checks that every command has a description.
 func TestHelp(t *testing.T) {
 	var out bytes.Buffer
 	root := newRoot(&out, &out)

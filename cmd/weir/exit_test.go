@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// answering is a daemon that answers everything with v, or with the problem that v is.
+// answering starts a fake daemon that answers every request with v, or with a problem if v is an error.
 func answering(t *testing.T, v any) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -34,7 +34,7 @@ func answering(t *testing.T, v any) string {
 	return s.URL
 }
 
-// Each refusal of a daemon ends the command with its exit code, and says why.
+// Each error from a daemon ends the command with the matching exit code and the reason.
 func TestExitCodesOverTheWire(t *testing.T) {
 	for _, x := range []struct {
 		err  error
@@ -55,7 +55,7 @@ func TestExitCodesOverTheWire(t *testing.T) {
 	}
 }
 
-// weir status --check says by its exit code whether all is well.
+// The exit code of weir status --check reports the health.
 func TestExitCodeOfHealth(t *testing.T) {
 	for state, want := range map[string]int{
 		api.HealthOK: exit.OK, api.HealthStarting: exit.Unhealthy, api.HealthDegraded: exit.Unhealthy, api.HealthFailed: exit.Unhealthy, api.HealthStopping: exit.Unhealthy,
@@ -89,7 +89,7 @@ func TestExitCodesAreDocumented(t *testing.T) {
 	}
 }
 
-// With --json an error is a problem as the API answers it, on the standard error; also one of usage.
+// With --json, an error goes to the standard error in the API's problem format. That includes usage errors.
 func TestErrorsAsJSON(t *testing.T) {
 	for command, want := range map[string]api.Problem{
 		"volume show v --json": {Type: "urn:weir:problem:not-found", Status: 404, Detail: "not found: because", Action: "look"},

@@ -25,8 +25,7 @@ func client(t *testing.T, url, secret string) bucket.Client {
 	return c
 }
 
-// TestServer has the client to a real server: what it must do, what it says of wrong keys and of a bucket that is not
-// there, and of a server that goes away and comes back.
+// TestServer runs the client against a real server: the conformance checks, wrong keys, a missing bucket, and a restart of the server.
 func TestServer(t *testing.T) {
 	s := buckettest.StartServer(t)
 	conformance(t, client(t, s.URL(), buckettest.SecretKey))

@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// target accepts one connection and plays a target.
+// target accepts one connection and runs play on it.
 func target(t *testing.T, play func(nc net.Conn, rd *wire.Reader)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -49,7 +49,7 @@ func next(rd *wire.Reader) (wire.Header, error) {
 	return h, rd.Data(nil, h.DataLen())
 }
 
-// answer starts a PDU to the initiator with open window.
+// answer returns the header of a reply that leaves the command window open.
 func answer(op wire.Opcode, to wire.Header) *wire.Header {
 	var h wire.Header
 	h.SetOpcode(op)

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// A plain write is stable only after SYNCHRONIZE CACHE: WCE is set, can be switched off, and then writes go through.
+// With WCE set, a plain write is durable only after SYNCHRONIZE CACHE. With WCE cleared, every write is.
 func TestCachingPage(t *testing.T) {
 	dev := &recorder{Device: disk()}
 	_, a, b := unit(t, dev, scsi.Identity{})
@@ -45,7 +45,7 @@ func TestCachingPage(t *testing.T) {
 	want(t, "an unknown page", do(a, []byte{0x1a, 0, 0x33, 0, 255}, nil), scsi.InvalidFieldInCDB)
 }
 
-// recorder notes the calls that make something stable.
+// recorder records the calls that make data durable.
 type recorder struct {
 	*memory.Device
 	calls []string
@@ -87,7 +87,7 @@ type readOnly struct{ *memory.Device }
 
 func (readOnly) ReadOnly() bool { return true }
 
-// A volume that has grown is told by a unit attention, once, and then has the new capacity.
+// Growth of a volume is reported by one unit attention, after which the new capacity applies.
 func TestGrowth(t *testing.T) {
 	dev := &growing{Device: disk(), size: mib / 2}
 	_, a, _ := unit(t, dev, scsi.Identity{})
@@ -107,7 +107,7 @@ type growing struct {
 
 func (d *growing) Size() int64 { return d.size }
 
-// COMPARE AND WRITE and ORWRITE are one step each against everybody else.
+// COMPARE AND WRITE and ORWRITE are atomic with respect to all other commands.
 func TestAtomicCommands(t *testing.T) {
 	dev := disk()
 	_, a, b := unit(t, dev, scsi.Identity{})
@@ -281,7 +281,7 @@ func TestSenseFormats(t *testing.T) {
 	}
 }
 
-// FuzzCommand: whatever the CDB and its data, a command ends with a status that fits, within its limits.
+// FuzzCommand checks that any CDB with any data ends with a consistent status, and stays within its limits.
 func FuzzCommand(f *testing.F) {
 	for op := range 256 {
 		f.Add(append(cdb16(byte(op), 1, 2), 0, 0), bytes.Repeat([]byte{1}, 64), uint64(0))
