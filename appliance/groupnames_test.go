@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// withDeletedVolume starts a system whose group shop has lost its volume web since the point noon.
+// withDeletedVolume starts a system in which the volume web of group shop was deleted after the point noon.
 func withDeletedVolume(t *testing.T) *System {
 	s, ctx, ok := start(t, api.RoleAll, testConfig(t)), t.Context(), ending(t, nil)
 	ok(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "shop"}))
@@ -23,7 +23,7 @@ func withDeletedVolume(t *testing.T) *System {
 	return s
 }
 
-// atStep returns a report that calls f when a step is first told.
+// atStep returns a progress callback that calls f when a step is first reported.
 func atStep(step string, f func()) func(api.Progress) {
 	return func(p api.Progress) {
 		if p.What == step {
@@ -33,7 +33,7 @@ func atStep(step string, f func()) func(api.Progress) {
 	}
 }
 
-// A revert that fetches a deleted volume does not take the name from one that another group has made meanwhile.
+// A revert that restores a deleted volume does not take its name from a volume that another group has created since.
 func TestRevertLeavesANameThatWasTaken(t *testing.T) {
 	s, ctx := withDeletedVolume(t), t.Context()
 	defer stop(t, s)
@@ -63,7 +63,7 @@ func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	conflict(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
 }
 
-// VOLUME@NAME is one thing also when the volume has moved, and its clones and points are of different groups.
+// VOLUME@NAME stays unambiguous after the volume has moved, when its clones and points belong to different groups.
 func TestCloneHidesNoPointOfAMovedVolume(t *testing.T) {
 	s, ctx, ok, conflict := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil), ending(t, api.ErrConflict)
 	defer stop(t, s)

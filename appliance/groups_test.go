@@ -28,7 +28,7 @@ func withGroups(c config.Config) config.Config {
 	return c
 }
 
-// ending returns a function that fails the test unless the call whose results it is given has ended with want.
+// ending returns a function that takes the results of a call, and fails the test unless its error is want.
 func ending(t *testing.T, want error) func(any, error) {
 	return func(_ any, err error) {
 		t.Helper()
@@ -60,7 +60,7 @@ func awaitDecided(t *testing.T, s *System, name string) {
 	})
 }
 
-// bystander writes to a volume over one connection until end is called, which fails the test if it has noticed anything.
+// bystander writes to a volume over one connection until end is called. end fails the test if the writer was disturbed.
 func bystander(t *testing.T, s *System, group, volume string) (end func()) {
 	host, before := dial(t, s, volume), shownGroup(s, group)
 	var writing daemon.Closers
@@ -86,7 +86,7 @@ func bystander(t *testing.T, s *System, group, volume string) (end func()) {
 	}
 }
 
-// Settings, points, clones, hooks and a revert of one group are not seen in another, nor after a restart.
+// The settings, points, clones, hooks and reverts of one group do not affect another, also after a restart.
 func TestGroupsKeepTheirOwn(t *testing.T) {
 	c, ctx, ok := withGroups(testConfig(t)), t.Context(), ending(t, nil)
 	c.Limit = "800Mbit"
@@ -170,7 +170,7 @@ func TestDecisionsDisturbNoOtherGroup(t *testing.T) {
 	ending(t, api.ErrConflict)(s.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore, From: "gateway/mail"}))
 }
 
-// A damaged group keeps the names of its volumes, and no other from serving; it is restored while they do.
+// A damaged group keeps the names of its volumes reserved. The other groups keep serving, also while it is restored.
 func TestDamagedGroup(t *testing.T) {
 	c, ctx, ok := withGroups(testConfig(t)), t.Context(), ending(t, nil)
 	s := start(t, api.RoleAll, c)
@@ -238,7 +238,7 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 	ok(nil, s.gateway.DeleteGroup(ctx, "shop"))
 	stop(t, s)
 
-	// What a crash leaves of a creation, and of a deletion before and after its folder has gone.
+	// The leftovers of a crash during a creation, and during a deletion before and after the directory is removed.
 	for file, text := range map[string]string{"group-records/new.json": "{}", "group-records/a.json": `{"deleted":{}}`, "groups/a/checkpoint": "",
 		"group-records/b.json": `{"deleted":{"aside":"b.branch-1"}}`} {
 		path := filepath.Join(c.Data, file)
@@ -255,7 +255,7 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 	conflict(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "onemore"}))
 }
 
-// A group that comes with the name of a neighbour's volume, as a restore can bring it, does not take that from its hosts.
+// If a restore brings a volume with the name of another group's volume, the existing volume stays available to its hosts.
 func TestNameStaysWithItsVolume(t *testing.T) {
 	c, ok := withGroups(testConfig(t)), ending(t, nil)
 	s := start(t, api.RoleAll, c)

@@ -159,7 +159,7 @@ func TestMoveIsCutOff(t *testing.T) {
 		t.Fatalf("%+v, %v", v, err)
 	}
 
-	// The new group is lost: hosts get neither an empty volume nor, unasked, an old one.
+	// The new group is lost. Hosts get neither an empty volume nor, without a command, the old copy.
 	asItLeft := bytes.Clone(m.content)
 	m.cutOff("shop", "committing")
 	m.ok(nil, os.RemoveAll(filepath.Join(m.config.Data, "groups", "shop")))

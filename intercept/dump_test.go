@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/todo"
 )
 
-// Dump prints each format of a group's folder, and changes nothing in it.
+// Dump prints each kind of file in a group's directory, and modifies none of them.
 func TestDumpEachFormat(t *testing.T) {
 	dir := t.TempDir()
 	image := filepath.Join(dir, "image")

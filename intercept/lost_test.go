@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestLostFiles removes each file that cannot be rebuilt. What is missing is named, whether the group is opened or, because
-// it does not look like one any more, made; and nothing that is left is touched.
+// TestLostFiles removes each file that cannot be rebuilt. Open, or Create if the checkpoint is missing, must report the damage and
+// leave the remaining files unchanged.
 func TestLostFiles(t *testing.T) {
 	for _, lost := range []string{"checkpoint", "base-*.raw"} {
 		t.Run(lost, func(t *testing.T) {

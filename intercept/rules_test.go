@@ -25,7 +25,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// memGroup is a new group on a file system in memory.
+// memGroup creates a group on an in-memory file system.
 func memGroup(t *testing.T) (*Group, *vfstest.Mem) {
 	t.Helper()
 	m := vfstest.NewMem(testenv.Seed(t))
@@ -75,8 +75,8 @@ func (b *baseWrites) count() int {
 	return b.n
 }
 
-// An epoch that is committed stays out of the base while its old view is in use; and a later epoch's views are right
-// while it is half destaged.
+// A committed epoch is not destaged while its old view is in use. A later epoch's views are correct while the earlier one is
+// partly destaged.
 func TestViewsWhileDestaging(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
@@ -118,7 +118,7 @@ func TestViewsWhileDestaging(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// A segment is not used again while a reader may still read it.
+// A segment is not reused while a reader may still read it.
 func TestSegmentUnderReader(t *testing.T) {
 	g, err := Create(scenarioDir, scenarioOptions(vfstest.NewMem(testenv.Seed(t))))
 	if err != nil {
@@ -206,7 +206,7 @@ func TestMerging(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// What was sent stays frozen over a restart until it is resolved, either way.
+// A sent interval stays frozen across a restart until it is resolved as committed or not.
 func TestSentSurvivesRestart(t *testing.T) {
 	for _, committed := range []bool{false, true} {
 		g, m := memGroup(t)
@@ -391,7 +391,7 @@ func readFile(t *testing.T, m *vfstest.Mem, name string) []byte {
 	return b
 }
 
-// A damaged block that is partly overwritten stays damaged, over a restart too, until all of it is written anew.
+// A damaged block that is partly overwritten stays damaged, also after a restart, until it is completely overwritten.
 func TestDamageIsNotBlessed(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
@@ -422,7 +422,7 @@ func TestDamageIsNotBlessed(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// A folder is open once at a time; one without a group is refused by name, and so is a damaged one.
+// A directory can be opened only once at a time. One that has no group, or a damaged group, is refused with a specific error.
 func TestOpenRefuses(t *testing.T) {
 	g, dir := create(t, testOptions())
 	if _, err := Open(dir, testOptions()); !errors.Is(err, ErrInUse) {
@@ -445,7 +445,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// Arguments that make no sense are refused and change nothing.
+// Invalid arguments are refused and change nothing.
 func TestArguments(t *testing.T) {
 	g, _ := memGroup(t)
 	for _, s := range []VolumeSpec{{}, {Name: "a"}, {Name: "a", Size: 100}, {Name: "a", Size: 4096, BlockSize: 7},
@@ -479,7 +479,7 @@ func TestArguments(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// A group takes as many volumes as it says, and refuses one more by a clear error.
+// A group accepts the maximum number of volumes, and refuses one more with a clear error.
 func TestVolumesMax(t *testing.T) {
 	g, m := memGroup(t)
 	g.SetReplication(false)
@@ -532,8 +532,8 @@ func take(t *testing.T, v View, size int64) []byte {
 	return p
 }
 
-// nextUpTo takes the epoch that ends at end, where the last seal was. One that is taken while the destager is at a layer
-// ends with that layer; it goes back.
+// nextUpTo takes the epoch that ends at end, which is the last seal. An epoch that is taken while the destager is writing a layer
+// ends with that layer, and is requeued.
 func nextUpTo(t *testing.T, g *Group, end ident.Seq) *Epoch {
 	t.Helper()
 	for {
@@ -547,8 +547,8 @@ func nextUpTo(t *testing.T, g *Group, end ident.Seq) *Epoch {
 	}
 }
 
-// When the log runs full before a commit, the host goes on: epochs are destaged, and the last point, the epoch that is
-// out, and a named point on the way stay what they are until they are committed; over a crash too.
+// If the log fills before a commit, epochs are destaged and the host can keep writing. The last committed point, the epoch in flight
+// and a waiting named point keep their content until they are committed, also across a crash.
 func TestOverflow(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 60<<10)
@@ -654,7 +654,7 @@ func TestOverflow(t *testing.T) {
 	}
 }
 
-// syncBuffer takes what is logged.
+// syncBuffer collects log output.
 type syncBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -672,7 +672,7 @@ func (b *syncBuffer) String() string {
 	return b.b.String()
 }
 
-// A full disk is survived: no further segment means back-pressure, and it goes on when there is room again.
+// On a full disk, writes wait because no segment can be created, and continue when there is free space again.
 func TestDiskFull(t *testing.T) {
 	m := vfstest.NewMem(testenv.Seed(t))
 	var lines syncBuffer
@@ -730,7 +730,7 @@ func TestDiskFull(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// Extents cover the range exactly, call nothing a hole that is not, and see holes in layers and base.
+// Extents cover the range exactly, report no data as a hole, and find the holes in layers and in the base.
 func TestExtents(t *testing.T) {
 	g, _ := memGroup(t)
 	g.SetReplication(false)

@@ -13,12 +13,12 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// A scattered layer has so many single blocks, spread evenly over so many steps.
+// A scattered layer has scatteredRuns single blocks, spread evenly over scatteredSteps steps.
 const scatteredRuns, scatteredSteps = 256, 64
 
 func scatteredAt(i int) int64 { return int64(i) * scatteredSteps * destageStep / scatteredRuns }
 
-// scatteredGroup returns a group in whose log one such layer waits, and nobody has flushed.
+// scatteredGroup returns a group with one scattered layer in its log. No host has flushed.
 func scatteredGroup(t *testing.T, m *vfstest.Mem, budget int64) (*Group, *Volume) {
 	t.Helper()
 	g, err := Create(scenarioDir, Options{FS: m, LogBudget: budget, SegmentBytes: 256 << 10, foreground: true, Cached: func(ident.VolumeID) bool { return true }})
@@ -33,10 +33,10 @@ func scatteredGroup(t *testing.T, m *vfstest.Mem, budget int64) (*Group, *Volume
 	return g, v
 }
 
-// kindOf is the suffix of the file of op. A leaf table that was just made is still known by the name that it was made under.
+// kindOf returns the suffix of op's file. A newly created leaf table is still open under its temporary name.
 func kindOf(op vfstest.Op) string { return filepath.Ext(strings.TrimSuffix(op.Path, newSuffix)) }
 
-// How many writes to a base, and to its leaf table, the disk is given at once.
+// Destaging limits how many writes to a base and to its leaf table it submits to the disk at once.
 //
 //weir:race-full-only
 func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
@@ -88,7 +88,7 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 	}
 }
 
-// A write-back that fails may have lost content, of which the next sync says nothing. So the group stops, and the log keeps the layer.
+// A failed write-back may have lost data, and the next sync would not report that. The group therefore fails, and the log keeps the layer.
 //
 //weir:race-full-only
 func TestFailedWritebackLosesNothing(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 const specFile = "../../docs/format-write-log.md"
 
-// The specification says what the code does.
+// The constants and offsets in the specification match the code.
 func TestSpecification(t *testing.T) {
 	got, err := spec.Constants(specFile, "checkpoint.")
 	if err != nil {
@@ -43,7 +43,7 @@ func TestSpecification(t *testing.T) {
 	}
 }
 
-// full is a state with something in every field.
+// full returns a state in which every field is set.
 func full() State {
 	id := ident.VolumeID{UUID: ident.NewUUID()}
 	p := ident.Point{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 9}
@@ -131,7 +131,7 @@ func TestSlots(t *testing.T) {
 	}
 }
 
-// States that make no sense are refused.
+// Decode rejects invalid states.
 func TestDecodeRefuses(t *testing.T) {
 	for name, change := range map[string]func(*State){
 		"segment length": func(s *State) { s.SegmentBytes = 5000 },
@@ -221,7 +221,7 @@ func FuzzDecodeVolume(f *testing.F) {
 	})
 }
 
-// A state that could not be read again does not replace the one that can.
+// Write rejects a state that Open could not read, and keeps the previous one.
 func TestUnreadableStateIsNotWritten(t *testing.T) {
 	fs := vfstest.NewMem(1)
 	s := full()
@@ -243,7 +243,7 @@ func TestUnreadableStateIsNotWritten(t *testing.T) {
 	}
 }
 
-// badSector is a file of which the disk does not give the bytes from at on.
+// badSector is a file whose reads fail from the offset at on.
 type badSector struct {
 	vfs.Reader
 	at int64
@@ -256,7 +256,7 @@ func (f badSector) ReadAt(p []byte, off int64) (int, error) {
 	return f.Reader.ReadAt(p, off)
 }
 
-// TestUnreadableSlot: a slot that can not be read may be the newest one, so the other is not taken for it.
+// An unreadable slot may be the newest one, so the other slot is not used in its place.
 func TestUnreadableSlot(t *testing.T) {
 	state := full()
 	st, err := Create(vfstest.NewMem(1), "/g", &state)

@@ -49,7 +49,7 @@ func newTable(t *testing.T, zeroKnown bool) (*leaf.Table, *vfstest.Mem, vfs.File
 	return table, fs, f
 }
 
-// Entries come back as they were stored; what was never stored is unknown, or zero.
+// Stored entries are read back unchanged. Other entries are unknown or zero, depending on the default.
 func TestTableEntries(t *testing.T) {
 	block := make([]byte, leaf.BlockSize)
 	for i := range block {

@@ -62,7 +62,7 @@ type recovered struct {
 	damaged bool
 }
 
-// recover opens the log on m; the fixture goes on with it.
+// recover opens the log on m and makes it the log of the fixture.
 func (f *fixture) recover(m *vfstest.Mem) ([]recovered, Recovered, error) {
 	f.t.Helper()
 	f.fs = m
@@ -90,7 +90,7 @@ func (f *fixture) mustRecover(m *vfstest.Mem) []recovered {
 	return list
 }
 
-// payload is n bytes that tell which record they are of.
+// payload returns n bytes that identify their record.
 func payload(id byte, n int) []byte { return bytes.Repeat([]byte{id}, n) }
 
 // append logs one write.
@@ -122,7 +122,7 @@ func (f *fixture) sync() {
 	}
 }
 
-// ids are the records in list, without those that are no writes.
+// ids returns the IDs of the write records in list.
 func ids(list []recovered) (s []byte) {
 	for _, r := range list {
 		if r.kind == KindWrite {
@@ -132,7 +132,7 @@ func ids(list []recovered) (s []byte) {
 	return s
 }
 
-// Records of every kind and length come back in order, over segment borders, and their payloads can be read.
+// Records of every kind and length are recovered in order, across segment boundaries, and their payloads can be read.
 func TestAppendAndRecover(t *testing.T) {
 	f := newFixture(t)
 	var want []byte
@@ -192,7 +192,7 @@ func TestReadPayloadParts(t *testing.T) {
 }
 
 // Batches that are in flight together keep their order, share no page, and are acknowledged only when every earlier
-// one is written: a hole below an acknowledged write can not be.
+// one is written, so there can be no hole before an acknowledged write.
 func TestHoleBelowAcknowledged(t *testing.T) {
 	f := newFixture(t)
 	batch := func(id byte) *Batch {
@@ -211,7 +211,7 @@ func TestHoleBelowAcknowledged(t *testing.T) {
 	}
 	acked := make(chan error, 1)
 	go func() { acked <- f.log.Complete(second) }()
-	// The process dies now, with the first one not written: the second one is not there either, and was not promised.
+	// The process dies before the first batch is written. The second is then lost too, but it was never acknowledged.
 	if f.log.Watermark() >= second.Last() {
 		t.Fatal("watermark has passed a hole")
 	}
@@ -252,7 +252,7 @@ func TestHoleEndsLog(t *testing.T) {
 	}
 }
 
-// What a recovery cut off does not come back, neither when the log goes on, nor when the segment is used again.
+// Records that a recovery has cut off do not reappear, whether the log continues or the segment is reused.
 func TestCutOffRecordStaysAway(t *testing.T) {
 	f := newFixture(t)
 	f.mustAppend(1, 5000)
@@ -270,7 +270,7 @@ func TestCutOffRecordStaysAway(t *testing.T) {
 	if got := ids(f.mustRecover(m)); !bytes.Equal(got, []byte{1}) {
 		t.Fatalf("recovered %v", got)
 	}
-	// The disk turns up with the sector after all: records 2 and 3 are whole again, and 4 has the sequence of 2.
+	// The lost sector reappears: records 2 and 3 are intact again, and record 4 has the sequence number of record 2.
 	four := f.mustAppend(4, 3000)
 	if four.Last() != lost.Last() {
 		t.Fatalf("sequence %d, want %d", four.Last(), lost.Last())
@@ -281,7 +281,7 @@ func TestCutOffRecordStaysAway(t *testing.T) {
 	if got := ids(f.mustRecover(m)); !bytes.Equal(got, []byte{1, 4}) {
 		t.Fatalf("recovered %v", got)
 	}
-	// The segment is used again. Its old records lie where new ones may end.
+	// The segment is reused. Its old records lie where new ones may end.
 	five := f.mustAppend(5, 100)
 	f.sync()
 	f.start.Pos, f.start.Seq = five.Records[0].Pos, five.Records[0].Seq
@@ -303,7 +303,7 @@ func TestCutOffRecordStaysAway(t *testing.T) {
 	}
 }
 
-// Records of an earlier use of a segment do not check, even where a recovery looks for exactly their sequence.
+// Records from an earlier use of a segment are invalid, even if they have the sequence number that a recovery expects.
 func TestIncarnation(t *testing.T) {
 	f := newFixture(t)
 	f.mustAppend(1, 2000)
@@ -324,7 +324,7 @@ func TestIncarnation(t *testing.T) {
 	}
 }
 
-// What a recovery has read is durable: a power loss after it takes nothing of it away.
+// Recovered records are durable: they survive a later power loss.
 func TestRecoveredTailIsSynced(t *testing.T) {
 	for range 20 {
 		f := newFixture(t)
@@ -410,7 +410,7 @@ func TestMissingSegment(t *testing.T) {
 	}
 }
 
-// A log of a newer version is refused by name.
+// A log of a newer version is refused with a version error.
 func TestNewerVersion(t *testing.T) {
 	f := newFixture(t)
 	m := f.fs.AfterKill()
@@ -422,7 +422,7 @@ func TestNewerVersion(t *testing.T) {
 	}
 }
 
-// A full log makes writers wait, then fails them; control records still find room; once a segment is freed it goes on.
+// In a full log, writes wait and then fail, while control records still fit. Writes succeed again once a segment is freed.
 func TestFull(t *testing.T) {
 	f := newFixture(t)
 	var id byte
@@ -457,7 +457,7 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// The first failed write or sync latches the log: nothing is acknowledged any more, and who waits is told.
+// The first failed write or sync fails the log: nothing more is acknowledged, and waiting writers get the error.
 func TestFailureLatches(t *testing.T) {
 	for _, op := range []string{"write", "sync"} {
 		f := newFixture(t)
@@ -506,8 +506,8 @@ func TestFailureLatches(t *testing.T) {
 	}
 }
 
-// A sync that failed may have left its pages clean in the cache. The next start reads the disk, so what is not there is
-// not taken for recovered.
+// A failed sync may leave its pages in the cache, marked as clean. The next start reads from the disk, so it does not recover
+// records that never reached it.
 func TestFailedSyncIsReadFromDisk(t *testing.T) {
 	for range 30 {
 		f := newFixture(t)
@@ -531,7 +531,7 @@ func TestFailedSyncIsReadFromDisk(t *testing.T) {
 	}
 }
 
-// One sync serves all who wait.
+// Concurrent waiters share one sync.
 func TestGroupCommit(t *testing.T) {
 	f := newFixture(t)
 	const callers, rounds = 8, 6
@@ -624,7 +624,7 @@ func FuzzDecodeHeader(f *testing.F) {
 	})
 }
 
-// A sync makes durable what it was asked for and all that it calls synced, and leaves later segments alone.
+// A sync makes the requested records durable, and all others that it reports as synced. It does not sync later segments.
 func TestSyncStopsAtItsSegment(t *testing.T) {
 	f := newFixture(t)
 	var batches []*Batch

@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// pattern is content that does not compress and that is found again in a file.
+// pattern returns incompressible content that can be searched for in a file.
 func pattern(seed uint64, n int) []byte {
 	rng := rand.New(rand.NewPCG(seed, 5))
 	p := make([]byte, n)
@@ -126,7 +126,7 @@ func TestDamagedLog(t *testing.T) {
 	reads(t, d, second, 1<<20)
 }
 
-// refused starts a process whose log is damaged in the file name: it must say so and serve nothing.
+// refused starts a daemon whose log is damaged. The daemon must name the file and serve nothing.
 func refused(t *testing.T, ctx context.Context, spec harness.Spec, name string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
@@ -184,7 +184,7 @@ func TestDamagedBase(t *testing.T) {
 	moved(t, ctx, spec.Data, content)
 }
 
-// A host writes to a block that is damaged on the gateway. The standby gets it right, and a revert to the present repairs the gateway (guarantee G9).
+// A host writes to a block that is damaged on the gateway. The standby disk gets the right content, and so does the gateway after a revert (guarantee G9).
 func TestWriteToADamagedBase(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	disk := filepath.Join(t.TempDir(), "standby.raw")
@@ -210,7 +210,7 @@ func TestWriteToADamagedBase(t *testing.T) {
 	sameAsVolume(t, d, "v", disk)
 }
 
-// moved waits until what is in the base of the volume.
+// moved waits until the volume's base contains the bytes in what.
 func moved(t *testing.T, ctx context.Context, data string, what []byte) {
 	t.Helper()
 	bases, err := filepath.Glob(filepath.Join(data, "groups", "*", "base-*.raw"))
@@ -226,7 +226,7 @@ func moved(t *testing.T, ctx context.Context, data string, what []byte) {
 	})
 }
 
-// A damaged byte in the provider's store is found, and does not get onto a disk (guarantee G9).
+// A damaged byte in the provider's store is detected, and is not written to a standby disk (guarantee G9).
 func TestDamagedPack(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "100ms")
