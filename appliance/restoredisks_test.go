@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -84,7 +85,7 @@ func (x *twoGateways) shops() (found []*rpc.GroupStatus) {
 	return found
 }
 
-// A restore whose disks do not fit is refused before it takes the group, whether or not the gateway can see the group's volumes.
+// A restore whose disks or volume names do not fit is refused before it takes the group, whether or not the gateway can see the group's volumes.
 func TestRefusedRestoreChangesNothing(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
 	ok(x.g1.migrations.StartMigration(ctx, "shop", api.MigrationStart{}))
@@ -101,6 +102,10 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 		}
 	}
 	refused("recorded to hold volume db", "web", "db", "db", "web")
+	record := x.g2.groups.Named(api.DefaultGroup).Record // a real volume would cost g2 the right to take a group without a grant
+	ok(nil, record.Change(func(f *group.Record) { f.Volumes = []group.RecordedVolume{{Name: "db"}} }))
+	refused("a gateway has each name once")
+	ok(nil, record.Change(func(f *group.Record) { f.Volumes = nil }))
 	ok(rpc.NewRightsClient(x.node.cluster.Conn).Grant(ctx, &rpc.GrantRequest{Group: x.shops()[0].GetGroup(), Gateway: "g2"}))
 	refused("recorded to hold volume db", "web", "db", "db", "web")
 	refused("no disk is given for volume db", "web", "web")

@@ -34,6 +34,9 @@ type RestoreOptions struct {
 
 	// Images describes the disks of Continue. The provider refuses the takeover if they do not fit the group's volumes.
 	Images []chain.Image
+
+	// NamesInUse lists the volumes of the gateway's other groups. The provider refuses the takeover if the group has one of the names.
+	NamesInUse []string
 }
 
 // The steps that RestoreOptions.Report is called with, as text for display.
@@ -121,7 +124,7 @@ func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) 
 	}
 	session, err := opt.Provider.OpenSession(ctx, SessionRequest{
 		Group: opt.Group, GroupName: opt.GroupName, Gateway: opt.Gateway, GatewayName: opt.GatewayName,
-		Cluster: opt.Cluster, Takeover: true, Replace: true, Holder: holder, Images: opt.Images,
+		Cluster: opt.Cluster, Takeover: true, Replace: true, Holder: holder, Images: opt.Images, NamesInUse: opt.NamesInUse,
 	})
 	if err != nil {
 		return session, intercept.Origin{}, fmt.Errorf("taking the group: %w", err)

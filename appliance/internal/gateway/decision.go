@@ -128,6 +128,18 @@ func (gw *Gateway) CheckRestorable(ctx context.Context, home *group.Home, from i
 	return err
 }
 
+// NamesInUse implements group.Owner. It reads the records, so it includes groups that are closed.
+func (gw *Gateway) NamesInUse(except *group.Home) (names []string) {
+	for _, entry := range gw.groups.All() {
+		for _, v := range entry.Record.Get().Volumes {
+			if entry.Home != except && !v.Gone && !except.Has(v.Name) { // a volume that was moving can be in two records
+				names = append(names, v.Name)
+			}
+		}
+	}
+	return names
+}
+
 // incomingVolumes makes the checks of CheckRestorable on the cached status, and returns the volumes that are new to home. from may
 // be zero.
 func (gw *Gateway) incomingVolumes(home *group.Home, from ident.GroupID) (volumes []group.RecordedVolume, err error) {

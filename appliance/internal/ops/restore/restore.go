@@ -131,6 +131,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	opt := replicate.RestoreOptions{
 		Group: f.From, Provider: takingRemote{remote, &r.taken}, Content: remote,
 		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
+		NamesInUse: r.home.Shared.Owner.NamesInUse(r.home),
 		Report: func(step string, done, total int64) {
 			step = "restoring group " + r.home.Name + ": " + step
 			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})

@@ -2,6 +2,7 @@ package commit
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
@@ -10,10 +11,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// checkImages refuses a restore whose disks do not fit the group's newest point, before it fences the group's gateway. The caller
-// cannot always check that itself, because it may not see the volumes of a group until it owns the group.
-func (s *SessionService) checkImages(group ident.GroupID, r *rpc.OpenSessionRequest) error {
-	if len(r.GetImages()) == 0 {
+// checkRestore refuses a restore that cannot succeed with the volumes of the group's newest point, before it fences the group's
+// gateway. The caller cannot always check that itself, because it may not see the volumes of a group until it owns the group.
+func (s *SessionService) checkRestore(group ident.GroupID, r *rpc.OpenSessionRequest) error {
+	if len(r.GetImages()) == 0 && len(r.GetNamesInUse()) == 0 {
 		return nil
 	}
 	var images []chain.Image
@@ -31,6 +32,15 @@ func (s *SessionService) checkImages(group ident.GroupID, r *rpc.OpenSessionRequ
 	c, err := head.Commit()
 	if err != nil {
 		return fmt.Errorf("head of group %s: %w", group, err)
+	}
+	for _, v := range c.Volumes {
+		if slices.Contains(r.GetNamesInUse(), v.Name) {
+			return fmt.Errorf("%w: the group has a volume %s, and so has another group of the restoring gateway; a gateway has each name once",
+				rpc.ErrBadRequest, v.Name)
+		}
+	}
+	if len(images) == 0 {
+		return nil
 	}
 	if err := chain.MatchImages(c.Volumes, images); err != nil {
 		return fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
