@@ -49,6 +49,7 @@ type SessionRequest struct {
 	Term        uint64          // newest term that the gateway was granted; 0: unknown
 	Apart       bool            // create the group even if the gateway has another of the same name
 	Images      []chain.Image   // if there are any, the session is granted only if they fit the volumes of the head
+	NamesInUse  []string        // the session is refused if a volume of the head has one of these names
 }
 
 // Session holds a granted session term and the state of the group at the provider.
@@ -98,6 +99,7 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 		Holder:      knownBytes(q.Holder),
 		Term:        q.Term,
 		Images:      fromImages(q.Images),
+		NamesInUse:  q.NamesInUse,
 	})
 	if err != nil {
 		return Session{}, err

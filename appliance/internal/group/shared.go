@@ -50,6 +50,7 @@ type Owner interface {
 	Reopen(*Group)
 	Serves(group string) bool
 	CheckRestorable(ctx context.Context, home *Home, from ident.GroupID) error
+	NamesInUse(except *Home) []string // of the volumes of all other groups
 	VolumeAt(config.Disk) string
 }
 

@@ -88,7 +88,7 @@ func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rp
 	if err := s.CheckHistory(cmd, r); err != nil {
 		return meta.Result{}, err
 	}
-	if err := s.checkImages(cmd.Group, r); err != nil {
+	if err := s.checkRestore(cmd.Group, r); err != nil {
 		return meta.Result{}, err
 	}
 	return s.raft.Propose(cmd)
