@@ -321,6 +321,7 @@ type OpenSessionRequest struct {
 	// The disks on which a restore continues: name and size, and the volume that each is recorded to hold, or zeroes. The session is
 	// refused unless they fit the volumes of the head.
 	Images        []*VolumeState `protobuf:"bytes,15,rep,name=images,proto3" json:"images,omitempty"`
+	NamesInUse    []string       `protobuf:"bytes,16,rep,name=names_in_use,json=namesInUse,proto3" json:"names_in_use,omitempty"` // for a restore: the session is refused if a volume of the head has one of these names
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -442,6 +443,13 @@ func (x *OpenSessionRequest) GetTerm() uint64 {
 func (x *OpenSessionRequest) GetImages() []*VolumeState {
 	if x != nil {
 		return x.Images
+	}
+	return nil
+}
+
+func (x *OpenSessionRequest) GetNamesInUse() []string {
+	if x != nil {
+		return x.NamesInUse
 	}
 	return nil
 }
@@ -4422,7 +4430,7 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"state_hash\x18\x05 \x01(\fR\tstateHash\x12-\n" +
 	"\aclasses\x18\x06 \x03(\v2\x13.weir.v1.ClassCountR\aclasses\x12\x18\n" +
-	"\apartial\x18\a \x01(\bR\apartial\"\x99\x03\n" +
+	"\apartial\x18\a \x01(\bR\apartial\"\xbb\x03\n" +
 	"\x12OpenSessionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1d\n" +
 	"\n" +
@@ -4439,7 +4447,9 @@ const file_provider_proto_rawDesc = "" +
 	" \x01(\bR\x05apart\x12\x16\n" +
 	"\x06holder\x18\v \x01(\fR\x06holder\x12\x12\n" +
 	"\x04term\x18\f \x01(\x04R\x04term\x12,\n" +
-	"\x06images\x18\x0f \x03(\v2\x14.weir.v1.VolumeStateR\x06images\"\xd9\x01\n" +
+	"\x06images\x18\x0f \x03(\v2\x14.weir.v1.VolumeStateR\x06images\x12 \n" +
+	"\fnames_in_use\x18\x10 \x03(\tR\n" +
+	"namesInUse\"\xd9\x01\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\"\n" +
