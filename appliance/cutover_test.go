@@ -16,8 +16,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// TestCutoverComparesStates: a point that does not have the state that the gateway computed from its own bytes ends a cutover before
-// its fence.
+// A cutover ends before the fence if the point's state hash differs from the one that the gateway computed.
 func TestCutoverComparesStates(t *testing.T) {
 	conf := testConfig(t)
 	conf.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}
@@ -38,8 +37,8 @@ func TestCutoverComparesStates(t *testing.T) {
 	}
 }
 
-// TestHostsWaitForLittle cuts a group over while a host writes faster than the link takes: what had waited comes over while the host
-// goes on, slowed down, and a small part of it is left when writes begin to wait.
+// TestHostsWaitForLittle cuts a group over while a host writes faster than the link can send. The backlog is sent while the host is
+// throttled, so that only a small part of it remains when writes are held.
 func TestHostsWaitForLittle(t *testing.T) {
 	conf := testConfig(t)
 	conf.Volumes = []config.Volume{{Name: "v", Size: 64 << 20, BlockSize: 4096}}
@@ -50,7 +49,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 	group := s.main().Path
 	noise := make([]byte, 1<<20)
 	seed := rand.NewChaCha8([32]byte{1})
-	write := func(off int64) error { // other bytes each time
+	write := func(off int64) error { // writes different data each time
 		_, _ = seed.Read(noise) // never fails
 		v, err := s.main().Volume("v")
 		if err != nil {
@@ -83,7 +82,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 		for off := int64(0); write(off) == nil; off = (off + int64(len(noise))) % (64 << 20) {
 		}
 	}()
-	defer func() { <-ended }() // it is refused behind the fence
+	defer func() { <-ended }() // the writer fails after the fence
 	var left int64
 	m, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
 		if p.What == string(migrate.Hold) {
@@ -100,7 +99,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 	}
 }
 
-// TestFailedResumeIsTold: a cutover that could not give the source back to its applications does not say that it goes on.
+// If the resume hook fails, the error must not claim that the source's applications are running.
 func TestFailedResumeIsTold(t *testing.T) {
 	s, _, _ := withStandbyDisk(t)
 	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {

@@ -49,9 +49,9 @@ func (s *site) startGateway(t *testing.T, ctx context.Context, name string, flag
 	return start(t, ctx, s.spec(name, append(args, flags...)))
 }
 
-// TestInstantCutover moves a volume under a writer that never stops to a clone at the provider, which is written to before
-// its disk is filled. An attempt that can not serve leaves nothing behind. In the end QEMU goes over to the plain disk while
-// writes go on, and the clone is removed.
+// TestInstantCutover cuts a volume over to a clone at the provider while a host keeps writing. The clone is written to before its
+// disk is filled. An attempt that cannot serve the clone leaves nothing behind. Finally QEMU switches to the plain disk during
+// writes, and the clone is deleted.
 func TestInstantCutover(t *testing.T) {
 	testenv.Need(t, "qemu-io", "qemu-system-x86_64")
 	ctx := testContext(t, 4*time.Minute)
@@ -91,7 +91,7 @@ func TestInstantCutover(t *testing.T) {
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	const mark = 200 << 20 // behind what the writer reaches
+	const mark = 200 << 20 // beyond the blocks that the writer reaches
 	hook(t, d, "start", fmt.Sprintf(`test "$WEIR_DISKS" = '%s' && exec qemu-io -f raw -c 'write -P 0x5a %d 4k' -c flush "${WEIR_NBD#v=}"`, place, mark))
 	var m api.Migration
 	if err := json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "cutover", "--json")), &m); err != nil {
@@ -127,7 +127,7 @@ func marked(t *testing.T, disk string, off int64, want byte) {
 	}
 }
 
-// pivot has QEMU, whose disk is the clone, go over to the plain disk while it is written to.
+// pivot makes QEMU switch from the clone to the plain disk during writes.
 func pivot(t *testing.T, ctx context.Context, s *site, m api.Migration, disk string, acked uint64) {
 	t.Helper()
 	dir := t.TempDir()
@@ -202,7 +202,7 @@ func pivot(t *testing.T, ctx context.Context, s *site, m api.Migration, disk str
 	}
 }
 
-// holdsSome checks the blocks that the writer at the source was told are written.
+// holdsSome checks the blocks whose writes the source has acknowledged.
 func holdsSome(t *testing.T, disk string, acked uint64) {
 	t.Helper()
 	f, err := os.Open(disk)

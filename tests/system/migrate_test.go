@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestCutover moves a volume away under a writer that never stops: a hook that fails undoes everything, one that fails
-// behind the point of no return is repeated, and every write that was acknowledged is on the disk.
+// TestCutover cuts a volume over while a host keeps writing. A hook that fails before the point of no return rolls the cutover back,
+// one that fails after it is run again, and the disk ends up with every acknowledged write.
 func TestCutover(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	disk := filepath.Join(t.TempDir(), "disk.img")
@@ -75,8 +75,8 @@ func TestCutover(t *testing.T) {
 	refusesWrites(t, d)
 }
 
-// TestMoveIsForetold moves a volume over a slow link: first it is not known how long that takes, then there is a range, and in the end
-// one for the cutover.
+// TestMoveIsForetold migrates a volume over a slow link. The estimate is unknown at first, then a range for the first sync, and
+// finally a range for the cutover.
 //
 //weir:full-only
 func TestMoveIsForetold(t *testing.T) {
@@ -130,8 +130,8 @@ func TestMoveIsForetold(t *testing.T) {
 	t.Logf("%q, then %s for the cutover, in which writes waited %.2f s", seen, before, m.Downtime)
 }
 
-// TestCutoverIsTakenBack loses the destination behind the point of no return: the operator takes the group back, and the
-// source works again with everything that it had acknowledged.
+// TestCutoverIsTakenBack loses the destination after the point of no return. The operator takes the group back, and the source
+// resumes with every acknowledged write.
 func TestCutoverIsTakenBack(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:256M", "--epoch", "200ms", "--disk", "v:raw:"+filepath.Join(t.TempDir(), "disk.img")))
@@ -184,7 +184,7 @@ func cutoverFails(t *testing.T, ctx context.Context, d *harness.Daemon) string {
 
 // writer writes block after block, each holding its number, one at a time, until a write fails.
 type writer struct {
-	acked chan uint64 // the newest, for who asks
+	acked chan uint64 // offers the newest acknowledged number
 	last  chan uint64
 }
 

@@ -51,7 +51,7 @@ func (p *pair) start(t *testing.T, ctx context.Context, name string, flags ...st
 	return p.gateways[name]
 }
 
-// declined runs a command that has to fail with an exit code, and returns what it says.
+// declined runs a command that must fail with the given exit code, and returns its output.
 func declined(t *testing.T, ctx context.Context, d *harness.Daemon, code int, args ...string) string {
 	t.Helper()
 	out, err := harness.Run(ctx, append(append([]string{weirBinary}, args...), "--admin", d.Addresses.Admin)...)
@@ -110,9 +110,9 @@ func work(t *testing.T, ctx context.Context, h *stamp.History, d *harness.Daemon
 	return stamp.Workload{Seed: seed, InFlight: 4, Blocks: crashVolumeBytes / stamp.BlockSize, OpsMax: ops}.Run(ctx, h, devs, numbers)
 }
 
-// TestTakeover stops a gateway in the middle of its work and gives its group to a second one. When the first wakes up it
-// stops acknowledging writes, keeps what it never sent, and can be filled from the second. Then each side is made the
-// right one in turn, and a gateway loses its folder (guarantees G3 and G5).
+// TestTakeover pauses a busy gateway and gives its group to a second one. When the first resumes, it stops acknowledging writes,
+// keeps its unsent data, and can be restored from the second. Then each gateway's content is made authoritative in turn, and one
+// gateway loses its data directory (guarantees G3 and G5).
 func TestTakeover(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute)
@@ -214,7 +214,7 @@ func TestTakeover(t *testing.T) {
 	lap("a gateway without its folder")
 }
 
-// restart ends a gateway as an administrator does and starts it again.
+// restart shuts a gateway down cleanly and starts it again.
 func (p *pair) restart(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	if err := p.gateways[name].Stop(); err != nil {
@@ -228,8 +228,8 @@ func (p *pair) restart(t *testing.T, ctx context.Context, name string) {
 	p.gateways[name] = next
 }
 
-// loseFolder removes the data folder of the gateway that holds the group. A new one of its name must not begin a group
-// of its own.
+// loseFolder removes the data directory of the gateway that owns the group. A new gateway with the same name must not create a
+// new group.
 func (p *pair) loseFolder(t *testing.T, ctx context.Context, h *stamp.History) {
 	t.Helper()
 	d := p.gateways["gw2"]
@@ -255,7 +255,7 @@ func (p *pair) loseFolder(t *testing.T, ctx context.Context, h *stamp.History) {
 	waitDisks(t, ctx, d, "a")
 }
 
-// stopped returns nil when a process stands still after SIGSTOP (proc(5), state T).
+// stopped returns nil once a process has stopped after SIGSTOP (proc(5), state T).
 func stopped(pid int) error {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

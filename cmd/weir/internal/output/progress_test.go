@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// TestCounting: what is read passes unchanged and is counted on the bar; without a terminal nothing is written.
+// A bar counts the bytes that are read without changing them. Without a terminal, it prints nothing.
 func TestCounting(t *testing.T) {
 	content := strings.Repeat("x", 300_000)
 	var out bytes.Buffer
@@ -26,7 +26,7 @@ func TestCounting(t *testing.T) {
 	}
 }
 
-// TestBarOfUnknownLength: work whose length nobody knows is counted all the same, and the next work has a bar of its own.
+// Work of unknown length is still counted, and the next step gets a new bar.
 func TestBarOfUnknownLength(t *testing.T) {
 	var out bytes.Buffer
 	b := &Bar{out: &out}

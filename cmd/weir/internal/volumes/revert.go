@@ -28,7 +28,8 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 		Use: "revert VOLUME@POINT", Short: "Bring a volume, or the whole group, back to a point or a time", Args: cobra.MinimumNArgs(1),
 		Long: lookup.PointHelp + "\n\n" +
 			"Hosts must have detached the volume. Its present state is kept as a snapshot for 30 days, later points stay, and standby disks follow.\n" +
-			"Keeping the present state means sending all unsent writes first. After a ransomware attack, skip that with --discard-unsent.",
+			"Keeping the present state means sending all unsent writes first. After a ransomware attack, skip that with --discard-unsent.\n" +
+			"The whole group then makes no recovery points until the revert has fetched and written its data.",
 		Example: "  weir volume revert web@14:00 --dry-run\n  weir volume revert \"web@10 minutes ago\"\n  weir volume revert db@before-upgrade --all-volumes",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Revert, error) {
 			what := strings.Join(args, " ") // allows an unquoted time such as web@10 minutes ago
