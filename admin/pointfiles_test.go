@@ -38,7 +38,7 @@ func TestPointFiles(t *testing.T) {
 	}
 }
 
-// A file is handed out as one to be kept, under its own name, and in parts.
+// A file is sent as an attachment under its own name, and can be read in ranges.
 func TestPointFileAnswer(t *testing.T) {
 	_, h := start(t, newFake(), true)
 	for query, want := range map[string]string{"": "/home/<b>.html", "&off=6": "<b>.html", "&off=6&len=3": "<b>", "&off=99": ""} {

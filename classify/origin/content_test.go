@@ -97,7 +97,7 @@ func checkReads(t *testing.T, files *Files, p string, e fstest.Entry) {
 	}
 }
 
-// What is not the content of a file is refused, not given out.
+// Content refuses a file whose blocks may not be its true content.
 func TestUnreadable(t *testing.T) {
 	for _, c := range []struct {
 		ino  fs.Inode
@@ -116,7 +116,7 @@ func TestUnreadable(t *testing.T) {
 	}
 }
 
-// What was never written is zeroes, whatever lies there.
+// Unwritten ranges read as zeroes, regardless of the data on disk.
 func TestUnwrittenEnd(t *testing.T) {
 	c := &Content{ino: &fs.Inode{Size: 10, Unwritten: 4}, view: ones{}, runs: []fs.Run{{File: 0, Off: 100, Len: 4}, {File: 5, Off: 200, Len: 5}}}
 	b := make([]byte, 10)

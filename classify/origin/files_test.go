@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// counted counts the bytes that are read of a view.
+// counted counts the bytes read from a view.
 type counted struct {
 	fs.View
 	bytes int64
@@ -19,7 +19,7 @@ func (c *counted) ReadAt(p []byte, off int64) error {
 	return c.View.ReadAt(p, off)
 }
 
-// TestFilesReadTheWayOnly finds a file among few others and among many: it costs the same. Reading all of them does not.
+// TestFilesReadTheWayOnly checks that the cost of finding a file does not depend on the number of other files.
 func TestFilesReadTheWayOnly(t *testing.T) {
 	const size = 32 << 20
 	cost := func(others int) (find, all int64) {

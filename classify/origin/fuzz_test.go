@@ -21,7 +21,7 @@ type damaged struct {
 	total int64
 }
 
-// patch is six bytes: four for where in the structures, two for what to store there.
+// A patch has a four-byte offset into the structures, and two bytes to store there.
 const patchBytes = 6
 
 func (d *damaged) patched(patches []byte) memView {
@@ -42,7 +42,7 @@ func (d *damaged) patched(patches []byte) memView {
 	return out
 }
 
-// FuzzRead damages the structures of real file systems: Read must neither panic nor fail nor run away.
+// FuzzRead damages the structures of real file systems: Read must not panic, fail or loop.
 func FuzzRead(f *testing.F) {
 	var images []*damaged
 	for _, m := range []made{
@@ -113,7 +113,7 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// checkUnused holds what an import would discard to the volume.
+// checkUnused checks that the ranges which an import would discard lie within the volume.
 func checkUnused(t *testing.T, view memView) {
 	found, err := layout.Find(view, int64(len(view)), false, nil)
 	if err != nil {

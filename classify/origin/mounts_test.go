@@ -29,7 +29,7 @@ func withFiles(t *testing.T, size int64, label, uuid string, files map[string]st
 	return image
 }
 
-// partitioned puts images behind a partition table of the old kind.
+// partitioned puts images behind an MBR partition table.
 func partitioned(t *testing.T, images ...string) (fs.View, int64) {
 	t.Helper()
 	const start, size = 1 << 20, 32 << 20
@@ -78,7 +78,7 @@ func listed(t *testing.T, files *Files, dir string) map[string]string {
 	return out
 }
 
-// pathOf is where a path leads, by both ways to find files; "" if to nothing.
+// pathOf resolves a path with both Files and Tree, and returns "" if it does not exist.
 func pathOf(t *testing.T, files *Files, tree *Tree, p string) string {
 	t.Helper()
 	f, err := files.Find(t.Context(), p)
@@ -100,8 +100,8 @@ func pathOf(t *testing.T, files *Files, tree *Tree, p string) string {
 
 const uuidOfRoot, uuidOfHome, uuidOfData = "11111111-2222-3333-4444-555555555555", "aaaaaaaa-2222-3333-4444-555555555555", "bbbbbbbb-2222-3333-4444-555555555555"
 
-// TestPathsOfTheMachine has a disk with one partition, and one with several that its own table of mounts puts together: files have the paths
-// that they have on the machine, and are found by those with the partition's number too.
+// TestPathsOfTheMachine checks that files have the same paths as on the machine, on a disk with one partition and on one whose fstab
+// mounts several. Paths that start with the partition's number work too.
 func TestPathsOfTheMachine(t *testing.T) {
 	const size = 32 << 20
 	alone, tree := ofPartitions(t, withFiles(t, size, "", uuidOfRoot, map[string]string{"etc/hostname": "web"}))

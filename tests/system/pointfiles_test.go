@@ -14,8 +14,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A file of an ext4 that a host has written is listed and copied out of a point, byte by byte, after it was overwritten on
-// the volume.
+// Files on a host's ext4 are listed and restored from a point after they were overwritten on the volume.
 func TestPointFiles(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "tar")
 	ctx := testContext(t, 3*time.Minute)
@@ -74,7 +73,7 @@ func TestPointFiles(t *testing.T) {
 	weir(t, ctx, d, "snapshot", "delete", "v@before") // no pin is left
 }
 
-// writeAll writes what is too large for one request.
+// writeAll writes data that is too large for one request.
 func writeAll(t *testing.T, d *harness.Daemon, p []byte, off int64) {
 	t.Helper()
 	const step = 4 << 20

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// patched is a view in which some bytes are others.
+// patched is a view with some bytes replaced.
 type patched struct {
 	fs.View
 	at    int64
@@ -29,7 +29,7 @@ func (p patched) ReadAt(b []byte, off int64) error {
 	return err
 }
 
-// TestUnknownFeatures sets each feature bit that changes where files are: a file system with one that is not understood is not known.
+// TestUnknownFeatures sets each feature bit that changes where files are: a file system with an unknown one must not be opened.
 func TestUnknownFeatures(t *testing.T) {
 	for _, c := range []struct {
 		kind, debian, tool string
@@ -66,8 +66,7 @@ func TestUnknownFeatures(t *testing.T) {
 	}
 }
 
-// TestJournalThatIsNotReplayed has file systems whose newest content is where it can not be read: in fast commits, in a journal or a log on
-// another device. It is told.
+// TestJournalThatIsNotReplayed checks that fast commits, and a journal or log on another device, are reported as not replayed.
 func TestJournalThatIsNotReplayed(t *testing.T) {
 	const size = 320 << 20
 	why := func(t *testing.T, v fs.View) string {

@@ -61,7 +61,7 @@ type ring struct {
 	tail  uint64
 }
 
-// add writes a record with a payload as it is before the numbers of the rounds are put in.
+// add writes a record and stamps its payload with the cycle number.
 func (r *ring) add(payload []byte, ops uint32) {
 	be := binary.BigEndian
 	payload = append([]byte(nil), payload...)
@@ -149,7 +149,7 @@ func replayed(t testing.TB, m memory) (fs.View, int) {
 	return v, told.Blocks
 }
 
-// TestReplay follows small logs: over the end of the ring, torn, cancelled, in pieces.
+// TestReplay replays small logs that wrap around, are torn, cancel a buffer or split an item.
 func TestReplay(t *testing.T) {
 	const block = 40 * 8 // sector of the block that changes
 	change := func(pieces ...int) func(*ring) {
@@ -226,7 +226,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestReplayIsBounded has one transaction that lays more over a large file system than there is memory for.
+// TestReplayIsBounded replays one transaction that exceeds the overlay's memory limit.
 func TestReplayIsBounded(t *testing.T) {
 	const blocks = 1 << 22
 	m, be, le := small(), binary.BigEndian, binary.LittleEndian
@@ -257,7 +257,7 @@ func TestReplayIsBounded(t *testing.T) {
 	}
 }
 
-// TestReplayReadsNoMoreThan has three changes of 4 KiB, and may read none to three times that.
+// TestReplayReadsNoMoreThan replays three changes of 4 KiB with read budgets from 0 to 12 KiB.
 func TestReplayReadsNoMoreThan(t *testing.T) {
 	m := small()
 	f, err := Open(m, int64(len(m)))
@@ -276,7 +276,7 @@ func TestReplayReadsNoMoreThan(t *testing.T) {
 	}
 }
 
-// TestDamagedTransaction has a transaction whose header goes on and on.
+// TestDamagedTransaction checks that an endless transaction header is not accumulated.
 func TestDamagedTransaction(t *testing.T) {
 	x := &transaction{}
 	for range 10_000 {
@@ -287,7 +287,7 @@ func TestDamagedTransaction(t *testing.T) {
 	}
 }
 
-// FuzzReplayed replays records whose headers are right and whose content is anything.
+// FuzzReplayed replays records with valid headers and arbitrary payloads.
 func FuzzReplayed(f *testing.F) {
 	for _, x := range [][][]byte{bufferItem(320, 0, 1, 2, 5), bufferItem(320, bufferCancelled), {
 		append(binary.LittleEndian.AppendUint16([]byte{0x3b, 0x12}, 3), make([]byte, 52)...), inodeCore(), make([]byte, 32)}, {
@@ -316,7 +316,7 @@ func FuzzReplayed(f *testing.F) {
 	})
 }
 
-// inodeCore is one in the log.
+// inodeCore returns an inode core in the format of the log.
 func inodeCore() []byte {
 	b := make([]byte, coreBytes)
 	copy(b, "NI")

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// TestNamesOfHostsSteerNothing: a host's file is one line of a list, whatever it is called.
+// A file name with control characters is printed as one line, and cannot control the terminal.
 func TestNamesOfHostsSteerNothing(t *testing.T) {
 	var out bytes.Buffer
 	c := &cobra.Command{}
