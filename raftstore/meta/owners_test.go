@@ -75,7 +75,8 @@ func TestCutoverLeavesTheGroup(t *testing.T) {
 	}
 }
 
-// TestRightsLast: holders and revoked keys outlive snapshots and recoveries, and holders are in no snapshot before they are agreed on.
+// TestRightsLast checks that former owners and revoked keys survive snapshots and recoveries, and that a snapshot has no owners
+// before the nodes have agreed on them.
 func TestRightsLast(t *testing.T) {
 	h := newHandedAround(t)
 	h.take("b", 2, "")

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestAuthorityInPart: a first start that was cut off while it made the authority is made good by the next one. Later, a file of the
-// authority that is missing is named, and the other one stays.
+// TestAuthorityInPart checks that the next start completes a CA whose creation was interrupted. If a file of the CA is lost later,
+// the start fails and leaves the other file unchanged.
 func TestAuthorityInPart(t *testing.T) {
 	dir := t.TempDir()
 	key, cert := filepath.Join(dir, "ca", "ca.key"), filepath.Join(dir, "ca", "ca.crt")

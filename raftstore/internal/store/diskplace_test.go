@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// TestDiskPlaceIsTheMachinesToJudge: a file that the machine has another use for is not touched, whoever names it.
+// TestDiskPlaceIsTheMachinesToJudge checks that a node refuses a path that it uses for something else.
 func TestDiskPlaceIsTheMachinesToJudge(t *testing.T) {
 	own, free := filepath.Join(t.TempDir(), "own"), filepath.Join(t.TempDir(), "free")
 	errOwn := errors.New("it is in use")
