@@ -192,7 +192,7 @@ func (b batch) execute(ctx context.Context) ([]api.Failover, error) {
 	case err == nil:
 		return b.plans(), nil
 	case len(done) > 0:
-		return nil, fmt.Errorf("%w\nthe failover of %s is complete", err, done.names())
+		return nil, fmt.Errorf("%w\nthe failover of %s is complete; repeat the command for only those groups to list their disks", err, done.names())
 	default:
 		return nil, err
 	}

@@ -202,11 +202,18 @@ func (s standbySite) released(g *rpc.GroupStatus) (rec released, err error) {
 	return rec, err
 }
 
+// givenUp reports whether an operator has removed the group from its gateway. A group that the gateway has lost with its data
+// directory is also reported as retired, but still needs its failover.
+func givenUp(g *rpc.GroupStatus) bool {
+	policy := g.GetContact().GetPolicy()
+	return policy.GetRetired() && policy.GetStandby() == api.StandbyNone
+}
+
 // plan returns the state of a group's failover and the disks that it uses.
 func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failover, error) {
 	out := api.Failover{Name: describe.GroupName(g), ID: describe.UUID(g.GetGroup()), Gateway: g.GetGatewayName(), State: api.FailoverStandby,
 		Contact: cmp.Or(g.GetContact().GetState(), string(contact.Unknown)), Point: describe.RPCPoint(g.GetHead()), Disks: []api.Disk{},
-		Loss: s.loss(g), Retired: g.GetContact().GetPolicy().GetRetired()}
+		Loss: s.loss(g), Retired: givenUp(g)}
 	if t := g.GetHeadTime(); t != 0 {
 		out.Point.Time = time.Unix(0, t)
 		out.Age = max(s.now.Sub(out.Point.Time).Seconds(), 0)
