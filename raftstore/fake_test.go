@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// fakeCopies takes points in without decoding them: a point is verified once all of its packs are here.
+// fakeCopies ingests points without decoding them. A point counts as verified once all its packs are stored.
 type fakeCopies struct {
 	n      *Node
 	ctx    context.Context
@@ -30,7 +30,7 @@ type fakeCopies struct {
 	wake  chan struct{}
 }
 
-// fakeDisk is what fakeCopies would find again after a restart.
+// fakeDisk is the state of fakeCopies that survives a restart.
 type fakeDisk struct {
 	mu       sync.Mutex
 	verified map[ident.GroupID]ident.Point
@@ -93,7 +93,7 @@ func (f *fakeCopies) take(e replica.Entry) {
 	f.verified[e.Commit.Group], f.numbers[e.Commit.Group] = e.Commit.Point(), e.Number
 }
 
-// released reports whether a point has no wire packs any more: a node would copy it from another.
+// released reports whether a point no longer has wire packs, so that a node must copy it from another node.
 func (f *fakeCopies) released(e replica.Entry) bool {
 	g, _ := consensus.Try(f.n.raft, func(s *meta.State) (meta.Group, error) { return s.Group(e.Commit.Group) })
 	return e.Number <= g.Released
@@ -163,7 +163,7 @@ func (f *fakeCopies) Close() error {
 	return nil
 }
 
-// fakeReader is a volume of which every byte is 7.
+// fakeReader is a volume in which every byte is 7.
 type fakeReader struct{}
 
 func (fakeReader) ReadAt(_ ident.VolumeID, p []byte, _ int64) error {

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// gated holds up its node when the agreed list of disks changes: as long as the gate is shut, the node applies nothing.
+// gated blocks its node at the next change of the standby disks. The node applies no Raft entries while the gate is closed.
 type gated struct {
 	store.Copies
 	mu   sync.Mutex
@@ -34,7 +34,7 @@ func (g *gated) SetDisks(specs []replica.DiskSpec) {
 	g.Copies.SetDisks(specs)
 }
 
-// shut shuts the gate and returns what opens it again.
+// shut closes the gate and returns a function that opens it.
 func (g *gated) shut() (open func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -48,7 +48,7 @@ func (g *gated) shut() (open func()) {
 	})
 }
 
-// startGated starts a cluster of nodes that take points in really, each with a gate.
+// startGated starts a cluster of nodes with real stores, each with a gate.
 func startGated(t *testing.T, nodes int) (*testCluster, map[string]*gated) {
 	c, gates := newTestCluster(t), make(map[string]*gated)
 	c.real = true
@@ -67,8 +67,8 @@ func startGated(t *testing.T, nodes int) (*testCluster, map[string]*gated) {
 	return c, gates
 }
 
-// TestDiskOfLaggingNode adds a disk of a node that does not apply what is agreed. Waiting for disks includes it all the
-// same, and it is listed.
+// TestDiskOfLaggingNode adds a standby disk on a node that is behind in applying the Raft log. The disk must still be listed and
+// waited for.
 func TestDiskOfLaggingNode(t *testing.T) {
 	c, gates := startGated(t, 3)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
@@ -94,8 +94,8 @@ func TestDiskOfLaggingNode(t *testing.T) {
 	lagging := c.follower()
 	open := gates[lagging].shut()
 	defer func() { open() }()
-	add(c.leader(), "first") // the lagging node is held up by this one
-	add(lagging, "second")   // and does not get to this one
+	add(c.leader(), "first") // blocks the lagging node
+	add(lagging, "second")   // which therefore does not apply this one
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := wait(ctx); !errors.Is(err, context.DeadlineExceeded) {

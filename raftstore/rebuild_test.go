@@ -44,7 +44,7 @@ func TestRebuildIndex(t *testing.T) {
 	}
 }
 
-// damageIndex cuts off what tells the database which files it has.
+// damageIndex truncates the manifest, which lists the files of the index database.
 func damageIndex(t *testing.T, dir string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "MANIFEST-*"))

@@ -36,7 +36,7 @@ func FuzzMap(f *testing.F) {
 	})
 }
 
-// FuzzRecords gives the decoder records whose checksums are right.
+// FuzzRecords gives the decoder records with valid checksums.
 func FuzzRecords(f *testing.F) {
 	f.Add(byte(recordRuns), uint64(3), []byte{0, 4, 2, 1}, byte(recordZero), uint64(9), []byte{1, 0, 0, 0, 0, 0, 0, 0})
 	f.Add(byte(recordData), uint64(1), []byte{1, 2, 3, 4}, byte(recordCommit), uint64(80), []byte{})
@@ -70,7 +70,7 @@ func FuzzSpec(f *testing.F) {
 	})
 }
 
-// TestMapDamage flips every bit group of a map that was made durable: what is not noticed changes nothing.
+// TestMapDamage flips bits throughout a synced map. Each flip must be detected or have no effect.
 func TestMapDamage(t *testing.T) {
 	h := header{clone: cloneID, volume: volumeID, incarnation: ident.UUID{3}, size: size}
 	b := appendCheckpoint(h.encode(), h.seed(), blocksOf(1, 2, 3, 9))

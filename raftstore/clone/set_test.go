@@ -20,12 +20,12 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// pins is a cluster that keeps pins, and can be away.
+// pins is a fake cluster that stores pins and can be made unreachable.
 type pins struct {
 	mu   sync.Mutex
 	have map[ident.UUID]ident.Point
 	away error
-	lost error // of a Pin that was done, and whose answer did not come
+	lost error // returned by a Pin that succeeded, to simulate a lost reply
 	seen int   // calls of Pinned
 }
 
@@ -66,7 +66,7 @@ func (p *pins) count() int {
 	return len(p.have)
 }
 
-// await waits until the cluster has so many pins.
+// await waits until the cluster has the given number of pins.
 func (p *pins) await(t *testing.T, n int) {
 	t.Helper()
 	testenv.Eventually(t, "the pins are reconciled", func() error {
@@ -116,7 +116,7 @@ func contentOf(t *testing.T, d target.Device) []byte {
 	return b
 }
 
-// TestSeveralClones: clones of one point do not see each other's writes, survive restarts, and leave nothing after.
+// TestSeveralClones checks that clones of one point are isolated, survive restarts, and leave no files or pins when deleted.
 func TestSeveralClones(t *testing.T) {
 	folder, p, base := filepath.Join(t.TempDir(), "clones"), newPins(), newMemory(1, size)
 	s := mustOpen(t, vfs.OS{}, folder, p, base)
@@ -223,7 +223,7 @@ func TestRefusals(t *testing.T) {
 	p.await(t, 0)
 }
 
-// TestPinWithoutAnswer: a point that was pinned for a clone that is not made, since nobody heard of the pin, is let go.
+// TestPinWithoutAnswer checks that a pin is released if its reply was lost and the clone was therefore not created.
 func TestPinWithoutAnswer(t *testing.T) {
 	p := newPins()
 	s := mustOpen(t, vfstest.NewMem(1), dir, p, newMemory(8, size))
@@ -246,8 +246,8 @@ func TestPinWithoutAnswer(t *testing.T) {
 	p.await(t, 1)
 }
 
-// TestSetPowerLoss cuts the power at every k-th operation of making and deleting clones: each is there whole or not at
-// all, and pins and files are those of the clones that are there.
+// TestSetPowerLoss cuts the power at every k-th operation while clones are created and deleted. Each clone must be complete
+// or absent, and only existing clones may have pins and files.
 func TestSetPowerLoss(t *testing.T) {
 	for k := 1; ; k++ {
 		fs, p, base := vfstest.NewMem(uint64(k)), newPins(), newMemory(1, size)
@@ -265,7 +265,7 @@ func TestSetPowerLoss(t *testing.T) {
 				t.Fatalf("crash at %d: clone %s is gone, or not served: %v", k, name, c)
 			}
 		}
-		files := 1 // the folder's identity
+		files := 1 // the directory's identity file
 		for _, c := range s.List() {
 			if c.Err() != nil {
 				t.Fatalf("crash at %d: clone %s: %v", k, c.Spec().Name, c.Err())
@@ -284,7 +284,7 @@ func TestSetPowerLoss(t *testing.T) {
 	}
 }
 
-// work makes and deletes clones until something fails. A deletion that failed may be done or not.
+// work creates and deletes clones until an operation fails. A failed deletion may still have taken effect.
 func work(t *testing.T, fs vfs.FS, p *pins, base *memory) (made, deleted map[string]bool, err error) {
 	made, deleted = map[string]bool{}, map[string]bool{}
 	s, err := openSet(t, fs, dir, p, base)
@@ -308,8 +308,8 @@ func work(t *testing.T, fs vfs.FS, p *pins, base *memory) (made, deleted map[str
 	return made, deleted, nil
 }
 
-// TestFill copies a point into a clone that is written to meanwhile; in the end its file is a plain disk, the pin is
-// gone, and the base is not read any more.
+// TestFill copies a point into a clone during concurrent writes. Afterwards, its file is a plain disk image, the pin is
+// released, and the base is no longer read.
 func TestFill(t *testing.T) {
 	place := filepath.Join(t.TempDir(), "disk.img")
 	folder, p, base := filepath.Join(t.TempDir(), "clones"), newPins(), newMemory(5, size)
@@ -365,7 +365,7 @@ func TestFill(t *testing.T) {
 	}
 }
 
-// TestDamagedClone is listed with its error, keeps its pin, and can be deleted.
+// TestDamagedClone checks that a damaged clone is listed with its error, keeps its pin, and can be deleted.
 func TestDamagedClone(t *testing.T) {
 	folder, p, base := filepath.Join(t.TempDir(), "clones"), newPins(), newMemory(1, size)
 	s := mustOpen(t, vfs.OS{}, folder, p, base)
@@ -403,8 +403,8 @@ func TestDamagedClone(t *testing.T) {
 	p.await(t, 0)
 }
 
-// TestFolderIsNotMounted opens the set on an empty folder, as when the disk with the clones is not mounted: their points
-// stay pinned, also over restarts, clones made there come and go, and the real folder releases what it has to.
+// TestFolderIsNotMounted opens the set on an empty directory, as when the disk with the clones is not mounted. Their points
+// must stay pinned across restarts and while other clones are created and deleted. The real directory still releases its own pins.
 func TestFolderIsNotMounted(t *testing.T) {
 	p, base := newPins(), newMemory(1, size)
 	real, mountpoint := t.TempDir(), t.TempDir()

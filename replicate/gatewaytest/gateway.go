@@ -16,10 +16,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// dir is the group's folder in the file system in memory.
+// dir is the group's directory in the in-memory file system.
 const dir = "/group"
 
-// Gateway is one gateway. Its methods are called by one goroutine; Die by any.
+// Gateway is a simulated gateway. Only Die is safe for concurrent use.
 type Gateway struct {
 	t        testing.TB
 	provider replicate.Provider
@@ -38,8 +38,8 @@ type Gateway struct {
 	}
 }
 
-// New makes a group with a volume of size bytes and ships to provider. seed decides what a loss of power leaves. The
-// gateway ends with the test.
+// New creates a group with a volume of size bytes and replicates it to provider. seed determines which unsynced writes survive
+// a power loss. The gateway stops when the test ends.
 func New(t testing.TB, provider replicate.Provider, size int64, seed uint64) *Gateway {
 	t.Helper()
 	g := &Gateway{t: t, provider: provider, id: ident.NewUUID(), fs: vfstest.NewMem(seed)}
@@ -75,20 +75,20 @@ func (g *Gateway) start() {
 	go func(s *replicate.Shipper, done chan error) { done <- s.Run(ctx) }(g.ship, g.done)
 }
 
-// halt ends the shipper and the group.
+// halt stops the shipper and the group.
 func (g *Gateway) halt() {
 	g.stop()
 	<-g.done
-	_ = g.group.Close() // of a gateway without power it fails
+	_ = g.group.Close() // fails after a power loss
 }
 
-// Group is the group's identity.
+// Group returns the group's ID.
 func (g *Gateway) Group() ident.GroupID { return g.group.ID() }
 
-// Volume is the volume's identity.
+// Volume returns the volume's ID.
 func (g *Gateway) Volume() ident.VolumeID { return g.volume.ID() }
 
-// Write writes and flushes: a loss of power leaves it.
+// Write writes and flushes, so that the data survives a power loss.
 func (g *Gateway) Write(p []byte, off int64) {
 	g.t.Helper()
 	if err := errors.Join(g.volume.WriteAt(p, off, false), g.volume.Flush()); err != nil {
@@ -106,13 +106,13 @@ func (g *Gateway) Content() []byte {
 	return p
 }
 
-// Seal ends the epoch. It fails when the gateway dies in it.
+// Seal ends the epoch. It fails if the gateway dies during the call.
 func (g *Gateway) Seal() error {
 	_, err := g.group.Seal(context.Background(), "")
 	return err
 }
 
-// Commit seals, waits until everything that was written is committed as the gateway knows it, and returns the head.
+// Commit seals, waits until the gateway has recorded the commit of all writes, and returns the head.
 func (g *Gateway) Commit() ident.Point {
 	g.t.Helper()
 	end, err := g.group.Seal(context.Background(), "")
@@ -128,8 +128,8 @@ func (g *Gateway) Commit() ident.Point {
 	return g.group.Ledger().Committed
 }
 
-// Die takes the power from the gateway: nothing that it does later has an effect on its files. Not from within a step
-// of its own, which dies by returning an error.
+// Die cuts the gateway's power, so that later operations do not affect its files. It must not be called from one of the gateway's
+// own steps, which return an error instead.
 func (g *Gateway) Die() {
 	g.mu.Lock()
 	g.mu.dead = true
@@ -137,8 +137,8 @@ func (g *Gateway) Die() {
 	g.fs.PowerOff()
 }
 
-// Restart joins what runs of a gateway that died, and opens the group from what its disk kept: after a loss of power,
-// or, when power is false, after the mere end of the process.
+// Restart waits for the goroutines of a dead gateway and reopens the group. It simulates a power loss, or only a process crash if
+// power is false.
 func (g *Gateway) Restart(power bool) {
 	g.t.Helper()
 	g.halt()

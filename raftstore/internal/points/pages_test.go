@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// manyPoints returns a State with a group that has so many volumes and points, all kept. Every hundredth point has a name.
+// manyPoints returns a State whose group has the given numbers of volumes and kept points. Every hundredth point has a name.
 func manyPoints(t *testing.T, volumes, points int) (*meta.State, ident.GroupID) {
 	t.Helper()
 	st, index := meta.New(), uint64(0)
@@ -46,7 +46,7 @@ func manyPoints(t *testing.T, volumes, points int) (*meta.State, ident.GroupID) 
 	return st, g
 }
 
-// TestPointsComeInPages asks for the points of groups with many of them: every answer is bounded, and the pages together are all points.
+// TestPointsComeInPages lists groups with many points. Each page must be bounded, and the pages together must hold all points.
 func TestPointsComeInPages(t *testing.T) {
 	for _, c := range []struct{ volumes, points int }{{256, 800}, {1, 30_000}} {
 		st, g := manyPoints(t, c.volumes, c.points)
