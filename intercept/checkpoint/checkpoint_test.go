@@ -273,3 +273,29 @@ func TestUnreadableSlot(t *testing.T) {
 		t.Errorf("generation %d, %v; want the disk's error", s.Generation, err)
 	}
 }
+
+// Both slots are allocated when the file is created, so that they can be written on a disk that has filled up since.
+func TestWriteOnFullDisk(t *testing.T) {
+	fs, s := vfstest.NewMem(1), full()
+	allocated, diskFull := make(map[int64]int64), false // bytes, by offset
+	fs.SetHook(func(op vfstest.Op) error {
+		switch {
+		case op.Name == "allocate" && !diskFull:
+			allocated[op.Off] = op.N
+		case (op.Name == "allocate" || op.Name == "write") && diskFull && op.N > allocated[op.Off]:
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	store, err := Create(fs, "/d", &s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	diskFull = true
+	if err := errors.Join(store.Write(&s), store.Write(&s)); err != nil {
+		t.Fatal(err)
+	}
+	if _, got, err := Open(fs, "/d"); err != nil || got.Generation != 3 {
+		t.Errorf("generation %d, %v; want 3", got.Generation, err)
+	}
+}

@@ -32,6 +32,7 @@ const (
 type Store struct {
 	file       vfs.File
 	next       uint64 // generation of the next write; its lowest bit is the slot
+	reserved   int64  // bytes at the start of each slot that are known to be allocated
 	group      ident.GroupID
 	backup     *backup
 	fromBackup bool
@@ -215,6 +216,7 @@ func (st *Store) writeSlot(s *State) ([]byte, error) {
 	le.PutUint64(b[offGeneration:], s.Generation)
 	le.PutUint64(b[offLength:], uint64(len(content)))
 	le.PutUint32(b[offCRC:], slotCRC(b))
+	st.reserve(len(b))
 	if _, err := st.file.WriteAt(b, int64(s.Generation&1)*SlotBytes); err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
@@ -223,6 +225,16 @@ func (st *Store) writeSlot(s *State) ([]byte, error) {
 	}
 	st.next++
 	return b, nil
+}
+
+// reserve allocates both slots for a state of twice n bytes. The file is sparse, and a checkpoint that cannot be written on a
+// full disk fails its group. An error is ignored, because the write itself may still succeed.
+func (st *Store) reserve(n int) {
+	const page = 4096
+	want := min((2*int64(n)+page-1)/page*page, SlotBytes)
+	if want > st.reserved && st.file.Allocate(0, want) == nil && st.file.Allocate(SlotBytes, want) == nil {
+		st.reserved = want
+	}
 }
 
 // Close closes the files.
