@@ -42,7 +42,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	full.Store(true)
 	m.SetHook(func(op vfstest.Op) error {
 		switch {
-		case !full.Load():
+		case !full.Load(), strings.Contains(op.Path, "/checkpoint"): // its slots were allocated when it was created
 		case op.Name == "punch" && strings.HasSuffix(op.Path, rawSuffix):
 			full.Store(false)
 		case op.Name == "truncate" && strings.HasSuffix(op.Path, "/spare"):
