@@ -101,11 +101,11 @@ func GroupOfVolume(ctx context.Context, d *client.Client, volume, point string) 
 }
 
 func onlyGroup(st api.Status, found []api.Group, volume string) (string, error) {
-	if len(st.Groups) == 1 && found[0].Name != "" {
+	if st.Role != api.RoleProvider && len(st.Groups) == 1 && found[0].Name != "" {
 		return found[0].Name, nil
 	}
 	if len(found) == 1 {
-		return found[0].ID, nil // at a provider, group names can be ambiguous, or lost after a recovery
+		return found[0].ID, nil // at a provider, a name can be lost after a recovery, or shared with a group that the status does not show yet
 	}
 	var ways []string
 	for _, g := range found {
