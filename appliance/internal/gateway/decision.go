@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
