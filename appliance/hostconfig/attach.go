@@ -108,12 +108,8 @@ func (a *attachment) qemu(uri string, tls bool) Recipe {
 		r.On += "; ca-cert.pem, and client-cert.pem and client-key.pem if the server asks for them, are in ~/.pki/libnbd"
 		object, creds = tlsObject+" ", tlsOption
 	}
-	blocks := ""
-	if a.blockSize > 512 {
-		blocks = fmt.Sprintf(",logical_block_size=%d,physical_block_size=%d", a.blockSize, a.blockSize)
-	}
 	r.Lines = []string{object + "-blockdev " + shell.Word("driver=nbd,node-name=weir0,"+nbdOptions(uri)+creds+",discard=unmap,auto-read-only=on") +
-		" -device virtio-blk-pci,drive=weir0" + blocks}
+		" -device virtio-blk-pci,drive=weir0" + blockOptions(a.blockSize)}
 	return r
 }
 
@@ -126,9 +122,7 @@ func (a *attachment) libvirt(uri string, tls bool) Recipe {
 		on += "; the certificates are in /etc/pki/libvirt-nbd, or where nbd_tls_x509_cert_dir of qemu.conf says"
 	}
 	d.Driver.Discard, d.Source.Reconnect = "unmap", &reconnectXML{reconnectSeconds}
-	if a.blockSize > 512 {
-		d.Blocks = &blocksXML{a.blockSize, a.blockSize}
-	}
+	d.Blocks = newBlocksXML(a.blockSize)
 	if a.isPoint {
 		d.ReadOnly = &struct{}{}
 	}

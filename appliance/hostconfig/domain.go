@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"iter"
 	"net/url"
 	"path/filepath"
 	"slices"
@@ -22,6 +23,8 @@ type Machine struct {
 	// OverlayDir is an absolute directory for qcow2 files that receive the machine's writes and leave the disks unchanged.
 	// If it is empty, the machine writes to the disks.
 	OverlayDir string
+	// BlockSizes gives the logical block size in bytes for each disk's path or URI. A disk that is not listed has 512.
+	BlockSizes map[string]int
 }
 
 // ErrRelativePath reports that Machine.OverlayDir is not an absolute path.
@@ -56,23 +59,34 @@ func (m *Machine) check(disks []string) error {
 }
 
 // Disks returns the destination disks of a migration, as paths or NBD URIs.
-func Disks(m api.Migration) []string {
-	var out []string
-	for _, d := range m.Disks {
-		out = append(out, d.Place)
+func Disks(m api.Migration) (places []string) {
+	for _, place := range VolumeDisks(m) {
+		places = append(places, place)
 	}
-	if m.Clone != nil {
+	return places
+}
+
+// VolumeDisks yields the name of each volume of a migration, with the path or NBD URI of its destination disk.
+func VolumeDisks(m api.Migration) iter.Seq2[string, string] {
+	return func(yield func(volume, place string) bool) {
+		for _, d := range m.Disks {
+			if !yield(d.Volume, d.Place) {
+				return
+			}
+		}
+		if m.Clone == nil {
+			return
+		}
 		for _, v := range m.Clone.Volumes {
 			place := v.Attach.NBD
 			if m.Clone.Filled && v.Place != "" {
 				place = v.Place
 			}
-			if place != "" {
-				out = append(out, place)
+			if place != "" && !yield(v.Volume, place) {
+				return
 			}
 		}
 	}
-	return out
 }
 
 func (m *Machine) commandLine(places []string) string {
@@ -82,9 +96,10 @@ func (m *Machine) commandLine(places []string) string {
 		parts = append(parts, tlsObject)
 	}
 	for i, p := range places {
+		device := fmt.Sprintf("-device virtio-blk-pci,drive=disk%d", i) + blockOptions(m.BlockSizes[p])
 		if m.OverlayDir != "" {
 			parts = append(parts, "-blockdev "+shell.Quote(fmt.Sprintf("driver=qcow2,node-name=disk%d,file.driver=file,file.filename=%s,file.cache.direct=on", i, escapeCommas(m.overlayPath(i)))),
-				fmt.Sprintf("-device virtio-blk-pci,drive=disk%d", i))
+				device)
 			continue
 		}
 		option := fmt.Sprintf("driver=host_device,filename=%s,cache.direct=on", escapeCommas(p))
@@ -97,7 +112,7 @@ func (m *Machine) commandLine(places []string) string {
 			option = fmt.Sprintf("driver=file,filename=%s,cache.direct=on", escapeCommas(p))
 		}
 		parts = append(parts, "-blockdev "+shell.Quote(fmt.Sprintf("%s,node-name=place%d", option, i)),
-			fmt.Sprintf("-blockdev driver=raw,node-name=disk%d,file=place%d", i, i), fmt.Sprintf("-device virtio-blk-pci,drive=disk%d", i))
+			fmt.Sprintf("-blockdev driver=raw,node-name=disk%d,file=place%d", i, i), device)
 	}
 	return strings.Join(append(parts, "-nic user,model=virtio-net-pci"), " \\\n  ")
 }
@@ -215,6 +230,22 @@ type blocksXML struct {
 	Physical int `xml:"physical_block_size,attr"`
 }
 
+// newBlocksXML returns the element that sets a disk's block size, or nil for the default of 512 bytes.
+func newBlocksXML(size int) *blocksXML {
+	if size <= 512 {
+		return nil
+	}
+	return &blocksXML{size, size}
+}
+
+// blockOptions is like newBlocksXML, for the options of a QEMU device.
+func blockOptions(size int) string {
+	if size <= 512 {
+		return ""
+	}
+	return fmt.Sprintf(",logical_block_size=%d,physical_block_size=%[1]d", size)
+}
+
 type sourceXML struct {
 	File      string        `xml:"file,attr,omitempty"`
 	Dev       string        `xml:"dev,attr,omitempty"`
@@ -243,6 +274,7 @@ func (m *Machine) domain(places []string) (string, error) {
 	d.Interface.Type, d.Interface.Source.Network, d.Interface.Model.Type, d.Console.Type = "network", "default", "virtio", "pty"
 	for i, p := range places {
 		disk := newDiskXML(p, i)
+		disk.Blocks = newBlocksXML(m.BlockSizes[p])
 		if m.OverlayDir != "" {
 			disk.Type, disk.Source, disk.Driver.Type = "file", sourceXML{File: m.overlayPath(i)}, "qcow2"
 		}

@@ -69,11 +69,29 @@ func claimFile(name string) (File, error) {
 // writing for F_RDLCK (fcntl(2), F_SETLEASE). It returns false if no lease is available. That is so for devices, on some file systems,
 // and for another user's file unless the process has CAP_LEASE.
 func leaseRefused(f *os.File, kind int) bool {
+	refused, _ := probeLease(f, kind)
+	return refused
+}
+
+// probeLease requests a lease and releases it. available reports whether the answer means anything.
+func probeLease(f *os.File, kind int) (refused, available bool) {
 	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, kind)
 	if err == nil {
-		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
+		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
 	}
-	return errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY)
+	refused = errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY)
+	return refused, refused || err == nil
+}
+
+// DetectsAllWriters reports whether Claim and CheckNoWriter notice every program that has the file open, and not only QEMU.
+func (OS) DetectsAllWriters(name string) bool {
+	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, available := probeLease(f, unix.F_RDLCK)
+	return available
 }
 
 func claimDevice(name string, st os.FileInfo) (File, error) {

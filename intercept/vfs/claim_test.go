@@ -27,6 +27,13 @@ func TestImageInUseByQEMU(t *testing.T) {
 	if out, err := exec.Command("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", raw, overlay).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	var stranger bool
+	if err := asNobody(func() error { stranger = OS{}.DetectsAllWriters(raw); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if owner := (OS{}).DetectsAllWriters(raw); !owner || stranger {
+		t.Errorf("DetectsAllWriters is %v for the owner and %v for another user, want true and false", owner, stranger)
+	}
 	for _, c := range []struct {
 		name                string
 		qemuArgs            []string

@@ -26,8 +26,9 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 	if err := config.CheckVolumeName(name); err != nil {
 		return api.Volume{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+	var file string
 	if !strings.Contains(in.Source, "://") {
-		file, _ := importer.Split(in.Source)
+		file, _ = importer.Split(in.Source)
 		if err := s.proc.CheckImage(file); err != nil {
 			return api.Volume{}, err
 		}
@@ -43,6 +44,7 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 	}
 	g.Event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
 	out := g.Describe(v)
+	out.Warning = warnIfUnchecked(g, name, file)
 	for _, t := range trims {
 		if t.Unread {
 			out.Untrimmed = append(out.Untrimmed, api.Untrimmed{Kind: t.Kind, Place: t.Place, Reason: t.Doubt})

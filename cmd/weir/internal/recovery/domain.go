@@ -45,6 +45,9 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if o.machine.BlockSizes, err = o.diskBlockSizes(c, d, m); err != nil {
+					return err
+				}
 				disks := hostconfig.Disks(m)
 				text, err := o.describe(disks)
 				if err != nil {

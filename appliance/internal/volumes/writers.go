@@ -1,0 +1,21 @@
+package volumes
+
+import (
+	"fmt"
+
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/vfs"
+)
+
+// warnIfUnchecked publishes and returns a warning if programs other than QEMU could write to the source of a volume unnoticed. It
+// returns "" if they could not, or if path is "".
+func warnIfUnchecked(g *group.Group, volume, path string) string {
+	if path == "" || (vfs.OS{}).DetectsAllWriters(path) {
+		return ""
+	}
+	text := fmt.Sprintf("Weir could not check whether a program other than QEMU has the source of volume %s open. "+
+		"If one writes to it, the volume is inconsistent. To check, run as root: fuser -v %s", volume, shell.Word(path))
+	g.Event("warning", "volume.unchecked", text)
+	return text
+}
