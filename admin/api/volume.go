@@ -23,6 +23,8 @@ type Volume struct {
 	Untrimmed []Untrimmed  `json:"untrimmed,omitempty" doc:"only in the result of an import with trim: other content that was copied whole"`
 
 	Configured bool `json:"configured,omitempty" doc:"the gateway's configuration names the volume or a standby disk of it"`
+
+	Warning string `json:"warning,omitempty" doc:"only in the result of an import or adoption: what could not be checked about the source"`
 }
 
 // HostCounters counts the hosts' I/O to a volume since the process started.

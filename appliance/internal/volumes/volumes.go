@@ -80,7 +80,9 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 		reportSectorSize(g, v, sectors)
 	}
 	g.Event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", in.Name, config.Size(v.Size())))
-	return g.Describe(v), nil
+	out := g.Describe(v)
+	out.Warning = warnIfUnchecked(g, in.Name, in.Adopt)
+	return out, nil
 }
 
 // ResizeVolume implements admin.Volumes.

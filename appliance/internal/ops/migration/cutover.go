@@ -357,8 +357,12 @@ func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {
 			places, nbd, iscsi = append(places, group.HookLine(v, to.Places[v])), append(nbd, group.HookLine(v, to.NBD[v])), append(iscsi, group.HookLine(v, to.ISCSI[v]))
 		}
 	}
+	var blockSizes []string
+	for _, v := range c.g.Path.Volumes() {
+		blockSizes = append(blockSizes, group.HookLine(v.Name(), fmt.Sprint(v.BlockSize())))
+	}
 	return c.g.Hooks.Run(ctx, group.HookStart, "WEIR_POINT="+m.Point, "WEIR_DISKS="+strings.Join(places, "\n"),
-		"WEIR_NBD="+strings.Join(nbd, "\n"), "WEIR_ISCSI="+strings.Join(iscsi, "\n"))
+		"WEIR_NBD="+strings.Join(nbd, "\n"), "WEIR_ISCSI="+strings.Join(iscsi, "\n"), "WEIR_BLOCK_SIZES="+strings.Join(blockSizes, "\n"))
 }
 
 // compare has the nodes verify the migration's disks against their points. It fails as soon as a disk differs or stays unreachable.

@@ -150,6 +150,9 @@ func showVolume(p *output.Printer, v api.Volume) {
 	if v.Attach.ISCSI != "" {
 		p.Row("attach iSCSI", v.Attach.ISCSI)
 	}
+	if v.Warning != "" {
+		p.Row("warning", v.Warning)
+	}
 	if len(v.Chunks) > 0 {
 		p.Line("")
 		render.Chunks(p, v.Chunks)
