@@ -6,7 +6,10 @@ import (
 	"testing"
 )
 
-// TestScrambled overwrites readable, random and zero content with noise. Only the first counts as scrambled.
+// TestScrambled overwrites readable, random and zero content with noise. Only the first counts as scrambled. The search for
+// copies in its periodic text compares so many bytes that it takes minutes with the race detector.
+//
+//weir:no-race
 func TestScrambled(t *testing.T) {
 	const size = 1 << 20
 	rnd := rand.New(rand.NewPCG(5, 6))
