@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestMain lets the scripts run this binary as weir.
@@ -23,6 +25,11 @@ func TestMain(m *testing.M) {
 func TestScripts(t *testing.T) {
 	p := scriptParams()
 	p.Dir = "testdata"
+	setUp := p.Setup
+	p.Setup = func(e *testscript.Env) error { // All scripts start as subtests at once, and then wait for their turn.
+		testenv.Progress(t, "starting %s", filepath.Base(e.WorkDir))
+		return setUp(e)
+	}
 	testscript.Run(t, p)
 }
 
