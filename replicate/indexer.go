@@ -12,9 +12,9 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// indexer indexes the content that a group's volumes held before the encoder was created, for example before a restart,
-// so that the encoder finds copies of that content. It starts after the first commit, so a group without writes is never
-// scanned.
+// indexer maintains the encoder's index of earlier content across restarts. It saves the index to a file and loads it for
+// the first epoch (indexfile.go). Unless that file was current, it also scans the volumes. The scan starts after the first
+// commit, so a group without writes is never scanned.
 //
 // Only one indexer in the process reads at a time, on a low-priority thread. After each read it pauses for indexPause
 // times the duration of the read, so it slows down when the disk or CPU is busy.
@@ -24,6 +24,8 @@ type indexer struct {
 	memory  *indexClaim
 	log     *slog.Logger
 	epoch   chan struct{} // signalled when an epoch is committed
+
+	saveDelay time.Duration // the constant saveDelay, except in tests
 
 	// encoderLock guards the encoder. The Shipper holds it from taking an epoch until the epoch is committed or returned,
 	// because packs that are rebuilt after a broken session must equal those already sent.
@@ -38,7 +40,7 @@ var indexingSlot = make(chan struct{}, 1)
 func newIndexer(group *intercept.Group, encoder *codec.Encoder, memory *indexClaim, log *slog.Logger) *indexer {
 	limit, _ := memory.report(0)
 	encoder.LimitIndex(limit)
-	return &indexer{group: group, encoder: encoder, memory: memory, log: log, epoch: make(chan struct{}, 1)}
+	return &indexer{group: group, encoder: encoder, memory: memory, log: log, epoch: make(chan struct{}, 1), saveDelay: saveDelay}
 }
 
 // committed signals that there is a point whose content can be indexed. It does not block.
@@ -60,19 +62,28 @@ func (l *indexer) enforceBudget() bool {
 	limit, drop := l.memory.report(l.encoder.IndexMemory())
 	if l.encoder.LimitIndex(limit); drop {
 		l.encoder.DropIndex()
-		l.log.Debug("the index of earlier content was dropped to free memory; it is rebuilt after the next epoch", "bytes_max", limit)
+		l.log.Debug("the index of earlier content was dropped to free memory; it is loaded or rebuilt with the next epoch", "bytes_max", limit)
 	}
 	return drop
 }
 
-// run indexes content until ctx ends. It occupies a thread only while it reads.
+// run indexes content and saves the index until ctx ends, and then saves it once more. It occupies a thread only while it
+// reads or writes.
 func (l *indexer) run(ctx context.Context) {
 	defer l.memory.report(0)
+	defer l.save(func(time.Duration) error { return nil })
+	var due <-chan time.Time // nil: no save is scheduled
+	var earliest time.Time
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-l.epoch:
-			l.indexAll(ctx)
+			if l.indexAll(ctx); due == nil {
+				due = time.After(max(l.saveDelay, time.Until(earliest)))
+			}
+		case <-due:
+			pause := l.saveIfChanged(ctx)
+			due, earliest = nil, time.Now().Add(pause)
 		case <-l.memory.drop:
 			l.encoderLock.Lock()
 			l.unlock()

@@ -2,13 +2,14 @@ package replicate
 
 import (
 	"math/rand/v2"
+	"os"
 	"testing"
 
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// After a restart and a rescan of its volumes, a gateway sends copies of earlier data for almost nothing. The rescan does not count as host
-// reads.
+// After a restart without an index file and a rescan of its volumes, a gateway sends copies of earlier data for almost nothing. The rescan
+// does not count as host reads.
 func TestCopiesAfterRestart(t *testing.T) {
 	const size, file, from, to = 24 << 20, 1 << 20, 3<<20 + 4096, 17 << 20
 	r := newRig(t)
@@ -22,6 +23,9 @@ func TestCopiesAfterRestart(t *testing.T) {
 	r.start()
 	r.commit()
 	r.reopen()
+	if err := os.Remove(r.indexFile()); err != nil {
+		t.Fatal(err)
+	}
 	v = r.group.Volumes()[0]
 	r.start()
 	if err := v.WriteAt([]byte("the first epoch of the new process"), 0, false); err != nil {
@@ -69,6 +73,9 @@ func TestStopWhileLearning(t *testing.T) {
 	r.commit()
 	for range 3 {
 		r.reopen()
+		if err := os.Remove(r.indexFile()); err != nil {
+			t.Fatal(err)
+		}
 		v = r.group.Volumes()[0]
 		r.start()
 		scribble(t, rand.New(rand.NewPCG(1, 1)), v, 2)

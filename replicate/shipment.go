@@ -67,6 +67,7 @@ func (h *shipment) abandon() {
 func (s *Shipper) begin(e *intercept.Epoch) {
 	s.indexer.memory.touch()
 	s.indexer.encoderLock.Lock()
+	s.indexer.load()
 	s.current = &shipment{epoch: e, effort: s.effortOf(e)}
 }
 

@@ -224,6 +224,8 @@ type rig struct {
 	acted    int
 	burstMin int64  // 0 for the default
 	term     uint64 // of the last session
+
+	saveAtOnce bool // the index is saved without a delay
 }
 
 func newRig(t *testing.T) *rig {
@@ -259,6 +261,9 @@ func (r *rig) start() {
 		Term: r.term, OnTerm: func(term uint64) error { r.term = term; return nil },
 		Act: r.act, Content: r.store, OnAct: func() error { r.acted++; return nil }})
 	r.ship.pacer.least = cmp.Or(r.burstMin, burstMin)
+	if r.saveAtOnce {
+		r.ship.indexer.saveDelay = 0
+	}
 	go func() { r.done <- r.ship.Run(ctx) }()
 }
 

@@ -144,14 +144,8 @@ func (e *Encoder) makeIndex(volumes []VolumeChange) {
 	if e.opt.IndexBytes < 0 {
 		return
 	}
-	var total int64
-	for i := range volumes {
-		total += volumes[i].Size
-	}
-	limit, capacity := e.opt.indexBytes(total), total+total/4
-	if e.indexMax > 0 {
-		limit = min(limit, e.indexMax)
-	}
+	limit, total := e.indexLimit(volumes)
+	capacity := withGrowth(total)
 	if e.index == nil || !e.index.fits(limit, total) {
 		e.index = newIndex(limit, capacity)
 		e.log.Debug("index of earlier content", "volume_bytes", total, "bytes_max", bytesOf(e.index.table.bitsMax),
@@ -159,6 +153,20 @@ func (e *Encoder) makeIndex(volumes []VolumeChange) {
 	}
 	e.index.allow(limit, capacity)
 }
+
+// indexLimit returns the memory limit of the index for the volumes, and their total size.
+func (e *Encoder) indexLimit(volumes []VolumeChange) (limit, total int64) {
+	for i := range volumes {
+		total += volumes[i].Size
+	}
+	if limit = e.opt.indexBytes(total); e.indexMax > 0 {
+		limit = min(limit, e.indexMax)
+	}
+	return limit, total
+}
+
+// withGrowth returns the size for which a new index is made, so that volumes of total bytes can grow a little.
+func withGrowth(total int64) int64 { return total + total/4 }
 
 // Prepare indexes all old content of the volumes in changes, like Warm without a limit.
 func (e *Encoder) Prepare(ctx context.Context, changes []VolumeChange) error {

@@ -22,12 +22,19 @@ type index struct {
 	table   *table
 	reached uint64 // the table can store locations below this
 	scanned map[ident.VolumeID]int64
+	added   int64  // number of inserts
+	saved   int64  // the value of added that the index file includes
 	sink    uint32 // unused value that keeps the compiler from removing the loads in insertAll
 }
 
 // newIndex returns an empty index of at most limit bytes, for volumes with a total size of volumeBytes.
 func newIndex(limit, volumeBytes int64) *index {
-	x := &index{locations: newLocations(subBlockFor(limit, volumeBytes)), table: newTable(), scanned: make(map[ident.VolumeID]int64)}
+	return newIndexOf(subBlockFor(limit, volumeBytes), limit, volumeBytes)
+}
+
+// newIndexOf is newIndex for sub-blocks of sub bytes.
+func newIndexOf(sub int, limit, volumeBytes int64) *index {
+	x := &index{locations: newLocations(sub), table: newTable(), scanned: make(map[ident.VolumeID]int64)}
 	x.allow(limit, volumeBytes)
 	return x
 }
@@ -74,6 +81,7 @@ const insertGroup = 64
 
 // insertAll inserts a batch of entries. It first touches all of their buckets, so that the cache misses overlap.
 func (x *index) insertAll(group []addition) {
+	x.added += int64(len(group))
 	for _, a := range group {
 		x.sink ^= x.table.first(a.h)
 	}
