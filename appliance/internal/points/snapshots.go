@@ -223,7 +223,7 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint, point string) error {
 }
 
 // dropPoint removes a point's name and deletes the point. If a named point is still the newest, or a disk is at it, it stays without
-// its name until retention deletes it.
+// its name until retention deletes it. Retention may also delete it between the two calls.
 func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo) error {
 	if p.GetName() != "" {
 		if _, err := calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint()}); err != nil {
@@ -231,7 +231,7 @@ func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo) 
 		}
 	}
 	_, err := calls.DeletePoints(ctx, &rpc.DeletePointsRequest{Points: []*rpc.Point{p.GetPoint()}})
-	if errors.Is(err, rpc.ErrInUse) && p.GetName() != "" {
+	if (errors.Is(err, rpc.ErrInUse) || errors.Is(err, rpc.ErrUnknown)) && p.GetName() != "" {
 		return nil
 	}
 	return err
