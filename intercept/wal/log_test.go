@@ -343,7 +343,7 @@ func TestRecoveredTailIsSynced(t *testing.T) {
 
 // A changed bit in what was flushed is damage, with its location, and never the end of the log.
 func TestBitFlipInFlushedLog(t *testing.T) {
-	f := newFixture(t)
+	f, rng := newFixture(t), testenv.Rand(t)
 	var batches []*Batch
 	for id := byte(1); id <= 30; id++ {
 		batches = append(batches, f.mustAppend(id, 2000))
@@ -355,16 +355,25 @@ func TestBitFlipInFlushedLog(t *testing.T) {
 	}
 	for _, b := range batches {
 		seq, pos := b.Last(), b.Records[0].Pos
-		for range 4 {
+		for i := range 5 {
 			m := f.fs.AfterKill()
-			off := int64(uint64(pos)%testSegment) + rand.Int64N(RecordBytes(2000))
+			off, bits := int64(uint64(pos)%testSegment), byte(1)<<rng.IntN(8)
+			if i == 0 {
+				off, bits = off+offKind, byte(KindWrite)
+			} else {
+				off += rng.Int64N(RecordBytes(2000))
+			}
 			name := b.seg.name
-			if err := m.Corrupt(name, off, 1<<rand.IntN(8)); err != nil {
+			if err := m.Corrupt(name, off, bits); err != nil {
 				t.Fatal(err)
 			}
 			g := &fixture{t: t, group: f.group, start: f.start}
 			list, _, err := g.recover(m)
 			var damage *DamageError
+			at := int64(uint64(pos) % testSegment)
+			if off == at+offKind && bits == byte(KindWrite) { // a kind of zero reads as padding
+				at = align(at, PageBytes)
+			}
 			switch {
 			case err == nil && len(ids(list)) == 31: // in the payload, which costs only that write, or in padding
 				inPayload := off-int64(uint64(pos)%testSegment) >= prefixBytes(2000)
@@ -375,7 +384,7 @@ func TestBitFlipInFlushedLog(t *testing.T) {
 				}
 			case !errors.As(err, &damage):
 				t.Fatalf("byte %d of record %d: recovered %d records, %v", off, seq, len(list), err)
-			case damage.Path != name || damage.Seq != seq || damage.Off != int64(uint64(pos)%testSegment):
+			case damage.Path != name || damage.Seq != seq || damage.Off != at:
 				t.Fatalf("byte %d of record %d: %v", off, seq, err)
 			}
 		}

@@ -276,7 +276,7 @@ func (r *recovery) replaySegment(s *segment) (*Record, error) {
 		if err != nil {
 			unreadable := r.buf.unreadable(r.end, align(r.end, PageBytes)+max(total, 1))
 			rec.Payload = slices.Clone(rec.Payload) // wasSynced may reuse its buffer
-			if synced, err := r.wasSynced(s, off, cut); err != nil {
+			if synced, err := r.wasSynced(s, cut); err != nil {
 				return nil, err
 			} else if !synced {
 				return nil, r.checkEnd(s, unreadable)

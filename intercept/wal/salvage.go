@@ -61,14 +61,14 @@ func (r *recovery) notePatched(s *segment) {
 	}
 }
 
-// wasSynced reports whether the next record, which is invalid at offset off of s, had been on stable storage according to a cut, a
-// later record or a later segment header. If so, r.buf holds s on return.
-func (r *recovery) wasSynced(s *segment, off int64, cut *Cut) (_ bool, err error) {
+// wasSynced reports whether the next record, which is invalid, had been on stable storage according to a cut, a later record or a
+// later segment header. If so, r.buf holds s on return.
+func (r *recovery) wasSynced(s *segment, cut *Cut) (_ bool, err error) {
 	if cut != nil || r.synced >= r.seq {
 		return true, nil
 	}
 	r.found.Dropped = 0
-	r.scanSynced(s, r.buf.part(off, s.Bytes))
+	r.scanSynced(s, r.buf.part(r.end, s.Bytes)) // what was skipped as padding may be a damaged record
 	for later := r.segmentAfter(s.Number); later != nil; later = r.segmentAfter(later.Number) {
 		r.synced = max(r.synced, later.Synced)
 		b, err := r.load(later)

@@ -42,6 +42,12 @@ func Seed(t testing.TB) uint64 {
 	return deriveSeed(run, t.Name(), call)
 }
 
+// Rand returns a generator that is seeded with the next result of Seed.
+func Rand(t testing.TB) *rand.Rand {
+	t.Helper()
+	return rand.New(rand.NewPCG(Seed(t), 0))
+}
+
 func deriveSeed(run uint64, test string, call int) uint64 {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s %d", run, test, call))
 	return binary.LittleEndian.Uint64(sum[:])
