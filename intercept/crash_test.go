@@ -511,7 +511,7 @@ func strideOf(n int) int {
 }
 
 // firstOf picks the first operation to fail at random.
-func firstOf(n int) int { return 1 + rand.IntN(strideOf(n)) }
+func firstOf(t *testing.T, n int) int { return 1 + testenv.Rand(t).IntN(strideOf(n)) }
 
 // Power is lost at the k-th operation, for every k. The volumes hold a prefix of the writes that includes all flushed ones (G1, G2).
 //
@@ -520,8 +520,8 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	k := 0
-	for k = firstOf(5); ; k += strideOf(5) {
-		s := &scenario{t: t, local: rand.IntN(2) == 0}
+	for k = firstOf(t, 5); ; k += strideOf(5) {
+		s := &scenario{t: t, local: testenv.Rand(t).IntN(2) == 0}
 		fired, err := s.crashAt(seed, k, vfstest.ErrPowerLost)
 		if !fired {
 			if err != nil {
@@ -571,7 +571,7 @@ func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 func TestKillAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := firstOf(8); ; k += strideOf(8) {
+	for k := firstOf(t, 8); ; k += strideOf(8) {
 		s := &scenario{t: t}
 		fired, _ := s.crashAt(seed, k, vfstest.ErrPowerLost)
 		if !fired {
@@ -590,16 +590,16 @@ func TestKillAtEveryOperation(t *testing.T) {
 func TestErrorAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := firstOf(7); ; k += strideOf(7) {
+	for k := firstOf(t, 7); ; k += strideOf(7) {
 		s := &scenario{t: t}
-		fault := []error{syscall.EIO, syscall.ENOSPC}[rand.IntN(2)]
+		fault := []error{syscall.EIO, syscall.ENOSPC}[testenv.Rand(t).IntN(2)]
 		fired, err := s.crashAt(seed, k, fault)
 		if !fired {
 			break
 		}
 		what := fmt.Sprintf("seed %d, %v at operation %d, %s (%v)", seed, fault, k, s.step, err)
 		s.created = s.created || err == nil
-		if rand.IntN(2) == 0 {
+		if testenv.Rand(t).IntN(2) == 0 {
 			s.verify(s.fs.AfterPowerLoss(), s.h.flushed, what)
 		} else {
 			s.verify(s.fs.AfterKill(), s.h.flushed, what)

@@ -210,7 +210,7 @@ func TestMoveCutOffAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for _, fault := range []error{vfstest.ErrPowerLost, syscall.EIO} {
-		k := firstOf(3)
+		k := firstOf(t, 3)
 		for cutMove(t, seed, k, fault) {
 			k += strideOf(3)
 		}

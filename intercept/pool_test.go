@@ -3,7 +3,6 @@ package intercept
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -237,7 +236,7 @@ func TestFlushFindsLittle(t *testing.T) {
 func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := firstOf(60); ; k += strideOf(60) {
+	for k := firstOf(t, 60); ; k += strideOf(60) {
 		m, pool, stopped := vfstest.NewMem(seed), crowdedPool(), make(chan struct{})
 		var groups [3]*scenario
 		for i := range groups {
@@ -262,7 +261,7 @@ func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 			}
 			return
 		}
-		kill, after := rand.IntN(3) == 0, m.AfterPowerLoss()
+		kill, after := testenv.Rand(t).IntN(3) == 0, m.AfterPowerLoss()
 		if kill {
 			after = m.AfterKill()
 		}

@@ -3,7 +3,6 @@ package intercept
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -21,8 +20,8 @@ import (
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := firstOf(11); ; k += strideOf(11) {
-		s := &scenario{t: t, local: rand.IntN(2) == 0}
+	for k := firstOf(t, 11); ; k += strideOf(11) {
+		s := &scenario{t: t, local: testenv.Rand(t).IntN(2) == 0}
 		fired, err := s.crashAt(seed, k, syscall.EIO)
 		if !fired {
 			break
@@ -41,7 +40,7 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 			t.Run(fmt.Sprintf("%s local %v", prefix, local), func(t *testing.T) {
 				seed := testenv.Seed(t)
 				t.Logf("seed %d", seed)
-				for k := firstOf(7); ; k += strideOf(7) {
+				for k := firstOf(t, 7); ; k += strideOf(7) {
 					s := &scenario{t: t, local: local}
 					fired, err := s.failSync(seed, prefix, k)
 					if !fired {

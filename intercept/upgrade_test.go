@@ -22,7 +22,7 @@ func TestUpgradeCutOffAtEveryOperation(t *testing.T) {
 			old := newWorld(t)
 			build(old)
 			old.writeVersion1()
-			for k, cut := firstOf(6), true; cut; k += strideOf(6) {
+			for k, cut := firstOf(t, 6), true; cut; k += strideOf(6) {
 				w := old.clone(t)
 				w.disk.SetHook(func(op vfstest.Op) error {
 					if op.Number == k {

@@ -236,7 +236,7 @@ func stride() int {
 func TestErrorAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := 1 + rand.IntN(stride()); ; k += stride() {
+	for k := 1 + testenv.Rand(t).IntN(stride()); ; k += stride() {
 		c := &course{t: t, rng: rand.New(rand.NewPCG(seed, 1)), first: 1}
 		m, fired := vfstest.NewMem(seed), atomic.Bool{}
 		m.SetHook(func(op vfstest.Op) error {
@@ -254,9 +254,9 @@ func TestErrorAtEveryOperation(t *testing.T) {
 			break
 		}
 		what := fmt.Sprintf("seed %d, error at operation %d (%v)", seed, k, err)
-		if rand.IntN(4) > 0 {
+		if testenv.Rand(t).IntN(4) > 0 {
 			m = m.AfterKill()
-			at, lost := 1+rand.IntN(60), atomic.Bool{}
+			at, lost := 1+testenv.Rand(t).IntN(60), atomic.Bool{}
 			m.SetHook(func(op vfstest.Op) error {
 				if op.Number < at {
 					return nil

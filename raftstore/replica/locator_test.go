@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -182,7 +181,7 @@ func TestJoinCrash(t *testing.T) {
 	b.close()
 	p.nodes = p.nodes[:1]
 	for len(crashes) > 12 { // other seeds cover the rest
-		i := rand.IntN(len(crashes))
+		i := testenv.Rand(t).IntN(len(crashes))
 		crashes = append(crashes[:i], crashes[i+1:]...)
 	}
 	for _, c := range crashes {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -62,7 +61,7 @@ func TestRecoverFromBucket(t *testing.T) {
 	}
 	again := []string{weirBinary, "provider", "recover", "--data", spec.Data, "--config", settings, "--certs", filepath.Join(p.dir, "certs", "p1"), "--force"}
 	for range 12 {
-		killSoon(t, ctx, time.Duration(rand.IntN(700))*time.Millisecond, again)
+		killSoon(t, ctx, time.Duration(testenv.Rand(t).IntN(700))*time.Millisecond, again)
 	}
 	t.Log(run(t, ctx, again...))
 	p.nodes["p1"] = start(t, ctx, spec)
