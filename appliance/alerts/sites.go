@@ -48,7 +48,7 @@ func observeProviders(st *api.Status) (out []Observation) {
 
 // observeGateways observes, at a provider, whether the gateways are in contact. If there are several and all are
 // unreachable, it raises a single alert, because the fault is then probably at the provider's site.
-func observeGateways(groups []api.Group) (out []Observation) {
+func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observation) {
 	count := make(map[string]int) // of the groups with volumes, by gateway
 	for _, g := range groups {
 		if g.Gateway != nil && len(g.Volumes) > 0 {
@@ -75,7 +75,7 @@ func observeGateways(groups []api.Group) (out []Observation) {
 	var texts []string
 	for _, m := range api.MissedGateways(groups) {
 		texts = append(texts, m[0].Gateway.Text())
-		out = append(out, Observation{RuleGatewaySilent, subject(m[0]), 1, m.Text(), m[0].FailoverAction()})
+		out = append(out, Observation{RuleGatewaySilent, subject(m[0]), 1, m.Text(), m.Action(plans)})
 	}
 	if len(gateways) < 2 || !allSilent {
 		return out
