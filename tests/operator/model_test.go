@@ -396,7 +396,7 @@ func (m *model) explains(c command, v *volume, after *state) bool {
 	return false
 }
 
-// explainsReturn reports whether one command may have reverted a volume at the other gateway, and another brought the result here.
+// explainsReturn reports whether one command may have created or reverted a volume at the other gateway, and another brought the result here.
 func (m *model) explainsReturn(scope []command, v *volume, after *state) bool {
 	if !slices.ContainsFunc(scope, func(c command) bool { return c.at == v.gateway && c.replaces == v.Group }) {
 		return false
@@ -404,7 +404,7 @@ func (m *model) explainsReturn(scope []command, v *volume, after *state) bool {
 	return slices.ContainsFunc(scope, func(c command) bool {
 		there := *v
 		there.gateway = c.at
-		return c.revertsTo != "" && m.explains(c, &there, after)
+		return (c.creates != "" || c.revertsTo != "") && m.explains(c, &there, after)
 	})
 }
 
