@@ -345,7 +345,7 @@ func TestCheckNotShrunkIncludesMovedVolumes(t *testing.T) {
 	}
 }
 
-// An overwrite during a first sync waits for an operator instead of retrying.
+// An overwrite during a first sync waits for an operator instead of retrying. It still notices when another gateway takes the group.
 //
 //weir:full-only
 func TestOverwriteDuringFirstSyncEnds(t *testing.T) {
@@ -380,4 +380,8 @@ func TestOverwriteDuringFirstSyncEnds(t *testing.T) {
 	if head := first.store.headLocked(); head != second.group.Ledger().Committed {
 		t.Errorf("the cluster's head is %s, want the other gateway's newest point", head)
 	}
+	second.reopen()
+	second.act = Takeover
+	second.start()
+	first.fenced(rpc.ErrOwned)
 }

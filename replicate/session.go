@@ -98,6 +98,7 @@ func (s *Shipper) adopt(session Session) error {
 		}
 	}
 	s.term = session.Term
+	s.opt.Holder = s.opt.Gateway // an overwrite can outlast this session, and must not take the group back from a later owner
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.status.Cluster, s.mu.status.Term = session.Cluster, session.Term

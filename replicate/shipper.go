@@ -203,10 +203,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 		case needsOperator(err):
 			s.setState(Blocked, err)
 			s.opt.Logger.Error("replication is waiting for an operator", "group", s.opt.GroupName, "reason", err)
-			select {
-			case <-ctx.Done():
-			case <-s.retry:
-			}
+			s.awaitOperator(ctx)
 			continue
 		}
 		s.resuming = true
@@ -265,6 +262,23 @@ func diverged(err error) bool {
 // needsOperator reports whether err cannot be resolved by retrying, although no other gateway is known to have written.
 func needsOperator(err error) bool {
 	return errors.Is(err, ErrStateMismatch) || errors.Is(err, rpc.ErrForgotten) || errors.Is(err, errOverwritePartial)
+}
+
+// awaitOperator waits for Retry. It also returns if another gateway takes the group, so that the next attempt to open a session
+// fences the group.
+func (s *Shipper) awaitOperator(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.retry:
+			return
+		case <-time.After(cmp.Or(s.opt.CheckEvery, checkEveryDefault)):
+		}
+		if errors.Is(s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), s.term, ident.Point{}), rpc.ErrStaleTerm) {
+			return
+		}
+	}
 }
 
 // startIndexer starts the indexer and returns a function that stops it and waits for it.

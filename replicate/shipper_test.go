@@ -31,6 +31,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type store struct {
 	mu      sync.Mutex
 	term    uint64
+	owner   ident.UUID
 	cluster ident.ClusterID
 	packs   map[pack.ID][]byte
 	commits []*chain.Commit
@@ -73,7 +74,10 @@ func (s *store) headLocked() ident.Point {
 
 func (s *store) OpenSession(_ context.Context, q SessionRequest) (r Session, err error) {
 	err = s.around("open", func() error {
-		s.term++
+		if !q.Holder.IsZero() && s.owner != q.Holder && s.owner != q.Gateway {
+			return rpc.ErrOwned
+		}
+		s.term, s.owner = s.term+1, q.Gateway
 		r = Session{Cluster: s.cluster, Term: s.term, Head: s.headLocked(), States: map[ident.VolumeID]leaf.State{}}
 		if n := len(s.commits); n > 0 {
 			r.Volumes = s.commits[n-1].Volumes

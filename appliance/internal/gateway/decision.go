@@ -113,8 +113,8 @@ func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a a
 		return err
 	}
 	err = entry.Record.Change(func(f *group.Record) {
-		f.Act, f.From, f.Disks, f.Filled, f.Volumes = group.Act(a.Act), from, a.Disks, "", slices.Concat(f.Volumes, coming)
-		f.TrustDisks = a.TrustDisks
+		f.Decide(group.Act(a.Act), from, a.Disks)
+		f.TrustDisks, f.Filled, f.Volumes = a.TrustDisks, "", slices.Concat(f.Volumes, coming)
 		if g := was.Group; g != nil && a.Act != api.ActTakeover && errors.Is(g.Diverged.Get(), rpc.ErrForeign) {
 			f.Cluster = ident.ClusterID{}
 		}

@@ -53,10 +53,20 @@ func (g *Group) act(f Record) replicate.Act {
 	return replicate.None
 }
 
-// holder returns the gateway from which the group may be taken, or zero for any. A restore has already taken the group before it is
-// reopened, so a gateway that has taken it since then keeps it.
+// Decide replaces the pending decision. The caller must then reopen the group.
+func (f *Record) Decide(act Act, from ident.GroupID, disks map[string]string) {
+	f.Act, f.From, f.Disks, f.Taken = act, from, disks, false
+	f.decisions++
+}
+
+// superseded reports whether f has a decision that was made after g was opened. Until g is closed, its shipper still works on the
+// earlier decision, and must leave the new one as it is.
+func (g *Group) superseded(f *Record) bool { return f.decisions != g.decisions }
+
+// holder returns the gateway from which the group may be taken, or zero for any. A decision takes the group only once, so a gateway
+// that has taken it since then keeps it. A restore takes the group before it is reopened.
 func (f Record) holder(self ident.UUID) ident.UUID {
-	if f.Act == ActRestored || f.Act == ActOverwrite && len(f.Disks) > 0 {
+	if f.Act != ActNone && f.Taken || f.Act == ActRestored || f.Act == ActOverwrite && len(f.Disks) > 0 {
 		return self
 	}
 	return ident.UUID{}
@@ -65,10 +75,14 @@ func (f Record) holder(self ident.UUID) ident.UUID {
 // actDone records that the decision has been carried out.
 func (g *Group) actDone() error {
 	f := g.Record.Get()
-	if f.Act != ActNone {
+	if f.Act != ActNone && !g.superseded(&f) {
 		g.Event("info", "group."+string(f.Act), "the decision about group "+g.Name+" is carried out: "+string(f.Act))
 	}
-	return g.Record.Change(func(f *Record) { f.Act, f.From, f.Disks, f.ReadOnly = ActNone, ident.GroupID{}, nil, nil })
+	return g.Record.Change(func(f *Record) {
+		if !g.superseded(f) {
+			f.Act, f.From, f.Disks, f.Taken, f.ReadOnly = ActNone, ident.GroupID{}, nil, false, nil
+		}
+	})
 }
 
 // choices returns the decisions that apply to the group's current state.

@@ -33,8 +33,9 @@ type Group struct {
 	Name    string
 	Record  *Stored[Record]
 
-	Opened  time.Time
-	closing daemon.Closers
+	Opened    time.Time
+	decisions int // of the record, when the group was opened
+	closing   daemon.Closers
 
 	Path     *intercept.Group
 	Diverged divergence
@@ -67,7 +68,7 @@ type Group struct {
 
 func newGroup(home *Home, opened time.Time) *Group {
 	g := &Group{Home: home, Proc: home.Proc, Cluster: home.Cluster, Shared: home.Shared, Name: home.Name, Record: home.Record, Opened: opened}
-	g.checks = newChecks()
+	g.checks, g.decisions = newChecks(), home.Record.Get().decisions
 	g.Hooks, g.AccessSender, g.Gate = &hooks{home: home, proc: home.Proc, diverged: &g.Diverged}, &accessSender{g: g}, gate.New(home.Name)
 	return g
 }

@@ -94,6 +94,21 @@ func unstartedGroup(t *testing.T) *Group {
 	return newGroup(NewEntry(shared, api.DefaultGroup, time.Now()).Home, time.Now())
 }
 
+// A decision survives whatever the shipper reports between the decision and the reopening of the group.
+func TestDecisionOutlivesTheShipper(t *testing.T) {
+	g := unstartedGroup(t)
+	var err error
+	if g.Path, err = g.Home.OpenPath(); err != nil {
+		t.Fatal(err)
+	}
+	from := ident.GroupID{UUID: ident.NewUUID()}
+	err = errors.Join(g.Record.Change(func(f *Record) { f.Decide(ActRestore, from, nil) }),
+		g.recordTerm(1), g.actDone(), g.RecordReadOnly(rpc.ErrOtherGroup), g.Path.Close())
+	if f := g.Record.Get(); err != nil || f.Act != ActRestore || f.From != from || f.Taken || f.ReadOnly == nil {
+		t.Errorf("%+v, %v", f, err)
+	}
+}
+
 func TestWaitTellsTheLastRefusal(t *testing.T) {
 	var said lastRefusal
 	silent := said.note(context.DeadlineExceeded)

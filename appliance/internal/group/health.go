@@ -163,7 +163,9 @@ func (s *grantedTerm) termOf(g ident.GroupID) uint64 {
 }
 
 func (g *Group) recordTerm(term uint64) error {
-	return g.Record.Change(func(f *Record) { f.Granted = &grantedTerm{g.Path.ID(), term} })
+	return g.Record.Change(func(f *Record) {
+		f.Granted, f.Taken = &grantedTerm{g.Path.ID(), term}, f.Act != ActNone && !g.superseded(f)
+	})
 }
 
 func (g *Group) clusterWentBack(head, committed ident.Point) {

@@ -47,8 +47,8 @@ var divergenceKinds = []struct {
 	{"moved", ErrMoved}, {"taken", rpc.ErrStaleTerm}, {"owned", rpc.ErrOwned}, {"history", rpc.ErrHistory}, {"fork", rpc.ErrFork}, {"other", rpc.ErrOtherGroup},
 }
 
-// ReadOnlyOf returns the stored form of err, or nil if err does not persist.
-func ReadOnlyOf(err error) *readOnly {
+// readOnlyOf returns the stored form of err, or nil if err does not persist.
+func readOnlyOf(err error) *readOnly {
 	for _, p := range divergenceKinds {
 		if errors.Is(err, p.err) {
 			return &readOnly{Kind: p.kind, Reason: err.Error()}
@@ -57,7 +57,7 @@ func ReadOnlyOf(err error) *readOnly {
 	return nil
 }
 
-// err is the inverse of ReadOnlyOf.
+// err is the inverse of readOnlyOf.
 func (r *readOnly) err() error {
 	for _, p := range divergenceKinds {
 		if p.kind == r.Kind {
@@ -99,13 +99,23 @@ func (g *Group) shipperEnded(err error) {
 	}
 	g.Diverged.Set(err)
 	g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v", g.Name, err))
-	why := ReadOnlyOf(err)
-	if why == nil {
-		return
-	}
-	if err := g.Record.Change(func(f *Record) { f.Act, f.ReadOnly = ActNone, why }); err != nil {
+	if err := g.RecordReadOnly(err); err != nil {
 		g.Event("error", "group.read_only", "cannot record that the group is read-only: "+err.Error())
 	}
+}
+
+// RecordReadOnly stores why the group is read-only, and ends the decision with which it was opened. It does nothing for a reason that
+// does not persist.
+func (g *Group) RecordReadOnly(reason error) error {
+	why := readOnlyOf(reason)
+	if why == nil {
+		return nil
+	}
+	return g.Record.Change(func(f *Record) {
+		if f.ReadOnly = why; !g.superseded(f) {
+			f.Act = ActNone
+		}
+	})
 }
 
 // readOnlyHealth explains why a group with a diverged history is read-only. The chain of errors stays in the group's Error.

@@ -49,6 +49,7 @@ type Record struct {
 	From       ident.GroupID     `json:"from,omitzero"`         // the cluster's group to restore from
 	Disks      map[string]string `json:"disks,omitempty"`       // by volume: the disk from which a restore takes the content
 	TrustDisks bool              `json:"trust_disks,omitempty"` // the restore does not check whether Disks are swapped
+	Taken      bool              `json:"taken,omitempty"`       // the cluster has granted a term for Act
 	Filled     string            `json:"filled,omitempty"`      // if set, a failback has filled the restore directory, and this summarizes it
 	Failback   *ident.GroupID    `json:"failback,omitempty"`    // the cluster's group that a failback is bringing back
 	ReadOnly   *readOnly         `json:"read_only,omitempty"`   // why the group is read-only until an operator decides
@@ -62,6 +63,8 @@ type Record struct {
 	Objective *time.Duration `json:"objective,omitempty"` // recovery point objective in ns; nil for the configured one
 	Weight    int            `json:"weight,omitempty"`    // 0 for the configured one
 	Standby   standbyPolicy  `json:"standby,omitzero"`
+
+	decisions int // the number of calls to Decide in this process
 }
 
 // RecordsDir is the subdirectory of the data directory that holds the groups' records.

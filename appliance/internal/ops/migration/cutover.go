@@ -312,7 +312,7 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	why := fmt.Errorf("%w at point %s", group.ErrMoved, point)
 	c.g.Diverged.Set(why)
 	c.g.Path.Fence(why)
-	if err := c.g.Record.Change(func(f *group.Record) { f.Act, f.ReadOnly = group.ActNone, group.ReadOnlyOf(why) }); err != nil {
+	if err := c.g.RecordReadOnly(why); err != nil {
 		return err
 	}
 	owner, err := ident.ParseUUID(id)

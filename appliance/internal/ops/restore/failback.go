@@ -426,7 +426,8 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 	}
 	what := filledText(filled)
 	err = g.Record.Change(func(file *group.Record) {
-		file.Act, file.From, file.Disks, file.Filled, file.Failback = group.ActRestore, f.from, nil, what, nil
+		file.Decide(group.ActRestore, f.from, nil)
+		file.Filled, file.Failback = what, nil
 		if there && !slices.Contains(file.Owed, group.HookReturned) {
 			file.Owed = append(slices.Clone(file.Owed), group.HookReturned) // only now is it certain that the group comes back
 		}
