@@ -1,0 +1,83 @@
+package vote
+
+import (
+	"hash/maphash"
+	"strings"
+	"testing"
+)
+
+// search visits every state that is reachable with at most maxFaults disturbances. It returns the number of states, and the first
+// violation with the moves that lead to it.
+func search(start world, maxFaults int, mustSettle bool) (states int, violation string) {
+	seeds := [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+	seen := map[[2]uint64]bool{}
+	var visit func(w *world) []string
+	visit = func(w *world) []string {
+		if w.violation != "" {
+			return []string{w.violation}
+		}
+		key := [2]uint64{maphash.Comparable(seeds[0], *w), maphash.Comparable(seeds[1], *w)}
+		if seen[key] {
+			return nil
+		}
+		seen[key] = true
+		next := new(*w)
+		if mustSettle {
+			if next.settle(); !next.settled() {
+				return []string{"the pair does not recover: " + string(next.members[0].saved.State) + " and " + string(next.members[1].saved.State)}
+			}
+		}
+		for _, mv := range w.moves(maxFaults) {
+			*next = *w
+			if next.apply(mv); *next == *w {
+				continue
+			}
+			if path := visit(next); path != nil {
+				return append([]string{mv.String()}, path...)
+			}
+		}
+		return nil
+	}
+	path := visit(&start)
+	return len(seen), strings.Join(path, "\n")
+}
+
+func pairedWorld(f flaw) world {
+	w := newWorld(f)
+	w.settle()
+	return w
+}
+
+// In every order of events, no acknowledged write is lost and only one machine acknowledges. From every state, the pair gets in sync again
+// without the witness or an operator once the link works.
+func TestEveryOrderOfEvents(t *testing.T) {
+	faults := 2
+	if testing.Short() {
+		faults = 1
+	}
+	for name, start := range map[string]world{"new": newWorld(noFlaw), "paired": pairedWorld(noFlaw)} {
+		t.Run(name, func(t *testing.T) {
+			states, violation := search(start, faults, true)
+			if violation != "" {
+				t.Fatal(violation)
+			}
+			t.Logf("%d states with up to %d faults", states, faults)
+		})
+	}
+}
+
+var flaws = []flaw{yieldNotDurable, secondaryFirst, grantsTwice, aloneWithoutVote, uncleanStopHidden}
+
+func TestSearchFindsFlaws(t *testing.T) {
+	for _, f := range flaws {
+		t.Run(string(f), func(t *testing.T) {
+			for faults := 1; faults <= 3; faults++ {
+				if _, violation := search(newWorld(f), faults, false); violation != "" {
+					t.Logf("%d faults: %s", faults, violation[strings.LastIndexByte(violation, '\n')+1:])
+					return
+				}
+			}
+			t.Error("the search found no violation")
+		})
+	}
+}

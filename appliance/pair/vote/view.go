@@ -1,0 +1,46 @@
+package vote
+
+// View describes a machine for status reports, and for the check of the lease.
+type View struct {
+	Record
+	Serving    bool    // the machine is the primary
+	Mirroring  bool    // the machine is the secondary, and accepts the mirror's data connections
+	InSync     bool    // the pair has been Paired without interruption on the current link
+	NeedsLease bool    // reads and the service address depend on the Lease
+	Linked     bool    // there is a control connection
+	Partner    *Status // the latest message on the current link; nil: none
+	Reason     string  // why no writes are acknowledged here, and what to do; empty for a working primary or secondary
+}
+
+// View returns the current state.
+func (m *Machine) View() View {
+	own := m.own
+	v := View{Record: own.Record, Serving: own.Serving, Mirroring: own.Mirroring, InSync: own.InSync, Linked: m.linked, Reason: m.reason()}
+	v.NeedsLease = own.Serving && own.State == Paired
+	if m.partner != (Status{}) {
+		v.Partner = new(m.partner)
+	}
+	return v
+}
+
+func (m *Machine) reason() string {
+	const force = "\n  weir pair force"
+	switch own := m.own; {
+	case m.undecided():
+		return "Waiting for the partner or the provider to decide which machine serves the hosts. " +
+			"If neither can return and the partner is switched off, run:" + force
+	case own.Serving || own.Mirroring:
+		return ""
+	case own.State == Stale:
+		return "This copy may lack writes that the partner has acknowledged, so it waits for the partner. " +
+			"If the partner is lost for good and you accept the loss of those writes, run:" + force
+	case own.State == Resyncing:
+		return "This copy is incomplete, so it waits for the primary. If the primary is lost for good, restore the groups from the provider."
+	case own.State == Diverged:
+		return "The pair has continued without this copy, which may have writes that the partner lacks. To discard them, empty the data " +
+			"directory and join the pair again. To serve this copy instead, switch off the partner and run:" + force
+	case own.State == Retired:
+		return "The pair was removed, and this copy is outdated. Empty the data directory before you use this machine again."
+	}
+	return "Checking with the partner and the provider that this copy is the newest."
+}
