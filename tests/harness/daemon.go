@@ -47,6 +47,19 @@ type Daemon struct {
 // Start starts the process and waits until its frontends are open. If the process does not become ready, the error
 // includes the end of its log.
 func (s Spec) Start(ctx context.Context) (*Daemon, error) {
+	d, err := s.Launch()
+	if err != nil {
+		return nil, err
+	}
+	if err := d.ready(ctx); err != nil {
+		_ = d.Kill()
+		return nil, fmt.Errorf("weir %s did not get ready: %w\n%s", s.Args[0], err, d.LogTail())
+	}
+	return d, nil
+}
+
+// Launch starts the process without waiting for it. The Daemon has neither Addresses nor a Client.
+func (s Spec) Launch() (*Daemon, error) {
 	if err := os.MkdirAll(s.Data, 0o755); err != nil {
 		return nil, err
 	}
@@ -69,10 +82,6 @@ func (s Spec) Start(ctx context.Context) (*Daemon, error) {
 		defer close(d.exited)
 		_ = d.cmd.Wait() // the outcome stays in d.cmd.ProcessState
 	}()
-	if err := d.ready(ctx); err != nil {
-		_ = d.Kill()
-		return nil, fmt.Errorf("weir %s did not get ready: %w\n%s", s.Args[0], err, d.LogTail())
-	}
 	return d, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -23,8 +24,14 @@ const HubVariable = "WEIR_TEST_HUB"
 
 const subnet = "10.77.0."
 
+// hubMAC is fixed, because a bridge otherwise changes its address when a port is unplugged.
+const hubMAC = "02:00:00:00:00:fe"
+
 // HubAddress is the address of the hub.
 const HubAddress = subnet + "254"
+
+// SpareAddress belongs to no machine.
+const SpareAddress = subnet + "50"
 
 // NewNetwork makes the namespaces; Close removes them.
 func NewNetwork(ctx context.Context, names ...string) (*Network, error) {
@@ -32,7 +39,7 @@ func NewNetwork(ctx context.Context, names ...string) (*Network, error) {
 	hub := n.Hub()
 	steps := [][]string{
 		{"ip", "netns", "add", hub}, {"ip", "-n", hub, "link", "set", "lo", "up"},
-		{"ip", "-n", hub, "link", "add", "br0", "type", "bridge"},
+		{"ip", "-n", hub, "link", "add", "br0", "address", hubMAC, "type", "bridge"},
 		{"ip", "-n", hub, "address", "add", HubAddress + "/24", "dev", "br0"}, {"ip", "-n", hub, "link", "set", "br0", "up"},
 	}
 	for i, name := range names {
@@ -102,7 +109,36 @@ func (n *Network) rule(ctx context.Context, name, chain, field string, others []
 	return err
 }
 
-// Heal undoes all calls of Cut and Deafen for the named machine.
+// Stall lets the named machine send the given number of bytes in large packets to the address other, and drops later ones. Small packets,
+// such as heartbeats, still pass.
+func (n *Network) Stall(ctx context.Context, name, other string, bytes int) error {
+	rule := fmt.Sprintf("add rule inet weir out ip daddr %s meta length > 1200 quota over %d bytes counter drop", other, bytes)
+	_, err := Run(ctx, n.On(name, "nft", rule)...)
+	return err
+}
+
+// Unplug disconnects the named machine from the network. Its interface keeps its carrier, as after a fault beyond the first switch.
+func (n *Network) Unplug(ctx context.Context, name string) error {
+	return n.setPort(ctx, name, "nomaster")
+}
+
+// DropCarrier disconnects the named machine so that its interface loses its carrier.
+func (n *Network) DropCarrier(ctx context.Context, name string) error {
+	return n.setPort(ctx, name, "down")
+}
+
+// Plug undoes Unplug and DropCarrier.
+func (n *Network) Plug(ctx context.Context, name string) error {
+	return n.setPort(ctx, name, "master", "br0", "up")
+}
+
+func (n *Network) setPort(ctx context.Context, name string, settings ...string) error {
+	port := fmt.Sprintf("port%d", slices.Index(n.names, name))
+	_, err := Run(ctx, append([]string{"ip", "-n", n.Hub(), "link", "set", port}, settings...)...)
+	return err
+}
+
+// Heal undoes all calls of Cut, Deafen and Stall for the named machine.
 func (n *Network) Heal(ctx context.Context, name string) error {
 	_, err := Run(ctx, n.On(name, "nft", "flush chain inet weir in; flush chain inet weir out")...)
 	return err
