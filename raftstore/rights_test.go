@@ -156,6 +156,7 @@ func (e *estate) requests() map[string]any {
 		"Points/RepairDisk":     disk,
 		"Provider/Disks":        &rpc.DisksRequest{Group: group},
 		"Clones/ServeClone":     &rpc.ServeCloneRequest{Name: "c", Point: &rpc.Point{Group: volume}},
+		"Witness/Vote":          &rpc.VoteRequest{Gateway: "gw"},
 		"Plans/MovePlan":        &rpc.MovePlanRequest{Gateway: "gw", Plan: "shop"},
 		"Clones/SetAccess":      &rpc.SetAccessRequest{Group: group},
 		"Clones/FindClone":      clone,

@@ -103,6 +103,10 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	}{nil, s.packs, report, objects, m.Enrolment, n.raft.Discovery})
 	rpc.RegisterClonesServer(n.server, s.clones)
 	rpc.RegisterPlansServer(n.server, plans.New(n.raft, m.Levels, n.peers, n.opt.PlanMover))
+	rpc.RegisterWitnessServer(n.server, struct {
+		rpc.UnsafeWitnessServer
+		*commit.SessionService
+	}{nil, s.sessions})
 	rpc.RegisterLendingServer(n.server, s.lending)
 	rpc.RegisterBulkServer(n.server, s.packs)
 	rpc.RegisterRightsServer(n.server, m.Rights)

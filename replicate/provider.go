@@ -74,6 +74,10 @@ type Remote struct {
 	// correct for clock skew. If Now is nil, no reading is sent. Set it before the first call.
 	Now func() time.Time
 
+	// Ballot returns the ballot that the primary of a pair holds, or nil. It is sent with each request for a session, which fails with
+	// rpc.ErrOutvoted once the partner has taken over. Ballot may be nil. Set it before the first call.
+	Ballot func() *rpc.Ballot
+
 	client *rpc.Client
 	calls  rpc.ProviderClient
 
@@ -100,6 +104,7 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 		Term:        q.Term,
 		Images:      fromImages(q.Images),
 		NamesInUse:  q.NamesInUse,
+		Ballot:      r.ballot(),
 	})
 	if err != nil {
 		return Session{}, err

@@ -45,6 +45,9 @@ type Options struct {
 	Codec       codec.Options
 	Logger      *slog.Logger
 
+	// ConfirmFence may replace the error that has ended a session, before the error fences the group. It may be nil.
+	ConfirmFence func(ctx context.Context, gatewayName string, err error) error
+
 	// BeforeCommit is called before each attempt to commit the point with the given end, after all earlier points are committed.
 	// It may be nil.
 	BeforeCommit func(ctx context.Context, term uint64, end ident.Seq)
@@ -182,6 +185,9 @@ func (s *Shipper) Run(ctx context.Context) error {
 	for {
 		began := time.Now()
 		err := s.sessions(ctx)
+		if s.opt.ConfirmFence != nil {
+			err = s.opt.ConfirmFence(ctx, s.opt.GatewayName, err)
+		}
 		s.stages.Apportion(stages.Connecting)
 		switch {
 		case ctx.Err() != nil:

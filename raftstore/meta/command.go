@@ -65,6 +65,7 @@ const (
 
 	KindSetMachine  Kind = 125
 	KindChangePlans Kind = 129
+	KindVote        Kind = 130
 )
 
 // Command is one change of the State.
@@ -175,6 +176,8 @@ func newCommand(k Kind) Command {
 		return &SetMachine{}
 	case KindChangePlans:
 		return &ChangePlans{}
+	case KindVote:
+		return &Vote{}
 	case KindInit:
 		return &Init{}
 	case KindSetNode:

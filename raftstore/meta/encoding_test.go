@@ -47,6 +47,7 @@ func samples() []Command {
 		&MoveDisks{Volume: ident.VolumeID{UUID: ident.UUID{3}}, From: groupID(1), To: groupID(2)},
 		&DeleteGroup{Group: groupID(1), Term: 2},
 		&SetReplicas{3},
+		&Vote{"gw", Ballot{7, ident.UUID{1}}},
 		&SetMachine{Group: groupID(1), Term: 2, Definition: "{}"},
 		&ChangePlans{[]DocumentChange{{Key: "plan/a", Before: [32]byte{1}, Data: "{}"}}},
 		&SetMinuteRule{SetRule{groupID(1), Rule{Last: 1, Minutely: 60}}},

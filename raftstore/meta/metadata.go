@@ -8,13 +8,13 @@ import (
 
 // GroupMetadata returns a State with only the group metadata that cannot be rebuilt from packs: each group's name, owner,
 // retention rule, quota and lock, and the names, pins, times and machine definitions of its points. RecoveryInput needs this
-// metadata to know which points must be kept after a recovery. The result also has the recovery plans.
+// metadata to know which points must be kept after a recovery. The result also has the recovery plans and the ballots.
 func (s *State) GroupMetadata() *State {
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
 	c.upgrade, c.Pins.byID = s.upgrade, cloneMap(s.Pins.byID)
 	c.rules, c.quotas = cloneMap(s.rules), cloneMap(s.quotas)
-	c.roster, c.Plans = s.roster, s.Plans.withoutRuns()
+	c.roster, c.Plans, c.ballots = s.roster, s.Plans.withoutRuns(), cloneMap(s.ballots)
 	for id, g := range s.groups {
 		d := newGroup(id, g.name, g.keepLast, g.replicas)
 		d.term, d.gateway, d.gatewayName = g.term, g.gateway, g.gatewayName

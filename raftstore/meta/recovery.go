@@ -23,6 +23,9 @@ func (s *State) ExtractGroup(id ident.GroupID) (*State, error) {
 	c.groups[id] = g.clone()
 	c.groups[id].lock = g.lock.restarted()
 	c.takePins(s, id)
+	if b, ok := s.ballots[g.gatewayName]; ok {
+		c.ballots[g.gatewayName] = b
+	}
 	if r, ok := s.rules[id]; ok {
 		c.rules[id] = r
 	}
@@ -106,6 +109,7 @@ func (r *RecoveryInput) State() (*State, error) {
 		}
 	}
 	s.Objects.bucket, s.Plans = r.Bucket, newestPlans(r.Saved)
+	s.ballots = newestBallots(slices.Concat(r.Manifests, r.Saved))
 	s.roster = NewestRoster(slices.Concat(r.Manifests, r.Saved))
 	if s.roster.version > 0 && r.Key != (Key{}) { // nodes that join a closed roster accept only keys that it lists
 		s.roster = s.roster.With(&SetKeys{Keys: []Key{r.Key}})

@@ -49,6 +49,7 @@ const (
 	recordMachine      = 119
 	recordPlans        = 123
 	recordPlanDocument = 124
+	recordBallot       = 130
 )
 
 // WriteTo writes a snapshot. Equal States give equal bytes.
@@ -111,6 +112,7 @@ func (s *State) writeRecords(e *recordWriter) {
 		}
 	}
 	s.Plans.writeRecords(e)
+	s.writeBallots(e)
 	for _, t := range s.Tokens.All() {
 		e.record(recordToken, t.code)
 	}
@@ -376,6 +378,10 @@ func (b *builder) take(typ byte, c *coder) error {
 		b.s.rules[r.Group] = r.Rule
 	case recordPlans, recordPlanDocument:
 		b.s.Plans.readRecord(typ, c)
+	case recordBallot:
+		var v Vote
+		v.code(c)
+		b.s.ballots[v.Gateway] = v.Ballot
 	case recordToken:
 		var t Token
 		t.code(c)

@@ -32,6 +32,7 @@ type State struct {
 	rules    map[ident.GroupID]Rule   // only rules with calendar units; the others are in group.keepLast
 	quotas   map[ident.GroupID]uint64 // in bytes; no entry is 0
 	deleted  map[ident.GroupID]string // see deletedGroup
+	ballots  map[string]Ballot        // by gateway name
 
 	// lastOwners are the gateways that had taken over a group when it was deleted. It is empty below LevelProtection.
 	lastOwners map[string]bool
@@ -43,6 +44,7 @@ type State struct {
 // commands that they apply to.
 type Result struct {
 	Err       error
+	Ballot    Ballot          // Vote
 	Term      uint64          // OpenSession
 	Point     Entry           // Commit: the new point, or the existing one if the commit is a repeat
 	Repeat    bool            // Commit: the point already existed
@@ -86,6 +88,7 @@ func (s *State) Clone() *State {
 	c.Pins.byID = cloneMap(s.Pins.byID)
 	c.deleted = cloneMap(s.deleted)
 	c.lastOwners = cloneMap(s.lastOwners)
+	c.ballots = cloneMap(s.ballots)
 	c.rules = cloneMap(s.rules)
 	c.quotas = cloneMap(s.quotas)
 	c.Tokens.byHash = cloneMap(s.Tokens.byHash)

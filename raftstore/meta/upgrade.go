@@ -9,8 +9,11 @@ import (
 // deleted.
 const LevelDeltas = 6
 
-// LevelProtection is the feature level of the commands and snapshot records that release 0.3.0 adds.
+// LevelProtection is the first feature level with machine definitions and recovery plans.
 const LevelProtection = 7
+
+// LevelPairs is the first feature level at which the cluster is the witness of gateway pairs.
+const LevelPairs = 8
 
 // Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
 // commands without asking the members, even while one is unreachable.

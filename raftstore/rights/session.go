@@ -45,6 +45,13 @@ func inSession(s *meta.State, c Call) error {
 	return foreign(g, c)
 }
 
+func votesForItself(_ *meta.State, c Call) error {
+	if name := c.Request.(*rpc.VoteRequest).GetGateway(); name != c.Caller.Name {
+		return fmt.Errorf("%w: gateway %s votes as %.64q", rpc.ErrDenied, c.Caller.Name, name)
+	}
+	return nil
+}
+
 func mayOpen(s *meta.State, c Call) error {
 	r, name := c.Request.(*rpc.OpenSessionRequest), c.Caller.Name
 	if r.GetGatewayName() != name {

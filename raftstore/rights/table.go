@@ -72,6 +72,7 @@ var Methods = map[string]Method{
 	"Bulk/PutPack":         {everybody, inSession, Never},
 	"Lending/Find":         {everybody, inSession, Never},
 	"Lending/PutBorrowed":  {everybody, inSession, Never},
+	"Witness/Vote":         {everybody, votesForItself, WhenChanged},
 	"Points/Mend":          {everybody, owns(theGroup), AtAnyNode},
 
 	"Provider/Points":       {everybody, hasOwned(theGroupIfAny), Never},

@@ -37,6 +37,7 @@ var (
 	ErrNotIngested       = errkind.NotHere.Errorf("this node does not hold the point yet")
 	ErrBucketUnavailable = errors.New("the content is in the bucket, which cannot be used now")
 	ErrToken             = errkind.Unauthorized.Errorf("the token is not accepted")
+	ErrOutvoted          = errkind.Conflict.Errorf("the other gateway of the pair has taken over")
 	ErrTooOld            = errkind.Conflict.Errorf("a node of the cluster is too old for it; update that node first")
 )
 
@@ -70,6 +71,7 @@ var reasons = []struct {
 	{ErrNotIngested, "NOT_INGESTED", codes.Unavailable},
 	{ErrBucketUnavailable, "BUCKET_AWAY", codes.Aborted},
 	{ErrToken, "TOKEN", codes.PermissionDenied},
+	{ErrOutvoted, "OUTVOTED", codes.FailedPrecondition},
 	{ErrTooOld, "TOO_OLD", codes.FailedPrecondition},
 }
 

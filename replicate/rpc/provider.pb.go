@@ -322,6 +322,7 @@ type OpenSessionRequest struct {
 	// session is refused unless they match the head's volumes.
 	Images        []*VolumeState `protobuf:"bytes,15,rep,name=images,proto3" json:"images,omitempty"`
 	NamesInUse    []string       `protobuf:"bytes,16,rep,name=names_in_use,json=namesInUse,proto3" json:"names_in_use,omitempty"` // for a restore: the session is refused if one of the head's volumes has one of these names
+	Ballot        *Ballot        `protobuf:"bytes,17,opt,name=ballot,proto3" json:"ballot,omitempty"`                             // for the primary of a pair: the session is refused unless a vote with this ballot is granted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -454,6 +455,66 @@ func (x *OpenSessionRequest) GetNamesInUse() []string {
 	return nil
 }
 
+func (x *OpenSessionRequest) GetBallot() *Ballot {
+	if x != nil {
+		return x.Ballot
+	}
+	return nil
+}
+
+// Ballot names the copy of a gateway pair's data directory that may serve hosts in a generation.
+type Ballot struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // at least 1
+	Copy          []byte                 `protobuf:"bytes,2,opt,name=copy,proto3" json:"copy,omitempty"`              // UUID
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ballot) Reset() {
+	*x = Ballot{}
+	mi := &file_provider_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ballot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ballot) ProtoMessage() {}
+
+func (x *Ballot) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ballot.ProtoReflect.Descriptor instead.
+func (*Ballot) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Ballot) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Ballot) GetCopy() []byte {
+	if x != nil {
+		return x.Copy
+	}
+	return nil
+}
+
 type OpenSessionReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       []byte                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -468,7 +529,7 @@ type OpenSessionReply struct {
 
 func (x *OpenSessionReply) Reset() {
 	*x = OpenSessionReply{}
-	mi := &file_provider_proto_msgTypes[5]
+	mi := &file_provider_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -480,7 +541,7 @@ func (x *OpenSessionReply) String() string {
 func (*OpenSessionReply) ProtoMessage() {}
 
 func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[5]
+	mi := &file_provider_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -493,7 +554,7 @@ func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionReply.ProtoReflect.Descriptor instead.
 func (*OpenSessionReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{5}
+	return file_provider_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *OpenSessionReply) GetCluster() []byte {
@@ -554,7 +615,7 @@ type Stuck struct {
 
 func (x *Stuck) Reset() {
 	*x = Stuck{}
-	mi := &file_provider_proto_msgTypes[6]
+	mi := &file_provider_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +627,7 @@ func (x *Stuck) String() string {
 func (*Stuck) ProtoMessage() {}
 
 func (x *Stuck) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[6]
+	mi := &file_provider_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +640,7 @@ func (x *Stuck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
 func (*Stuck) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{6}
+	return file_provider_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Stuck) GetBase() *Point {
@@ -637,7 +698,7 @@ type HavePacksRequest struct {
 
 func (x *HavePacksRequest) Reset() {
 	*x = HavePacksRequest{}
-	mi := &file_provider_proto_msgTypes[7]
+	mi := &file_provider_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +710,7 @@ func (x *HavePacksRequest) String() string {
 func (*HavePacksRequest) ProtoMessage() {}
 
 func (x *HavePacksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[7]
+	mi := &file_provider_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +723,7 @@ func (x *HavePacksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HavePacksRequest.ProtoReflect.Descriptor instead.
 func (*HavePacksRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{7}
+	return file_provider_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HavePacksRequest) GetGroup() []byte {
@@ -703,7 +764,7 @@ type HavePacksReply struct {
 
 func (x *HavePacksReply) Reset() {
 	*x = HavePacksReply{}
-	mi := &file_provider_proto_msgTypes[8]
+	mi := &file_provider_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -715,7 +776,7 @@ func (x *HavePacksReply) String() string {
 func (*HavePacksReply) ProtoMessage() {}
 
 func (x *HavePacksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[8]
+	mi := &file_provider_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -728,7 +789,7 @@ func (x *HavePacksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HavePacksReply.ProtoReflect.Descriptor instead.
 func (*HavePacksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{8}
+	return file_provider_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HavePacksReply) GetMissing() []uint32 {
@@ -758,7 +819,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_provider_proto_msgTypes[9]
+	mi := &file_provider_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +831,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[9]
+	mi := &file_provider_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +844,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{9}
+	return file_provider_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CommitRequest) GetGroup() []byte {
@@ -833,7 +894,7 @@ type CommitReply struct {
 
 func (x *CommitReply) Reset() {
 	*x = CommitReply{}
-	mi := &file_provider_proto_msgTypes[10]
+	mi := &file_provider_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +906,7 @@ func (x *CommitReply) String() string {
 func (*CommitReply) ProtoMessage() {}
 
 func (x *CommitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[10]
+	mi := &file_provider_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +919,7 @@ func (x *CommitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitReply.ProtoReflect.Descriptor instead.
 func (*CommitReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{10}
+	return file_provider_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CommitReply) GetPoint() *Point {
@@ -899,7 +960,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_provider_proto_msgTypes[11]
+	mi := &file_provider_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +972,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[11]
+	mi := &file_provider_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +985,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{11}
+	return file_provider_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteGroupRequest) GetGroup() []byte {
@@ -951,7 +1012,7 @@ type DeleteGroupReply struct {
 
 func (x *DeleteGroupReply) Reset() {
 	*x = DeleteGroupReply{}
-	mi := &file_provider_proto_msgTypes[12]
+	mi := &file_provider_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1024,7 @@ func (x *DeleteGroupReply) String() string {
 func (*DeleteGroupReply) ProtoMessage() {}
 
 func (x *DeleteGroupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[12]
+	mi := &file_provider_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1037,7 @@ func (x *DeleteGroupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupReply.ProtoReflect.Descriptor instead.
 func (*DeleteGroupReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{12}
+	return file_provider_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteGroupReply) GetPoints() uint64 {
@@ -1011,7 +1072,7 @@ type PointInfo struct {
 
 func (x *PointInfo) Reset() {
 	*x = PointInfo{}
-	mi := &file_provider_proto_msgTypes[13]
+	mi := &file_provider_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1084,7 @@ func (x *PointInfo) String() string {
 func (*PointInfo) ProtoMessage() {}
 
 func (x *PointInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[13]
+	mi := &file_provider_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1097,7 @@ func (x *PointInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointInfo.ProtoReflect.Descriptor instead.
 func (*PointInfo) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{13}
+	return file_provider_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PointInfo) GetPoint() *Point {
@@ -1126,7 +1187,7 @@ type PointsRequest struct {
 
 func (x *PointsRequest) Reset() {
 	*x = PointsRequest{}
-	mi := &file_provider_proto_msgTypes[14]
+	mi := &file_provider_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1199,7 @@ func (x *PointsRequest) String() string {
 func (*PointsRequest) ProtoMessage() {}
 
 func (x *PointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[14]
+	mi := &file_provider_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1212,7 @@ func (x *PointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointsRequest.ProtoReflect.Descriptor instead.
 func (*PointsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{14}
+	return file_provider_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PointsRequest) GetGroup() []byte {
@@ -1217,7 +1278,7 @@ type PointsReply struct {
 
 func (x *PointsReply) Reset() {
 	*x = PointsReply{}
-	mi := &file_provider_proto_msgTypes[15]
+	mi := &file_provider_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1290,7 @@ func (x *PointsReply) String() string {
 func (*PointsReply) ProtoMessage() {}
 
 func (x *PointsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[15]
+	mi := &file_provider_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1303,7 @@ func (x *PointsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointsReply.ProtoReflect.Descriptor instead.
 func (*PointsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{15}
+	return file_provider_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PointsReply) GetPoints() []*PointInfo {
@@ -1297,7 +1358,7 @@ type NamePointRequest struct {
 
 func (x *NamePointRequest) Reset() {
 	*x = NamePointRequest{}
-	mi := &file_provider_proto_msgTypes[16]
+	mi := &file_provider_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1370,7 @@ func (x *NamePointRequest) String() string {
 func (*NamePointRequest) ProtoMessage() {}
 
 func (x *NamePointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[16]
+	mi := &file_provider_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1383,7 @@ func (x *NamePointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamePointRequest.ProtoReflect.Descriptor instead.
 func (*NamePointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{16}
+	return file_provider_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NamePointRequest) GetPoint() *Point {
@@ -1347,7 +1408,7 @@ type NamePointReply struct {
 
 func (x *NamePointReply) Reset() {
 	*x = NamePointReply{}
-	mi := &file_provider_proto_msgTypes[17]
+	mi := &file_provider_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1420,7 @@ func (x *NamePointReply) String() string {
 func (*NamePointReply) ProtoMessage() {}
 
 func (x *NamePointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[17]
+	mi := &file_provider_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1433,7 @@ func (x *NamePointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamePointReply.ProtoReflect.Descriptor instead.
 func (*NamePointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{17}
+	return file_provider_proto_rawDescGZIP(), []int{18}
 }
 
 type DeletePointsRequest struct {
@@ -1384,7 +1445,7 @@ type DeletePointsRequest struct {
 
 func (x *DeletePointsRequest) Reset() {
 	*x = DeletePointsRequest{}
-	mi := &file_provider_proto_msgTypes[18]
+	mi := &file_provider_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1457,7 @@ func (x *DeletePointsRequest) String() string {
 func (*DeletePointsRequest) ProtoMessage() {}
 
 func (x *DeletePointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[18]
+	mi := &file_provider_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1470,7 @@ func (x *DeletePointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePointsRequest.ProtoReflect.Descriptor instead.
 func (*DeletePointsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{18}
+	return file_provider_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeletePointsRequest) GetPoints() []*Point {
@@ -1428,7 +1489,7 @@ type DeletePointsReply struct {
 
 func (x *DeletePointsReply) Reset() {
 	*x = DeletePointsReply{}
-	mi := &file_provider_proto_msgTypes[19]
+	mi := &file_provider_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1440,7 +1501,7 @@ func (x *DeletePointsReply) String() string {
 func (*DeletePointsReply) ProtoMessage() {}
 
 func (x *DeletePointsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[19]
+	mi := &file_provider_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1453,7 +1514,7 @@ func (x *DeletePointsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePointsReply.ProtoReflect.Descriptor instead.
 func (*DeletePointsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{19}
+	return file_provider_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeletePointsReply) GetDeleted() uint64 {
@@ -1473,7 +1534,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_provider_proto_msgTypes[20]
+	mi := &file_provider_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1546,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[20]
+	mi := &file_provider_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1559,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{20}
+	return file_provider_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SetRetentionRequest) GetGroup() []byte {
@@ -1523,7 +1584,7 @@ type SetRetentionReply struct {
 
 func (x *SetRetentionReply) Reset() {
 	*x = SetRetentionReply{}
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1596,7 @@ func (x *SetRetentionReply) String() string {
 func (*SetRetentionReply) ProtoMessage() {}
 
 func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1609,7 @@ func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionReply.ProtoReflect.Descriptor instead.
 func (*SetRetentionReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{21}
+	return file_provider_proto_rawDescGZIP(), []int{22}
 }
 
 type ReadPointRequest struct {
@@ -1563,7 +1624,7 @@ type ReadPointRequest struct {
 
 func (x *ReadPointRequest) Reset() {
 	*x = ReadPointRequest{}
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1636,7 @@ func (x *ReadPointRequest) String() string {
 func (*ReadPointRequest) ProtoMessage() {}
 
 func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1649,7 @@ func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointRequest.ProtoReflect.Descriptor instead.
 func (*ReadPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{22}
+	return file_provider_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadPointRequest) GetPoint() *Point {
@@ -1628,7 +1689,7 @@ type ReadPointReply struct {
 
 func (x *ReadPointReply) Reset() {
 	*x = ReadPointReply{}
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1701,7 @@ func (x *ReadPointReply) String() string {
 func (*ReadPointReply) ProtoMessage() {}
 
 func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1714,7 @@ func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointReply.ProtoReflect.Descriptor instead.
 func (*ReadPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{23}
+	return file_provider_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadPointReply) GetData() []byte {
@@ -1674,7 +1735,7 @@ type Extent struct {
 
 func (x *Extent) Reset() {
 	*x = Extent{}
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1747,7 @@ func (x *Extent) String() string {
 func (*Extent) ProtoMessage() {}
 
 func (x *Extent) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1760,7 @@ func (x *Extent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extent.ProtoReflect.Descriptor instead.
 func (*Extent) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{24}
+	return file_provider_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Extent) GetOffset() int64 {
@@ -1738,7 +1799,7 @@ type PointExtentsRequest struct {
 
 func (x *PointExtentsRequest) Reset() {
 	*x = PointExtentsRequest{}
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1811,7 @@ func (x *PointExtentsRequest) String() string {
 func (*PointExtentsRequest) ProtoMessage() {}
 
 func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1824,7 @@ func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsRequest.ProtoReflect.Descriptor instead.
 func (*PointExtentsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{25}
+	return file_provider_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PointExtentsRequest) GetPoint() *Point {
@@ -1810,7 +1871,7 @@ type PointExtentsReply struct {
 
 func (x *PointExtentsReply) Reset() {
 	*x = PointExtentsReply{}
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1883,7 @@ func (x *PointExtentsReply) String() string {
 func (*PointExtentsReply) ProtoMessage() {}
 
 func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +1896,7 @@ func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsReply.ProtoReflect.Descriptor instead.
 func (*PointExtentsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{26}
+	return file_provider_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PointExtentsReply) GetExtents() []*Extent {
@@ -1859,7 +1920,7 @@ type LeavesRequest struct {
 
 func (x *LeavesRequest) Reset() {
 	*x = LeavesRequest{}
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +1932,7 @@ func (x *LeavesRequest) String() string {
 func (*LeavesRequest) ProtoMessage() {}
 
 func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +1945,7 @@ func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesRequest.ProtoReflect.Descriptor instead.
 func (*LeavesRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{27}
+	return file_provider_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LeavesRequest) GetPoint() *Point {
@@ -1938,7 +1999,7 @@ type LeavesReply struct {
 
 func (x *LeavesReply) Reset() {
 	*x = LeavesReply{}
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1950,7 +2011,7 @@ func (x *LeavesReply) String() string {
 func (*LeavesReply) ProtoMessage() {}
 
 func (x *LeavesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1963,7 +2024,7 @@ func (x *LeavesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesReply.ProtoReflect.Descriptor instead.
 func (*LeavesReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{28}
+	return file_provider_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LeavesReply) GetLeaves() []byte {
@@ -1985,7 +2046,7 @@ type WaitPointRequest struct {
 
 func (x *WaitPointRequest) Reset() {
 	*x = WaitPointRequest{}
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2058,7 @@ func (x *WaitPointRequest) String() string {
 func (*WaitPointRequest) ProtoMessage() {}
 
 func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2071,7 @@ func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointRequest.ProtoReflect.Descriptor instead.
 func (*WaitPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{29}
+	return file_provider_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WaitPointRequest) GetPoint() *Point {
@@ -2050,7 +2111,7 @@ type WaitPointReply struct {
 
 func (x *WaitPointReply) Reset() {
 	*x = WaitPointReply{}
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2123,7 @@ func (x *WaitPointReply) String() string {
 func (*WaitPointReply) ProtoMessage() {}
 
 func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2136,7 @@ func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointReply.ProtoReflect.Descriptor instead.
 func (*WaitPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{30}
+	return file_provider_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WaitPointReply) GetHead() *Point {
@@ -2100,7 +2161,7 @@ type ExplainPointRequest struct {
 
 func (x *ExplainPointRequest) Reset() {
 	*x = ExplainPointRequest{}
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2173,7 @@ func (x *ExplainPointRequest) String() string {
 func (*ExplainPointRequest) ProtoMessage() {}
 
 func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2186,7 @@ func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{31}
+	return file_provider_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExplainPointRequest) GetPoint() *Point {
@@ -2191,7 +2252,7 @@ type ExplainedChunk struct {
 
 func (x *ExplainedChunk) Reset() {
 	*x = ExplainedChunk{}
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2203,7 +2264,7 @@ func (x *ExplainedChunk) String() string {
 func (*ExplainedChunk) ProtoMessage() {}
 
 func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2216,7 +2277,7 @@ func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedChunk.ProtoReflect.Descriptor instead.
 func (*ExplainedChunk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{32}
+	return file_provider_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainedChunk) GetVolume() []byte {
@@ -2266,7 +2327,7 @@ type ExplainedTotal struct {
 
 func (x *ExplainedTotal) Reset() {
 	*x = ExplainedTotal{}
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2339,7 @@ func (x *ExplainedTotal) String() string {
 func (*ExplainedTotal) ProtoMessage() {}
 
 func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2352,7 @@ func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedTotal.ProtoReflect.Descriptor instead.
 func (*ExplainedTotal) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{33}
+	return file_provider_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExplainedTotal) GetClass() uint32 {
@@ -2330,7 +2391,7 @@ type ExplainPointReply struct {
 
 func (x *ExplainPointReply) Reset() {
 	*x = ExplainPointReply{}
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2403,7 @@ func (x *ExplainPointReply) String() string {
 func (*ExplainPointReply) ProtoMessage() {}
 
 func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2416,7 @@ func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointReply.ProtoReflect.Descriptor instead.
 func (*ExplainPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{34}
+	return file_provider_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExplainPointReply) GetChunks() []*ExplainedChunk {
@@ -2423,7 +2484,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2435,7 +2496,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2448,7 +2509,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{35}
+	return file_provider_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Disk) GetId() []byte {
@@ -2529,7 +2590,7 @@ type DiskStatus struct {
 
 func (x *DiskStatus) Reset() {
 	*x = DiskStatus{}
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2602,7 @@ func (x *DiskStatus) String() string {
 func (*DiskStatus) ProtoMessage() {}
 
 func (x *DiskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2615,7 @@ func (x *DiskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
 func (*DiskStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{36}
+	return file_provider_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DiskStatus) GetDisk() *Disk {
@@ -2657,7 +2718,7 @@ type AddDiskRequest struct {
 
 func (x *AddDiskRequest) Reset() {
 	*x = AddDiskRequest{}
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2730,7 @@ func (x *AddDiskRequest) String() string {
 func (*AddDiskRequest) ProtoMessage() {}
 
 func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2743,7 @@ func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskRequest.ProtoReflect.Descriptor instead.
 func (*AddDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{37}
+	return file_provider_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AddDiskRequest) GetDisk() *Disk {
@@ -2701,7 +2762,7 @@ type AddDiskReply struct {
 
 func (x *AddDiskReply) Reset() {
 	*x = AddDiskReply{}
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2713,7 +2774,7 @@ func (x *AddDiskReply) String() string {
 func (*AddDiskReply) ProtoMessage() {}
 
 func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2726,7 +2787,7 @@ func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskReply.ProtoReflect.Descriptor instead.
 func (*AddDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{38}
+	return file_provider_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AddDiskReply) GetDisk() *Disk {
@@ -2749,7 +2810,7 @@ type RemoveDiskRequest struct {
 
 func (x *RemoveDiskRequest) Reset() {
 	*x = RemoveDiskRequest{}
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2822,7 @@ func (x *RemoveDiskRequest) String() string {
 func (*RemoveDiskRequest) ProtoMessage() {}
 
 func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2835,7 @@ func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskRequest.ProtoReflect.Descriptor instead.
 func (*RemoveDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{39}
+	return file_provider_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveDiskRequest) GetId() []byte {
@@ -2807,7 +2868,7 @@ type RemoveDiskReply struct {
 
 func (x *RemoveDiskReply) Reset() {
 	*x = RemoveDiskReply{}
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2880,7 @@ func (x *RemoveDiskReply) String() string {
 func (*RemoveDiskReply) ProtoMessage() {}
 
 func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2893,7 @@ func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskReply.ProtoReflect.Descriptor instead.
 func (*RemoveDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{40}
+	return file_provider_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RemoveDiskReply) GetStill() string {
@@ -2853,7 +2914,7 @@ type DisksRequest struct {
 
 func (x *DisksRequest) Reset() {
 	*x = DisksRequest{}
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +2926,7 @@ func (x *DisksRequest) String() string {
 func (*DisksRequest) ProtoMessage() {}
 
 func (x *DisksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +2939,7 @@ func (x *DisksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksRequest.ProtoReflect.Descriptor instead.
 func (*DisksRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{41}
+	return file_provider_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DisksRequest) GetGroup() []byte {
@@ -2913,7 +2974,7 @@ type DisksReply struct {
 
 func (x *DisksReply) Reset() {
 	*x = DisksReply{}
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +2986,7 @@ func (x *DisksReply) String() string {
 func (*DisksReply) ProtoMessage() {}
 
 func (x *DisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +2999,7 @@ func (x *DisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksReply.ProtoReflect.Descriptor instead.
 func (*DisksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{42}
+	return file_provider_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DisksReply) GetDisks() []*DiskStatus {
@@ -2972,7 +3033,7 @@ type VerifyDiskRequest struct {
 
 func (x *VerifyDiskRequest) Reset() {
 	*x = VerifyDiskRequest{}
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3045,7 @@ func (x *VerifyDiskRequest) String() string {
 func (*VerifyDiskRequest) ProtoMessage() {}
 
 func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3058,7 @@ func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskRequest.ProtoReflect.Descriptor instead.
 func (*VerifyDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{43}
+	return file_provider_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *VerifyDiskRequest) GetId() []byte {
@@ -3028,7 +3089,7 @@ type VerifyDiskReply struct {
 
 func (x *VerifyDiskReply) Reset() {
 	*x = VerifyDiskReply{}
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3101,7 @@ func (x *VerifyDiskReply) String() string {
 func (*VerifyDiskReply) ProtoMessage() {}
 
 func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3114,7 @@ func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskReply.ProtoReflect.Descriptor instead.
 func (*VerifyDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{44}
+	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *VerifyDiskReply) GetPoint() *Point {
@@ -3121,7 +3182,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3133,7 +3194,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3146,7 +3207,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -3270,7 +3331,7 @@ type Shortfall struct {
 
 func (x *Shortfall) Reset() {
 	*x = Shortfall{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3343,7 @@ func (x *Shortfall) String() string {
 func (*Shortfall) ProtoMessage() {}
 
 func (x *Shortfall) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3356,7 @@ func (x *Shortfall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shortfall.ProtoReflect.Descriptor instead.
 func (*Shortfall) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Shortfall) GetGroup() []byte {
@@ -3362,7 +3423,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3374,7 +3435,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3448,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Kept) GetOldest() int64 {
@@ -3460,7 +3521,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3533,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3546,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -3640,7 +3701,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3652,7 +3713,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3665,7 +3726,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Contact) GetState() string {
@@ -3711,7 +3772,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3723,7 +3784,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3736,7 +3797,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -3796,7 +3857,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +3869,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +3882,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -3888,7 +3949,7 @@ type GroupPolicy struct {
 
 func (x *GroupPolicy) Reset() {
 	*x = GroupPolicy{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +3961,7 @@ func (x *GroupPolicy) String() string {
 func (*GroupPolicy) ProtoMessage() {}
 
 func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +3974,7 @@ func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
 func (*GroupPolicy) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GroupPolicy) GetGroup() []byte {
@@ -3969,7 +4030,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4042,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4055,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -4035,7 +4096,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4047,7 +4108,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4060,7 +4121,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -4138,7 +4199,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4150,7 +4211,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4163,7 +4224,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -4203,7 +4264,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4215,7 +4276,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4228,7 +4289,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -4248,7 +4309,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4260,7 +4321,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4273,7 +4334,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -4298,7 +4359,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4310,7 +4371,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4323,7 +4384,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 // PutPackReply and FetchPackRequest are the small messages of the bulk calls in bulk.go.
@@ -4336,7 +4397,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4409,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4422,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{59}
+	return file_provider_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -4381,7 +4442,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4393,7 +4454,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4406,7 +4467,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{60}
+	return file_provider_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4454,7 +4515,7 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"state_hash\x18\x05 \x01(\fR\tstateHash\x12-\n" +
 	"\aclasses\x18\x06 \x03(\v2\x13.weir.v1.ClassCountR\aclasses\x12\x18\n" +
-	"\apartial\x18\a \x01(\bR\apartial\"\xbb\x03\n" +
+	"\apartial\x18\a \x01(\bR\apartial\"\xe4\x03\n" +
 	"\x12OpenSessionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1d\n" +
 	"\n" +
@@ -4473,7 +4534,13 @@ const file_provider_proto_rawDesc = "" +
 	"\x04term\x18\f \x01(\x04R\x04term\x12,\n" +
 	"\x06images\x18\x0f \x03(\v2\x14.weir.v1.VolumeStateR\x06images\x12 \n" +
 	"\fnames_in_use\x18\x10 \x03(\tR\n" +
-	"namesInUse\"\xd9\x01\n" +
+	"namesInUse\x12'\n" +
+	"\x06ballot\x18\x11 \x01(\v2\x0f.weir.v1.BallotR\x06ballot\"<\n" +
+	"\x06Ballot\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12\x12\n" +
+	"\x04copy\x18\x02 \x01(\fR\x04copy\"\xd9\x01\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\"\n" +
@@ -4832,170 +4899,172 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
 	(*ClassCount)(nil),          // 2: weir.v1.ClassCount
 	(*VolumeState)(nil),         // 3: weir.v1.VolumeState
 	(*OpenSessionRequest)(nil),  // 4: weir.v1.OpenSessionRequest
-	(*OpenSessionReply)(nil),    // 5: weir.v1.OpenSessionReply
-	(*Stuck)(nil),               // 6: weir.v1.Stuck
-	(*HavePacksRequest)(nil),    // 7: weir.v1.HavePacksRequest
-	(*HavePacksReply)(nil),      // 8: weir.v1.HavePacksReply
-	(*CommitRequest)(nil),       // 9: weir.v1.CommitRequest
-	(*CommitReply)(nil),         // 10: weir.v1.CommitReply
-	(*DeleteGroupRequest)(nil),  // 11: weir.v1.DeleteGroupRequest
-	(*DeleteGroupReply)(nil),    // 12: weir.v1.DeleteGroupReply
-	(*PointInfo)(nil),           // 13: weir.v1.PointInfo
-	(*PointsRequest)(nil),       // 14: weir.v1.PointsRequest
-	(*PointsReply)(nil),         // 15: weir.v1.PointsReply
-	(*NamePointRequest)(nil),    // 16: weir.v1.NamePointRequest
-	(*NamePointReply)(nil),      // 17: weir.v1.NamePointReply
-	(*DeletePointsRequest)(nil), // 18: weir.v1.DeletePointsRequest
-	(*DeletePointsReply)(nil),   // 19: weir.v1.DeletePointsReply
-	(*SetRetentionRequest)(nil), // 20: weir.v1.SetRetentionRequest
-	(*SetRetentionReply)(nil),   // 21: weir.v1.SetRetentionReply
-	(*ReadPointRequest)(nil),    // 22: weir.v1.ReadPointRequest
-	(*ReadPointReply)(nil),      // 23: weir.v1.ReadPointReply
-	(*Extent)(nil),              // 24: weir.v1.Extent
-	(*PointExtentsRequest)(nil), // 25: weir.v1.PointExtentsRequest
-	(*PointExtentsReply)(nil),   // 26: weir.v1.PointExtentsReply
-	(*LeavesRequest)(nil),       // 27: weir.v1.LeavesRequest
-	(*LeavesReply)(nil),         // 28: weir.v1.LeavesReply
-	(*WaitPointRequest)(nil),    // 29: weir.v1.WaitPointRequest
-	(*WaitPointReply)(nil),      // 30: weir.v1.WaitPointReply
-	(*ExplainPointRequest)(nil), // 31: weir.v1.ExplainPointRequest
-	(*ExplainedChunk)(nil),      // 32: weir.v1.ExplainedChunk
-	(*ExplainedTotal)(nil),      // 33: weir.v1.ExplainedTotal
-	(*ExplainPointReply)(nil),   // 34: weir.v1.ExplainPointReply
-	(*Disk)(nil),                // 35: weir.v1.Disk
-	(*DiskStatus)(nil),          // 36: weir.v1.DiskStatus
-	(*AddDiskRequest)(nil),      // 37: weir.v1.AddDiskRequest
-	(*AddDiskReply)(nil),        // 38: weir.v1.AddDiskReply
-	(*RemoveDiskRequest)(nil),   // 39: weir.v1.RemoveDiskRequest
-	(*RemoveDiskReply)(nil),     // 40: weir.v1.RemoveDiskReply
-	(*DisksRequest)(nil),        // 41: weir.v1.DisksRequest
-	(*DisksReply)(nil),          // 42: weir.v1.DisksReply
-	(*VerifyDiskRequest)(nil),   // 43: weir.v1.VerifyDiskRequest
-	(*VerifyDiskReply)(nil),     // 44: weir.v1.VerifyDiskReply
-	(*NodeStatus)(nil),          // 45: weir.v1.NodeStatus
-	(*Shortfall)(nil),           // 46: weir.v1.Shortfall
-	(*Kept)(nil),                // 47: weir.v1.Kept
-	(*GroupStatus)(nil),         // 48: weir.v1.GroupStatus
-	(*Contact)(nil),             // 49: weir.v1.Contact
-	(*StatusRequest)(nil),       // 50: weir.v1.StatusRequest
-	(*GatewayReport)(nil),       // 51: weir.v1.GatewayReport
-	(*GroupPolicy)(nil),         // 52: weir.v1.GroupPolicy
-	(*GroupLag)(nil),            // 53: weir.v1.GroupLag
-	(*StatusReply)(nil),         // 54: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 55: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 56: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 57: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 58: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 59: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 60: weir.v1.FetchPackRequest
+	(*Ballot)(nil),              // 5: weir.v1.Ballot
+	(*OpenSessionReply)(nil),    // 6: weir.v1.OpenSessionReply
+	(*Stuck)(nil),               // 7: weir.v1.Stuck
+	(*HavePacksRequest)(nil),    // 8: weir.v1.HavePacksRequest
+	(*HavePacksReply)(nil),      // 9: weir.v1.HavePacksReply
+	(*CommitRequest)(nil),       // 10: weir.v1.CommitRequest
+	(*CommitReply)(nil),         // 11: weir.v1.CommitReply
+	(*DeleteGroupRequest)(nil),  // 12: weir.v1.DeleteGroupRequest
+	(*DeleteGroupReply)(nil),    // 13: weir.v1.DeleteGroupReply
+	(*PointInfo)(nil),           // 14: weir.v1.PointInfo
+	(*PointsRequest)(nil),       // 15: weir.v1.PointsRequest
+	(*PointsReply)(nil),         // 16: weir.v1.PointsReply
+	(*NamePointRequest)(nil),    // 17: weir.v1.NamePointRequest
+	(*NamePointReply)(nil),      // 18: weir.v1.NamePointReply
+	(*DeletePointsRequest)(nil), // 19: weir.v1.DeletePointsRequest
+	(*DeletePointsReply)(nil),   // 20: weir.v1.DeletePointsReply
+	(*SetRetentionRequest)(nil), // 21: weir.v1.SetRetentionRequest
+	(*SetRetentionReply)(nil),   // 22: weir.v1.SetRetentionReply
+	(*ReadPointRequest)(nil),    // 23: weir.v1.ReadPointRequest
+	(*ReadPointReply)(nil),      // 24: weir.v1.ReadPointReply
+	(*Extent)(nil),              // 25: weir.v1.Extent
+	(*PointExtentsRequest)(nil), // 26: weir.v1.PointExtentsRequest
+	(*PointExtentsReply)(nil),   // 27: weir.v1.PointExtentsReply
+	(*LeavesRequest)(nil),       // 28: weir.v1.LeavesRequest
+	(*LeavesReply)(nil),         // 29: weir.v1.LeavesReply
+	(*WaitPointRequest)(nil),    // 30: weir.v1.WaitPointRequest
+	(*WaitPointReply)(nil),      // 31: weir.v1.WaitPointReply
+	(*ExplainPointRequest)(nil), // 32: weir.v1.ExplainPointRequest
+	(*ExplainedChunk)(nil),      // 33: weir.v1.ExplainedChunk
+	(*ExplainedTotal)(nil),      // 34: weir.v1.ExplainedTotal
+	(*ExplainPointReply)(nil),   // 35: weir.v1.ExplainPointReply
+	(*Disk)(nil),                // 36: weir.v1.Disk
+	(*DiskStatus)(nil),          // 37: weir.v1.DiskStatus
+	(*AddDiskRequest)(nil),      // 38: weir.v1.AddDiskRequest
+	(*AddDiskReply)(nil),        // 39: weir.v1.AddDiskReply
+	(*RemoveDiskRequest)(nil),   // 40: weir.v1.RemoveDiskRequest
+	(*RemoveDiskReply)(nil),     // 41: weir.v1.RemoveDiskReply
+	(*DisksRequest)(nil),        // 42: weir.v1.DisksRequest
+	(*DisksReply)(nil),          // 43: weir.v1.DisksReply
+	(*VerifyDiskRequest)(nil),   // 44: weir.v1.VerifyDiskRequest
+	(*VerifyDiskReply)(nil),     // 45: weir.v1.VerifyDiskReply
+	(*NodeStatus)(nil),          // 46: weir.v1.NodeStatus
+	(*Shortfall)(nil),           // 47: weir.v1.Shortfall
+	(*Kept)(nil),                // 48: weir.v1.Kept
+	(*GroupStatus)(nil),         // 49: weir.v1.GroupStatus
+	(*Contact)(nil),             // 50: weir.v1.Contact
+	(*StatusRequest)(nil),       // 51: weir.v1.StatusRequest
+	(*GatewayReport)(nil),       // 52: weir.v1.GatewayReport
+	(*GroupPolicy)(nil),         // 53: weir.v1.GroupPolicy
+	(*GroupLag)(nil),            // 54: weir.v1.GroupLag
+	(*StatusReply)(nil),         // 55: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 56: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 57: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 58: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 59: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 60: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 61: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
 	0,  // 1: weir.v1.OpenSessionRequest.known_head:type_name -> weir.v1.Point
 	0,  // 2: weir.v1.OpenSessionRequest.sent:type_name -> weir.v1.Point
 	3,  // 3: weir.v1.OpenSessionRequest.images:type_name -> weir.v1.VolumeState
-	0,  // 4: weir.v1.OpenSessionReply.head:type_name -> weir.v1.Point
-	3,  // 5: weir.v1.OpenSessionReply.volumes:type_name -> weir.v1.VolumeState
-	6,  // 6: weir.v1.OpenSessionReply.stuck:type_name -> weir.v1.Stuck
-	0,  // 7: weir.v1.Stuck.base:type_name -> weir.v1.Point
-	3,  // 8: weir.v1.Stuck.volumes:type_name -> weir.v1.VolumeState
-	1,  // 9: weir.v1.HavePacksRequest.packs:type_name -> weir.v1.PackRef
-	0,  // 10: weir.v1.HavePacksRequest.known_head:type_name -> weir.v1.Point
-	6,  // 11: weir.v1.HavePacksReply.stuck:type_name -> weir.v1.Stuck
-	0,  // 12: weir.v1.CommitReply.point:type_name -> weir.v1.Point
-	6,  // 13: weir.v1.CommitReply.stuck:type_name -> weir.v1.Stuck
-	0,  // 14: weir.v1.PointInfo.point:type_name -> weir.v1.Point
-	3,  // 15: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
-	13, // 16: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
-	0,  // 17: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
-	0,  // 18: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
-	0,  // 19: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
-	0,  // 20: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
-	24, // 21: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
-	0,  // 22: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
-	0,  // 23: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
-	0,  // 24: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
-	0,  // 25: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
-	0,  // 26: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
-	32, // 27: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
-	3,  // 28: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
-	33, // 29: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
-	0,  // 30: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
-	35, // 31: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
-	0,  // 32: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
-	24, // 33: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
-	24, // 34: weir.v1.DiskStatus.lost:type_name -> weir.v1.Extent
-	35, // 35: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
-	35, // 36: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
-	35, // 37: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
-	36, // 38: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
-	0,  // 39: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
-	24, // 40: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
-	46, // 41: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
-	0,  // 42: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 43: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 44: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	47, // 45: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	49, // 46: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	6,  // 47: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	52, // 48: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	51, // 49: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	53, // 50: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	52, // 51: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	45, // 52: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	48, // 53: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 54: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	7,  // 55: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	9,  // 56: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	11, // 57: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	14, // 58: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	16, // 59: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	18, // 60: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	20, // 61: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	22, // 62: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	25, // 63: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	27, // 64: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	29, // 65: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	31, // 66: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	37, // 67: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	39, // 68: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	41, // 69: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	43, // 70: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	50, // 71: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	55, // 72: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	57, // 73: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 74: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	8,  // 75: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	10, // 76: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	12, // 77: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	15, // 78: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	17, // 79: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	19, // 80: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	21, // 81: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	23, // 82: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	26, // 83: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	28, // 84: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	30, // 85: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	34, // 86: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	38, // 87: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	40, // 88: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	42, // 89: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	44, // 90: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	54, // 91: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	56, // 92: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	58, // 93: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	74, // [74:94] is the sub-list for method output_type
-	54, // [54:74] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	5,  // 4: weir.v1.OpenSessionRequest.ballot:type_name -> weir.v1.Ballot
+	0,  // 5: weir.v1.OpenSessionReply.head:type_name -> weir.v1.Point
+	3,  // 6: weir.v1.OpenSessionReply.volumes:type_name -> weir.v1.VolumeState
+	7,  // 7: weir.v1.OpenSessionReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 8: weir.v1.Stuck.base:type_name -> weir.v1.Point
+	3,  // 9: weir.v1.Stuck.volumes:type_name -> weir.v1.VolumeState
+	1,  // 10: weir.v1.HavePacksRequest.packs:type_name -> weir.v1.PackRef
+	0,  // 11: weir.v1.HavePacksRequest.known_head:type_name -> weir.v1.Point
+	7,  // 12: weir.v1.HavePacksReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 13: weir.v1.CommitReply.point:type_name -> weir.v1.Point
+	7,  // 14: weir.v1.CommitReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 15: weir.v1.PointInfo.point:type_name -> weir.v1.Point
+	3,  // 16: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
+	14, // 17: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
+	0,  // 18: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
+	0,  // 19: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
+	0,  // 20: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
+	0,  // 21: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
+	25, // 22: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
+	0,  // 23: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
+	0,  // 24: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
+	0,  // 25: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
+	0,  // 26: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
+	0,  // 27: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
+	33, // 28: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
+	3,  // 29: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
+	34, // 30: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
+	0,  // 31: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
+	36, // 32: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
+	0,  // 33: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
+	25, // 34: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
+	25, // 35: weir.v1.DiskStatus.lost:type_name -> weir.v1.Extent
+	36, // 36: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
+	36, // 37: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
+	36, // 38: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
+	37, // 39: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
+	0,  // 40: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
+	25, // 41: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
+	47, // 42: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
+	0,  // 43: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 44: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 45: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	48, // 46: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	50, // 47: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	7,  // 48: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
+	53, // 49: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	52, // 50: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	54, // 51: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	53, // 52: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	46, // 53: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	49, // 54: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 55: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 56: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 57: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 58: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	15, // 59: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 60: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 61: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	21, // 62: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	23, // 63: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	26, // 64: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	28, // 65: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	30, // 66: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	32, // 67: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	38, // 68: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	40, // 69: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	42, // 70: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	44, // 71: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	51, // 72: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	56, // 73: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	58, // 74: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 75: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 76: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 77: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 78: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	16, // 79: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 80: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 81: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	22, // 82: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	24, // 83: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	27, // 84: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	29, // 85: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	31, // 86: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	35, // 87: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	39, // 88: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	41, // 89: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	43, // 90: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	45, // 91: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	55, // 92: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	57, // 93: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	59, // 94: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	75, // [75:95] is the sub-list for method output_type
+	55, // [55:75] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -5003,14 +5072,14 @@ func file_provider_proto_init() {
 	if File_provider_proto != nil {
 		return
 	}
-	file_provider_proto_msgTypes[49].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[50].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

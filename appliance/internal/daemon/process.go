@@ -13,8 +13,10 @@ import (
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // Process holds what every component may know about the running role: its configuration, its phase, and the event journal. The phase
@@ -29,7 +31,9 @@ type Process struct {
 	Journal  *admin.Journal
 	Started  time.Time
 	Clock    *wallclock.Clock
-	failed   chan error // receives the error of an essential component that has ended
+	// Ballot returns the ballot that this gateway holds as the primary of a pair, or zero. It may be nil. Set it before any group opens.
+	Ballot func() vote.Ballot
+	failed chan error // receives the error of an essential component that has ended
 
 	// Used only by the goroutine that starts and closes the role:
 	Closers Closers
@@ -57,6 +61,15 @@ func NewProcess(role api.Role, cfg config.Config, log *slog.Logger, clock *wallc
 
 // Failures delivers the errors that were passed to Fail.
 func (s *Process) Failures() <-chan error { return s.failed }
+
+// HeldBallot returns Ballot in the form that a request for a session carries. It is nil for a single gateway.
+func (s *Process) HeldBallot() *rpc.Ballot {
+	if s.Ballot == nil {
+		return nil
+	}
+	b := s.Ballot()
+	return rpc.FromBallot(b.Generation, b.Copy)
+}
 
 // HasGateway reports whether the role serves volumes.
 func (s *Process) HasGateway() bool { return s.Role != api.RoleProvider }

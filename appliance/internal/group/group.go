@@ -181,11 +181,11 @@ func (g *Group) startShipper() error {
 	packaging, chosen := g.Shared.codec, g.Shared.File.Get()
 	packaging.Logger = g.Proc.Log.With("room", "codec", "group", g.Name)
 	file, remote := g.Record.Get(), replicate.NewRemote(g.client)
-	remote.Now = g.Proc.Clock.Now
+	remote.Now, remote.Ballot = g.Proc.Clock.Now, g.Proc.HeldBallot
 	g.Remote = remote
 	g.comparing = &compareProgress{Content: remote, at: make(map[ident.VolumeID]int64)}
 	g.Shipper = replicate.NewShipper(replicate.Options{
-		Group: g.Path, GroupName: g.Name, Provider: remote, Content: g.comparing,
+		Group: g.Path, GroupName: g.Name, Provider: remote, Content: g.comparing, ConfirmFence: remote.ConfirmFence,
 		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
 		OnCluster: func(c ident.ClusterID) error {
 			return g.Record.Change(func(f *Record) { f.Cluster = c })

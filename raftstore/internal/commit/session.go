@@ -21,7 +21,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// SessionService grants session terms to gateways, turns their commits into points, and deletes groups.
+// SessionService grants session terms to gateways, turns their commits into points, and deletes groups. It is also the witness of
+// gateway pairs.
 type SessionService struct {
 	raft    *consensus.Server
 	reports *members.Reports
@@ -79,6 +80,9 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 // nobody can take the group between the checks and the grant.
 func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
 	defer s.LockGroup(cmd.Group)()
+	if err := s.checkBallot(ctx, r); err != nil { // first, because the other refusals make a gateway read-only
+		return meta.Result{}, err
+	}
 	if err := s.checkOwner(cmd, r); err != nil {
 		return meta.Result{}, err
 	}

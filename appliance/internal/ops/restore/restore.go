@@ -172,6 +172,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	}
 	defer hangUp()
 	remote := replicate.NewRemote(client)
+	remote.Ballot = r.proc.HeldBallot
 	opt := replicate.RestoreOptions{
 		Group: f.From, Provider: takingRemote{remote, &r.taken}, Content: remote,
 		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
