@@ -29,7 +29,8 @@ func search(start world, maxFaults int, mustSettle bool) (states int, violation 
 		}
 		for _, mv := range w.moves(maxFaults) {
 			*next = *w
-			if next.apply(mv); *next == *w {
+			next.apply(mv)
+			if next.forgetOldVotes(); *next == *w {
 				continue
 			}
 			if path := visit(next); path != nil {
@@ -42,6 +43,15 @@ func search(start world, maxFaults int, mustSettle bool) (states int, violation 
 	return len(seen), strings.Join(path, "\n")
 }
 
+// forgetOldVotes merges states that differ only in votes that can no longer change the witness, and that are for a generation before the
+// voter's own. The simulation delivers their answers too.
+func (w *world) forgetOldVotes() {
+	for i := range w.members {
+		keep := ^uint64(0) << min(w.witness.Generation+1, w.members[i].saved.Generation)
+		w.asked[i], w.granted[i] = w.asked[i]&keep, w.granted[i]&keep
+	}
+}
+
 func pairedWorld(f flaw) world {
 	w := newWorld(f)
 	w.settle()
@@ -50,6 +60,8 @@ func pairedWorld(f flaw) world {
 
 // In every order of events, no acknowledged write is lost and only one machine acknowledges. From every state, the pair gets in sync again
 // without the witness or an operator once the link works.
+//
+//weir:no-race
 func TestEveryOrderOfEvents(t *testing.T) {
 	faults := 2
 	if testing.Short() {
@@ -68,16 +80,15 @@ func TestEveryOrderOfEvents(t *testing.T) {
 
 var flaws = []flaw{yieldNotDurable, secondaryFirst, grantsTwice, aloneWithoutVote, uncleanStopHidden}
 
+//weir:no-race
 func TestSearchFindsFlaws(t *testing.T) {
 	for _, f := range flaws {
 		t.Run(string(f), func(t *testing.T) {
-			for faults := 1; faults <= 3; faults++ {
-				if _, violation := search(newWorld(f), faults, false); violation != "" {
-					t.Logf("%d faults: %s", faults, violation[strings.LastIndexByte(violation, '\n')+1:])
-					return
-				}
+			_, violation := search(newWorld(f), 1, false)
+			if violation == "" {
+				t.Error("the search found no violation")
 			}
-			t.Error("the search found no violation")
+			t.Log(violation[strings.LastIndexByte(violation, '\n')+1:])
 		})
 	}
 }

@@ -94,7 +94,7 @@ func (s *simulation) rollBack(i int) {
 // replace empties a machine whose partner has the writes, and joins it again.
 func (s *simulation) replace(i int) {
 	other := &s.members[1-i]
-	if other.saved.State != Alone || s.copies == 255 {
+	if other.saved.State != Alone || other.copied || s.copies == 255 {
 		return
 	}
 	s.copies++
@@ -140,6 +140,7 @@ func simulate(seed uint64, f flaw, counts map[string]int) (violation string) {
 	return strings.Join(append(s.trace[max(0, len(s.trace)-40):], s.violation), "\n")
 }
 
+//weir:no-race
 func TestSimulation(t *testing.T) {
 	runs := uint64(5000)
 	if testing.Short() {

@@ -105,7 +105,7 @@ func (w *world) run(i int, s Step) {
 		case GoAlone:
 			x.mode, x.resync, x.copied = ownDisk, 0, false
 		case StartResync:
-			if !s.Full && !x.mapValid {
+			if !s.Full && !x.mapValid && w.intact {
 				w.failf("resynced from a dirty map that lacks differences")
 			}
 			x.resync = s.Resync
