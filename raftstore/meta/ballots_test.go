@@ -37,7 +37,6 @@ func TestStoredBallots(t *testing.T) {
 	if _, err := s.WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	_ = os.WriteFile("testdata/ballots-0.3.0.snapshot", snapshot.Bytes(), 0o644) //WRITE
 	stored, err := os.ReadFile("testdata/ballots-0.3.0.snapshot")
 	if err != nil {
 		t.Fatal(err)
