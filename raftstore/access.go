@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -35,6 +36,12 @@ func (n *Node) Device(p ident.Point, v ident.VolumeID) (target.Device, error) {
 		return nil, err
 	}
 	return rd.Device(v)
+}
+
+// LocalReader returns a reader of a volume at a point, which saves this process the calls to the cluster for content that the node
+// has on its own disks. It may still be used after Close.
+func (n *Node) LocalReader(p ident.Point, v ident.VolumeID) *replica.LocalReader {
+	return n.store.Copies.LocalReader(p, v)
 }
 
 // Find returns a kept point, or rpc.ErrUnknown if this node does not know it.

@@ -163,6 +163,8 @@ func (f *fakeCopies) Close() error {
 	return nil
 }
 
+func (*fakeCopies) LocalReader(ident.Point, ident.VolumeID) *replica.LocalReader { return nil }
+
 // fakeReader is a volume in which every byte is 7.
 type fakeReader struct{}
 
@@ -171,6 +173,10 @@ func (fakeReader) ReadAt(_ ident.VolumeID, p []byte, _ int64) error {
 		p[i] = 7
 	}
 	return nil
+}
+
+func (r fakeReader) ReadStored(v ident.VolumeID, p []byte, off int64) error {
+	return r.ReadAt(v, p, off)
 }
 
 func (fakeReader) Extents(_ ident.VolumeID, off, n int64) ([]target.Extent, error) {

@@ -21,13 +21,14 @@ const (
 	directTries = 16
 )
 
-// direct writes long runs of a file with O_DIRECT. Nobody reads a standby disk, and allocating page cache for it costs
-// more CPU time than all other work on it. One write is in flight while the next is prepared. Every other access to the
+// direct writes long runs of a file with O_DIRECT. They are seldom read, and allocating page cache for them costs
+// more CPU time than all other work on the disk. One write is in flight while the next is prepared. Every other access to the
 // file's content must wait for that write, because O_DIRECT is a flag of the descriptor and Linux does not keep direct
 // and buffered access coherent.
 type direct struct {
 	f       *os.File
 	writing sync.WaitGroup
+	peeks   peekGate // locked during a write
 
 	// The write in flight owns these fields until it completes.
 	on     bool
@@ -78,6 +79,8 @@ func (d *direct) start(p []byte, off int64) (started bool, err error) {
 }
 
 func (d *direct) write(p []byte, off int64) error {
+	d.peeks.mu.Lock()
+	defer d.peeks.mu.Unlock()
 	flags, err := unix.FcntlInt(d.f.Fd(), unix.F_GETFL, 0)
 	if err == nil {
 		_, err = unix.FcntlInt(d.f.Fd(), unix.F_SETFL, flags|unix.O_DIRECT)

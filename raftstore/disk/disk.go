@@ -25,7 +25,7 @@ type Options struct {
 }
 
 // Disk is one standby disk of a volume. It decides what to do to the disk (see follow.go) and owns the components that
-// do it. Follow, Verify, Repair and Close are mutually exclusive. Status may be called at any time.
+// do it. Follow, Verify, Repair and Close are mutually exclusive. Status and Peek may be called at any time.
 type Disk struct {
 	spec   Spec
 	opt    Options
@@ -51,6 +51,7 @@ type Disk struct {
 	stopFollowing context.CancelFunc
 
 	remote        atomic.Pointer[timedBacking] // the open NBD export, if any
+	local         atomic.Pointer[peeker]       // the open file or device, if any
 	pendingChecks atomic.Int32                 // number of CheckFile calls in progress
 	waiting       int                          // number of Prioritize calls in effect; guarded by the mutex of opt.Scheduler
 }
@@ -191,6 +192,7 @@ func (d *Disk) disconnect() error {
 		return nil
 	}
 	d.remote.Store(nil)
+	d.local.Store(nil)
 	d.watch.set(nil, stamp{}, false)
 	err := d.backing.Close()
 	d.backing = nil

@@ -9,6 +9,8 @@
 // that the disk should hold. A difference means that another program has written to the disk. The disk's Policy decides
 // what happens then.
 //
+// A raw file or a device also serves as an uncompressed copy of the volume, which the node reads with Disk.Peek.
+//
 // Disk makes the decisions, in the state machine Disk.follow. Its components do the work: copier reads and writes
 // blocks, watch detects other writers, records manages the state files, and statusHolder holds the Status. The disks of a node
 // share a Scheduler, which schedules their I/O.

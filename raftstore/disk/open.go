@@ -54,6 +54,9 @@ func (d *Disk) open(ctx context.Context) error {
 	if d.spec.Kind == NBD {
 		d.remote.Store(d.backing)
 	}
+	if p, ok := b.(peeker); ok {
+		d.local.Store(&p)
+	}
 	d.status.set(func(s *Status) { s.Opened = true })
 	d.needsFullCheck, d.copier.backing = d.needsFullCheck || replaced, d.backing
 	d.watch.set(b, stamp{}, false)

@@ -36,12 +36,13 @@ type file struct {
 	direct  direct
 
 	f     *os.File
+	fd    int // of f
 	path  string
 	block bool // a device: it has a fixed size and cannot report holes
 }
 
 func newFile(f *os.File, path string, block bool) *file {
-	return &file{f: f, path: path, block: block, direct: direct{f: f, on: suitsDirect(f, block)}}
+	return &file{f: f, fd: int(f.Fd()), path: path, block: block, direct: direct{f: f, on: suitsDirect(f, block)}}
 }
 
 func openRaw(path string, isNew bool) (Backing, bool, error) {
@@ -196,7 +197,10 @@ func (b *file) Sync() error {
 	return nil
 }
 
-func (b *file) Close() error { return errors.Join(b.direct.finish(), b.f.Close()) }
+func (b *file) Close() error {
+	b.direct.peeks.close()
+	return errors.Join(b.direct.finish(), b.f.Close())
+}
 
 func (b *file) Size() (int64, error) {
 	b.direct.wait()

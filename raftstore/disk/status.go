@@ -27,6 +27,13 @@ func (b *statusHolder) get() Status {
 	return s
 }
 
+// number returns Status.Number.
+func (b *statusHolder) number() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.status.Number
+}
+
 func (b *statusHolder) set(f func(s *Status)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

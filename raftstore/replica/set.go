@@ -274,5 +274,10 @@ func (s *Set) MissingPoints(id ident.GroupID) MissingPoints {
 // Point returns a reader of p, or ErrNotIngested.
 func (s *Set) Point(p ident.Point) (*Point, error) { return point.Open(s.store, s.groups, p) }
 
+// LocalReader returns a reader of the volume v at the point p, which need not be ingested yet.
+func (s *Set) LocalReader(p ident.Point, v ident.VolumeID) *LocalReader {
+	return point.NewLocalReader(s.store, s.groups, p, v)
+}
+
 // NewBlockFinder returns a new finder of duplicate blocks for one domain of groups.
 func (s *Set) NewBlockFinder() *BlockFinder { return dedup.NewFinder(s.store, s.groups) }

@@ -43,6 +43,7 @@ type (
 // Types for reading points.
 type (
 	Point       = point.Reader
+	LocalReader = point.LocalReader
 	Change      = store.Change
 	Explanation = store.Explanation
 	BlockFinder = dedup.Finder

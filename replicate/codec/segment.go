@@ -313,6 +313,7 @@ func (d *decoder) emit() error {
 			c.Data = whole[:c.Len:c.Len]
 		case !c.Zero:
 			c.Data = d.new[d.chunks[i].at+int(c.Off%blockSize):][:c.Len:c.Len]
+			c.Whole = d.new[d.chunks[i].at:][:blockCeil(c.Off+c.Len)-blockFloor(c.Off)]
 		}
 		if err := d.to.Emit(c); err != nil {
 			return err

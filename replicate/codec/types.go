@@ -97,6 +97,9 @@ type Chunk struct {
 	Zero   bool   // the range is zero now; Data is nil
 	Data   []byte // Len bytes, valid during the call only
 
+	// Whole, if not nil, is the new content of all leaf blocks that a data chunk touches. It is valid as long as Data.
+	Whole []byte
+
 	// Unchanged marks a notice: the host rewrote Blocks leaf blocks between Off and Off+Len with the same content. Other
 	// chunks may lie in that range. Data is nil and there is nothing to apply.
 	Unchanged bool

@@ -88,6 +88,7 @@ func (s *CloneManager) Start() error {
 func (s *CloneManager) basePoint(p ident.Point, v clone.Volume) clone.Base {
 	d := pointdev.New(s.cluster.Calls, v.Name+" at "+p.String(), rpc.FromPoint(p), v.ID, v.Size, v.BlockSize)
 	d.WatchPhase(s.proc.Phase)
+	d.UseNode(s.cluster.LocalNode)
 	return d
 }
 

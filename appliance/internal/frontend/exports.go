@@ -93,6 +93,7 @@ func (x devices) device(name string) (target.Device, error) {
 		return nil, err
 	}
 	d.AttachHosts(x.groups.Proc.Phase)
+	d.UseNode(x.groups.Cluster.LocalNode)
 	return d, nil
 }
 

@@ -14,7 +14,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -36,11 +38,20 @@ type Device struct {
 
 	phase    func() string // the system's phase; set if hosts read the device, directly or through a clone
 	attached bool          // ReadAt is called by hosts
+
+	local *replica.LocalReader // nil unless UseNode was called
 }
 
 // New returns the device for a volume of the given size and block size at a point. name appears in errors.
 func New(calls rpc.ProviderClient, name string, point *rpc.Point, volume ident.VolumeID, size int64, blockSize int) *Device {
 	return &Device{calls: calls, Name: name, Point: point, Volume: volume, size: size, blockSize: blockSize}
+}
+
+// UseNode makes reads try the provider node of this process first, without a call to the cluster. n may be nil.
+func (d *Device) UseNode(n *raftstore.Node) {
+	if point, err := rpc.ToPoint(d.Point); err == nil && n != nil {
+		d.local = n.LocalReader(point, d.Volume)
+	}
 }
 
 // WatchPhase makes d the base of a clone. AwaitAt gives up when phase returns api.HealthStopping.
@@ -76,6 +87,9 @@ func (d *Device) ReadAt(p []byte, off int64) error {
 func (d *Device) readStored(p []byte, off int64) error {
 	if d.attached {
 		return d.AwaitAt(p, off, func() bool { return false })
+	}
+	if d.local.TryRead(p, off) {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), ReadTimeout)
 	defer cancel()
@@ -227,6 +241,9 @@ var _ clone.AwaitedBase = (*Device)(nil)
 
 // AwaitAt implements clone.AwaitedBase.
 func (d *Device) AwaitAt(p []byte, off int64, closing func() bool) error {
+	if d.local.TryRead(p, off) {
+		return nil
+	}
 	limited, cancel := context.WithTimeout(context.Background(), hostWaitMax)
 	defer cancel()
 	ctx, end := context.WithCancelCause(limited)

@@ -170,7 +170,7 @@ func readLeaves(ctx context.Context, rd store.PointReader, v ident.VolumeID, fir
 			return nil, err
 		}
 		p := buf[:min(int64(len(buf)), int64(count-len(out))*leaf.BlockSize, size-off)]
-		if err := rd.ReadAt(v, p, off); err != nil {
+		if err := rd.ReadStored(v, p, off); err != nil {
 			return nil, err
 		}
 		off += int64(len(p))

@@ -156,6 +156,7 @@ type updateReceiver interface {
 type Copies interface {
 	updateReceiver
 	Point(p ident.Point) (PointReader, error)
+	LocalReader(p ident.Point, v ident.VolumeID) *replica.LocalReader
 	WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error
 	Err(group ident.GroupID) error
 	Disks() []replica.DiskStatus
@@ -183,6 +184,7 @@ type Copies interface {
 // PointReader reads one point.
 type PointReader interface {
 	ReadAt(v ident.VolumeID, p []byte, off int64) error
+	ReadStored(v ident.VolumeID, p []byte, off int64) error
 	Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error)
 	Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
 	ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)

@@ -158,7 +158,7 @@ func (a *assembly) growTails() error {
 func (a *assembly) old(id ident.VolumeID) codec.View {
 	if a.base != nil && !a.e.Commit.IsResync() {
 		if old := a.base.Find(id); old != nil { // a deleted volume can still be the source of a copy
-			return &baseView{a: a, view: a.s.View(old, a.base.Number)}
+			return &baseView{a: a, view: a.s.View(old, a.base.Number).WithStandby(a.point.Group, id).ForManyCalls()}
 		}
 	}
 	return nil
@@ -194,7 +194,12 @@ func (a *assembly) emit(c codec.Chunk) error {
 	if int64(len(c.Data)) != c.Len {
 		return fmt.Errorf("point %v: chunk of %d bytes has %d bytes of data", a.point, c.Len, len(c.Data))
 	}
-	for off, data := c.Off, c.Data; len(data) > 0; {
+	off, data := c.Off, c.Data
+	if c.Whole != nil && !a.e.Commit.IsResync() { // the decoder has the old content already, except for a resync
+		off -= off % leaf.BlockSize
+		data = c.Whole[:min(int64(len(c.Whole)), v.size-off)]
+	}
+	for len(data) > 0 {
 		at := int(off % leaf.BlockSize)
 		n := min(len(data), leaf.BlockSize-at)
 		b, err := a.block(v, uint64(off/leaf.BlockSize), at == 0 && (n == leaf.BlockSize || off+int64(n) == v.size))

@@ -76,7 +76,7 @@ func (a *assembly) adopt(v *newVolume) error {
 	return err
 }
 
-// baseView presents a volume at the assembly's base point to the decoder. It shares the assembly's index reader.
+// baseView presents a volume at the assembly's base point to the decoder. It reads from a standby disk where it can.
 type baseView struct {
 	view   *store.View
 	a      *assembly
@@ -104,14 +104,7 @@ func (w *baseView) Leaves(first uint64, out []leaf.Leaf) error {
 }
 
 func (w *baseView) Prefetch(off, n int64) {
-	if n > vfs.PrefetchMax {
-		return
+	if n <= vfs.PrefetchMax {
+		w.view.Prefetch(off, n)
 	}
-	_ = w.view.Slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // the read that follows reports any error
-		for _, k := range blocks {
-			if !k.IsZero() {
-				w.a.s.PackStore.Prefetch(k.Loc.Ref, int(k.Loc.Block))
-			}
-		}
-	})
 }

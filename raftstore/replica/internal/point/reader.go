@@ -91,12 +91,26 @@ func (p *Reader) in(v ident.VolumeID, off, n int64) (*store.View, error) {
 	return w, target.CheckRange(off, n, w.Size())
 }
 
-// ReadAt fills b with the volume's content at off. It reports damage as a *target.MediumError.
+// ReadAt fills b with the volume's content at off, from a standby disk where that has it. It reports damage as a
+// *target.MediumError.
 func (p *Reader) ReadAt(v ident.VolumeID, b []byte, off int64) error {
 	w, err := p.in(v, off, int64(len(b)))
 	if err != nil {
 		return err
 	}
+	return p.read(w.WithStandby(p.stored.Group, v), b, off)
+}
+
+// ReadStored is like ReadAt, but reads only the store, so that damage there is found.
+func (p *Reader) ReadStored(v ident.VolumeID, b []byte, off int64) error {
+	w, err := p.in(v, off, int64(len(b)))
+	if err != nil {
+		return err
+	}
+	return p.read(w, b, off)
+}
+
+func (p *Reader) read(w *store.View, b []byte, off int64) error {
 	if err := w.ReadAt(b, off); err != nil {
 		return fmt.Errorf("read point %v: %w", p.stored.Point.Point, err)
 	}

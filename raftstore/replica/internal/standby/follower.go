@@ -24,6 +24,7 @@ type follower struct {
 	wake    chan struct{}   // has a buffer of one
 	ctx     context.Context // ends when the disk is detached
 	cancel  context.CancelFunc
+	unlist  func() // removes the disk from store.Standbys
 
 	after   []*follower   // earlier followers of the same disk or path, which must end first
 	leaving chan struct{} // closed when no further update may start
@@ -126,6 +127,7 @@ const (
 // update in progress is first completed unless it stalls, so that the disk is left at a point.
 func (f *follower) detach(final bool) {
 	defer close(f.gone)
+	f.unlist()
 	if final {
 		f.stayAtPoint()
 	}

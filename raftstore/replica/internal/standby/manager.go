@@ -149,6 +149,7 @@ func (m *Manager) add(spec disk.Spec) error {
 	}
 	delete(m.torn, spec.ID)
 	m.byID[spec.ID] = f
+	f.unlist = m.s.Standbys.Add(spec.Group, spec.Volume, d)
 	f.signal() // check for a point at once
 	go f.run(f.ctx)
 	return nil

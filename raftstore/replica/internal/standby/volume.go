@@ -26,7 +26,7 @@ func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
 
 func (v *volume) content(h *store.Point) *content {
 	rec := h.Find(v.f.d.Spec().Volume)
-	return &content{stored: h, view: v.f.s.View(rec, h.Number)}
+	return &content{stored: h, view: v.f.s.View(rec, h.Number).ForManyCalls()}
 }
 
 func (v *volume) At(p ident.Point) (disk.Content, error) {

@@ -41,6 +41,11 @@ type Store struct {
 	Index     *index.DB
 	PackStore *storepack.Store
 	Poisoned  Poisoned // usable after its Load
+	Standbys  Standbys
+
+	readers keptReaders
+	closeMu sync.RWMutex // read-locked by WhileOpen
+	closed  bool
 
 	Written   atomic.Int64          // bytes of frames written for new points since Open
 	Rewritten atomic.Int64          // bytes of frames written by compaction since Open
@@ -90,7 +95,24 @@ func (s *Store) Open(remote storepack.Remote) error {
 func spareOf(reserveBytes int64) int64 { return min(reserveBytes/8, 16<<20) }
 
 // Close closes the index and the store packs.
-func (s *Store) Close() error { return errors.Join(s.Index.Close(), s.PackStore.Close()) }
+func (s *Store) Close() error {
+	s.closeMu.Lock()
+	defer s.closeMu.Unlock()
+	s.closed = true
+	s.readers.closeIdle()
+	return errors.Join(s.Index.Close(), s.PackStore.Close())
+}
+
+// WhileOpen calls f and keeps the store open meanwhile, or returns ErrClosed. It is for callers that the node does not stop before it
+// closes the store. Calls must not be nested.
+func (s *Store) WhileOpen(f func() error) error {
+	s.closeMu.RLock()
+	defer s.closeMu.RUnlock()
+	if s.closed {
+		return ErrClosed
+	}
+	return f()
+}
 
 // checkStore refuses an empty index if there are store packs from which it could be rebuilt.
 func (s *Store) checkStore(groups int, usage map[uint32]index.Usage) error {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -36,11 +37,45 @@ type View struct {
 	volume uint32
 	number uint64
 	size   int64 // size of the volume at the point, in bytes
+
+	standby volumeOf // the volume whose standby disks are read; zero if only the store is read
+	keeps   bool     // index readers are kept between calls
 }
 
 // View returns the content of a volume at the point with the given number.
 func (s *Store) View(v *index.Volume, number uint64) *View {
 	return &View{s: s, volume: v.Number, number: number, size: v.Size}
+}
+
+// WithStandby returns a View that reads each block from a standby disk of the volume v in the group g if the disk has it, and from
+// the store otherwise. That saves decompressing a frame. Such a View does not notice damage to the blocks in the store.
+func (w View) WithStandby(g ident.GroupID, v ident.VolumeID) *View {
+	w.standby = volumeOf{g, v}
+	return &w
+}
+
+// ForManyCalls returns a View that keeps its index readers open between calls.
+func (w View) ForManyCalls() *View {
+	w.keeps = true
+	return &w
+}
+
+// withReader calls f with an index reader, which is a new one unless mayReuse is set.
+func (w *View) withReader(mayReuse bool, f func(*index.Reader) error) (err error) {
+	var r *index.Reader
+	var round uint64
+	if mayReuse = mayReuse && w.keeps; mayReuse {
+		r, round = w.s.readers.take(w)
+	}
+	if r == nil {
+		if r, err = w.s.Index.NewReader(); err != nil {
+			return err
+		}
+	}
+	if err := f(r); err != nil || !mayReuse {
+		return errors.Join(err, r.Close())
+	}
+	return w.s.readers.put(w, r, round)
 }
 
 // Size returns the size of the volume at the point, in bytes.
@@ -63,8 +98,15 @@ func (w *View) ReadAt(p []byte, off int64) error {
 		clear(p[rest:])
 		p = p[:rest]
 	}
+	if w.keeps {
+		n, err := w.read(p, off, readOptions{reuse: true})
+		if err == nil {
+			return nil
+		}
+		p, off = p[n:], off+int64(n) // the blocks may have been moved or repaired since the reader was opened
+	}
 	for try := 0; ; {
-		n, err := w.read(p, off)
+		n, err := w.read(p, off, readOptions{})
 		if n > 0 {
 			try = 0
 		}
@@ -82,30 +124,91 @@ func (w *View) ReadAt(p []byte, off int64) error {
 // between a lookup and the read.
 const lookupsMax = 4
 
-// read fills p using the current state of the index, and returns the number of bytes read before an error.
-func (w *View) read(p []byte, off int64) (done int, err error) {
-	r, err := w.s.Index.NewReader()
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, r.Close()) }()
+// ReadLocal is like ReadAt for a range within the volume, but makes one attempt and never waits for the bucket. After an error,
+// the caller must use ReadAt.
+func (w *View) ReadLocal(p []byte, off int64) error {
+	_, err := w.read(p, off, readOptions{reuse: true, local: true})
+	return err
+}
+
+type readOptions struct {
+	reuse bool // a kept index reader may be used
+	local bool // blocks that are only in the bucket yield errInBucket
+}
+
+var errInBucket = errors.New("the block is in the bucket")
+
+// read fills p, and returns the number of bytes read before an error.
+func (w *View) read(p []byte, off int64, opt readOptions) (done int, err error) {
+	err = w.withReader(opt.reuse, func(r *index.Reader) error {
+		for done < len(p) {
+			n := min(len(p)-done, index.SlotBytes-int(off%index.SlotBytes))
+			if err := w.readInSlot(r, p[done:done+n], off, opt.local); err != nil {
+				return err
+			}
+			done, off = done+n, off+int64(n)
+		}
+		return nil
+	})
+	return done, err
+}
+
+// readInSlot fills p, which lies within one slot, from a standby disk as far as possible, and the rest from the store.
+func (w *View) readInSlot(r *index.Reader, p []byte, off int64, local bool) error {
 	var s index.Slot
-	for done < len(p) {
-		at := int(off % index.SlotBytes)
-		n := min(len(p)-done, index.SlotBytes-at)
-		number, err := r.Lookup(w.volume, uint64(off/index.SlotBytes), w.number, &s)
-		if err != nil {
-			return done, err
-		}
-		part := p[done : done+n]
-		if number == 0 {
-			clear(part)
-		} else if err := w.s.ReadSlot(&s, part, at, off); err != nil {
-			return done, err
-		}
-		done, off = done+n, off+int64(n)
+	slot, at := uint64(off/index.SlotBytes), int(off%index.SlotBytes)
+	written, err := r.Lookup(w.volume, slot, w.number, &s)
+	if err != nil {
+		return err
 	}
-	return done, nil
+	if written == 0 {
+		clear(p)
+		return nil
+	}
+	want, good := blocksOf(at, len(p)), uint16(0)
+	if d, part := w.onStandby(r, slot, &s, written, want); d != nil {
+		good = peekSlot(d, &s, part, p, off)
+	}
+	for i := want.first; i < want.end; i++ {
+		from := max(i*leaf.BlockSize, at)
+		for ; i < want.end && good&(1<<i) == 0; i++ {
+			if local && storepack.IsShared(s[i].Loc.Pack) {
+				return errInBucket
+			}
+		}
+		if to := min(i*leaf.BlockSize, at+len(p)); from < to {
+			if err := w.s.ReadSlot(&s, p[from-at:to-at], from, off+int64(from-at)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Prefetch hints that the n bytes at off will be read. It ignores errors, which the read will report.
+func (w *View) Prefetch(off, n int64) {
+	_ = w.withReader(true, func(r *index.Reader) error {
+		var s index.Slot
+		for end := off + n; off < end; off += n {
+			slot, at := uint64(off/index.SlotBytes), off%index.SlotBytes
+			n = min(end-off, index.SlotBytes-at)
+			written, err := r.Lookup(w.volume, slot, w.number, &s)
+			if err != nil {
+				return err
+			}
+			want := blocksOf(int(at), int(n))
+			d, part := w.onStandby(r, slot, &s, written, want)
+			if d != nil {
+				d.Prefetch(off-at+int64(part.first)*leaf.BlockSize, int64(part.end-part.first)*leaf.BlockSize)
+			}
+			for i := want.first; i < want.end; i++ {
+				if k := &s[i]; !k.IsZero() && (i < part.first || i >= part.end) {
+					w.s.PackStore.Prefetch(k.Loc.Ref, int(k.Loc.Block))
+				}
+			}
+		}
+		return nil
+	})
 }
 
 // ReadSlot fills p with the bytes of a slot, starting at offset at within the slot. off is the corresponding offset in the
@@ -164,12 +267,9 @@ func (s *Store) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 
 // Blocks sets out[i] to the entry of block first+i.
 func (w *View) Blocks(first uint64, out []index.Block) error {
-	r, err := w.s.Index.NewReader()
-	if err != nil {
-		return err
-	}
-	err = w.Slots(r, first, uint64(len(out)), func(blocks []index.Block) { out = out[copy(out, blocks):] })
-	return errors.Join(err, r.Close())
+	return w.withReader(true, func(r *index.Reader) error {
+		return w.Slots(r, first, uint64(len(out)), func(blocks []index.Block) { out = out[copy(out, blocks):] })
+	})
 }
 
 // Slots calls f with the entries of n blocks starting at first, one slot at a time.
