@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -20,14 +21,20 @@ import (
 // package comment.
 type PackDeleter struct {
 	store packStore
-	path  string // the file that stores done, as 8 bytes in little-endian order
+	path  string // the file that stores recorded, as 8 bytes in little-endian order
 	log   *slog.Logger
 
 	// packsMu is read-locked from before a pack is stored or looked up until done has been read for the acknowledgement. It is
 	// write-locked while packs are deleted and while done advances.
 	packsMu  sync.RWMutex
-	done     uint64        // log index up to which deletions have been executed; durable
+	done     uint64        // log index up to which deletions have been executed
 	advanced chan struct{} // closed when done advances
+
+	// A restarted node repeats the deletions after the recorded index. That is harmless unless a deleted pack was stored again,
+	// so the index is written only before such a pack is acknowledged, and otherwise seldom.
+	recordMu   sync.Mutex
+	recorded   uint64
+	unrecorded map[pack.ID]uint64 // packs that were deleted after recorded, each with the log index of its last deletion
 
 	mu     sync.Mutex
 	queue  []deletion
@@ -44,12 +51,15 @@ type deletion struct {
 const (
 	// deletionsPerLock limits how long deletions block the storing of packs.
 	deletionsPerLock = 64
+	// unrecordedMax is the number of deleted packs from which their deletion is recorded.
+	unrecordedMax = 1024
 	// deletionRetry is the delay before retrying to record deletions as done. The likely cause of a failure is a full disk.
 	deletionRetry = time.Second
 )
 
 func openPackDeleter(path string, store packStore, log *slog.Logger) (*PackDeleter, error) {
-	r := &PackDeleter{store: store, path: path, log: log, wake: make(chan struct{}, 1), advanced: make(chan struct{})}
+	r := &PackDeleter{store: store, path: path, log: log, wake: make(chan struct{}, 1), advanced: make(chan struct{}),
+		unrecorded: map[pack.ID]uint64{}}
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -59,6 +69,7 @@ func openPackDeleter(path string, store packStore, log *slog.Logger) (*PackDelet
 		log.Warn("the record of executed deletions is damaged; they are repeated", "file", path, "bytes", len(b))
 	default:
 		r.done = binary.LittleEndian.Uint64(b)
+		r.recorded = r.done
 	}
 	r.wg.Add(1)
 	go r.run()
@@ -90,6 +101,9 @@ func (r *PackDeleter) close() {
 	r.mu.Unlock()
 	r.signal()
 	r.wg.Wait()
+	if err := r.record(r.done); err != nil {
+		r.log.Warn("the next start will repeat some deletions of packs", "err", err)
+	}
 }
 
 func (r *PackDeleter) run() {
@@ -114,28 +128,30 @@ func (r *PackDeleter) run() {
 	}
 }
 
-// execute deletes the packs, and reports whether the new log index was recorded. Until it is, acknowledgements carry the old
-// index, so they do not count for any pack that may have been deleted.
+// execute deletes the packs, and reports whether done has advanced. Until it has, acknowledgements carry the old index, so they
+// do not count for any pack that may have been deleted.
 func (r *PackDeleter) execute(queue []deletion) bool {
+	mustRecord := false
 	for _, d := range queue {
 		if d.index <= r.done {
 			continue
 		}
-		for len(d.packs) > 0 {
-			n := min(len(d.packs), deletionsPerLock)
-			r.deleteSome(d.packs[:n])
-			d.packs = d.packs[n:]
+		if r.noteDeletion(d) >= unrecordedMax || d.packs == nil { // the packs of skipped deletions are not known
+			mustRecord = true
+		}
+		for some := range slices.Chunk(d.packs, deletionsPerLock) {
+			r.deleteSome(some)
 		}
 	}
 	last := queue[len(queue)-1].index
 	if last <= r.done {
 		return true
 	}
-	// No directory is synced before done advances. A deleted file that reappears after a power loss is an intact pack, and
-	// either done is still before its deletion or the pack is an orphan.
-	if err := durable.Replace(r.path, binary.LittleEndian.AppendUint64(nil, last)); err != nil {
-		r.log.Warn("deletions are not recorded as done", "index", last, "err", err)
-		return false
+	if mustRecord {
+		if err := r.record(last); err != nil {
+			r.log.Warn("deletions are not recorded as done", "index", last, "err", err)
+			return false
+		}
 	}
 	r.packsMu.Lock()
 	r.done = last
@@ -143,6 +159,44 @@ func (r *PackDeleter) execute(queue []deletion) bool {
 	r.advanced = make(chan struct{})
 	r.packsMu.Unlock()
 	return true
+}
+
+// noteDeletion adds the packs of d to the unrecorded ones, and returns how many there are.
+func (r *PackDeleter) noteDeletion(d deletion) int {
+	r.recordMu.Lock()
+	defer r.recordMu.Unlock()
+	for _, id := range d.packs {
+		r.unrecorded[id] = d.index
+	}
+	return len(r.unrecorded)
+}
+
+// record durably notes that the deletions up to index must not be repeated. No directory of packs is synced first: a deleted file
+// that reappears after a power loss is an intact pack, which is collected as an orphan.
+func (r *PackDeleter) record(index uint64) error {
+	r.recordMu.Lock()
+	defer r.recordMu.Unlock()
+	if index <= r.recorded {
+		return nil
+	}
+	if err := durable.Replace(r.path, binary.LittleEndian.AppendUint64(nil, index)); err != nil {
+		return fmt.Errorf("record the executed deletions of packs: %w", err)
+	}
+	r.recorded = index
+	maps.DeleteFunc(r.unrecorded, func(_ pack.ID, deleted uint64) bool { return deleted <= index })
+	return nil
+}
+
+// protect makes sure that a restart does not delete a pack that is about to be acknowledged with done. packsMu must be
+// read-locked.
+func (r *PackDeleter) protect(id pack.ID) error {
+	r.recordMu.Lock()
+	_, deleted := r.unrecorded[id]
+	r.recordMu.Unlock()
+	if !deleted {
+		return nil
+	}
+	return r.record(r.done)
 }
 
 func (r *PackDeleter) deleteSome(ids []pack.ID) {
@@ -159,7 +213,10 @@ func (r *PackDeleter) deleteSome(ids []pack.ID) {
 func (r *PackDeleter) Put(group ident.GroupID, id pack.ID, b []byte) (freed uint64, err error) {
 	r.packsMu.RLock()
 	defer r.packsMu.RUnlock()
-	return r.done, r.store.Put(group, id, b)
+	if err := r.store.Put(group, id, b); err != nil {
+		return r.done, err
+	}
+	return r.done, r.protect(id)
 }
 
 // Has waits until deletions up to the log index atLeast are executed. It then reports which packs are here, and returns the
@@ -179,7 +236,12 @@ func (r *PackDeleter) Has(ctx context.Context, ids []pack.ID, atLeast uint64) (h
 	defer r.packsMu.RUnlock()
 	have = make([]bool, len(ids))
 	for i, id := range ids {
-		have[i] = r.store.Has(id)
+		if have[i] = r.store.Has(id); !have[i] {
+			continue
+		}
+		if err := r.protect(id); err != nil {
+			return nil, 0, err
+		}
 	}
 	return have, r.done, nil
 }

@@ -2,9 +2,11 @@ package store
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -44,7 +46,7 @@ func TestDeletionsAreRecordedLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.close()
-	r.delete(7, []pack.ID{{pack.AlgSHA256}})
+	r.skip(7)
 	<-warned
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -53,5 +55,64 @@ func TestDeletionsAreRecordedLater(t *testing.T) {
 	defer cancel()
 	if _, freed, err := r.Has(ctx, nil, 7); err != nil || freed != 7 {
 		t.Errorf("carried out up to %d, want 7: %v", freed, err)
+	}
+}
+
+// packSet is a packStore that only remembers which packs it has.
+type packSet struct {
+	noPacks
+	ids sync.Map
+}
+
+func (s *packSet) Put(_ ident.GroupID, id pack.ID, _ []byte) error {
+	s.ids.Store(id, true)
+	return nil
+}
+
+func (s *packSet) Has(id pack.ID) bool {
+	_, ok := s.ids.Load(id)
+	return ok
+}
+
+func (s *packSet) Delete(id pack.ID) error {
+	s.ids.Delete(id)
+	return nil
+}
+
+// TestAcknowledgedPackSurvivesReplay checks G4. A deletion alone writes no file. But once a deleted pack was stored again and
+// acknowledged, a node that crashes and replays the deletion keeps the pack.
+func TestAcknowledgedPackSurvivesReplay(t *testing.T) {
+	ids := []pack.ID{{pack.AlgSHA256}}
+	for name, acknowledge := range map[string]func(*PackDeleter, *packSet) (uint64, error){
+		"Put": func(r *PackDeleter, _ *packSet) (uint64, error) { return r.Put(ident.GroupID{}, ids[0], nil) },
+		"Has": func(r *PackDeleter, packs *packSet) (uint64, error) { // the pack arrived while the deletion was being finished
+			packs.ids.Store(ids[0], true)
+			_, freed, err := r.Has(t.Context(), ids, 7)
+			return freed, err
+		},
+	} {
+		path, packs := filepath.Join(t.TempDir(), "freed"), new(packSet)
+		startAndDelete := func() *PackDeleter {
+			r, err := openPackDeleter(path, packs, slog.New(slog.DiscardHandler))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(r.close)
+			r.delete(7, ids)
+			if _, _, err := r.Has(t.Context(), nil, 7); err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		r := startAndDelete()
+		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("%s: a deletion was recorded without need: %v", name, err)
+		}
+		if freed, err := acknowledge(r, packs); err != nil || freed != 7 {
+			t.Fatalf("%s: acknowledged with index %d, want 7: %v", name, freed, err)
+		}
+		if startAndDelete(); !packs.Has(ids[0]) {
+			t.Errorf("%s: the replay has deleted an acknowledged pack", name)
+		}
 	}
 }
