@@ -3,7 +3,8 @@
 //
 // Put is the core function. It works on any file system that implements FS, so that tests can make each operation fail.
 // Replace, ReplaceWith and ReplaceJSON call Put on the operating system's file system. The files that they create are
-// readable only by their owner, unless the caller passes another mode.
+// readable only by their owner, unless the caller passes another mode. Files has the same operations for the data
+// directory of a gateway, which may be mirrored.
 //
 // The provider's store uses Pebble's file system interface, vfs.FS. WriteFile calls Put on such a file system, and the
 // other functions in store.go go with it. Package durabletest simulates crashes of a vfs.FS.

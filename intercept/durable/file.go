@@ -26,12 +26,16 @@ func Replace(path string, b []byte) error {
 
 // ReplaceWith is like Replace, but takes a file mode and a function that streams the content.
 func ReplaceWith(path string, mode os.FileMode, write func(io.Writer) error) error {
-	temp := filepath.Join(filepath.Dir(path), ".new-"+strconv.FormatUint(rand.Uint64(), 36))
-	f, err := Put(disk{mode}, path, temp, func(f diskFile) error { return write(f.File) })
+	f, err := Put(disk{mode}, path, tempBeside(path), func(f diskFile) error { return write(f.File) })
 	if err != nil {
 		return err
 	}
 	return f.Close()
+}
+
+// tempBeside returns an unused name in the directory of path.
+func tempBeside(path string) string {
+	return filepath.Join(filepath.Dir(path), ".new-"+strconv.FormatUint(rand.Uint64(), 36))
 }
 
 // Create writes b to a new file at path. On return the content and the directory entry are on stable storage. It

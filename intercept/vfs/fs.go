@@ -1,6 +1,9 @@
 package vfs
 
-import "io"
+import (
+	"io"
+	"io/fs"
+)
 
 // FS is a file system. Safe for concurrent use.
 type FS interface {
@@ -13,12 +16,16 @@ type FS interface {
 	// OpenDirect opens a file for reads that bypass the page cache. Offsets, lengths and buffer addresses must be
 	// multiples of DirectAlign. AlignedBuffer allocates a suitable buffer.
 	OpenDirect(name string) (Reader, error)
-	// Rename renames a file, replacing any file at the destination.
+	// Rename renames a file, replacing any file at the destination, or a directory, whose destination must not exist.
+	// Open files stay usable.
 	Rename(from, to string) error
-	// Remove removes a file. It returns fs.ErrNotExist if the name does not exist.
+	// Remove removes a file or an empty directory. It returns fs.ErrNotExist if the name does not exist, and
+	// syscall.ENOTEMPTY for a directory with entries.
 	Remove(name string) error
-	// List returns the names in dir, in no order.
+	// List returns the names in dir, in no order. It returns syscall.ENOTDIR if dir is a file.
 	List(dir string) ([]string, error)
+	// Stat describes a file, a directory or a link, which it does not follow.
+	Stat(name string) (fs.FileInfo, error)
 	// SyncDir makes the directory entries of dir durable.
 	SyncDir(dir string) error
 	// Free returns the available bytes on the file system that holds dir. ok is false if the amount is unknown.

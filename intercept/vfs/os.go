@@ -64,6 +64,8 @@ func (OS) List(dir string) ([]string, error) {
 	return names, err
 }
 
+func (OS) Stat(name string) (os.FileInfo, error) { return os.Lstat(name) }
+
 func (OS) Free(dir string) (int64, bool) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil || st.Blocks == 0 {
@@ -121,9 +123,17 @@ func openOS(name string, flags int) (*osFile, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newOSFile(f), nil
+}
+
+// FromOS returns a File like those of OS for a file that was opened in another way, such as through an os.Root. Closing
+// the result closes f.
+func FromOS(f *os.File) File { return newOSFile(f) }
+
+func newOSFile(f *os.File) *osFile {
 	o := &osFile{File: f}
 	o.number.Store(int64(f.Fd()))
-	return o, nil
+	return o
 }
 
 func (f *osFile) Size() (int64, error) {

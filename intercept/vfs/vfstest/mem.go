@@ -10,8 +10,8 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/weirstor/weir/intercept/vfs"
 )
@@ -27,14 +27,16 @@ var ErrPowerLost = errors.New("power lost")
 // Written data reaches the simulated disk when it is synced, but any sector may get there earlier, in any order.
 // Likewise, a directory entry reaches the disk when its directory is synced, or earlier. As on Linux, a failed sync
 // leaves the unwritten data in the cache and marks it clean, so a later sync does not write it. Files opened with
-// OpenDirect read from the disk.
+// OpenDirect read from the disk. Creating a file also creates its directory, and directories are durable at once.
 type Mem struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
 	names   map[string]*memNode // the current directory entries
 	durable map[string]*memNode // the directory entries on disk
+	dirs    map[string]bool     // created by MkdirAll
 	locks   map[string]bool
 	links   map[string]string // targets of the links created by Link
+	moves   []dirMove         // renamed directories whose new name may not be on disk yet, oldest first
 
 	ops  int // number of operations so far that could have been made to fail
 	hook func(op Op) error
@@ -59,7 +61,7 @@ type memNode struct {
 // NewMem returns an empty file system. seed initializes the random choice of which unsynced data is lost.
 func NewMem(seed uint64) *Mem {
 	return &Mem{rng: rand.New(rand.NewPCG(seed, 0)), names: make(map[string]*memNode), durable: make(map[string]*memNode),
-		locks: make(map[string]bool), links: make(map[string]string)}
+		dirs: make(map[string]bool), locks: make(map[string]bool), links: make(map[string]string)}
 }
 
 // SetHook installs fn to run before each operation. If fn returns an error, the operation fails with it, and
@@ -116,8 +118,13 @@ func (m *Mem) lostLocked() *Mem {
 			delete(n.durable, name)
 		}
 	}
+	n.links, n.dirs = maps.Clone(m.links), maps.Clone(m.dirs)
+	for i := len(m.moves) - 1; i >= 0 && m.rng.IntN(2) == 0; i-- {
+		moveTree(n.durable, m.moves[i].to, m.moves[i].from)
+		moveTree(n.dirs, m.moves[i].to, m.moves[i].from)
+		moveTree(n.links, m.moves[i].to, m.moves[i].from)
+	}
 	n.names = maps.Clone(n.durable)
-	n.links = maps.Clone(m.links)
 	return n
 }
 
@@ -162,7 +169,7 @@ func (m *Mem) killedLocked() *Mem {
 	for name, f := range m.durable {
 		n.durable[name] = clone(f)
 	}
-	n.links = maps.Clone(m.links)
+	n.links, n.dirs, n.moves = maps.Clone(m.links), maps.Clone(m.dirs), slices.Clone(m.moves)
 	return n
 }
 
@@ -232,8 +239,6 @@ func (m *Mem) begin(name, path string, off, n int64) error {
 	return err
 }
 
-func (m *Mem) MkdirAll(string) error { return nil }
-
 func (m *Mem) Free(string) (int64, bool) { return 0, false }
 
 func (m *Mem) Create(name string) (vfs.File, error) {
@@ -275,7 +280,7 @@ func (m *Mem) Rename(from, to string) error {
 	}
 	f := m.names[from]
 	if f == nil {
-		return &fs.PathError{Op: "rename", Path: from, Err: fs.ErrNotExist}
+		return m.renameDir(from, to)
 	}
 	delete(m.names, from)
 	m.names[to] = f
@@ -289,7 +294,7 @@ func (m *Mem) Remove(name string) error {
 		return err
 	}
 	if m.names[name] == nil {
-		return &fs.PathError{Op: "remove", Path: name, Err: fs.ErrNotExist}
+		return m.removeDir(name)
 	}
 	delete(m.names, name)
 	delete(m.links, name)
@@ -302,14 +307,10 @@ func (m *Mem) List(dir string) ([]string, error) {
 	if m.off {
 		return nil, ErrPowerLost
 	}
-	found := make(map[string]bool)
-	for name := range m.names {
-		if rest, inside := strings.CutPrefix(name, filepath.Clean(dir)+"/"); inside {
-			first, _, _ := strings.Cut(rest, "/") // a directory exists if it contains a file
-			found[first] = true
-		}
+	if m.names[dir] != nil {
+		return nil, &fs.PathError{Op: "list", Path: dir, Err: syscall.ENOTDIR}
 	}
-	return slices.Collect(maps.Keys(found)), nil
+	return m.entries(dir), nil
 }
 
 func (m *Mem) SyncDir(dir string) error {
@@ -318,8 +319,9 @@ func (m *Mem) SyncDir(dir string) error {
 	if err := m.begin("syncdir", dir, 0, 0); err != nil {
 		return err
 	}
+	m.syncMoves(filepath.Clean(dir))
 	for name := range m.changedNames() {
-		if filepath.Dir(name) != filepath.Clean(dir) {
+		if !m.syncedWith(name, filepath.Clean(dir)) {
 			continue
 		}
 		if f := m.names[name]; f != nil {

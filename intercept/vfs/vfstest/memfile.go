@@ -120,7 +120,7 @@ func (n *memNode) touch(off, end int64) {
 	if n.dirty == nil {
 		n.dirty = make(map[int64]bool)
 	}
-	for s := off / SectorBytes; s*SectorBytes < end; s++ {
+	for s := off / SectorBytes; off < end && s*SectorBytes < end; s++ {
 		n.dirty[s] = true
 	}
 }
@@ -186,6 +186,7 @@ func (f *memFile) Truncate(size int64) error {
 	if err := f.fs.begin("truncate", f.name, size, 0); err != nil {
 		return err
 	}
+	f.node.touch(size, int64(len(f.node.cache))) // if the file grows again, the cut sectors must read as zeroes
 	f.node.cache = resize(f.node.cache, size)
 	return nil
 }

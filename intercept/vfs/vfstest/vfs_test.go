@@ -228,3 +228,18 @@ func TestClosedFile(t *testing.T) {
 		t.Errorf("the other file has %d bytes, %v", n, err)
 	}
 }
+
+func TestTruncatedContentStaysAway(t *testing.T) {
+	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
+		f, err := fsys.Create(filepath.Join(dir, "f"))
+		must(t, err)
+		defer f.Close()
+		must(t, f.WritevAt([][]byte{bytes.Repeat([]byte{1}, 2000)}, 0))
+		must(t, errors.Join(f.Datasync(), f.Truncate(100), f.Truncate(2000), f.Datasync()))
+		f.Drop(0, 0)
+		got := make([]byte, 1900)
+		if _, err := f.ReadAt(got, 100); err != nil || !bytes.Equal(got, make([]byte, 1900)) {
+			t.Errorf("the cut bytes are back: %v", err)
+		}
+	})
+}

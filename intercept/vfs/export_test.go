@@ -1,0 +1,7 @@
+package vfs
+
+// Helpers for the tests in package vfs_test.
+var (
+	Must   = must
+	Cached = cached
+)
