@@ -29,6 +29,11 @@ type Options struct {
 	// Reservations stores persistent reservations across restarts. If it is nil, APTPL is refused.
 	Reservations scsi.Store
 
+	// SaveAllReservations reports whether Reservations also stores those that were made without APTPL. A target that
+	// fails over needs that, or its successor would admit an initiator that was fenced. nil means never. When the result
+	// changes, call Server.SaveReservations.
+	SaveAllReservations func() bool
+
 	// Modes stores across restarts whether an initiator has disabled the write cache of a unit. If it is nil, a restart
 	// enables the cache again.
 	Modes scsi.Store

@@ -1,6 +1,7 @@
 package iscsi
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -188,8 +189,23 @@ func (s *Server) Drop(iqn string) {
 		<-c.done
 	}
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	if u, ok := s.mu.units[iqn]; ok {
+		if err := u.unit.DropReservations(); err != nil {
+			s.opt.Logger.Warn("the reservations of a dropped target remain in effect", "target", iqn, "error", err)
+		}
+	}
 	delete(s.mu.units, iqn)
-	s.mu.Unlock()
+}
+
+// SaveReservations brings Options.Reservations up to date after the result of Options.SaveAllReservations has changed.
+func (s *Server) SaveReservations() (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, u := range s.mu.units {
+		err = errors.Join(err, u.unit.SaveReservations())
+	}
+	return err
 }
 
 func (s *Server) dropSessions(u *scsi.Unit) {
@@ -224,7 +240,7 @@ func (s *Server) unitLocked(dev target.Device, info TargetInfo) (*scsi.Unit, err
 	}
 	unit, err := scsi.NewUnit(dev, scsi.Identity{ID: info.ID, Serial: info.Serial, Name: info.IQN, Unit: info.Unit, Revision: "0001",
 		PortGroup: ourPortGroup, Removable: info.Removable, Persistent: s.opt.Reservations, Modes: s.opt.Modes,
-		AtomicMax: info.AtomicMax, Peer: s.peer})
+		SaveAll: s.opt.SaveAllReservations, AtomicMax: info.AtomicMax, Peer: s.peer})
 	if err != nil {
 		return nil, err
 	}

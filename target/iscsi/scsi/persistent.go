@@ -136,24 +136,57 @@ func (p *persistent) clone() persistent {
 	return c
 }
 
-// commitLocked installs next as the reservation state. If APTPL is or was active, it updates the Store first. After an
-// error nothing has changed.
+// savedReservations is the record in the Store. It is specified in docs/format.md.
+type savedReservations struct {
+	persistent
+	NoAPTPL      bool   `json:"no_aptpl,omitempty"`
+	PRGeneration uint32 `json:"generation,omitempty"`
+}
+
+func (u *Unit) savesAll() bool { return u.id.SaveAll != nil && u.id.SaveAll() }
+
+// commitLocked updates the Store if necessary, and installs next as the reservation state. After an error nothing has
+// changed.
 func (u *Unit) commitLocked(next persistent) error {
-	if u.id.Persistent != nil && (next.Keep || u.mu.pr.Keep) {
+	all := u.savesAll()
+	save := next.Keep || all && next.registrants() > 0
+	if u.id.Persistent != nil && (save || u.mu.saved) {
 		var record []byte
-		if next.Keep {
+		if save {
+			saved := savedReservations{persistent: next, NoAPTPL: !next.Keep}
+			if all {
+				saved.PRGeneration = next.Generation
+			}
 			var err error
-			if record, err = json.Marshal(next); err != nil {
+			if record, err = json.Marshal(saved); err != nil {
 				return fmt.Errorf("encoding reservations: %w", err)
 			}
 		}
 		if err := u.id.Persistent.Save(u.id.ID, record); err != nil {
 			return fmt.Errorf("saving reservations: %w", err)
 		}
+		u.mu.saved = save
 	}
 	u.mu.pr = next
 	u.setGateLocked()
 	return nil
+}
+
+// SaveReservations brings the Store up to date after the result of Identity.SaveAll has changed.
+func (u *Unit) SaveReservations() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.commitLocked(u.mu.pr)
+}
+
+// DropReservations discards the reservations that were made without APTPL, also from the Store.
+func (u *Unit) DropReservations() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.mu.pr.Keep {
+		return nil
+	}
+	return u.commitLocked(persistent{})
 }
 
 func (u *Unit) loadReservations() error {
@@ -167,16 +200,23 @@ func (u *Unit) loadReservations() error {
 	if record == nil {
 		return nil
 	}
-	var p persistent
-	if err := json.Unmarshal(record, &p); err != nil {
+	var saved savedReservations
+	if err := json.Unmarshal(record, &saved); err != nil {
 		return fmt.Errorf("reading reservations: %w", err)
 	}
+	p := saved.persistent
 	if p.Type != 0 && (!validType(p.Type) || (!p.forAll() && p.find(p.Holder) < 0)) {
 		return fmt.Errorf("reading reservations: type %d held by %q among %d registrations", p.Type, p.Holder, len(p.Regs))
 	}
-	p.Keep = true
+	p.Keep = !saved.NoAPTPL
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	u.mu.saved = true
+	if u.savesAll() {
+		p.Generation = saved.PRGeneration
+	} else if !p.Keep {
+		return u.commitLocked(persistent{})
+	}
 	u.mu.pr = p
 	u.setGateLocked()
 	return nil

@@ -198,6 +198,43 @@ func TestReservationsSurvive(t *testing.T) {
 	}
 }
 
+func TestSaveAll(t *testing.T) {
+	k, all := new(keeper), true
+	id := scsi.Identity{Persistent: k, SaveAll: func() bool { return all }}
+	_, a, b := unit(t, disk(), id)
+	want(t, "register b", prout(b, register, 0, 0, 0xb, false), 0)
+	want(t, "register a", prout(a, register, 0, 0, 0xa, false), 0)
+	want(t, "reserve", prout(b, reserve, 5, 0xb, 0, false), 0)
+	want(t, "fence b", prout(a, preempt, 5, 0xa, 0xb, false), 0)
+	const record = `{"registrations":[{"port":"iqn.a,i,0x1","key":10}],"type":5,"holder":"iqn.a,i,0x1","no_aptpl":true,"generation":3}`
+	if string(k.record) != record {
+		t.Errorf("the record is %s", k.record)
+	}
+
+	k.record = []byte(record)
+	u, a, b := unit(t, disk(), id)
+	conflict(t, "write of the fenced initiator", do(b, cdb10(0x2a, 0, 1), make([]byte, 512)))
+	if in := do(a, []byte{0: 0x5e, 1: 0, 7: 1}, nil).In; binary.BigEndian.Uint32(in) != 3 {
+		t.Errorf("the generation is %x, want 3", in[:4])
+	}
+	if in := do(a, []byte{0: 0x5e, 1: 2, 8: 8}, nil).In; in[3]&1 != 0 {
+		t.Error("PTPL_A is set")
+	}
+	for _, all = range []bool{false, true} {
+		if err := u.SaveReservations(); err != nil || (k.record != nil) != all {
+			t.Errorf("SaveAll is %v, and the record is %s: %v", all, k.record, err)
+		}
+	}
+	if err := u.DropReservations(); err != nil || k.record != nil {
+		t.Errorf("%s is left of dropped reservations: %v", k.record, err)
+	}
+
+	k.record, all = []byte(record), false
+	if _, a, _ = unit(t, disk(), id); keys(t, a) != "" || k.record != nil {
+		t.Errorf("without SaveAll, a restart has kept the keys %q and the record %s", keys(t, a), k.record)
+	}
+}
+
 func TestReserve6(t *testing.T) {
 	u, a, b := unit(t, disk(), scsi.Identity{})
 	want(t, "reserve", do(a, []byte{0x16}, nil), 0)

@@ -31,6 +31,10 @@ type Identity struct {
 	Persistent Store    // keeps reservations across restarts; nil: APTPL is refused
 	Modes      Store    // keeps the write cache setting across restarts; nil: a restart enables the cache
 
+	// SaveAll reports whether reservations are saved and loaded even without APTPL, because a restart of the target must
+	// be invisible to initiators. nil means never.
+	SaveAll func() bool
+
 	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of power. If it is 0,
 	// WRITE ATOMIC is not offered.
 	AtomicMax int
@@ -64,6 +68,7 @@ type Unit struct {
 		reserver *Nexus // holder of RESERVE(6)
 		ejected  bool
 		pr       persistent
+		saved    bool // the Store has a record of pr
 	}
 }
 
