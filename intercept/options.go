@@ -167,6 +167,9 @@ func NewPool(opt PoolOptions) *Pool {
 // Used returns the bytes that the logs use, as of their last epoch or segment, and their budget.
 func (p *Pool) Used() (used, budget int64) { return p.space.Used() }
 
+// SetLogBudget changes the disk space for all logs, to at most PoolOptions.LogBudget. A smaller budget takes effect as the logs shrink.
+func (p *Pool) SetLogBudget(n int64) { p.space.SetBudget(min(n, p.budget)) }
+
 // SetWeight changes Options.Weight.
 func (g *Group) SetWeight(weight int) {
 	g.log.SetWeight(max(weight, 1))

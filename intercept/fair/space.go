@@ -12,9 +12,9 @@ import (
 // Each log has a limit that varies with the usage of the other logs. A log above its limit gets no new files and is
 // expected to shrink, but it is not stopped: a burst in another group must not make its writes fail.
 type Space struct {
-	budget int64 // bytes
-
 	mu     sync.Mutex
+	budget int64 // bytes; at least target
+	target int64 // see SetBudget
 	shares []*Share
 	files  int64 // total bytes of the files of all shares
 	claims int   // number of shares with claims set
@@ -41,7 +41,10 @@ type Share struct {
 const headroom = 8
 
 // NewSpace returns a space of budget bytes.
-func NewSpace(budget int64) *Space { return &Space{budget: budget} }
+func NewSpace(budget int64) *Space { return &Space{budget: budget, target: budget} }
+
+// SetBudget changes the budget. A smaller one takes effect as the logs shrink, so that no write has to wait for it.
+func (s *Space) SetBudget(budget int64) { s.change(func() { s.target = budget }) }
 
 // Used returns the total usage of all logs and the budget, in bytes.
 func (s *Space) Used() (used, budget int64) {
@@ -70,6 +73,7 @@ func (s *Space) change(fn func()) {
 	for _, h := range s.shares {
 		kept, demand, weights = kept+h.reservedBytes(), demand+h.demand(), weights+h.weight
 	}
+	s.budget = max(s.target, min(s.budget, 2*demand))
 	most, perWeight := s.budget, s.budget/max(weights, 1)
 	if len(s.shares) > 1 {
 		most -= s.budget / headroom

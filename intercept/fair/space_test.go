@@ -63,3 +63,18 @@ func TestSpareFilesAreEverybodys(t *testing.T) {
 		t.Error("a log that has left still counts")
 	}
 }
+
+func TestLowerBudgetFollowsUsage(t *testing.T) {
+	s := NewSpace(budget)
+	h := s.Join(8, budget, func() {})
+	h.SetUsed(budget / 2)
+	s.SetBudget(budget / 4)
+	for _, step := range [][2]int64{{budget / 2, budget}, {budget / 8, budget / 2}, {budget / 4, budget / 2}, {0, budget / 4}, {budget / 5, budget / 4}} {
+		if h.SetUsed(step[0]); h.Limit() != step[1] {
+			t.Errorf("with %d bytes used, the limit is %d, want %d", step[0], h.Limit(), step[1])
+		}
+	}
+	if s.SetBudget(budget); h.Limit() != budget {
+		t.Errorf("the raised limit is %d", h.Limit())
+	}
+}
