@@ -15,7 +15,7 @@
 //	replicate   target, classify, intercept
 //	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/poison, intercept/vfs, replicate, admin/shell
 //	docs        -
-//	admin       target/backoff, target/crc32c, target/textfile, intercept/durable, docs
+//	admin       target/backoff, target/crc32c, target/textfile, intercept/durable, intercept/vfs, docs
 //	appliance   target, classify, intercept, replicate, raftstore, admin
 //	cmd         appliance, admin, target/textfile
 //	tests       everything

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // auditor writes changes and logins to the audit log, limits how much one caller can write, and publishes an event when entries are
@@ -23,8 +24,8 @@ type auditor struct {
 	log     *slog.Logger
 }
 
-func openAuditor(dir string, journal *Journal, log *slog.Logger) (*auditor, error) {
-	l, err := audit.Open(dir, time.Now)
+func openAuditor(files durable.Files, dir string, journal *Journal, log *slog.Logger) (*auditor, error) {
+	l, err := audit.Open(files, dir, time.Now)
 	if err != nil {
 		return nil, err
 	}

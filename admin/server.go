@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/admin/login"
 	"github.com/weirstor/weir/admin/once"
 	"github.com/weirstor/weir/admin/web"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // Options of a Server.
@@ -26,8 +27,9 @@ type Options struct {
 	Journal *Journal     // required
 	Logger  *slog.Logger // required
 
-	Gate *auth.Gate // authenticates callers; required
-	Dir  string     // directory for jobs and the audit log, created if necessary; required
+	Gate  *auth.Gate    // authenticates callers; required
+	Dir   string        // directory for jobs and the audit log, created if necessary; required
+	Files durable.Files // writes the files in Dir
 
 	// SSO is the identity provider for logins, or nil.
 	SSO login.SSO
@@ -67,10 +69,10 @@ func New(opt Options) (*Server, error) {
 	}
 	s := &Server{log: opt.Logger, status: &statusCache{read: opt.Backend.Overview.Status}}
 	var err error
-	if s.audit, err = openAuditor(filepath.Join(opt.Dir, "audit"), opt.Journal, opt.Logger); err != nil {
+	if s.audit, err = openAuditor(opt.Files, filepath.Join(opt.Dir, "audit"), opt.Journal, opt.Logger); err != nil {
 		return nil, err
 	}
-	if s.jobs, err = jobs.Open(jobs.Options{Dir: filepath.Join(opt.Dir, "jobs"), Logger: opt.Logger, Event: opt.Journal.Publish}); err != nil {
+	if s.jobs, err = jobs.Open(jobs.Options{Files: opt.Files, Dir: filepath.Join(opt.Dir, "jobs"), Logger: opt.Logger, Event: opt.Journal.Publish}); err != nil {
 		return nil, errors.Join(err, s.audit.Close())
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -17,6 +17,7 @@ import (
 	adminclient "github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // A client that pins a fingerprint connects with the printed one, and with no other.
@@ -53,7 +54,7 @@ func TestAdminCertificateIsReadAgain(t *testing.T) {
 	c := testConfig(t)
 	dir := t.TempDir()
 	c.AdminTLSCert, c.AdminTLSKey = certs.WebFiles(dir)
-	first, err := certs.OpenWeb(dir, []string{"127.0.0.1"}, time.Now())
+	first, err := certs.OpenWeb(durable.Files{}, dir, []string{"127.0.0.1"}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +70,7 @@ func TestAdminCertificateIsReadAgain(t *testing.T) {
 		t.Errorf("with rubbish in the file it serves %s, want %s", got, first.Fingerprint)
 	}
 	other := t.TempDir()
-	second, err := certs.OpenWeb(other, []string{"127.0.0.1"}, time.Now())
+	second, err := certs.OpenWeb(durable.Files{}, other, []string{"127.0.0.1"}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // After a machine crash, and only then, an event lists the volumes that may have lost acknowledged writes.
@@ -31,7 +32,7 @@ func TestLostMemoryIsTold(t *testing.T) {
 		t.Errorf("after an orderly restart: %s", text)
 	}
 	stop(t, s)
-	f, err := group.OpenGatewayFile(c.Data, func(text string) { t.Error(text) })
+	f, err := group.OpenGatewayFile(durable.Files{}, c.Data, func(text string) { t.Error(text) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -100,7 +101,7 @@ func benchFlush(b *testing.B, mode string) {
 // A gateway started without replication reports a previously set sync mode as degraded.
 func TestSyncWithoutReplication(t *testing.T) {
 	c := testConfig(t)
-	file, err := group.OpenGatewayFile(c.Data, func(text string) { t.Error(text) })
+	file, err := group.OpenGatewayFile(durable.Files{}, c.Data, func(text string) { t.Error(text) })
 	if err != nil {
 		t.Fatal(err)
 	}

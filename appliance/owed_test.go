@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -122,7 +123,7 @@ func TestCutOffResumes(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
-	if err := migrate.NewStore(c.Data).Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
+	if err := migrate.NewStore(durable.Files{}, c.Data).Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // An unusable listen address stops `weir up` on a new system or a cluster node, but not on a system that has run standalone.
@@ -38,7 +39,7 @@ func TestUpCanNotListen(t *testing.T) {
 		t.Error("it invites nodes that cannot reach it")
 	}
 	stop(t, s)
-	if err := certs.SaveMembers(c.Data, []string{c.Listen, c.Listen}); err != nil {
+	if err := certs.SaveMembers(durable.Files{}, c.Data, []string{c.Listen, c.Listen}); err != nil {
 		t.Fatal(err)
 	}
 	refused("a node of a cluster")

@@ -10,11 +10,13 @@ import (
 )
 
 // reserve registers a persistent key (APTPL) and takes a write exclusive reservation; SPC-4, section 6.16.
-func reserve(t *testing.T, i *initiator.Session) {
+func reserve(t *testing.T, i *initiator.Session) { reserveWith(t, i, 1) }
+
+func reserveWith(t *testing.T, i *initiator.Session, aptpl byte) {
 	t.Helper()
 	param := make([]byte, 24)
 	param[15] = 0x42 // SERVICE ACTION RESERVATION KEY
-	param[20] = 1    // APTPL
+	param[20] = aptpl
 	register := []byte{0: 0x5f, 8: 24, 9: 0}
 	if _, err := i.Command(register, param, nil); err != nil {
 		t.Fatalf("register: %v", err)

@@ -39,6 +39,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/vms"
 	"github.com/weirstor/weir/appliance/internal/volumes"
 	"github.com/weirstor/weir/appliance/wallclock"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate"
 )
 
@@ -99,6 +100,7 @@ type restartState struct {
 	token    string // of the admin port
 	journal  *admin.Journal
 	browsers *auth.Sessions
+	storage  Storage
 
 	ownsProcess bool // nothing else runs in this process
 }
@@ -114,6 +116,11 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err := check(role, &cfg); err != nil {
 		return nil, err
 	}
+	if l.storage.InPair {
+		if err := joinObstacles(PairConfigObstacles(role, cfg)); err != nil {
+			return nil, err
+		}
+	}
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), runtime.NumCPU()+backgroundWorkers+replicate.Workers()))
 	clock, err := wallclock.FromEnvironment(log)
 	if err != nil {
@@ -123,6 +130,8 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err != nil {
 		return nil, err
 	}
+	p.Files = durable.On(l.storage.FS)
+	p.SetInPair(l.storage.InPair)
 	warnAboutSettings(p)
 	if l.ownsProcess {
 		p.Memory.LimitRuntime()

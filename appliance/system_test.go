@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
 	"github.com/weirstor/weir/target/nbd/client"
@@ -356,7 +357,7 @@ func TestAdminOverTLS(t *testing.T) {
 		}
 		a.Close()
 	}
-	other, err := certs.OpenWeb(t.TempDir(), []string{"127.0.0.1"}, time.Now())
+	other, err := certs.OpenWeb(durable.Files{}, t.TempDir(), []string{"127.0.0.1"}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/crc32c"
 )
 
@@ -45,6 +46,7 @@ type end struct {
 
 // Log is the audit log. Safe for concurrent use.
 type Log struct {
+	fs    vfs.FS
 	dir   string
 	now   func() time.Time
 	limit int64 // segmentBytes
@@ -54,18 +56,18 @@ type Log struct {
 	mu struct {
 		sync.Mutex
 		segments []uint64 // the first entry of each segment, oldest first
-		file     *os.File // the newest segment; nil after an error until it can be opened again
+		file     vfs.File // the newest segment; nil after an error until it can be opened again
 		size     int64
 		last     uint64 // newest entry
 	}
 }
 
 // Open opens the log in dir, and creates dir if necessary.
-func Open(dir string, now func() time.Time) (*Log, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+func Open(files durable.Files, dir string, now func() time.Time) (*Log, error) {
+	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("audit log: %w", err)
 	}
-	l := &Log{dir: dir, now: now, limit: segmentBytes}
+	l := &Log{fs: files.FS(), dir: dir, now: now, limit: segmentBytes}
 	list, err := segments(dir)
 	if err != nil {
 		return nil, err
@@ -126,16 +128,13 @@ func recoverEnd(path string) (last uint64, size int64, err error) {
 
 // reopenLocked opens the newest segment for appending after its last complete line.
 func (l *Log) reopenLocked() error {
-	f, err := os.OpenFile(l.path(l.mu.segments[len(l.mu.segments)-1]), os.O_RDWR, 0o600)
+	f, err := l.fs.Open(l.path(l.mu.segments[len(l.mu.segments)-1]))
 	if err != nil {
 		return fmt.Errorf("audit log: %w", err)
 	}
 	err = f.Truncate(l.mu.size)
 	if err == nil {
-		_, err = f.Seek(l.mu.size, 0)
-	}
-	if err == nil {
-		err = f.Sync()
+		err = f.Datasync()
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("audit log: %w", err), f.Close())
@@ -150,13 +149,13 @@ func (l *Log) OnDrop(f func(first, last uint64)) { l.dropped = f }
 
 // beginLocked begins a segment with entry first, and removes the oldest ones.
 func (l *Log) beginLocked(first uint64) error {
-	f, err := os.OpenFile(l.path(first), os.O_CREATE|os.O_RDWR|os.O_EXCL, 0o600)
+	f, err := l.fs.Create(l.path(first))
 	if err == nil {
-		err = durable.SyncOSDir(l.dir)
+		err = l.fs.SyncDir(l.dir)
 	}
 	if err != nil {
 		if f != nil {
-			err = errors.Join(err, f.Close(), os.Remove(l.path(first)))
+			err = errors.Join(err, f.Close(), l.fs.Remove(l.path(first)))
 		}
 		return fmt.Errorf("audit log: %w", err)
 	}
@@ -176,7 +175,7 @@ func (l *Log) dropLocked() error {
 		if err == nil && n <= segmentsMax && l.now().Sub(st.ModTime()) < keptFor {
 			return nil
 		}
-		if err := os.Remove(oldest); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := l.fs.Remove(oldest); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("audit log: %w", err)
 		}
 		if l.dropped != nil {
@@ -222,9 +221,9 @@ func (l *Log) appendLocked(x line) error {
 			return err
 		}
 	}
-	_, err = l.mu.file.Write(b)
+	_, err = l.mu.file.WriteAt(b, l.mu.size)
 	if err == nil {
-		err = l.mu.file.Sync()
+		err = l.mu.file.Datasync()
 	}
 	if err != nil {
 		err = errors.Join(fmt.Errorf("audit log: %w", err), l.mu.file.Close())

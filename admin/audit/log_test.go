@@ -12,6 +12,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -19,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func open(t *testing.T, dir string) *Log {
 	t.Helper()
 	at := time.Unix(1_800_000_000, 0).UTC()
-	l, err := Open(dir, func() time.Time { at = at.Add(time.Second); return at })
+	l, err := Open(durable.Files{}, dir, func() time.Time { at = at.Add(time.Second); return at })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +209,7 @@ func TestFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.mu.file = half // refuses writes
+	l.mu.file = vfs.FromOS(half) // refuses writes
 	if _, err := l.Begin(api.AuditEntry{Who: "eve"}); err == nil {
 		t.Fatal("an entry was written to a file that refuses it")
 	}

@@ -14,11 +14,13 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // Options of a Gate.
 type Options struct {
 	Dir      string           // directory for users and tokens, created if necessary; required
+	Files    durable.Files    // writes the files in Dir
 	Local    string           // bearer token of the local command line, which has all rights; required
 	Sessions *Sessions        // required
 	Logger   *slog.Logger     // required
@@ -48,7 +50,7 @@ func Open(o Options) (*Gate, error) {
 	if o.Dir == "" || o.Local == "" || o.Sessions == nil || o.Logger == nil {
 		return nil, fmt.Errorf("auth: Dir, Local, Sessions and Logger are required")
 	}
-	st, err := openStore(o.Dir)
+	st, err := openStore(o.Files, o.Dir)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 const (
@@ -264,7 +265,7 @@ func TestDamagedFiles(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := openStore(dir); err == nil {
+		if _, err := openStore(durable.Files{}, dir); err == nil {
 			t.Errorf("%s opens", text)
 		}
 		if b, err := os.ReadFile(path); err != nil || string(b) != text {

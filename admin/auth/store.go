@@ -51,8 +51,9 @@ type content struct {
 
 // store keeps users and tokens in one file. Safe for concurrent use.
 type store struct {
-	path string
-	mu   struct {
+	files durable.Files
+	path  string
+	mu    struct {
 		sync.RWMutex
 		content content
 		byHash  map[string]int // index of a token by its SHA-256
@@ -60,11 +61,11 @@ type store struct {
 }
 
 // openStore loads the file in dir. If there is no file, the store is empty.
-func openStore(dir string) (*store, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+func openStore(files durable.Files, dir string) (*store, error) {
+	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("users: %w", err)
 	}
-	s := &store{path: filepath.Join(dir, storeName)}
+	s := &store{files: files, path: filepath.Join(dir, storeName)}
 	c := content{Version: storeVersion}
 	if err := durable.ReadJSON(s.path, storeBytesMax, &c); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("users: %w", err)
@@ -107,7 +108,7 @@ func (s *store) change(edit func(c *content) error) error {
 	if len(next.Users) > usersMax || len(next.Tokens) > tokensMax {
 		return fmt.Errorf("%w: %d users and %d tokens are too many", api.ErrInvalid, len(next.Users), len(next.Tokens))
 	}
-	if err := durable.ReplaceJSON(s.path, next); err != nil {
+	if err := s.files.ReplaceJSON(s.path, next); err != nil {
 		return fmt.Errorf("users: %w", err)
 	}
 	s.adoptLocked(next)

@@ -26,7 +26,10 @@ type record struct {
 }
 
 // files is the directory that holds the jobs.
-type files struct{ dir string }
+type files struct {
+	disk durable.Files
+	dir  string
+}
 
 func (f files) path(id uint64) string {
 	return filepath.Join(f.dir, strconv.FormatUint(id, 10)+fileSuffix)
@@ -38,11 +41,11 @@ func (f files) write(j *api.Job) error {
 	if err != nil {
 		return err
 	}
-	return durable.ReplaceJSON(f.path(id), record{fileVersion, *j})
+	return f.disk.ReplaceJSON(f.path(id), record{fileVersion, *j})
 }
 
 func (f files) remove(id uint64) error {
-	if err := os.Remove(f.path(id)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := f.disk.FS().Remove(f.path(id)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -51,7 +54,7 @@ func (f files) remove(id uint64) error {
 // read returns the stored jobs. An unreadable file is reported and left in place, and its ID is not reused. It does not cause an
 // error, because a job's record is not worth failing the daemon's start.
 func (f files) read(log *slog.Logger) (map[uint64]api.Job, error) {
-	if err := os.MkdirAll(f.dir, 0o700); err != nil {
+	if err := f.disk.MkdirAll(f.dir); err != nil {
 		return nil, fmt.Errorf("jobs: %w", err)
 	}
 	entries, err := os.ReadDir(f.dir)

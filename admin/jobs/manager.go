@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 const (
@@ -30,6 +31,7 @@ type Work func(ctx context.Context, report func(api.Progress)) (result any, err 
 // Options of a Manager.
 type Options struct {
 	Dir    string           // directory for the job files, created if necessary; required
+	Files  durable.Files    // writes the files in Dir
 	Logger *slog.Logger     // required
 	Event  func(api.Event)  // called when a job starts or ends; may be nil
 	Now    func() time.Time // the clock; time.Now when nil
@@ -69,7 +71,7 @@ func Open(o Options) (*Manager, error) {
 	if o.Event == nil {
 		o.Event = func(api.Event) {}
 	}
-	m := &Manager{opt: o, files: files{o.Dir}}
+	m := &Manager{opt: o, files: files{o.Files, o.Dir}}
 	m.mu.byID = make(map[uint64]*job)
 	m.mu.watchers = make(map[chan struct{}]struct{})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())

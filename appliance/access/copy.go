@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/weirstor/weir/appliance/recordfile"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -29,8 +30,8 @@ type origin struct {
 
 // OpenCopy is Open for a cluster node, which receives rules from gateways and identifies volumes by Key. A volume for
 // which it has no rules is open and shared, because it may hold a cluster file system.
-func OpenCopy(dir string) (*Table, error) {
-	t, err := openTable(dir, recordfile.File.Read, recordfile.File.WritePlain) // a node can go back to release 0.2.0
+func OpenCopy(files durable.Files, dir string) (*Table, error) {
+	t, err := openTable(files, dir, recordfile.File.Read, recordfile.File.WritePlain) // a node can go back to release 0.2.0
 	if err == nil {
 		t.unset.Sharing = true
 	}

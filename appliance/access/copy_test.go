@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -11,7 +12,7 @@ func TestCopiesAtANode(t *testing.T) {
 	dir, group, gateway, volume := t.TempDir(), ident.NewUUID(), ident.NewUUID(), ident.NewUUID()
 	key := Key(group, volume)
 	node := func() *Table { // reopened for each step: everything must survive a restart
-		table, err := OpenCopy(dir)
+		table, err := OpenCopy(durable.Files{}, dir)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -142,7 +142,7 @@ func (t *Table) save(records map[ident.UUID]record) error {
 		}
 		f.Volumes = append(f.Volumes, v)
 	}
-	if err := t.write(rulesIn(t.dir), f); err != nil {
+	if err := t.write(rulesIn(t.dir), t.files, f); err != nil {
 		return fmt.Errorf("access rules: %w", err)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/appliance/recordfile"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -73,12 +74,12 @@ func TestDamage(t *testing.T) {
 		}
 		if tc.file == rulesFile { // without a checksum and a backup, as at a node
 			b, err = rulesIn(dir).Read()
-			err = errors.Join(err, rulesIn(dir).Remove())
+			err = errors.Join(err, rulesIn(dir).Remove(durable.Files{}))
 		}
 		if err := errors.Join(err, os.WriteFile(path, tc.do(b), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(dir, nil); !errors.Is(err, tc.want) {
+		if _, err := Open(durable.Files{}, dir, nil); !errors.Is(err, tc.want) {
 			t.Errorf("%s: %v, want %v", what, err, tc.want)
 		}
 	}
@@ -87,7 +88,7 @@ func TestDamage(t *testing.T) {
 // A node writes its rules as release 0.2.0 does, which refuses unknown fields.
 func TestRulesOfNodeStayPlain(t *testing.T) {
 	dir := t.TempDir()
-	table, err := OpenCopy(dir)
+	table, err := OpenCopy(durable.Files{}, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +108,7 @@ func TestKeyLost(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, keyFile)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(dir, nil); !errors.Is(err, ErrKey) {
+	if _, err := Open(durable.Files{}, dir, nil); !errors.Is(err, ErrKey) {
 		t.Errorf("%v, want ErrKey", err)
 	}
 }
@@ -115,7 +116,7 @@ func TestKeyLost(t *testing.T) {
 // FuzzDecode checks that any file is either decoded or rejected, and that decoded rules survive a round trip.
 func FuzzDecode(f *testing.F) {
 	dir := f.TempDir()
-	table, err := Open(filepath.Join(dir, "a"), nil)
+	table, err := Open(durable.Files{}, filepath.Join(dir, "a"), nil)
 	if err != nil {
 		f.Fatal(err)
 	}

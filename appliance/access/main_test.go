@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -17,7 +18,7 @@ var web = ident.UUID{1, 2, 3}
 // open returns a table in dir that waits at most wait for a writer to leave.
 func open(t *testing.T, dir string, wait time.Duration) *Table {
 	t.Helper()
-	table, err := Open(dir, func(text string) { t.Error(text) })
+	table, err := Open(durable.Files{}, dir, func(text string) { t.Error(text) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,12 +21,12 @@ const (
 var ErrKey = errors.New("the key does not decrypt the access rules")
 
 // openKey reads the key in dir. It creates a key in place of a missing or truncated one only if there is no rules file.
-func openKey(dir string) (cipher.AEAD, error) {
+func openKey(files durable.Files, dir string) (cipher.AEAD, error) {
 	path := filepath.Join(dir, keyFile)
 	key, err := os.ReadFile(path)
 	if missing := errors.Is(err, os.ErrNotExist); missing || err == nil && len(key) != keySize {
 		if _, readErr := rulesIn(dir).Read(); errors.Is(readErr, os.ErrNotExist) {
-			key, err = makeKey(path)
+			key, err = makeKey(files, path)
 		} else if missing {
 			return nil, fmt.Errorf("%w: %s is missing", ErrKey, path)
 		}
@@ -45,12 +45,12 @@ func openKey(dir string) (cipher.AEAD, error) {
 }
 
 // makeKey writes a new key; it is on stable storage on return.
-func makeKey(path string) ([]byte, error) {
+func makeKey(files durable.Files, path string) ([]byte, error) {
 	key := make([]byte, keySize)
 	if _, err := rand.Read(key); err != nil {
 		return nil, err
 	}
-	return key, durable.Replace(path, key)
+	return key, files.Replace(path, key)
 }
 
 // encrypt encrypts a secret. The label binds it to its volume and user, so that ciphertexts cannot be swapped.

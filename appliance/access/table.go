@@ -5,7 +5,6 @@ import (
 	"crypto/cipher"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/recordfile"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/errkind"
 )
@@ -28,9 +28,10 @@ const (
 
 // Table holds the rules of all volumes and the sessions of attached clients. It is safe for concurrent use.
 type Table struct {
+	files durable.Files
 	dir   string
 	key   cipher.AEAD
-	write func(recordfile.File, any) error
+	write func(recordfile.File, durable.Files, any) error
 	leave time.Duration
 	unset Rules // default for a volume without rules
 
@@ -66,15 +67,15 @@ func (p *Session) ReadOnly() bool { return p.Reader }
 
 // Open reads the rules in dir, and creates the directory if needed. It returns ErrDamaged or ErrKey if the rules cannot
 // be decoded. repaired receives a message about each damaged file whose content was not lost.
-func Open(dir string, repaired func(text string)) (*Table, error) {
-	return openTable(dir, func(f recordfile.File) ([]byte, error) { return f.Load(repaired) }, recordfile.File.Write)
+func Open(files durable.Files, dir string, repaired func(text string)) (*Table, error) {
+	return openTable(files, dir, func(f recordfile.File) ([]byte, error) { return f.Load(files, repaired) }, recordfile.File.Write)
 }
 
-func openTable(dir string, read func(recordfile.File) ([]byte, error), write func(recordfile.File, any) error) (*Table, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+func openTable(files durable.Files, dir string, read func(recordfile.File) ([]byte, error), write func(recordfile.File, durable.Files, any) error) (*Table, error) {
+	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("access rules: %w", err)
 	}
-	key, err := openKey(dir)
+	key, err := openKey(files, dir)
 	var records map[ident.UUID]record
 	if err == nil {
 		records, err = load(rulesIn(dir), read, key)
@@ -87,7 +88,7 @@ func openTable(dir string, read func(recordfile.File) ([]byte, error), write fun
 	if err != nil {
 		return nil, err
 	}
-	t := &Table{dir: dir, key: key, write: write, leave: detachTimeout}
+	t := &Table{files: files, dir: dir, key: key, write: write, leave: detachTimeout}
 	t.mu.records = records
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
 	t.mu.reserved, t.mu.left = make(map[ident.UUID]string), make(map[ident.UUID]Departure)

@@ -42,15 +42,18 @@ func NewAuthority(dir string, now time.Time) (*Authority, error) {
 // NewAuthorityOf creates a CA for the given cluster, for example to replace a lost one. Certificates from an earlier CA
 // are not valid under it.
 func NewAuthorityOf(cluster ident.ClusterID, dir string, now time.Time) (*Authority, error) {
-	cert, key, err := makeAuthority(dir, "Weir cluster "+cluster.String(), []*url.URL{{Scheme: "weir", Host: cluster.String()}}, now)
+	cert, key, err := makeAuthority("Weir cluster "+cluster.String(), []*url.URL{{Scheme: "weir", Host: cluster.String()}}, now)
 	if err != nil {
+		return nil, err
+	}
+	if err := writeAuthority(dir, key, cert); err != nil {
 		return nil, err
 	}
 	return &Authority{cluster, cert, key}, nil
 }
 
-// makeAuthority creates a self-signed CA certificate and its key in dir.
-func makeAuthority(dir, name string, uris []*url.URL, now time.Time) (*x509.Certificate, *ecdsa.PrivateKey, error) {
+// makeAuthority creates a self-signed CA certificate and its key.
+func makeAuthority(name string, uris []*url.URL, now time.Time) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, fmt.Errorf("key of the authority: %w", err)
@@ -73,13 +76,7 @@ func makeAuthority(dir, name string, uris []*url.URL, now time.Time) (*x509.Cert
 	if err != nil {
 		return nil, nil, fmt.Errorf("certificate of the authority: %w", err)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, nil, err
-	}
-	if err := writeKey(filepath.Join(dir, caKeyFile), key); err != nil {
-		return nil, nil, err
-	}
-	return cert, key, writeCert(filepath.Join(dir, caFile), cert)
+	return cert, key, nil
 }
 
 // OpenAuthority reads what NewAuthority wrote.

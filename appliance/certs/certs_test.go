@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 func authority(t *testing.T) (*Authority, string) {
@@ -158,7 +160,7 @@ func TestBadInput(t *testing.T) {
 func TestNBDCertificate(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	for i, at := range []time.Time{now, now.AddDate(0, 0, leafDays-5)} {
-		w, err := OpenNBD(dir, []string{"localhost"}, at)
+		w, err := OpenNBD(durable.Files{}, dir, []string{"localhost"}, at)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,34 +173,34 @@ func TestNBDCertificate(t *testing.T) {
 		}
 	}
 	old := t.TempDir()
-	before, err := OpenWeb(old, nil, now)
+	before, err := OpenWeb(durable.Files{}, old, nil, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w, err := OpenNBD(old, nil, now); err != nil || w.Fingerprint != before.Fingerprint {
+	if w, err := OpenNBD(durable.Files{}, old, nil, now); err != nil || w.Fingerprint != before.Fingerprint {
 		t.Errorf("a certificate that clients know was replaced, %v", err)
 	}
 }
 
 func TestWeb(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
-	w, err := OpenWeb(dir, []string{"localhost", "127.0.0.1"}, now)
+	w, err := OpenWeb(durable.Files{}, dir, []string{"localhost", "127.0.0.1"}, now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(w.Certificate.Leaf.VerifyHostname("localhost"), w.Certificate.Leaf.VerifyHostname("127.0.0.1")); err != nil {
 		t.Error(err)
 	}
-	if again, err := OpenWeb(dir, nil, now); err != nil || again.Fingerprint != w.Fingerprint {
+	if again, err := OpenWeb(durable.Files{}, dir, nil, now); err != nil || again.Fingerprint != w.Fingerprint {
 		t.Errorf("second opening: another certificate, %v", err)
 	}
-	if later, err := OpenWeb(dir, nil, now.AddDate(0, 0, leafDays-5)); err != nil || later.Fingerprint == w.Fingerprint {
+	if later, err := OpenWeb(durable.Files{}, dir, nil, now.AddDate(0, 0, leafDays-5)); err != nil || later.Fingerprint == w.Fingerprint {
 		t.Errorf("the certificate was not renewed shortly before it expires: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, webCertFile), []byte("no"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenWeb(dir, nil, now); err == nil {
+	if _, err := OpenWeb(durable.Files{}, dir, nil, now); err == nil {
 		t.Error("a damaged certificate was replaced without a word")
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -83,7 +82,7 @@ func Adopt(dir string, e Enrollment) (Identity, error) {
 	if err := ignoreSameCA(writeCert(filepath.Join(dir, caFile), ca), dir, ca); err != nil {
 		return id, err
 	}
-	if err := SaveMembers(dir, e.Members); err != nil {
+	if err := SaveMembers(durable.Files{}, dir, e.Members); err != nil {
 		return id, err
 	}
 	if len(e.Key) > 0 {
@@ -109,12 +108,8 @@ func ignoreSameCA(err error, dir string, ca *x509.Certificate) error {
 
 // SaveMembers durably stores the addresses of the cluster's members. It replaces the file atomically, because without
 // the list the gateway or node could not find its cluster after a crash.
-func SaveMembers(dir string, members []string) error {
-	path := filepath.Join(dir, membersFile)
-	return durable.ReplaceWith(path, durable.ForAll, func(w io.Writer) error {
-		_, err := io.WriteString(w, strings.Join(members, "\n")+"\n")
-		return err
-	})
+func SaveMembers(files durable.Files, dir string, members []string) error {
+	return files.Replace(filepath.Join(dir, membersFile), []byte(strings.Join(members, "\n")+"\n"))
 }
 
 // Members returns the addresses that SaveMembers stored. The list is empty if dir was not set up by joining a cluster.

@@ -5,12 +5,23 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/textfile"
 )
+
+func writeAuthority(dir string, key *ecdsa.PrivateKey, cert *x509.Certificate) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := writeKey(filepath.Join(dir, caKeyFile), key); err != nil {
+		return err
+	}
+	return writeCert(filepath.Join(dir, caFile), cert)
+}
 
 func writeIdentity(dir string, key *ecdsa.PrivateKey, cert, ca *x509.Certificate) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -40,6 +51,18 @@ func writeCert(path string, c *x509.Certificate) error {
 // writePEM creates a PEM file. It never replaces a file, because an overwritten key cannot be recovered.
 func writePEM(path, kind string, der []byte, mode os.FileMode) error {
 	return durable.Create(path, mode, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
+}
+
+// replaceCert replaces a certificate with one that all users may read.
+func replaceCert(path string, der []byte) error {
+	return durable.ReplaceWith(path, durable.ForAll, func(w io.Writer) error {
+		_, err := w.Write(certPEM(der))
+		return err
+	})
+}
+
+func certPEM(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
 func readPEM(path, kind string) ([]byte, error) {

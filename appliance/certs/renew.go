@@ -4,14 +4,10 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"time"
-
-	"github.com/weirstor/weir/intercept/durable"
 )
 
 // Renew returns a DER certificate for the key and identity of old. It expires two years from now, or with the CA if
@@ -52,12 +48,6 @@ func (a *Authority) RenewIn(dir string, now time.Time) (Info, error) {
 		return Info{}, fmt.Errorf("%s: %w", path, err)
 	}
 	return showFile(path)
-}
-
-func replaceCert(path string, der []byte) error {
-	return durable.ReplaceWith(path, durable.ForAll, func(w io.Writer) error {
-		return pem.Encode(w, &pem.Block{Type: "CERTIFICATE", Bytes: der})
-	})
 }
 
 // FollowRenewals makes configurations from later calls of TLS present the newest certificate that a Renewer has

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -25,6 +26,7 @@ const (
 // concurrent use.
 type Renewer struct {
 	Loaded       *Loaded
+	Files        durable.Files                                      // stores the new certificate
 	AuthorityDir string                                             // directory that may contain the CA's key
 	Ask          func(context.Context, *tls.Config) ([]byte, error) // requests a renewal from the cluster; returns DER
 	Now          func() time.Time
@@ -100,7 +102,7 @@ func (r *Renewer) renew(ctx context.Context) error {
 	if there, err := readCert(path); err == nil && string(there.RawSubjectPublicKeyInfo) != string(cert.RawSubjectPublicKeyInfo) {
 		return nil // keep the certificate with a new key, which the next start loads
 	}
-	if err := replaceCert(path, der); err != nil {
+	if err := r.Files.Replace(path, certPEM(der)); err != nil {
 		return fmt.Errorf("the new certificate is in use but not saved, so each start renews it again: %w", err)
 	}
 	return nil

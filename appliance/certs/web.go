@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/hex"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
@@ -17,6 +18,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/textfile"
 )
 
@@ -35,11 +37,14 @@ type signer struct {
 // OpenNBD is like OpenWeb, but for the NBD server, whose certificate is signed by a CA in the same directory. QEMU
 // trusts only CA certificates, and with a CA, clients need no new file after a renewal. An existing self-signed
 // certificate is kept until it is due for renewal, because clients may already trust it.
-func OpenNBD(dir string, names []string, now time.Time) (*Web, error) {
-	return openWeb(dir, names, now, func() (*signer, error) {
+func OpenNBD(files durable.Files, dir string, names []string, now time.Time) (*Web, error) {
+	return openWeb(files, dir, names, now, func() (*signer, error) {
 		cert, err := readCert(filepath.Join(dir, caFile))
 		if errors.Is(err, os.ErrNotExist) {
-			cert, key, err := makeAuthority(dir, "Weir NBD server", nil, now)
+			cert, key, err := makeAuthority("Weir NBD server", nil, now)
+			if err == nil {
+				err = storePair(files, dir, caKeyFile, key, caFile, cert.Raw)
+			}
 			return &signer{cert, key}, err
 		}
 		if err != nil {
@@ -59,11 +64,11 @@ type Web struct {
 
 // OpenWeb loads the admin port's certificate from dir. If there is none, or the generated one is about to expire, it
 // generates one for names (host names and addresses). A certificate that an administrator put there is never replaced.
-func OpenWeb(dir string, names []string, now time.Time) (*Web, error) {
-	return openWeb(dir, names, now, func() (*signer, error) { return nil, nil })
+func OpenWeb(files durable.Files, dir string, names []string, now time.Time) (*Web, error) {
+	return openWeb(files, dir, names, now, func() (*signer, error) { return nil, nil })
 }
 
-func openWeb(dir string, names []string, now time.Time, by func() (*signer, error)) (*Web, error) {
+func openWeb(files durable.Files, dir string, names []string, now time.Time, by func() (*signer, error)) (*Web, error) {
 	w, err := readWeb(dir)
 	var key *ecdsa.PrivateKey
 	switch {
@@ -77,7 +82,7 @@ func openWeb(dir string, names []string, now time.Time, by func() (*signer, erro
 	}
 	ca, err := by()
 	if err == nil {
-		err = makeWeb(dir, names, now, ca, key)
+		err = makeWeb(files, dir, names, now, ca, key)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("certificate of a port, in %s: %w", dir, err)
@@ -113,8 +118,9 @@ func readWeb(dir string) (*Web, error) {
 }
 
 // makeWeb writes a certificate for key, or for a new key if that is nil. A renewal keeps the key, because protected servers pin it.
-func makeWeb(dir string, names []string, now time.Time, by *signer, key *ecdsa.PrivateKey) (err error) {
-	if key == nil {
+func makeWeb(files durable.Files, dir string, names []string, now time.Time, by *signer, key *ecdsa.PrivateKey) (err error) {
+	renewal := key != nil
+	if !renewal {
 		if key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
 			return err
 		}
@@ -143,13 +149,26 @@ func makeWeb(dir string, names []string, now time.Time, by *signer, key *ecdsa.P
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if renewal {
+		return files.Replace(filepath.Join(dir, webCertFile), certPEM(der))
+	}
+	return storePair(files, dir, webKeyFile, key, webCertFile, der)
+}
+
+// storePair stores a new key and its certificate in dir. After a crash, the certificate is either missing or matches the key.
+func storePair(files durable.Files, dir, keyName string, key *ecdsa.PrivateKey, certName string, der []byte) error {
+	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
 		return err
 	}
-	for _, f := range []string{webKeyFile, webCertFile} {
-		if err := os.Remove(filepath.Join(dir, f)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
+	if err := files.MkdirAll(dir); err != nil {
+		return err
 	}
-	return errors.Join(writeKey(filepath.Join(dir, webKeyFile), key), writePEM(filepath.Join(dir, webCertFile), "CERTIFICATE", der, 0o644))
+	if err := files.Remove(filepath.Join(dir, certName)); err != nil {
+		return err
+	}
+	if err := files.Replace(filepath.Join(dir, keyName), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})); err != nil {
+		return err
+	}
+	return files.Replace(filepath.Join(dir, certName), certPEM(der))
 }

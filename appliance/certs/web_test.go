@@ -4,16 +4,18 @@ import (
 	"bytes"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // Protected servers recognize their gateway by its public key, and would all lose contact at a renewal that replaced it.
 func TestRenewalKeepsTheAdminKey(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
-	before, err := OpenWeb(dir, nil, now)
+	before, err := OpenWeb(durable.Files{}, dir, nil, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	after, err := OpenWeb(dir, nil, now.AddDate(0, 0, leafDays-5))
+	after, err := OpenWeb(durable.Files{}, dir, nil, now.AddDate(0, 0, leafDays-5))
 	if err != nil {
 		t.Fatal(err)
 	}

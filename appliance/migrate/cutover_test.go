@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 var errInjected = errors.New("injected")
@@ -82,7 +84,7 @@ func everyStepFails(t *testing.T, steps []Step, kind *Migration) {
 	stepNames := func(from Step) []string { return names(steps[slices.Index(steps, from):]) }
 	for _, s := range steps {
 		t.Run(string(s), func(t *testing.T) {
-			store, w := NewStore(t.TempDir()), &world{failAt: string(s)}
+			store, w := NewStore(durable.Files{}, t.TempDir()), &world{failAt: string(s)}
 			m := &Migration{ID: "m", State: Following, Handover: kind.Handover}
 			if kind.Clone != nil {
 				c := *kind.Clone

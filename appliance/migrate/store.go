@@ -8,17 +8,23 @@ import (
 	"path/filepath"
 
 	"github.com/weirstor/weir/appliance/recordfile"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // Store keeps one migration in a record.
-type Store struct{ file recordfile.File }
+type Store struct {
+	files durable.Files
+	file  recordfile.File
+}
 
 // NewStore returns a store in dir, which must exist before Save is called.
-func NewStore(dir string) Store { return Store{recordfile.File(filepath.Join(dir, "migration.json"))} }
+func NewStore(files durable.Files, dir string) Store {
+	return Store{files, recordfile.File(filepath.Join(dir, "migration.json"))}
+}
 
 // Load returns the migration, or nil if there never was one. repaired receives a message about each damaged file.
 func (s Store) Load(repaired func(text string)) (*Migration, error) {
-	b, err := s.file.Load(repaired)
+	b, err := s.file.Load(s.files, repaired)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -34,7 +40,7 @@ func (s Store) Load(repaired func(text string)) (*Migration, error) {
 
 // Save replaces the migration; it is on stable storage on return.
 func (s Store) Save(m *Migration) error {
-	if err := s.file.Write(m); err != nil {
+	if err := s.file.Write(s.files, m); err != nil {
 		return fmt.Errorf("migration: %w", err)
 	}
 	return nil

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 
@@ -121,7 +120,7 @@ func (f File) Read() ([]byte, error) {
 
 // Load is like Read, but also rewrites a file that is not up to date. If a file was damaged, it passes a message for the operator to
 // report. A failed repair is only reported, so that a daemon can start on a full disk.
-func (f File) Load(report func(text string)) ([]byte, error) {
+func (f File) Load(files durable.Files, report func(text string)) ([]byte, error) {
 	main, backup, err := f.versions()
 	if err != nil {
 		return nil, err
@@ -132,11 +131,11 @@ func (f File) Load(report func(text string)) ([]byte, error) {
 	}
 	switch {
 	case v.generation == 0:
-		_ = f.store(v.object, backup.generation+1) // the next Load or Write tries again
+		_ = f.store(files, v.object, backup.generation+1) // the next Load or Write tries again
 	case main.generation != v.generation:
-		report(describeRepair(string(f), cmp.Or(main.err, errors.New("it is an older version")), durable.Replace(string(f), encode(v.object, v.generation))))
+		report(describeRepair(string(f), cmp.Or(main.err, errors.New("it is an older version")), files.Replace(string(f), encode(v.object, v.generation))))
 	case backup.generation != v.generation:
-		err := f.storeBackup(encode(v.object, v.generation))
+		err := f.storeBackup(files, encode(v.object, v.generation))
 		if backup.err != nil && !errors.Is(backup.err, os.ErrNotExist) { // a crash in Write leaves it missing or older
 			report(describeRepair(f.backup(), backup.err, err))
 		}
@@ -153,7 +152,7 @@ func describeRepair(path string, damage, failure error) string {
 
 // Write replaces the record with v, which must encode as a JSON object without the members "checksum" and "generation". It is on stable
 // storage on return. After an error or a crash, the record has either its previous content or v.
-func (f File) Write(v any) error {
+func (f File) Write(files durable.Files, v any) error {
 	object, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
@@ -165,48 +164,36 @@ func (f File) Write(v any) error {
 	if err != nil {
 		return err
 	}
-	return f.store(append(object, '\n'), max(main.generation, backup.generation)+1)
+	return f.store(files, append(object, '\n'), max(main.generation, backup.generation)+1)
 }
 
-func (f File) store(object []byte, generation uint64) error {
+func (f File) store(files durable.Files, object []byte, generation uint64) error {
 	b := encode(object, generation)
-	if err := durable.Replace(string(f), b); err != nil {
+	if err := files.Replace(string(f), b); err != nil {
 		return err
 	}
-	if f.storeBackup(b) != nil { // an outdated backup must never take the place of the record
-		return f.removeBackup()
+	if f.storeBackup(files, b) != nil { // an outdated backup must never take the place of the record
+		return files.Remove(f.backup())
 	}
 	return nil
 }
 
-func (f File) storeBackup(b []byte) error { return durable.Replace(f.backup(), b) }
-
-func (f File) removeBackup() error { return remove(f.backup()) }
+func (f File) storeBackup(files durable.Files, b []byte) error { return files.Replace(f.backup(), b) }
 
 // WritePlain is like Write, but stores neither a checksum nor a backup, so that earlier releases can read the file.
-func (f File) WritePlain(v any) error {
-	if err := f.removeBackup(); err != nil {
+func (f File) WritePlain(files durable.Files, v any) error {
+	if err := files.Remove(f.backup()); err != nil {
 		return err
 	}
-	return durable.ReplaceJSON(string(f), v)
+	return files.ReplaceJSON(string(f), v)
 }
 
 // Remove durably removes the record, if there is one. After an error or a crash, the record is either unchanged or removed.
-func (f File) Remove() error {
-	if err := f.removeBackup(); err != nil {
+func (f File) Remove(files durable.Files) error {
+	if err := files.Remove(f.backup()); err != nil {
 		return err
 	}
-	return remove(string(f))
-}
-
-func remove(path string) error {
-	err := os.Remove(path)
-	if err == nil {
-		return durable.SyncOSDir(filepath.Dir(path))
-	} else if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return err
+	return files.Remove(string(f))
 }
 
 // Decode decodes an object that Read or Load has returned. An unknown member is an error, because it means that a later version wrote

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 type settings struct {
@@ -31,15 +33,15 @@ func content(t *testing.T, path string) []byte {
 // written returns a record of generation 2 with the value want, and the content that its files had before.
 func written(t *testing.T) (f File, want settings, older []byte) {
 	f, want = File(filepath.Join(t.TempDir(), "record.json")), settings{"web", 120}
-	must(t, f.Write(settings{}))
+	must(t, f.Write(durable.Files{}, settings{}))
 	older = content(t, string(f))
-	must(t, f.Write(want))
+	must(t, f.Write(durable.Files{}, want))
 	return f, want, older
 }
 
 func load(t *testing.T, f File) (got settings, report string) {
 	t.Helper()
-	object, err := f.Load(func(text string) { report += text })
+	object, err := f.Load(durable.Files{}, func(text string) { report += text })
 	must(t, err)
 	must(t, f.Decode(object, &got))
 	return got, report
@@ -104,7 +106,7 @@ func TestLostRecordIsNotAbsent(t *testing.T) {
 		if _, err := f.Read(); !errors.Is(err, ErrDamaged) || errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), string(f)) {
 			t.Errorf("%v, want ErrDamaged", err)
 		}
-		must(t, f.Remove())
+		must(t, f.Remove(durable.Files{}))
 		if _, err := f.Read(); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("after Remove: %v", err)
 		}

@@ -8,10 +8,9 @@ import (
 	"io"
 	"os"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/crc32c"
 )
 
@@ -63,7 +62,9 @@ func readWrite(r io.Reader, buf []byte) (write, error) {
 
 // patch is a patch file that is being fetched. It is not safe for concurrent use.
 type patch struct {
-	file    *os.File
+	fs      vfs.FS
+	dir     string // holds the file
+	file    vfs.File
 	size    int64 // of the file
 	covered int64 // bytes of volumes that its entries cover
 }
@@ -71,16 +72,12 @@ type patch struct {
 // add appends a write, if the disk still has space to apply the whole patch. The group keeps both the old and the new content until
 // the writes are committed.
 func (p *patch) add(w write) error {
-	var fs unix.Statfs_t
-	if err := unix.Fstatfs(int(p.file.Fd()), &fs); err != nil {
-		return fmt.Errorf("space for %s: %w", p.file.Name(), err)
-	}
 	p.covered += w.n
-	if free := int64(fs.Bavail) * int64(fs.Bsize); free < p.covered+reservedBytes {
+	if free, known := p.fs.Free(p.dir); known && free < p.covered+reservedBytes {
 		return api.Advise(fmt.Errorf("%w: the gateway's disk has no space for the revert: %d MiB differ so far, and %d MiB are left", api.ErrConflict, p.covered>>20, free>>20),
 			"free twice as much space as the data that differs; --dry-run shows the amount")
 	}
-	n, err := p.file.Write(w.encode())
+	n, err := p.file.WriteAt(w.encode(), p.size)
 	p.size += int64(n)
 	return err
 }

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
-	"os"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 var sample = write{ident.VolumeID{UUID: ident.UUID{15: 7}}, 4096, 2, []byte("ab")}
@@ -31,12 +31,7 @@ func TestEntry(t *testing.T) {
 }
 
 func TestPatchLeavesRoom(t *testing.T) {
-	f, err := os.CreateTemp(t.TempDir(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if err := (&patch{file: f, covered: 1 << 60}).add(sample); !errors.Is(err, api.ErrConflict) {
+	if err := (&patch{fs: vfs.OS{}, dir: t.TempDir(), covered: 1 << 60}).add(sample); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("more than the disk has space for: %v", err)
 	}
 }

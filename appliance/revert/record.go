@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -32,8 +33,8 @@ type record struct {
 func recordFile(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, recordName)) }
 
 // loadRecord returns the record in dir, or the zero record if there is none.
-func loadRecord(dir string, repaired func(text string)) (rec record, err error) {
-	object, err := recordFile(dir).Load(repaired)
+func loadRecord(files durable.Files, dir string, repaired func(text string)) (rec record, err error) {
+	object, err := recordFile(dir).Load(files, repaired)
 	if err == nil {
 		err = recordFile(dir).Decode(object, &rec)
 	} else if errors.Is(err, os.ErrNotExist) {
@@ -42,14 +43,16 @@ func loadRecord(dir string, repaired func(text string)) (rec record, err error) 
 	return rec, err
 }
 
-func (rec record) store(dir string) error { return recordFile(dir).Write(rec) }
+func (rec record) store(files durable.Files, dir string) error {
+	return recordFile(dir).Write(files, rec)
+}
 
 // sweep removes the patches in dir that rec does not need. A patch that cannot be removed only uses space until the next sweep.
-func (rec record) sweep(dir string) {
-	files, _ := os.ReadDir(dir)
-	for _, f := range files {
-		if strings.HasPrefix(f.Name(), patchPrefix) && (f.Name() != rec.Patch || !rec.Span.Open()) {
-			_ = os.Remove(filepath.Join(dir, f.Name()))
+func (rec record) sweep(files durable.Files, dir string) {
+	names, _ := files.FS().List(dir)
+	for _, name := range names {
+		if strings.HasPrefix(name, patchPrefix) && (name != rec.Patch || !rec.Span.Open()) {
+			_ = files.FS().Remove(filepath.Join(dir, name))
 		}
 	}
 }

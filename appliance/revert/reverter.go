@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target"
 )
@@ -30,6 +31,7 @@ const beingReverted = "is being reverted to a recovery point"
 // Options configure a Reverter.
 type Options struct {
 	Dir    string // the group's directory
+	Files  durable.Files
 	Group  *intercept.Group
 	Access *access.Table
 	Event  func(level, kind, text string)
@@ -53,7 +55,7 @@ type Reverter struct {
 // Open returns the group's Reverter, which finishes an interrupted revert in the background. It must be called before hosts attach
 // and before anything is shipped.
 func Open(opt Options) (*Reverter, error) {
-	rec, err := loadRecord(opt.Dir, func(text string) { opt.Event("warning", "group.repaired", text) })
+	rec, err := loadRecord(opt.Files, opt.Dir, func(text string) { opt.Event("warning", "group.repaired", text) })
 	if err != nil {
 		return nil, api.Advise(err, "remove %s and its backup, and restart the gateway. If a revert was running, the volumes hold only part of it, "+
 			"so repeat the revert before hosts attach", recordFile(opt.Dir))
@@ -70,7 +72,7 @@ func Open(opt Options) (*Reverter, error) {
 	r.life, r.end = context.WithCancel(context.Background())
 	r.note(rec)
 	if !rec.Span.Open() {
-		rec.sweep(opt.Dir)
+		rec.sweep(opt.Files, opt.Dir)
 		return r, nil
 	}
 	for _, v := range rec.Volumes {
@@ -129,7 +131,7 @@ func (r *Reverter) claim() error {
 
 func (r *Reverter) release() {
 	defer r.working.Done()
-	r.latest().sweep(r.opt.Dir)
+	r.latest().sweep(r.opt.Files, r.opt.Dir)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.running = false
@@ -153,7 +155,7 @@ func (r *Reverter) note(rec record) {
 // unusable until it is done.
 func (r *Reverter) finish(rec record, report func(api.Progress)) error {
 	r.note(rec) // before store, which may have taken effect even if it fails
-	err := rec.store(r.opt.Dir)
+	err := rec.store(r.opt.Files, r.opt.Dir)
 	if err == nil {
 		err = r.apply(rec, report)
 	}
@@ -161,7 +163,7 @@ func (r *Reverter) finish(rec record, report func(api.Progress)) error {
 		rec.Span, err = r.opt.Group.SealSpan(r.life)
 	}
 	if err == nil {
-		err = rec.store(r.opt.Dir)
+		err = rec.store(r.opt.Files, r.opt.Dir)
 	}
 	if err != nil {
 		return r.stop(rec, err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -85,22 +84,23 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 			return rec, err
 		}
 	}
-	f, err := os.CreateTemp(r.opt.Dir, patchPrefix)
+	name := patchPrefix + ident.NewUUID().String()
+	f, err := r.opt.Files.FS().Create(filepath.Join(r.opt.Dir, name))
 	if err != nil {
 		return rec, err
 	}
 	defer f.Close()
-	p := &patch{file: f}
+	p := &patch{fs: r.opt.Files.FS(), dir: r.opt.Dir, file: f}
 	for i, it := range items {
 		if told[i].Bytes, err = it.fetch(ctx, q, present, p); err != nil {
 			return rec, fmt.Errorf("nothing was reverted: volume %s: %w", it.was.Name, err)
 		}
 		rec.Volumes = append(rec.Volumes, it.id)
 	}
-	if err := errors.Join(f.Sync(), ctx.Err()); err != nil {
+	if err := errors.Join(f.Datasync(), ctx.Err()); err != nil {
 		return rec, fmt.Errorf("nothing was reverted: %w", err)
 	}
-	rec.To, rec.Patch, rec.PatchBytes = q.To.Point.End, filepath.Base(f.Name()), p.size
+	rec.To, rec.Patch, rec.PatchBytes = q.To.Point.End, name, p.size
 	if rec.Span, err = r.begin(ctx, q, items, rec.Span); err != nil {
 		return rec, fmt.Errorf("nothing was reverted: %w", err)
 	}
@@ -146,7 +146,7 @@ func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made 
 		}
 	}
 	if previous.Recreating != nil {
-		if err := previous.store(r.opt.Dir); err != nil {
+		if err := previous.store(r.opt.Files, r.opt.Dir); err != nil {
 			return nil, err
 		}
 	}

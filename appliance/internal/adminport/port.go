@@ -59,7 +59,7 @@ func (s *Port) Start(backend admin.Backend) error {
 	}
 	log := s.proc.Log.With("room", "admin")
 	dir := filepath.Join(s.proc.Config.Data, daemon.AdminDir)
-	gate, err := auth.Open(auth.Options{Dir: dir, Local: s.Token, Sessions: s.browsers, Logger: log})
+	gate, err := auth.Open(auth.Options{Dir: dir, Files: s.proc.Files, Local: s.Token, Sessions: s.browsers, Logger: log})
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
@@ -79,8 +79,8 @@ func (s *Port) Start(backend admin.Backend) error {
 		endpoint.Certificate = s.web.PEM
 	}
 	server, err := admin.New(admin.Options{
-		Backend: backend, Journal: s.proc.Journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.proc.HostNames(),
-		Endpoint: endpoint,
+		Backend: backend, Journal: s.proc.Journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Files: s.proc.Files,
+		Loopback: local, Proxies: proxies, Hosts: s.proc.HostNames(), Endpoint: endpoint,
 	})
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -170,7 +170,7 @@ func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
 	}
 	if d.Cert == "" {
 		dir := filepath.Join(s.proc.Config.Data, "web")
-		if _, err := certs.OpenWeb(dir, s.proc.WebNames(l.Addr()), time.Now()); err != nil {
+		if _, err := certs.OpenWeb(s.proc.Files, dir, s.proc.WebNames(l.Addr()), time.Now()); err != nil {
 			return nil, err
 		}
 		d.Cert, d.Key = certs.WebFiles(dir)

@@ -70,7 +70,7 @@ func New(p *daemon.Process, c *cluster.Client, groups Groups, pins *cluster.Pinn
 // Start opens the existing clones. They are served as soon as the frontends open, even if the cluster is not reachable yet.
 func (s *CloneManager) Start() error {
 	set, err := clone.Open(clone.Options{
-		Dir: filepath.Join(s.proc.Config.Data, "clones"), Pins: s.pins.ForClones(), Base: s.basePoint,
+		FS: s.proc.Files.FS(), Dir: filepath.Join(s.proc.Config.Data, "clones"), Pins: s.pins.ForClones(), Base: s.basePoint,
 		Cached: s.proc.Config.Writes == config.WritesCached,
 		Now:    s.proc.Clock.Now, Logger: s.proc.Log.With("room", "clones"), ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
 	})
@@ -115,6 +115,14 @@ func (s *CloneManager) CloneDevices() []*clone.Device {
 	var out []*clone.Device
 	for _, c := range s.set.List() {
 		out = append(out, c.Devices()...)
+	}
+	return out
+}
+
+// Specs returns the specifications of all clones, including those that cannot be served.
+func (s *CloneManager) Specs() (out []*clone.Spec) {
+	for _, c := range s.set.List() {
+		out = append(out, c.Spec())
 	}
 	return out
 }
@@ -195,6 +203,11 @@ func (s *CloneManager) CreateClone(ctx context.Context, in api.CloneCreate) (api
 	if err != nil {
 		return api.Clone{}, err
 	}
+	admitted, err := s.proc.BeginUnmirrored(daemon.ClonePlaces, len(in.Places) > 0)
+	if err != nil {
+		return api.Clone{}, err
+	}
+	defer admitted()
 	started := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()

@@ -342,7 +342,7 @@ func (s *addressBook) keepMembers(dir string, addresses []string) {
 	if err == nil && slices.Equal(known, addresses) {
 		return
 	}
-	if err := certs.SaveMembers(dir, addresses); err != nil {
+	if err := certs.SaveMembers(s.proc.Files, dir, addresses); err != nil {
 		s.proc.Log.Warn("the addresses of the provider nodes could not be saved", "dir", dir, "err", err)
 	}
 }

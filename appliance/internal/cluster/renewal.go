@@ -92,7 +92,7 @@ func (r *Renewer) renewer(l *certs.Loaded, nodes func() []string, after func()) 
 		dir = filepath.Join(dir, "ca")
 	}
 	what := fmt.Sprintf("the certificate of %s %s", l.Identity.Role, l.Identity.Name)
-	return &certs.Renewer{Loaded: l, AuthorityDir: dir, Now: s.Clock.Now,
+	return &certs.Renewer{Loaded: l, Files: s.Files, AuthorityDir: dir, Now: s.Clock.Now,
 		Ask: func(ctx context.Context, conf *tls.Config) ([]byte, error) { return enroll.Renew(ctx, conf, nodes()) },
 		Tell: func(end time.Time, err error) {
 			if err != nil {

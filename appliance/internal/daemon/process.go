@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/appliance/wallclock"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -26,14 +27,16 @@ type Process struct {
 	Role     api.Role
 	CertName string // the name by which the cluster knows this gateway or node
 	Config   config.Config
+	Files    durable.Files // makes all changes in the data directory, except to the files that IsLocal names
 	Memory   Memory
 	Log      *slog.Logger
 	Journal  *admin.Journal
 	Started  time.Time
 	Clock    *wallclock.Clock
 	// Ballot returns the ballot that this gateway holds as the primary of a pair, or zero. It may be nil. Set it before any group opens.
-	Ballot func() vote.Ballot
-	failed chan error // receives the error of an essential component that has ended
+	Ballot  func() vote.Ballot
+	failed  chan error // receives the error of an essential component that has ended
+	pairing pairing
 
 	// Used only by the goroutine that starts and closes the role:
 	Closers Closers

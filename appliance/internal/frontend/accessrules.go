@@ -144,7 +144,7 @@ func NewNodeAccess(s *Servers) raftstore.CloneAccess { return nodeAccess{s} }
 // openNodeAccess opens a provider node's copy of the access rules that gateways have sent.
 func openNodeAccess(s *daemon.Process) (*access.Table, error) {
 	dir := filepath.Join(s.Config.Data, "access")
-	table, err := access.OpenCopy(dir)
+	table, err := access.OpenCopy(s.Files, dir)
 	if err != nil {
 		return nil, api.Advise(err, "move the directory %s away and start again; clones are open to all hosts until their gateways have sent the rules again", dir)
 	}

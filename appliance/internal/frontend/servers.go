@@ -125,6 +125,7 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 	s.iscsi = iscsi.NewServer(s.VolumeTargets(), iscsi.Options{
 		Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Reservations: of.Reservations, Modes: modeStore{of.File, s.groups},
 		MemoryTotal: s.proc.Memory.ISCSI, PortalAddress: advertisedPortals(s.proc.Config), Portals: portalsOf(list),
+		SaveAllReservations: s.proc.InPair,
 	})
 	s.serve("iSCSI target", list, s.iscsi)
 	s.proc.SetAddresses(func(at *api.Addresses) {
@@ -134,6 +135,14 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 		}
 	})
 	return nil
+}
+
+// SaveReservations brings the stored SCSI reservations up to date after the gateway has entered or left a pair.
+func (s *Servers) SaveReservations() error {
+	if s.iscsi == nil {
+		return nil
+	}
+	return s.iscsi.SaveReservations()
 }
 
 // portalsOf returns the portals that discovery lists in addition to the one that was asked: those with a specific address.
@@ -242,7 +251,7 @@ func (s *Servers) openNBDTLS(names []string) (*daemon.ServerTLS, error) {
 	}
 	if d.Cert == "" {
 		dir := filepath.Join(s.proc.Config.Data, "nbd-tls")
-		w, err := certs.OpenNBD(dir, names, time.Now())
+		w, err := certs.OpenNBD(s.proc.Files, dir, names, time.Now())
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
@@ -27,6 +28,11 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	if a.Act == api.ActCancel {
 		return gw.cancelRestore(ctx, group)
 	}
+	admitted, err := gw.proc.BeginUnmirrored(daemon.RestoreOntoDisks, len(a.Disks) > 0)
+	if err != nil {
+		return d, err
+	}
+	defer admitted()
 	entry, err := gw.groups.Entry(group)
 	if err != nil {
 		return d, err

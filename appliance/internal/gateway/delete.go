@@ -17,7 +17,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/appliance/recordfile"
-	"github.com/weirstor/weir/intercept/durable"
 )
 
 // DeleteGroup implements admin.Groups. It destroys no data: points stay at the provider. If the group's volumes cannot be deleted
@@ -134,15 +133,15 @@ func (gw *Gateway) eraseLocked(entry *group.Entry) error {
 		gone = slices.Insert(gone, 0, entry.Home.Dir())
 	} else {
 		text += "; the content of its volumes is kept in " + gw.shared.GroupDir(aside) + " until you remove that"
-		err = unlessMissing(durable.Rename(entry.Home.Dir(), gw.shared.GroupDir(aside)))
+		err = unlessMissing(gw.proc.Files.Rename(entry.Home.Dir(), gw.shared.GroupDir(aside)))
 	}
 	for _, path := range gone {
 		if err == nil {
-			err = errors.Join(os.RemoveAll(path), unlessMissing(durable.SyncOSDir(filepath.Dir(path))))
+			err = errors.Join(gw.proc.Files.RemoveAll(path), unlessMissing(gw.proc.Files.FS().SyncDir(filepath.Dir(path))))
 		}
 	}
 	if err == nil {
-		err = recordfile.File(entry.Home.RecordPath()).Remove()
+		err = recordfile.File(entry.Home.RecordPath()).Remove(gw.proc.Files)
 	}
 	if err != nil {
 		entry.SetFailed(fmt.Errorf("its deletion is not finished: %w", err))

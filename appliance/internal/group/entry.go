@@ -142,7 +142,7 @@ func NewEntry(shared *Shared, name string, now time.Time) *Entry {
 	if name == api.DefaultGroup {
 		home.Record = mainRecord(shared.File)
 	} else {
-		home.Record, err = readRecord[Record](home.RecordPath(), home.ReportRepair)
+		home.Record, err = readRecord[Record](home.Proc.Files, home.RecordPath(), home.ReportRepair)
 	}
 	entry := &Entry{Home: home, Name: name, Record: home.Record}
 	st := &EntryState{Opened: now}

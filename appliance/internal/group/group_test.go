@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate"
@@ -162,7 +163,7 @@ func TestReturnedWaits(t *testing.T) {
 }
 
 func TestReservationStore(t *testing.T) {
-	r, err := openReservations(t.TempDir())
+	r, err := openReservations(durable.Files{}, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

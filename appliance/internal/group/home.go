@@ -82,8 +82,8 @@ func (g *Home) PathOptions() intercept.Options {
 		leave = raftstore.Reserve(g.Proc.Config.Data, daemon.PackReserve) + volumeHeadroom
 	}
 	return intercept.Options{
-		LeaveBytes: leave,
-		Pool:       g.Shared.logs, Weight: g.weight(), EpochInterval: g.epoch(), EpochBytes: int64(g.Proc.Config.EpochBytes),
+		FS: g.Proc.Files.FS(), LeaveBytes: leave,
+		Pool: g.Shared.logs, Weight: g.weight(), EpochInterval: g.epoch(), EpochBytes: int64(g.Proc.Config.EpochBytes),
 		Logger: g.Proc.Log.With("room", "intercept", "group", g.Name), OnDegraded: g.degraded, Now: g.Proc.Clock.Now,
 		Cached: func(ident.VolumeID) bool { return g.Proc.Config.Writes == config.WritesCached },
 	}

@@ -60,7 +60,7 @@ func (g *Group) machineRecordFile() recordfile.File {
 func (g *Group) loadMachine() {
 	var stored machineRecord
 	file := g.machineRecordFile()
-	object, err := file.Load(g.Home.ReportRepair)
+	object, err := file.Load(g.Proc.Files, g.Home.ReportRepair)
 	if err == nil {
 		err = file.Decode(object, &stored)
 	}
@@ -98,7 +98,7 @@ func (g *Group) SetMachine(def api.MachineDefinition) error {
 	for len(versions) > 1 && versions[1].After <= committed || len(versions) > machineVersionsMax {
 		versions = versions[1:]
 	}
-	if err := g.machineRecordFile().Write(machineRecord{versions}); err != nil {
+	if err := g.machineRecordFile().Write(g.Proc.Files, machineRecord{versions}); err != nil {
 		return fmt.Errorf("storing the machine definition of group %s: %w", g.Name, err)
 	}
 	h.versions = versions

@@ -49,7 +49,7 @@ func (g *Home) createPath() (*intercept.Group, error) {
 	}
 	path, err := intercept.Create(dir, g.PathOptions())
 	if err == nil && confirmed {
-		_ = os.Remove(marker) // it has no effect while there is a checkpoint
+		_ = g.Proc.Files.Remove(marker) // it has no effect while there is a checkpoint
 	}
 	return path, err
 }

@@ -29,7 +29,7 @@ func (g *Home) OpenPath() (path *intercept.Group, err error) {
 	}
 	switch {
 	case err == nil && opt.AcceptLoss:
-		if err := os.Remove(marker); err != nil {
+		if err := g.Proc.Files.Remove(marker); err != nil {
 			return nil, errors.Join(err, path.Close())
 		}
 	case intercept.NeedsAcceptLoss(err):
@@ -53,7 +53,7 @@ func (g *Shared) openFile() (*Stored[GatewayFile], error) {
 	path := filepath.Join(g.Proc.Config.Data, "gateway.json")
 	_, readErr := recordfile.File(path).Read()
 	missing := errors.Is(readErr, os.ErrNotExist)
-	file, err := OpenGatewayFile(g.Proc.Config.Data, g.reportRepair)
+	file, err := OpenGatewayFile(g.Proc.Files, g.Proc.Config.Data, g.reportRepair)
 	if err != nil && !missing && !errors.Is(err, os.ErrPermission) {
 		return nil, api.Advise(err, "the data of the volumes is not affected. Restore the file from a backup of the configuration. "+
 			"Without one, move it and %s away and start the gateway, which then has a new identity; %s", path+recordfile.BackupSuffix, takeOver)

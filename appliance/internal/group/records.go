@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/classify/engine"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -107,23 +108,23 @@ func (r *Stored[T]) Refuse(err error) {
 }
 
 // readRecord reads a stored value. Even with an error it returns a usable Stored, which then holds the zero value.
-func readRecord[T any](path string, repaired func(text string)) (*Stored[T], error) {
+func readRecord[T any](files durable.Files, path string, repaired func(text string)) (*Stored[T], error) {
 	var value, zero T
 	file := recordfile.File(path)
-	b, err := file.Load(repaired)
+	b, err := file.Load(files, repaired)
 	if err == nil {
 		if err = json.Unmarshal(b, &value); err != nil {
 			value, err = zero, fmt.Errorf("%s is damaged: %w", path, err)
 		}
 	}
-	return newRecord(value, func(v T) error { return file.Write(v) }), err
+	return newRecord(value, func(v T) error { return file.Write(files, v) }), err
 }
 
 // OpenGatewayFile reads DATA/gateway.json in dir, or durably creates it with a new identity. repaired receives a message about each
 // damaged file.
-func OpenGatewayFile(dir string, repaired func(text string)) (*Stored[GatewayFile], error) {
+func OpenGatewayFile(files durable.Files, dir string, repaired func(text string)) (*Stored[GatewayFile], error) {
 	path := filepath.Join(dir, "gateway.json")
-	r, err := readRecord[GatewayFile](path, repaired)
+	r, err := readRecord[GatewayFile](files, path, repaired)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		err = r.Change(func(f *GatewayFile) { f.ID = ident.NewUUID() })

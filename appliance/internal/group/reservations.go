@@ -17,15 +17,18 @@ const reservationBytesMax = 16 << 20
 
 // reservations stores persistent SCSI reservations (APTPL) in a directory, in one file per unit that is named by the unit's
 // identifier.
-type reservations struct{ dir string }
+type reservations struct {
+	files durable.Files
+	dir   string
+}
 
 var _ scsi.Store = (*reservations)(nil)
 
-func openReservations(dir string) (*reservations, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+func openReservations(files durable.Files, dir string) (*reservations, error) {
+	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("reservations: %w", err)
 	}
-	return &reservations{dir}, nil
+	return &reservations{files, dir}, nil
 }
 
 func (r *reservations) path(id [16]byte) string {
@@ -56,12 +59,12 @@ func (r *reservations) Load(id [16]byte) ([]byte, error) {
 func (r *reservations) Save(id [16]byte, record []byte) error {
 	path := r.path(id)
 	if record == nil {
-		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := r.files.FS().Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("reservations: %w", err)
 		}
-		return durable.SyncOSDir(r.dir)
+		return r.files.FS().SyncDir(r.dir)
 	}
-	if err := durable.Replace(path, record); err != nil {
+	if err := r.files.Replace(path, record); err != nil {
 		return fmt.Errorf("reservations: %w", err)
 	}
 	return nil

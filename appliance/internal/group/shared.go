@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -16,7 +15,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept"
-	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/codec"
@@ -68,18 +66,28 @@ func (g *Shared) Open() (err error) {
 		return err
 	}
 	g.GatewayID = g.File.Get().ID
-	if g.Access, err = access.Open(filepath.Join(g.Proc.Config.Data, "access"), g.reportRepair); err != nil {
+	if g.Access, err = access.Open(g.Proc.Files, filepath.Join(g.Proc.Config.Data, "access"), g.reportRepair); err != nil {
 		return err
 	}
-	if g.Reservations, err = openReservations(filepath.Join(g.Proc.Config.Data, "reservations")); err != nil {
+	if g.Reservations, err = openReservations(g.Proc.Files, filepath.Join(g.Proc.Config.Data, "reservations")); err != nil {
 		return err
 	}
 	if g.codec, err = g.codecOptions(); err != nil && g.Proc.Config.Replication {
 		return err
 	}
 	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.Proc.Config.LogBudget), MemoryBytes: g.Proc.Memory.WritePath})
+	g.ApplyLogBudget()
 	g.shippers = replicate.NewPool(replicate.PoolOptions{MemoryBytes: g.Proc.Memory.Packaging})
 	return nil
+}
+
+// ApplyLogBudget sets the budget of the write logs, whose default is lower in a pair.
+func (g *Shared) ApplyLogBudget() {
+	budget := g.Proc.Config.LogBudget
+	if g.Proc.InPair() {
+		budget = g.Proc.Config.LogBudgetInPair()
+	}
+	g.logs.SetLogBudget(int64(budget))
 }
 
 // GroupDir returns the directory with the given name below DATA/groups.
@@ -87,15 +95,12 @@ func (g *Shared) GroupDir(name string) string {
 	return filepath.Join(g.Proc.Config.Data, "groups", name)
 }
 
-// MakeDir durably creates a directory at most two levels below the data directory.
+// MakeDir durably creates a directory in the data directory.
 func (g *Shared) MakeDir(dir string) error {
 	if dir == g.Proc.Config.Data {
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	return errors.Join(durable.SyncOSDir(filepath.Dir(dir)), durable.SyncOSDir(g.Proc.Config.Data))
+	return g.Proc.Files.MkdirAll(dir)
 }
 
 // codecOptions returns the codec options of all groups: the model, and the default sensitivity.

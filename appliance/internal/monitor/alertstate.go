@@ -29,7 +29,7 @@ func (a *Alerter) restore() error {
 	a.mu.mismatch = make(map[string]string)
 	dir := filepath.Join(a.proc.Config.Data, daemon.AdminDir)
 	path := filepath.Join(dir, alertsFile)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := a.proc.Files.MkdirAll(dir); err != nil {
 		return fmt.Errorf("alerts: %w", err)
 	}
 	var s alerts.State
@@ -43,7 +43,7 @@ func (a *Alerter) restore() error {
 	if err != nil {
 		a.proc.Event("error", "alert.forgotten", fmt.Sprintf("the saved alerts and silences cannot be read (%v); the file is kept as %s",
 			err, path+asideSuffix))
-		return durable.Rename(path, path+asideSuffix)
+		return a.proc.Files.Rename(path, path+asideSuffix)
 	}
 	for k, v := range s.Mismatch {
 		a.mu.mismatch[k] = v
@@ -68,7 +68,7 @@ func (a *Alerter) persist() error {
 	s.Mismatch = maps.Clone(a.mu.mismatch)
 	s.Waiting = a.Sender.Waiting()
 	a.mu.Unlock()
-	return durable.ReplaceJSON(filepath.Join(a.proc.Config.Data, daemon.AdminDir, alertsFile), s)
+	return a.proc.Files.ReplaceJSON(filepath.Join(a.proc.Config.Data, daemon.AdminDir, alertsFile), s)
 }
 
 // SilenceAlerts implements admin.Alerter.

@@ -54,7 +54,7 @@ func (a *Alerter) readReceivers() ([]storedReceiver, error) {
 }
 
 func (a *Alerter) writeReceivers(list []storedReceiver) error {
-	return durable.ReplaceJSON(a.receiversPath(), storedReceivers{receiversVersion, list})
+	return a.proc.Files.ReplaceJSON(a.receiversPath(), storedReceivers{receiversVersion, list})
 }
 
 // loadReceivers adds the stored receivers to the sender. A failure is only reported, because it must not keep hosts from their volumes.

@@ -46,7 +46,7 @@ func newPortAudit(s *daemon.Process, log *audit.Log) (*portAudit, error) {
 	}
 	if a.log == nil {
 		var err error
-		if a.log, err = audit.Open(filepath.Join(s.Config.Data, daemon.AdminDir, "audit"), time.Now); err != nil {
+		if a.log, err = audit.Open(s.Files, filepath.Join(s.Config.Data, daemon.AdminDir, "audit"), time.Now); err != nil {
 			return nil, err
 		}
 		s.Closers.Add("audit log", a.log.Close)

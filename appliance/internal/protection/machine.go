@@ -76,7 +76,7 @@ func Resume(g *group.Group) error {
 		r.First = 0
 	}
 	if lostRound || lostFirst { // the lost sequence numbers are about to be used again
-		if err := writeRecord(g.Home.Dir(), r); err != nil {
+		if err := writeRecord(g.Home, r); err != nil {
 			return err
 		}
 	}
@@ -148,7 +148,7 @@ func (m *machine) change(fn func(*record)) error {
 	defer m.storing.Unlock()
 	r := *m.stored.Load()
 	fn(&r)
-	if err := writeRecord(m.g.Home.Dir(), &r); err != nil {
+	if err := writeRecord(m.g.Home, &r); err != nil {
 		return fmt.Errorf("storing the protection of machine %s: %w", m.g.Name, err)
 	}
 	m.stored.Store(&r)
@@ -267,7 +267,7 @@ func (m *machine) start(ctx context.Context, groups Groups, in api.ProtectionSta
 		r.Rounds.PartialUpTo = intercept.FirstRound
 	}
 	if err = m.reserve(ctx); err == nil {
-		err = writeRecord(m.g.Home.Dir(), r)
+		err = writeRecord(m.g.Home, r)
 	}
 	if err != nil {
 		for _, v := range m.g.Path.Volumes() {

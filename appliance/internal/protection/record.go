@@ -91,8 +91,10 @@ func readRecord(dir string) (*record, error) {
 
 // loadRecord is like readRecord, but first repairs a damaged file. Only the owner of the record may call it.
 func loadRecord(home *group.Home) (*record, error) {
-	_, _ = recordFile(home.Dir()).Load(home.ReportRepair) // readRecord returns the same error, with advice
+	_, _ = recordFile(home.Dir()).Load(home.Proc.Files, home.ReportRepair) // readRecord returns the same error, with advice
 	return readRecord(home.Dir())
 }
 
-func writeRecord(dir string, r *record) error { return recordFile(dir).Write(r) }
+func writeRecord(home *group.Home, r *record) error {
+	return recordFile(home.Dir()).Write(home.Proc.Files, r)
+}

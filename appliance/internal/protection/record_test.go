@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 func mustRead(t *testing.T, path string) []byte {
@@ -22,7 +24,7 @@ func TestRecordVersion1(t *testing.T) {
 	stored, dir := mustRead(t, filepath.Join("testdata/v1", recordName)), t.TempDir()
 	r, err := readRecord("testdata/v1")
 	if err == nil {
-		err = writeRecord(dir, r)
+		err = recordFile(dir).Write(durable.Files{}, r)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -201,7 +201,7 @@ func (c *volumeChecker) scrubDue(ctx context.Context, every time.Duration) {
 			}
 			s.Due = time.Now().Add(every)
 		}
-		if err := g.WhileOpen(ctx, func(context.Context) error { return durable.ReplaceJSON(path, s) }); err != nil {
+		if err := g.WhileOpen(ctx, func(context.Context) error { return g.Proc.Files.ReplaceJSON(path, s) }); err != nil {
 			g.Proc.Log.Debug("the time of the next scrub is not recorded", "group", g.Name, "error", err)
 		}
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/intercept"
-	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -88,7 +88,7 @@ func (s *Verifier) RepairVolume(ctx context.Context, volume string, report func(
 func repair(ctx context.Context, g *group.Group, v *intercept.Volume, out *api.VolumeRepair, report func(api.Progress)) error {
 	found, stamp := out.After, time.Now().UTC().Format("20060102-150405")
 	if found.Right.Provider > 0 {
-		saved := &savedBlocks{path: filepath.Join(g.Home.Dir(), "saved-"+v.ID().String()+"-"+stamp+".img")}
+		saved := &savedBlocks{fs: g.Proc.Files.FS(), path: filepath.Join(g.Home.Dir(), "saved-"+v.ID().String()+"-"+stamp+".img")}
 		defer saved.close()
 		for _, r := range found.Differ {
 			if err := errors.Join(ctx.Err(), v.Restore(target.Range{Off: r.Off, Len: r.Len}, saved.save)); err != nil {
@@ -121,23 +121,27 @@ func repair(ctx context.Context, g *group.Group, v *intercept.Volume, out *api.V
 
 // savedBlocks is a sparse image with the blocks that a repair overwrites. Its file is created with the first block.
 type savedBlocks struct {
+	fs   vfs.FS
 	path string
-	file *os.File
+	file vfs.File
 }
 
 func (s *savedBlocks) save(p []byte, off int64) (err error) {
 	if s.file == nil {
-		if s.file, err = os.OpenFile(s.path, os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
+		if s.file, err = s.fs.Create(s.path); errors.Is(err, os.ErrExist) { // from a repair in the same second
+			s.file, err = s.fs.Open(s.path)
+		}
+		if err != nil {
 			return err
 		}
-		if err := durable.SyncOSDir(filepath.Dir(s.path)); err != nil {
+		if err := s.fs.SyncDir(filepath.Dir(s.path)); err != nil {
 			return err
 		}
 	}
 	if _, err := s.file.WriteAt(p, off); err != nil {
 		return err
 	}
-	return s.file.Sync()
+	return s.file.Datasync()
 }
 
 func (s *savedBlocks) close() {

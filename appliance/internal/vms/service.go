@@ -101,13 +101,13 @@ func (s *Service) run(machine string, r record) {
 	go func() {
 		defer close(p.done)
 		defer cancel()
-		source := vm.NewSource(machine, r.Config, s.dir(machine), s.proc.Log)
+		source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
 		_ = source.Tidy(ctx) // the first round repeats it and reports the error
 		err := protect.Run(ctx, protect.Options{Machine: machine, Source: source, Target: s.protections, Logger: s.proc.Log})
 		if !errors.Is(err, protect.ErrEnded) {
 			return
 		}
-		if err := os.RemoveAll(s.dir(machine)); err != nil {
+		if err := s.proc.Files.RemoveAll(s.dir(machine)); err != nil {
 			s.proc.Log.Warn("cannot delete the settings of a VM that is no longer protected", "machine", machine, "reason", err)
 		}
 	}()
@@ -127,9 +127,9 @@ func (s *Service) active(machine string) *protector {
 
 // store writes the record of a machine durably.
 func (s *Service) store(machine string, r record) error {
-	err := os.MkdirAll(s.dir(machine), 0o700)
+	err := s.proc.Files.MkdirAll(s.dir(machine))
 	if err == nil {
-		err = errors.Join(durable.SyncOSDir(s.proc.Config.Data), durable.SyncOSDir(s.dir("")), durable.ReplaceJSON(filepath.Join(s.dir(machine), recordName), r))
+		err = s.proc.Files.ReplaceJSON(filepath.Join(s.dir(machine), recordName), r)
 	}
 	if err != nil {
 		return fmt.Errorf("storing the settings of VM %s: %w", machine, err)

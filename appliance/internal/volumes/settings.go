@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/classify/engine"
 )
@@ -28,6 +29,11 @@ func (s *Service) SetWrites(_ context.Context, volume string, w api.Writes) (api
 	if err := own.Set(w.Writes); err != nil {
 		return w, api.At("writes", fmt.Errorf("%w: %w", api.ErrInvalid, err))
 	}
+	admitted, err := s.proc.BeginUnmirrored(daemon.CachedWrites, own == config.WritesCached)
+	if err != nil {
+		return w, api.At("writes", err)
+	}
+	defer admitted()
 	defer s.groups.BeginChange()()
 	g, v, err := s.groups.Volume(volume)
 	if err != nil {

@@ -41,6 +41,11 @@ func New(p *daemon.Process, groups Groups) *Service {
 
 // CreateVolume implements admin.Volumes.
 func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Volume, error) {
+	admitted, err := s.proc.BeginUnmirrored(daemon.Adoption, in.Adopt != "")
+	if err != nil {
+		return api.Volume{}, api.At("adopt", err)
+	}
+	defer admitted()
 	defer s.groups.BeginChange()()
 	g, err := s.groups.Find(cmp.Or(in.Group, api.DefaultGroup))
 	if errors.Is(err, api.ErrNotFound) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 const (
@@ -27,7 +28,7 @@ func Serve(ctx context.Context, sys System, address, dir string, addresses func(
 		return nil, err
 	}
 	mine := addresses()
-	web, err := certs.OpenWeb(dir, mine, time.Now())
+	web, err := certs.OpenWeb(durable.Files{}, dir, mine, time.Now())
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/pair/vote"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -70,7 +71,7 @@ func TestVotesWithMirroredFiles(t *testing.T) {
 		t.Fatalf("without a certificate: %v", err)
 	}
 	held := vote.Ballot{Generation: 5, Copy: vote.Copy{1}}
-	must(t, certs.SaveMembers(data, []string{serve(t, fixedWitness{latest: held}, filepath.Join(data, "certs"))}))
+	must(t, certs.SaveMembers(durable.Files{}, data, []string{serve(t, fixedWitness{latest: held}, filepath.Join(data, "certs"))}))
 	if latest, err := c.Vote(t.Context(), vote.Ballot{Generation: 5, Copy: vote.Copy{2}}); err != nil || latest != held {
 		t.Errorf("%v, %v; want %v", latest, err, held)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/appliance/virt/virttest"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 const diskSize = 64 << 20
@@ -60,7 +61,7 @@ func newRig(t *testing.T, opt vmtest.Options) *rig {
 		r.must(err)
 		c.Libvirt, c.UUID = opt.Libvirt.URI, domains[0].UUID
 	}
-	r.source = NewSource("web", c, t.TempDir(), slog.New(slog.DiscardHandler))
+	r.source = NewSource("web", c, durable.Files{}, t.TempDir(), slog.New(slog.DiscardHandler))
 	r.Start()
 	return r
 }
@@ -74,7 +75,7 @@ func (r *rig) must(err error) {
 
 // restartGateway replaces the source with one that has only the stored state.
 func (r *rig) restartGateway() {
-	r.source = NewSource("web", r.source.config, r.source.dir, slog.New(slog.DiscardHandler))
+	r.source = NewSource("web", r.source.config, durable.Files{}, r.source.dir, slog.New(slog.DiscardHandler))
 }
 
 // write has the guest write n bytes of one value.

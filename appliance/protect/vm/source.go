@@ -8,12 +8,14 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/appliance/protect"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // Source is the protect.Source and protect.Quiescer of one VM.
 type Source struct {
 	machine string
 	config  Config
+	files   durable.Files
 	dir     string
 	state   state
 
@@ -23,13 +25,13 @@ type Source struct {
 }
 
 // NewSource returns the source of a machine. dir is an existing directory for its state, which no other Source uses.
-func NewSource(machine string, c Config, dir string, log *slog.Logger) *Source {
+func NewSource(machine string, c Config, files durable.Files, dir string, log *slog.Logger) *Source {
 	st, err := loadState(dir)
 	if err != nil {
 		log.Warn("ignoring the damaged state of a protected VM; its disks may be compared in full", "machine", machine, "reason", err)
 		st = state{}
 	}
-	return &Source{machine: machine, config: c, dir: dir, state: st}
+	return &Source{machine: machine, config: c, files: files, dir: dir, state: st}
 }
 
 // Check returns the identity of a VM, or why it cannot be protected. It changes nothing.

@@ -59,7 +59,7 @@ func (s *Source) update(change func(*state)) error {
 	if reflect.DeepEqual(next, s.state) {
 		return nil
 	}
-	if err := durable.ReplaceJSON(statePath(s.dir), next); err != nil {
+	if err := s.files.ReplaceJSON(statePath(s.dir), next); err != nil {
 		return err
 	}
 	s.state = next

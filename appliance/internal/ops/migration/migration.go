@@ -136,7 +136,7 @@ func (x *migration) state() migrate.State {
 // openMigration loads the state that an earlier process left. A cutover that was interrupted before its point of no return is rolled
 // back, because writes are no longer held. After that point, the source stays fenced.
 func openMigration(g *group.Group, dir string) (*migration, error) {
-	x := &migration{g: g, store: migrate.NewStore(dir), forecast: newForecast(g)}
+	x := &migration{g: g, store: migrate.NewStore(g.Proc.Files, dir), forecast: newForecast(g)}
 	var err error
 	if x.m, err = x.store.Load(g.Home.ReportRepair); err != nil || x.m == nil {
 		return x, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -19,7 +18,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -93,7 +91,7 @@ func ResumeFailback(g *group.Group) error {
 		return nil
 	}
 	if g.Diverged.Get() == nil { // an operator has made another decision
-		return errors.Join(g.Record.Change(func(f *group.Record) { f.Failback = nil }), os.RemoveAll(g.Home.RestoringDir()))
+		return errors.Join(g.Record.Change(func(f *group.Record) { f.Failback = nil }), g.Proc.Files.RemoveAll(g.Home.RestoringDir()))
 	}
 	if g.Shipper == nil { // replication may be on again at the next start
 		return nil
@@ -248,7 +246,7 @@ func (s *FailbackService) StopFailback(_ context.Context, groupName string) erro
 		return err
 	}
 	f.g.Event("info", "failback.stopped", "the failback of group "+f.g.Name+" was stopped; its volumes here are unchanged")
-	return os.RemoveAll(f.g.Home.RestoringDir())
+	return f.g.Proc.Files.RemoveAll(f.g.Home.RestoringDir())
 }
 
 func (s *FailbackService) failbackOf(group string) (*failback, error) {
@@ -291,7 +289,7 @@ func (f *failback) wakeUp(lost bool) {
 // run polls until ctx ends, the group is taken over, or an error is permanent.
 func (f *failback) run(ctx context.Context) {
 	g := f.g
-	old := intercept.OpenOldContent(vfs.OS{}, g.Home.Dir())
+	old := intercept.OpenOldContent(g.Proc.Files.FS(), g.Home.Dir())
 	defer old.Close()
 	f.standby = replicate.NewIncrementalRestore(f.options(old))
 	defer func() {
@@ -322,7 +320,7 @@ func (f *failback) run(ctx context.Context) {
 
 // prepare makes the restore directory fillable again, in case an earlier attempt completed it but the gateway never opened it.
 func (f *failback) prepare() error {
-	return prepareDir(f.g.Home.RestoringDir(), group.Record{})
+	return prepareDir(f.g.Proc.Files, f.g.Home.RestoringDir(), group.Record{})
 }
 
 func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
@@ -447,7 +445,7 @@ func (f *failback) fail(err error) {
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
 	g.Event("error", "failback.failed", fmt.Sprintf("the failback of group %s has failed: %v; its volumes here are unchanged", g.Name, err))
 	f.standby.Close()
-	if err := os.RemoveAll(g.Home.RestoringDir()); err != nil {
+	if err := g.Proc.Files.RemoveAll(g.Home.RestoringDir()); err != nil {
 		g.Proc.Log.Warn("the data that a failback has copied could not be removed", "error", err)
 	}
 	if err := f.g.Record.Change(func(file *group.Record) { file.Failback = nil }); err != nil {

@@ -125,7 +125,7 @@ func Abandon(home *group.Home) error {
 			return err
 		}
 	}
-	_ = os.RemoveAll(home.RestoringDir()) // leftovers only use space until the next restore
+	_ = home.Proc.Files.RemoveAll(home.RestoringDir()) // leftovers only use space until the next restore
 	return home.Record.Change(func(f *group.Record) { f.Act, f.From, f.Disks = group.ActNone, ident.GroupID{}, nil })
 }
 
@@ -163,7 +163,7 @@ func isPermanent(err error) bool {
 func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	f := r.home.Record.Get()
 	dir := r.home.RestoringDir()
-	if err := prepareDir(dir, f); err != nil {
+	if err := prepareDir(r.proc.Files, dir, f); err != nil {
 		return "", err
 	}
 	client, hangUp, err := r.home.Cluster.Dial(&r.home.Traffic)
@@ -192,7 +192,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		}
 		done = fmt.Sprintf("continues with the content of its disks; the differences from point %s are sent next", point)
 	} else {
-		old := intercept.OpenOldContent(vfs.OS{}, r.home.Dir())
+		old := intercept.OpenOldContent(r.proc.Files.FS(), r.home.Dir())
 		defer old.Close()
 		opt.Near = old.ReadAt
 		filled, err := replicate.Restore(ctx, opt)
@@ -215,11 +215,11 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 
 // prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by hash, so only the checkpoint, which
 // makes the directory a group, is removed. A restore that continues on existing disks cannot reuse them, and removes everything.
-func prepareDir(dir string, f group.Record) error {
+func prepareDir(files durable.Files, dir string, f group.Record) error {
 	if len(f.Disks) > 0 {
-		return os.RemoveAll(dir)
+		return files.RemoveAll(dir)
 	}
-	if err := os.Remove(filepath.Join(dir, checkpoint.FileName)); !errors.Is(err, os.ErrNotExist) {
+	if err := files.FS().Remove(filepath.Join(dir, checkpoint.FileName)); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -250,7 +250,7 @@ func (r *restorer) putInPlace() error {
 	if err := r.home.SetUnrestored(r.home.Record.Get().From, false); err != nil {
 		return err
 	}
-	if err := durable.Rename(dir, r.home.Dir()); err != nil {
+	if err := r.proc.Files.Rename(dir, r.home.Dir()); err != nil {
 		return err
 	}
 	return r.home.Record.Change(func(f *group.Record) {
@@ -298,5 +298,5 @@ func (r *restorer) putAside() error {
 	if err != nil {
 		return err
 	}
-	return durable.Rename(r.home.Dir(), r.home.Shared.GroupDir(b.Name))
+	return r.proc.Files.Rename(r.home.Dir(), r.home.Shared.GroupDir(b.Name))
 }

@@ -1,0 +1,36 @@
+package daemon
+
+import (
+	"path"
+	"strings"
+)
+
+// PairDir is the subdirectory of the data directory that holds this machine's own state in a pair.
+const PairDir = "pair"
+
+// localFiles are the patterns, as in path.Match, of the names in the data directory that belong to one machine.
+var localFiles = []string{
+	"lock",
+	"run",        // the addresses and the token of the running process
+	PairDir,      // the machine's role, generation and key
+	"hooks",      // installed by the administrator, like the configuration
+	"traces",     // recorded for analysis
+	"provider",   // remains if the directory was used by weir up
+	"lost+found", // if the data directory is the root of a file system
+
+	"import-*", ".weir-doctor-*", // temporary files
+	"groups/*/accept-loss", "groups/*/start-empty", // created by the administrator for one start
+	"vms/*/lock", "vms/*/frozen", // refer to processes on this machine
+}
+
+// IsLocal reports whether a pair leaves a file or directory out of its mirror. name is clean and relative to the data directory.
+func IsLocal(name string) bool {
+	parts := strings.Split(name, "/")
+	for _, pattern := range localFiles {
+		depth := min(strings.Count(pattern, "/")+1, len(parts))
+		if match, _ := path.Match(pattern, path.Join(parts[:depth]...)); match { // the patterns are valid
+			return true
+		}
+	}
+	return false
+}
