@@ -259,6 +259,9 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	j.hitRatesOf(j.changes[i].Volume)[pass].update(level, b-a, matches)
 	if pass == passData && j.looksDeep(&j.changes[i]) {
 		matches = j.slices(i, w, a, b, j.rows.cover(w, a, b, matches))
+		if j.approximates() {
+			matches = j.approx.cover(w, a, b, matches)
+		}
 	}
 	raw := j.dataChunk(i, pass, w, from, to, a, b, matches)
 	if j.reach = windowBytes; raw && !whole {

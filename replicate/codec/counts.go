@@ -57,6 +57,8 @@ func encodingOf(n int, matches []match, raw bool) Encoding {
 	for i := range matches {
 		m := &matches[i]
 		switch {
+		case m.op == opInner && m.inner.kind == innerApproximate:
+			bytes[EncodedCopy] += m.n
 		case m.op == opInner:
 			bytes[EncodedStream] += m.n
 		case m.op == opNear && m.from.volume == resultsVolume:

@@ -72,6 +72,8 @@ func (j *job) decided(v ident.VolumeID, off int64, n int, blocks []block, e Enco
 // of returns the counter for the source of match m.
 func (s *Shares) of(m *match) *int64 {
 	switch {
+	case m.op == opInner && m.inner.kind == innerApproximate:
+		return &s.Copy
 	case m.op == opInner:
 		return &s.Stream
 	case m.op == opZero:

@@ -216,6 +216,7 @@ func (d *decoder) shortFrame(ctx context.Context, payload []byte) (err error) {
 // content decodes the segments and notices of the open frame.
 func (d *decoder) content(ctx context.Context) error {
 	d.gapFrom, d.prefetcher = 0, prefetcher{frame: d.frame, head: -1}
+	defer func() { d.inner.corrector = corrector{} }()
 	last := -1
 	for range d.frame.segments {
 		err := ctx.Err()

@@ -26,8 +26,10 @@
 //
 // look (granularity.go) classifies each changed block, and job.blocksOf (choose.go) chooses the encoding from that class.
 //
-// When there is time, two further searches improve on the matcher's result: one for database rows that have moved
-// (rows.go), and one for gzip and zip files with known content (findstreams.go).
+// When there is time, three further searches improve on the matcher's result: one for database rows that have moved
+// (rows.go), one for gzip and zip files with known content (findstreams.go), and one for rebuilt programs (approximate.go).
+//
+// The index of earlier content can be saved and loaded (indexwriter.go, indexreader.go). docs/format-index.md specifies that file.
 //
 // To add an encoding, define an op in format.go, write a search that produces matches for it (see matcher.go, lookup.go
 // and unpack.go), and handle the op in frameWriter.copy and decoder.apply.

@@ -6,7 +6,10 @@ import (
 
 // FrameType is the newest type of pack frame that this package writes. Any change to the format needs a new number. All
 // types from oldestFrameType on can be read.
-const FrameType = 6
+const FrameType = 7
+
+// approximateFrameType is the first frame type that supports approximate copies.
+const approximateFrameType = 7
 
 // sliceFrameType is the first frame type that supports slices of deflate streams.
 const sliceFrameType = 6
@@ -104,8 +107,9 @@ const (
 	innerZlib   = 16
 	innerInodes = 32 // XFS inodes; from frame type 4 on
 
-	innerExtInodes = 33 // ext4 inodes; from frame type 5 on
-	innerSlice     = 34 // a slice of a deflate stream, from frame type 6 on
+	innerExtInodes   = 33 // ext4 inodes; from frame type 5 on
+	innerSlice       = 34 // a slice of a deflate stream, from frame type 6 on
+	innerApproximate = 35 // approximate copies with corrections; from frame type 7 on
 )
 
 // origin is the source of a displaced copy. The source address, in the old content of the volume, is the target address

@@ -5,6 +5,7 @@ import (
 	"hash/adler32"
 	"sync"
 
+	"github.com/weirstor/weir/replicate/codec/approx"
 	"github.com/weirstor/weir/replicate/codec/deflate"
 )
 
@@ -15,6 +16,9 @@ type inner struct {
 	matches []match // copies that cover content
 	from    origin  // for ext4 inodes: the origin of their old versions
 	slice   *slice  // for a slice: replaces content
+
+	wanted  []byte // for approximate copies: content after its corrections
+	address int64  // and its offset in the volume
 }
 
 // deflaters pools deflate compressors, about 320 KiB each, for encoders and decoders.
@@ -40,6 +44,8 @@ func deflateAs(c *deflate.Compressor, dst, content []byte, kind int) []byte {
 type innerDecoder struct {
 	content []byte
 	out     []byte
+
+	corrector corrector
 }
 
 // deflated decodes token t and the inner tokens that follow it into the start of out. off and stream are as for apply. It
@@ -66,6 +72,8 @@ func (d *decoder) deflated(t token, out []byte, off, stream int64) (used uint64,
 		return d.slice(out, size, off, stream)
 	case innerExtInodes:
 		return d.extInodes(out, size, off, stream)
+	case innerApproximate:
+		return d.approximate(out, size, off, stream)
 	}
 	if level := kind &^ innerZlib; level < 1 || level > innerLevels {
 		return 0, corrupt("deflate stream of kind %d", kind)
@@ -88,6 +96,11 @@ func (d *decoder) deflated(t token, out []byte, off, stream int64) (used uint64,
 
 // innerTokens decodes the content of a deflate stream.
 func (d *decoder) innerTokens(size int, off, stream int64) (used uint64, err error) {
+	return d.innerTokensWith(size, off, stream, func(approx.Copy) {})
+}
+
+// innerTokensWith is like innerTokens, and calls copied for each copy from the old content of a volume.
+func (d *decoder) innerTokensWith(size int, off, stream int64, copied func(approx.Copy)) (used uint64, err error) {
 	if cap(d.inner.content) < size {
 		d.inner.content = make([]byte, size)
 	}
@@ -105,6 +118,10 @@ func (d *decoder) innerTokens(size int, off, stream int64) (used uint64, err err
 			return 0, err
 		}
 		pos += int(t.lit + t.copy)
+		if from := d.frame.recent[0]; t.op != opNone && t.op != opZero && from.volume != resultsVolume {
+			at := pos - int(t.copy)
+			copied(approx.Copy{At: at, N: int(t.copy), Source: off + int64(at) + from.disp})
+		}
 	}
 	d.inner.content = content
 	return used, nil

@@ -41,6 +41,7 @@ type workspace struct {
 	unpacker *unpacker
 	slicer   slicer
 	rows     *rowFinder
+	approx   approximator
 	verify   *decoder
 	check    frameCheck
 	scratch  []byte
@@ -112,6 +113,7 @@ func (j *job) begin() {
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
 	j.rows.start(j.numbered)
+	j.approx.start(j.numbered)
 	j.applySensitivity()
 	j.verify.start(Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }})
 	j.verify.results.from = &j.results
@@ -126,6 +128,7 @@ func (j *job) release() {
 	j.unpacker.start(nil, nil)
 	j.verify.start(Target{})
 	j.rows.start(nil)
+	j.approx.start(nil)
 	j.slicer = slicer{}
 	clear(j.verify.proven)
 	workspaces.put(j.workspace)

@@ -44,6 +44,8 @@ type frameWriter struct {
 	own    [numColumns][]byte // a column's own buffer, set aside while the column aliases the content
 	stable bool               // the content of the current chunk stays unchanged until the frame is closed
 
+	corrector corrector
+
 	known  []leaf.Leaf // old leaves of the blocks that the frame touches, in order
 	seg    segment
 	rest   uint8 // class of tokens that begin no chunk: classSame, or classInner within a deflate stream
@@ -75,7 +77,7 @@ func (w *frameWriter) startFrame() {
 	}
 	w.cols.reset()
 	w.fresh, w.known = w.fresh[:0], w.known[:0]
-	w.recent = recent{}
+	w.recent, w.corrector = recent{}, corrector{}
 	w.shares = make(map[share]*[numColumns]int)
 	w.segments, w.pass, w.volume, w.end = 0, 0, -1, 0
 }
@@ -226,6 +228,9 @@ func (w *frameWriter) copy(begin uint8, lit []byte, raw bool, m *match) {
 		stable := w.stable
 		w.rest, w.stable = classInner, false
 		w.tokens(classInner, m.inner.content, 0, m.inner.matches)
+		if m.inner.kind == innerApproximate {
+			w.corrections(m.inner)
+		}
 		w.rest, w.stable = classSame, stable
 		return
 	}

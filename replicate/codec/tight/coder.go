@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"github.com/weirstor/weir/replicate/codec/arith"
 )
 
 // Limits of the format.
@@ -61,14 +63,13 @@ func fresh() *model {
 
 // Writer compresses runs of bytes. It is not safe for concurrent use.
 type Writer struct {
-	m      *model
-	out    []byte
-	lo, hi uint32 // current range of the arithmetic coder
-	n      int
+	m   *model
+	out arith.Encoder
+	n   int
 }
 
 // NewWriter returns a Writer that appends to dst. The caller must call Finish.
-func NewWriter(dst []byte) *Writer { return &Writer{m: fresh(), out: dst, hi: ^uint32(0)} }
+func NewWriter(dst []byte) *Writer { return &Writer{m: fresh(), out: arith.NewEncoder(dst)} }
 
 // Write encodes a run of bytes. kind must be below Kinds. Write panics if all runs together exceed BytesMax bytes.
 func (w *Writer) Write(kind int, run []byte) {
@@ -79,69 +80,31 @@ func (w *Writer) Write(kind int, run []byte) {
 	for _, b := range run {
 		for i := 7; i >= 0; i-- {
 			bit := int(b >> i & 1)
-			w.lo, w.hi = narrow(w.lo, w.hi, w.m.predict(), bit)
+			w.out.Encode(bit, w.m.predict())
 			w.m.learn(bit)
-			for (w.lo^w.hi)>>24 == 0 {
-				w.out = append(w.out, byte(w.hi>>24))
-				w.lo, w.hi = w.lo<<8, w.hi<<8|0xff
-			}
 		}
 	}
 }
 
 // Len returns the length of the output so far, including the initial dst. Finish may add up to four bytes.
-func (w *Writer) Len() int { return len(w.out) }
+func (w *Writer) Len() int { return w.out.Len() }
 
 // Finish returns dst with the stream appended. The Writer must not be used afterwards.
 func (w *Writer) Finish() []byte {
-	for n := range 5 { // write the fewest bytes that, padded with zeroes by a Reader, lie in [lo, hi]
-		step := uint64(1) << (32 - 8*n)
-		if v := (uint64(w.lo) + step - 1) / step * step; v <= uint64(w.hi) {
-			for i := range n {
-				w.out = append(w.out, byte(v>>(24-8*i)))
-			}
-			break
-		}
-	}
 	models.Put(w.m)
 	w.m = nil
-	return w.out
-}
-
-// narrow returns the part of [lo, hi] that encodes bit, where p is the probability of a 1.
-func narrow(lo, hi, p uint32, bit int) (uint32, uint32) {
-	mid := lo + uint32(uint64(hi-lo)*uint64(p)>>pointBits)
-	if bit == 1 {
-		return lo, mid
-	}
-	return mid + 1, hi
+	return w.out.Finish()
 }
 
 // Reader decodes the output of a Writer. It is not safe for concurrent use.
 type Reader struct {
-	m      *model
-	in     []byte
-	lo, hi uint32
-	v      uint32 // the next four input bytes, padded with zeroes after the end
-	n      int
+	m  *model
+	in arith.Decoder
+	n  int
 }
 
 // NewReader returns a Reader for the stream in. The caller must call Close.
-func NewReader(in []byte) *Reader {
-	r := &Reader{m: fresh(), in: in, hi: ^uint32(0)}
-	for range 4 {
-		r.shift()
-	}
-	return r
-}
-
-func (r *Reader) shift() {
-	r.v <<= 8
-	if len(r.in) > 0 {
-		r.v |= uint32(r.in[0])
-		r.in = r.in[1:]
-	}
-}
+func NewReader(in []byte) *Reader { return &Reader{m: fresh(), in: arith.NewDecoder(in)} }
 
 // Read fills run with the next run, which must be of the given kind. A damaged stream yields arbitrary bytes. Read
 // returns ErrCorrupt if more than BytesMax bytes are requested in total.
@@ -152,20 +115,9 @@ func (r *Reader) Read(kind int, run []byte) error {
 	r.m.begin(kind)
 	for k := range run {
 		for range 8 {
-			bit := 0
-			lo, hi := narrow(r.lo, r.hi, r.m.predict(), 1)
-			if r.v <= hi {
-				bit = 1
-			} else {
-				lo, hi = hi+1, r.hi
-			}
-			r.lo, r.hi = lo, hi
+			bit := r.in.Decode(r.m.predict())
 			r.m.learn(bit)
 			run[k] = run[k]<<1 | byte(bit)
-			for (r.lo^r.hi)>>24 == 0 {
-				r.lo, r.hi = r.lo<<8, r.hi<<8|0xff
-				r.shift()
-			}
 		}
 	}
 	return nil
@@ -175,8 +127,8 @@ func (r *Reader) Read(kind int, run []byte) error {
 func (r *Reader) Close() error {
 	models.Put(r.m)
 	r.m = nil
-	if len(r.in) > 0 {
-		return fmt.Errorf("%w: %d bytes are left", ErrCorrupt, len(r.in))
+	if n := r.in.Left(); n > 0 {
+		return fmt.Errorf("%w: %d bytes are left", ErrCorrupt, n)
 	}
 	return nil
 }

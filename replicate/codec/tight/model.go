@@ -1,20 +1,24 @@
 package tight
 
-import "math"
+import (
+	"math"
+
+	"github.com/weirstor/weir/replicate/codec/arith"
+)
 
 // Sizes of the model. All of them are a part of the format.
 const (
-	orders    = 5          // number of contexts
-	inputs    = orders + 2 // mixer inputs: the contexts, the match prediction and a bias
-	slotBits  = 14         // log2 of the size of a context's table
-	matchMin  = 3          // matching bytes needed before the next byte is predicted from a match
-	matchMax  = 15         // match lengths are capped at this
-	countMax  = 60         // observed bits after which a slot's learning rate stops falling
-	pointBits = 16         // fractional bits of weights and probabilities
-	learnBits = 12         // right shift that sets the mixer's learning rate
-	lastBits  = 12         // log2 of the size of model.last
-	pairBits  = 10         // log2 of the size of model.after
-	placeMax  = 40         // positions within a run are capped at this
+	orders    = 5               // number of contexts
+	inputs    = orders + 2      // mixer inputs: the contexts, the match prediction and a bias
+	slotBits  = 14              // log2 of the size of a context's table
+	matchMin  = 3               // matching bytes needed before the next byte is predicted from a match
+	matchMax  = 15              // match lengths are capped at this
+	countMax  = 60              // observed bits after which a slot's learning rate stops falling
+	pointBits = arith.PointBits // fractional bits of weights and probabilities
+	learnBits = 12              // right shift that sets the mixer's learning rate
+	lastBits  = 12              // log2 of the size of model.last
+	pairBits  = 10              // log2 of the size of model.after
+	placeMax  = 40              // positions within a run are capped at this
 )
 
 // slot holds the probability p that a bit is set, and the number n of bits observed.
@@ -52,31 +56,6 @@ type model struct {
 	mixed   int32          // the last predicted probability
 }
 
-// knots are 1<<pointBits / (1 + exp(-x)) for x from -8 to 8, in steps of a half.
-var knots = [33]int32{
-	22, 36, 60, 98, 162, 267, 439, 720, 1179, 1921, 3108, 4971, 7812, 11955, 17625, 24743, 32768,
-	40793, 47911, 53581, 57724, 60565, 62428, 63615, 64357, 64816, 65097, 65269, 65374, 65438, 65476, 65500, 65514,
-}
-
-// squashed maps ln(p / (1 - p)), with 8 fractional bits and starting at -8, to the probability p. stretched is the
-// inverse, for p in steps of 1/4096.
-var stretched, squashed = curves()
-
-func curves() (stretch, squash [4096]int32) {
-	for i := range squash {
-		k, f := i>>7, int32(i&127)
-		squash[i] = (knots[k]*(128-f) + knots[k+1]*f) >> 7
-	}
-	at := 0
-	for p := range stretch {
-		for at < len(squash)-1 && squash[at] < int32(p<<4) {
-			at++
-		}
-		stretch[p] = int32(at) - 2048
-	}
-	return stretch, squash
-}
-
 // stream resets the state that belongs to one stream.
 func (m *model) stream() { m.after = [1 << pairBits]byte{} }
 
@@ -107,14 +86,14 @@ func (m *model) predict() uint32 {
 		k = (k ^ k>>15) * 0x2c1b3c6d >> (32 - slotBits)
 		s, x := m.slots[i][k], int32(0)
 		if s.n > 0 {
-			x = stretched[s.p>>4] * int32(min(s.n+1, 4)) / 4
+			x = arith.Stretch(s.p) * int32(min(s.n+1, 4)) / 4
 		}
 		m.used[i], m.signals[i] = k, x
 		sum += int64(w[i]) * int64(x)
 	}
 	m.signals[orders], m.signals[orders+1] = m.matching(), 256
 	sum += int64(w[orders])*int64(m.signals[orders]) + int64(w[orders+1])*256
-	m.mixed = max(32, min(1<<pointBits-32, squashed[max(0, min(4095, sum>>pointBits+2048))]))
+	m.mixed = max(32, min(1<<pointBits-32, arith.Squash(sum>>pointBits)))
 	return uint32(m.mixed)
 }
 
@@ -130,7 +109,7 @@ func (m *model) matching() int32 {
 		return 0
 	}
 	m.matched = int(next >> (7 - bits) & 1)
-	x := stretched[m.matches[min(m.agreed, matchMax)].p>>4]
+	x := arith.Stretch(m.matches[min(m.agreed, matchMax)].p)
 	if m.matched == 0 {
 		return -x
 	}
