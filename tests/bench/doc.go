@@ -27,6 +27,7 @@
 //	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy
 //	classes     the same with and without each use of the class of a write
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
+//	classifier  the wire and night workloads, packaged with the built-in model and with every fixed rule
 //
 // With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end JOB -->" in FILE.
 package main

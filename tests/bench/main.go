@@ -54,7 +54,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, classifier, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -108,6 +108,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureContinuous(ctx, o)
 		case "packaging":
 			table, err = measurePackaging(ctx, o)
+		case "classifier":
+			table, err = measureClassifier(ctx, o)
 		case "truth":
 			table, err = measureTruth(ctx)
 		default:

@@ -20,7 +20,7 @@ func measureNight(ctx context.Context, o options) (table string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	err = onVolume(ctx, o, "512M", "1h", func(d *harness.Daemon, mnt string) (err error) {
+	err = onVolume(ctx, o, "640M", "1h", func(d *harness.Daemon, mnt string) (err error) {
 		table, err = nightTable(ctx, d, mnt, func() (float64, error) {
 			if !strings.Contains("patch-from", o.cells) {
 				return 0, nil
@@ -59,7 +59,7 @@ func nightTable(ctx context.Context, d *harness.Daemon, mnt string, peer func() 
 	fmt.Fprintf(&b, "`go run ./tests/bench night`, %s\n\n", machine())
 	row(&b, []string{"step", "host wrote, KiB", "on the wire, KiB", "patch-from, KiB"})
 	b.WriteString("|---|---:|---:|---:|\n")
-	var sum [3]float64
+	var others, updates [3]float64
 	for _, step := range steps {
 		host, sent, err := measureStep(ctx, d, w, step)
 		if err != nil {
@@ -69,10 +69,15 @@ func nightTable(ctx context.Context, d *harness.Daemon, mnt string, peer func() 
 		if err != nil {
 			return "", err
 		}
-		sum = [3]float64{sum[0] + host, sum[1] + sent, sum[2] + patch}
+		sum := &others
+		if wire.IsUpdate(step) {
+			sum = &updates
+		}
+		*sum = [3]float64{sum[0] + host, sum[1] + sent, sum[2] + patch}
 		stepRow(&b, step, host, sent, patch)
 	}
-	stepRow(&b, "**sum**", sum[:]...)
+	stepRow(&b, "**sum of the numbered steps**", others[:]...)
+	stepRow(&b, "**sum of the updates**", updates[:]...)
 	return b.String(), nil
 }
 

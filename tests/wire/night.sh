@@ -1,6 +1,6 @@
 #!/bin/bash
 # What a server does in a night, on any mounted file system of at least 512 MiB. Needs: gzip, zip, python3, sqlite3,
-# postgresql (Debian), Go's source tree.
+# postgresql (Debian), Go's source tree, and apt with current package lists.
 #   night.sh list            the steps, in order
 #   night.sh prepare MNT     fill the volume (this is not measured)
 #   night.sh run STEP MNT    one step, then sync
@@ -20,12 +20,22 @@ log() { # seed, lines
 zlibzip() { python3 -m zipfile -c "$@"; } # compresses with zlib, as jar and LibreOffice do
 STEPS="01-save 02-insert-line 03-tar 04-gzip-1 05-log 06-rotate 07-rotate-9 08-tar-czf 09-zip 10-jar 11-document 12-sqlite-delete
   13-sqlite-vacuum 14-pg-delete 15-pg-rewrite 16-dump-gzip"
+# Each of these packages is updated in one step, from the second newest version that apt offers to the newest.
+PACKAGES="libc6 libssl3 systemd openssh-server bind9-libs python3.11-minimal nginx git postgresql-15"
+versions() { apt-cache madison "$1" | awk -F' *[|] *' '/Packages$/ && !seen[$2]++ { print $2 }' | head -n 2; }
+updates() { for p in $PACKAGES; do if [ "$(versions "$p" | wc -l)" = 2 ]; then echo "$p"; fi; done; }
+unpack() { # package, version, directory; the downloaded file stays off the volume
+  local t; t=$(mktemp -d)
+  (cd "$t" && apt-get -qq -o APT::Sandbox::User=root download "$1=$2")
+  dpkg-deb -x "$t"/*.deb "$3"; rm -r "$t"
+}
 case $1 in
-list) printf '%s\n' $STEPS ;;
+list) printf '%s\n' $STEPS; for p in $(updates); do echo "update-$p:$(versions "$p" | tac | paste -sd '>')"; done ;;
 prepare)
   m=$2; cd "$m"; chmod 755 .
-  mkdir src pg backup log; chown postgres pg
+  mkdir src pg backup log packages; chown postgres pg
   cp -r "$GOSRC"/{net,runtime,go,encoding,syscall,cmd/vendor} src
+  for p in $(updates); do unpack "$p" "$(versions "$p" | tail -n 1)" "packages/$p"; done
   log 1 120000 >log/access.log; log 2 40000 >log/proxy.log
   cat src/syscall/*.go >large.txt
   (cd src/encoding && zlibzip "$m/report.docx" xml json)
@@ -59,6 +69,9 @@ run)
   14-pg-delete) sql 'delete from t where random()<0.3' ;;
   15-pg-rewrite) sql 'vacuum full t' ;;
   16-dump-gzip) sqlite3 shop.db 'select * from t where id>60000' | gzip >backup/orders.gz ;; # its content was never a file
+  update-*) # like dpkg, this writes the new files before it removes the old ones
+    p=${2#update-}; p=${p%%:*}
+    unpack "$p" "${2#*>}" "packages/$p.new"; sync -f "$m"; rm -r "packages/$p"; mv "packages/$p.new" "packages/$p" ;;
   *) echo "no step $2" >&2; exit 2 ;;
   esac
   sync -f "$m" ;;

@@ -14,6 +14,10 @@ import (
 // Incompressible is the step that writes random data. Totals that are compared with other compressors omit it.
 const Incompressible = "13-random"
 
+// IsUpdate reports whether a step of the night workload updates a package. The name of such a step has the form
+// update-PACKAGE:OLD>NEW.
+func IsUpdate(step string) bool { return strings.HasPrefix(step, "update-") }
+
 // Workload is the script and the file system that it works on.
 type Workload struct {
 	Script string // path of the script
