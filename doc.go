@@ -13,7 +13,7 @@
 //	classify    target
 //	intercept   target, classify, admin/shell
 //	replicate   target, classify, intercept
-//	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/poison, intercept/vfs, replicate, admin/shell
+//	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/mirror/mirrortest, intercept/poison, intercept/vfs, replicate, admin/shell
 //	docs        -
 //	admin       target/backoff, target/crc32c, target/textfile, intercept/durable, intercept/vfs, docs
 //	appliance   target, classify, intercept, replicate, raftstore, admin

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/todo"
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -27,6 +28,9 @@ type scenario struct {
 
 	name string // distinguishes groups on one disk
 	pool *Pool  // nil for no pool
+	// mirror, unless nil, is the file system through which the group uses fs. A mirror refuses adoption, so the volume that is otherwise
+	// adopted is then an ordinary one.
+	mirror vfs.FS
 
 	group     *Group
 	created   bool                 // Create has returned
@@ -51,10 +55,14 @@ func scenarioOptions(m *vfstest.Mem) Options {
 }
 
 func (s *scenario) options(m *vfstest.Mem) Options {
+	opt := scenarioOptions(m)
 	if s.pool != nil {
-		return crowdedOptions(m, s.pool)
+		opt = crowdedOptions(m, s.pool)
 	}
-	return scenarioOptions(m)
+	if s.mirror != nil && m == s.fs {
+		opt.FS = s.mirror
+	}
+	return opt
 }
 
 // imageUnits is the length of the adopted image. The second unit is a hole.
@@ -107,7 +115,11 @@ func (s *scenario) run() (err error) {
 		return err
 	}
 	s.step = "adopt"
-	d, err := s.add(VolumeSpec{Name: "d", BlockSize: 512, Adopt: imagePath + s.name})
+	adopted := VolumeSpec{Name: "d", BlockSize: 512, Adopt: imagePath + s.name}
+	if s.mirror != nil {
+		adopted.Adopt, adopted.Size = "", imageUnits*todo.UnitBytesMin
+	}
+	d, err := s.add(adopted)
 	if err != nil {
 		return err
 	}
@@ -482,7 +494,9 @@ func (s *scenario) prepare(m *vfstest.Mem, seed uint64, stopped chan struct{}) {
 	s.points = map[ident.Seq]int{0: 0}
 	s.adopted = make(map[ident.Seq][]byte)
 	s.rng = rand.New(rand.NewPCG(seed, 1))
-	s.makeImage()
+	if s.mirror == nil {
+		s.makeImage()
+	}
 }
 
 // crashAt runs the scenario with operation k failing. fired reports whether that operation was reached.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/mirror/mirrortest"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
@@ -211,17 +212,23 @@ func TestMoveCutOffAtEveryOperation(t *testing.T) {
 	t.Logf("seed %d", seed)
 	for _, fault := range []error{vfstest.ErrPowerLost, syscall.EIO} {
 		k := firstOf(t, 3)
-		for cutMove(t, seed, k, fault) {
+		for cutMove(t, seed, k, fault, false) {
 			k += strideOf(3)
 		}
 		t.Logf("%v: %d operations", fault, k)
 	}
 }
 
-func cutMove(t *testing.T, seed uint64, k int, fault error) (fired bool) {
+// cutMove fails operation k. If mirrored is true, the groups run on a pair, and are recovered from the secondary.
+func cutMove(t *testing.T, seed uint64, k int, fault error, mirrored bool) (fired bool) {
 	fs, rng := vfstest.NewMem(seed+uint64(k)), rand.New(rand.NewPCG(seed, 0))
 	opt := scenarioOptions(fs)
 	opt.Cached = nil
+	var pair *mirrortest.Pair
+	if mirrored {
+		pair = mirrortest.NewPair(t, fs, "/data", seed)
+		opt.FS = pair
+	}
 	s := openSite(t, opt, Create)
 	h := mustCreateVolume(t, s.groups[0], "web", 20<<10+512).Handle()
 	sent := fill(7, int(h.Size()))
@@ -255,6 +262,9 @@ func cutMove(t *testing.T, seed uint64, k int, fault error) (fired bool) {
 	s.close()
 	if opt.FS = fs.AfterKill(); errors.Is(fault, vfstest.ErrPowerLost) {
 		opt.FS = fs.AfterPowerLoss()
+	}
+	if mirrored {
+		opt.FS = pair.TakeOver(k%2 == 0)
 	}
 	s = openSite(t, opt, Open)
 	defer s.close()
