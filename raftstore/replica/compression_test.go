@@ -6,14 +6,13 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/raftstore/replica/internal/gc"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -27,33 +26,22 @@ func (r roomy) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: r.free}, nil
 }
 
-// A large point is stored uncompressed if there is enough space. It reads the same before and after the later compression, which a rebuilt
-// index still knows to be pending. Incompressible data is not rewritten.
+// A large point keeps its light compression while there is enough space. It is recompressed if space is short or a group has a quota.
 //
 //weir:race-full-only
-func TestBare(t *testing.T) {
-	const size = 5 << 20
+func TestRepackOnlyForSpace(t *testing.T) {
 	for _, c := range []struct {
-		what          string
-		free          uint64
-		quota, random bool
-		bare          bool
+		what            string
+		free            uint64
+		quota, repacked bool
 	}{
-		{what: "with space", free: 1 << 40, bare: true},
-		{what: "with little room", free: 1 << 29},
-		{what: "with a quota", free: 1 << 40, quota: true},
-		{what: "incompressible", free: 1 << 40, random: true, bare: true},
+		{what: "with space", free: 1 << 30},
+		{what: "with little space", free: 16 << 20, repacked: true},
+		{what: "with a quota", free: 1 << 30, quota: true, repacked: true},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			src := newSource(t, 1)
-			content := src.words(size)
-			for at := 0; at < size; at += store.BatchBytes { // so that no batch can be judged by its first bytes
-				copy(content[at:], src.random(storepack.SlotBytes))
-			}
-			if c.random {
-				content = src.random(size)
-			}
-			src.addVolume(size).write(0, content)
+			src.addVolume(5<<20).write(0, src.words(5<<20))
 			p := src.seal()
 			n := newNode(t, roomy{vfs.NewMem(), c.free}, src, func(o *Options) {
 				inHurry(o)
@@ -61,48 +49,22 @@ func TestBare(t *testing.T) {
 			})
 			n.Advance(p.entry)
 			n.wait(p, false)
-			n.check(p)
-			if raw, loose := n.framesOfType(storepack.TypeRaw), n.framesOfType(storepack.TypeLoose); raw > 10*loose != c.bare {
-				t.Fatalf("%d raw frames and %d loose ones", raw, loose)
-			}
-			if loose, err := n.store.Index.Packs.Loose(); err != nil || len(loose) == 0 != c.random {
-				t.Fatalf("packs to be compressed again: %v, %v", loose, err)
-			}
-			if c.random {
-				return
-			}
-			n.close()
-			if _, err := RebuildIndex(t.Context(), n.opt, nil, false, func(int64, int64) {}); err != nil {
-				t.Fatal(err)
-			}
-			n.open()
-			testenv.Until(t, "the pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
-			if got := n.Usage().PackBytes; got > size*3/4 {
-				t.Errorf("%d bytes are stored for %d", got, size)
+			n.repackNow()
+			if loose := n.framesOfType(storepack.TypeLoose); loose == 0 != c.repacked {
+				t.Errorf("%d lightly compressed frames are left", loose)
 			}
 			n.check(p)
 		})
 	}
 }
 
-// Uncompressed data counts towards the backlog until it is compressed, and no longer.
-//
-//weir:race-full-only
-func TestCompressingPaysTheDebt(t *testing.T) {
-	src := newSource(t, 1)
-	src.addVolume(5<<20).write(0, src.words(5<<20))
-	p := src.seal()
-	n := newNode(t, roomy{vfs.NewMem(), 1 << 40}, src, inHurry)
-	n.Advance(p.entry)
-	n.wait(p, false)
-	h := n.policy
-	owed := h.Backlog
-	if got := owed(); got < 4<<20 {
-		t.Errorf("%d bytes are owed", got)
+// repackNow runs one round of recompression beside the node's own compactor, which inHurry keeps waiting.
+func (n *node) repackNow() {
+	n.tb.Helper()
+	n.awaitIdle()
+	if _, err := gc.NewCompactor(n.store, n.groups, n.deleter).Repack(n.tb.Context()); err != nil {
+		n.tb.Fatal(err)
 	}
-	h.NoteActivity(time.Time{})
-	n.compactor.Signal()
-	testenv.Until(t, "nothing is owed", func() bool { return owed() == 0 })
 }
 
 // Repeated attempts to store a large point on a full disk must not postpone the recompression of earlier data, which is what frees space.
@@ -122,10 +84,9 @@ func TestFullDiskIsNoHurry(t *testing.T) {
 	v.write(0, src.words(5<<20))
 	n.Advance(src.seal().entry)
 	testenv.Until(t, "the point finds no room", func() bool { return errors.Is(n.Err(src.group), storepack.ErrFull) })
-	n.policy.NoteActivity(time.Time{})
-	before := tries.Load()
+	first, before := n.compactor.UntilIdle(), tries.Load()
 	testenv.Until(t, "it is tried again", func() bool { return tries.Load() > before })
-	if wait := n.compactor.UntilIdle(); wait > 0 {
-		t.Errorf("compressing waits for %v", wait)
+	if wait := n.compactor.UntilIdle(); wait > first {
+		t.Errorf("the retry has postponed recompression by %v", wait-first)
 	}
 }

@@ -91,8 +91,7 @@ func TestHurry(t *testing.T) {
 		if stored(); encrypted {
 			rebuild()
 		} else {
-			n.policy.NoteActivity(time.Time{})
-			n.compactor.Signal()
+			n.repackNow()
 		}
 		testenv.Until(t, "the loose pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
 		if now := n.Usage().PackBytes; n.framesOfType(storepack.TypeLoose) > 0 || now > loose*9/10 || !encrypted && stored() > loose*9/10 {
@@ -170,7 +169,7 @@ func TestVolumeComesBack(t *testing.T) {
 	}
 }
 
-// TestHurryCrash loses power while a large point is stored in parallel and partly uncompressed, and while it is recompressed.
+// TestHurryCrash loses power while a large point is stored in parallel, and while it is recompressed.
 //
 //weir:race-full-only
 func TestHurryCrash(t *testing.T) {
@@ -183,7 +182,7 @@ func TestHurryCrash(t *testing.T) {
 	p := src.seal()
 	rec := durabletest.New(t, 2)
 	rec.Stride = 3
-	n := newNode(t, roomy{rec, 1 << 40}, src, func(o *Options) { inHurry(o); o.RepackAfter = time.Millisecond })
+	n := newNode(t, roomy{rec, 0}, src, func(o *Options) { inHurry(o); o.RepackAfter = time.Millisecond })
 	var offered atomic.Bool
 	rec.See = func() any { return offered.Load() }
 	rec.Start()

@@ -44,7 +44,7 @@ type Options struct {
 
 	ReserveBytes       int64         // disk space that new points must leave free
 	CompactBytesPerSec int64         // rate limit of compaction; default 32 MiB/s
-	RepackAfter        time.Duration // idle time before data that was stored fast is recompressed; default 30 s
+	RepackAfter        time.Duration // idle time before lightly compressed data is recompressed to free space; default 30 s
 
 	shares
 	fastWireBytes int64 // for tests
@@ -88,11 +88,11 @@ func (o *Options) forStore() store.Options {
 }
 
 func (o *Options) forGC() gc.Options {
-	return gc.Options{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, LingerBytes: o.LingerBytes}
+	return gc.Options{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, LingerBytes: o.LingerBytes, HasQuota: o.HasQuota}
 }
 
-func (o *Options) forIngest() ingest.Options {
-	return ingest.Options{Packs: o.Packs, Fetch: o.Fetch, Peer: o.Peer, Decode: o.Decode, HasQuota: o.HasQuota,
+func (o *Options) forIngest(storingFast func()) ingest.Options {
+	return ingest.Options{Packs: o.Packs, Fetch: o.Fetch, Peer: o.Peer, Decode: o.Decode, StoringFast: storingFast,
 		SmallPoints: o.smallPoints, LargePoints: o.largePoints, PoolSize: o.poolSize, AssemblyBytes: o.assemblyBytes,
 		FastWireBytes: o.fastWireBytes}
 }

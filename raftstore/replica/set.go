@@ -10,7 +10,6 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
-	"github.com/weirstor/weir/raftstore/replica/internal/compression"
 	"github.com/weirstor/weir/raftstore/replica/internal/dedup"
 	"github.com/weirstor/weir/raftstore/replica/internal/gc"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
@@ -31,7 +30,6 @@ type Set struct {
 	deleter   *gc.Deleter
 	compactor *gc.Compactor
 	counter   *counter
-	policy    *compression.Policy
 	workers   *ingest.Workers
 	scrubber  *scrub.Scrubber
 	bucket    *cloud.Objects // nil if there is no bucket
@@ -70,18 +68,18 @@ func Open(opt Options) (*Set, error) {
 // newSet creates the parts in dependency order.
 func newSet(opt Options) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Set{store: store.New(ctx, opt.forStore()), sched: group.NewScheduler(), policy: new(compression.Policy), cancel: cancel}
+	s := &Set{store: store.New(ctx, opt.forStore()), sched: group.NewScheduler(), cancel: cancel}
 	if opt.Bucket != nil {
 		s.bucket = cloud.NewObjects(s.store, opt.Bucket, opt.LiftAfter)
 	}
 	s.groups = group.NewTable(s.store, s.sched)
 	s.disks = standby.NewManager(s.store, s.groups, opt.OpenBacking)
 	s.deleter = gc.NewDeleter(s.store, opt.forGC())
-	s.compactor = gc.NewCompactor(s.store, s.groups, s.deleter, s.policy)
+	s.compactor = gc.NewCompactor(s.store, s.groups, s.deleter)
 	s.counter = newCounter(s.store, s.groups, s.bucket)
 	s.scrubber = scrub.New(s.store, s.groups, s.bucket, opt.Peer)
 	forgetter := gc.NewForgetter(s.store, s.compactor, s.deleter, s.disks.PinsKnown)
-	s.workers = ingest.NewWorkers(s.store, s.sched, s.bucket, s.policy, opt.forIngest(),
+	s.workers = ingest.NewWorkers(s.store, s.sched, s.bucket, opt.forIngest(s.compactor.Postpone),
 		ingest.Hooks{Forget: forgetter.Step, Ingested: s.disks.Wake, Compact: s.compactor.Signal})
 	return s
 }

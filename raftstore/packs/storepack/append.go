@@ -86,7 +86,7 @@ type Batch struct {
 	s *Store
 	a *active
 
-	// Loose means that the frames were built with fast or no compression, and that recompressing them would save
+	// Loose means that the frames were built with fast compression, and that recompressing them would save
 	// significant space.
 	Loose bool
 }
@@ -128,7 +128,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	if err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
-	batch := Batch{s: s, a: a, Loose: b.spared || b.saved > len(b.out)/16}
+	batch := Batch{s: s, a: a, Loose: b.saved > len(b.out)/16}
 	if _, err := a.f.WriteAt(b.out, at); err != nil {
 		s.abandon(a)
 		batch.Release()

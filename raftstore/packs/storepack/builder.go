@@ -44,9 +44,6 @@ type Builder struct {
 	Bulk bool
 	// Hurry selects fast, weaker compression (TypeLoose).
 	Hurry bool
-	// Bare, together with Hurry, turns off compression after the first frame that benefits from it. That one frame is
-	// enough to show an index rebuild that the pack needs compacting.
-	Bare bool
 
 	head      Head
 	data      []byte   // content of the frame being filled
@@ -56,7 +53,6 @@ type Builder struct {
 	frames    []*Frame // decoded frames, for the cache
 	refs      []Ref    // positions of the frames in out; Pack is unset
 	saved     int      // bytes saved by fast compression
-	spared    bool     // with Bare: a frame has compressed well, so later ones are left uncompressed
 }
 
 // Start begins the frames for a volume at a point. Earlier content must have been appended to a store or discarded with
@@ -117,12 +113,11 @@ func (b *Builder) cut() {
 	at := len(b.buf)
 	typ, packed := uint8(TypeZstd), false
 	switch {
-	case len(b.data) == 0, b.spared:
+	case len(b.data) == 0:
 	case b.Hurry:
 		typ = TypeLoose
 		b.buf, packed = compressLoosely(b.buf, b.data)
 		b.saved += len(b.data) - (len(b.buf) - at)
-		b.spared = b.Bare && packed
 	default:
 		b.buf, packed = compress(b.buf, b.data)
 	}
@@ -159,7 +154,7 @@ func (b *Builder) append(typ uint8, payload []byte) {
 func (b *Builder) Reset() {
 	clear(b.frames)
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]
-	b.head.Slots, b.head.Blocks, b.data, b.saved, b.spared = nil, nil, b.data[:0], 0, false
+	b.head.Slots, b.head.Blocks, b.data, b.saved = nil, nil, b.data[:0], 0
 }
 
 // DataBlocks returns the number of data blocks in s.

@@ -5,33 +5,34 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/replica/internal/compression"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Compactor rewrites store packs that are mostly dead, and recompresses packs that were stored fast. It moves the blocks of one
+// Compactor rewrites store packs that are mostly dead, and recompresses lightly compressed packs when space is short. It moves the blocks of one
 // group at a time with the group's work lock held, so that ingesting or forgetting a point never sees a block move. Readers take
-// no lock, and look a moved block up again. Only Signal and UntilIdle may be called concurrently with other methods.
+// no lock, and look a moved block up again. Only Signal, Postpone and UntilIdle may be called concurrently with other methods.
 type Compactor struct {
 	s       *store.Store
 	opt     Options
-	policy  *compression.Policy
 	groups  *group.Table
 	deleter *Deleter
 	wake    chan struct{}    // has a buffer of one
 	stuck   map[uint32]int64 // live block counts of packs that compaction could not empty
+
+	postponed atomic.Pointer[time.Time] // time of the last call to Postpone; nil if there was none
 }
 
 // NewCompactor returns a Compactor that uses the options of deleter.
-func NewCompactor(s *store.Store, groups *group.Table, deleter *Deleter, policy *compression.Policy) *Compactor {
-	return &Compactor{s: s, opt: deleter.opt, policy: policy, groups: groups, deleter: deleter,
+func NewCompactor(s *store.Store, groups *group.Table, deleter *Deleter) *Compactor {
+	return &Compactor{s: s, opt: deleter.opt, groups: groups, deleter: deleter,
 		wake: make(chan struct{}, 1), stuck: map[uint32]int64{}}
 }
 
@@ -55,7 +56,7 @@ func (c *Compactor) Run() {
 		case <-again:
 		}
 		err := c.Round(c.s.Ctx)
-		wait, repackErr := c.repack(c.s.Ctx)
+		wait, repackErr := c.Repack(c.s.Ctx)
 		if again = nil; wait > 0 {
 			again = time.After(wait)
 		}
@@ -301,51 +302,4 @@ func (e *rewriter) flush() error {
 	e.s.Index.Sizes.RecordShrink(e.group, max(0, e.oldBytes))
 	e.oldBytes = 0
 	return nil
-}
-
-// repackPacks limits the packs that are recompressed before the Compactor checks for mostly dead packs again, which free more
-// space.
-const repackPacks = 64
-
-// repack applies full compression to the packs that were stored fast, once nothing has been stored fast for Options.RepackAfter.
-// It returns the delay until the next call, or 0 if nothing is left. With a bucket it does nothing, because the upload
-// recompresses the blocks.
-func (c *Compactor) repack(ctx context.Context) (again time.Duration, err error) {
-	if c.s.Opt.HasBucket {
-		return 0, nil
-	}
-	if wait := c.UntilIdle(); wait > 0 {
-		return wait, nil
-	}
-	loose, err := c.s.Index.Packs.Loose()
-	if err != nil {
-		return 0, err
-	}
-	var due []uint32
-	for _, no := range loose {
-		live := c.s.Index.Packs.Usage(no).Live
-		if live == 0 || live == c.stuck[no] || c.s.PackStore.Size(no) == 0 || len(due) == repackPacks {
-			continue
-		}
-		if !c.s.PackStore.Closed(no) {
-			err, again = errors.Join(err, c.s.PackStore.Finish(no)), c.opt.RepackAfter
-		}
-		if c.s.PackStore.Closed(no) {
-			due = append(due, no)
-		}
-	}
-	if err = errors.Join(err, c.compactAll(ctx, due, func() bool { return c.UntilIdle() <= 0 })); err != nil {
-		return c.opt.RepackAfter, err
-	}
-	if len(due) > 0 {
-		again = time.Millisecond
-	} else if again == 0 {
-		c.policy.ClearBacklog()
-	}
-	return again, nil
-}
-
-// UntilIdle returns how much of Options.RepackAfter has yet to pass before recompression may start.
-func (c *Compactor) UntilIdle() time.Duration {
-	return c.opt.RepackAfter - c.policy.IdleFor()
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/target/backoff"
@@ -18,6 +19,7 @@ type Options struct {
 	CompactBytesPerSec int64
 	RepackAfter        time.Duration
 	LingerBytes        int64
+	HasQuota           func(ident.GroupID) bool
 }
 
 // Deleter deletes store packs that have no live block. Every part that frees or moves blocks calls it afterwards. It is safe for

@@ -15,7 +15,6 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
-	"github.com/weirstor/weir/raftstore/replica/internal/compression"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/codec"
@@ -30,7 +29,6 @@ var blockPool = sync.Pool{New: func() any { return new([leaf.BlockSize]byte) }}
 type assembly struct {
 	s      *store.Store
 	opt    *Options
-	policy *compression.Policy
 	e      group.Entry
 	point  ident.Point
 	base   *store.Point // nil if the point builds on an empty group
@@ -44,11 +42,10 @@ type assembly struct {
 
 	locator    *cloud.Locator // finds blocks that are already in the bucket; may be nil
 	lane       group.Lane
-	changes    int64               // total size of the chunks so far
-	pool       *workerPool         // nil in the small lane
-	fast       bool                // frames get light compression or none
-	outOfSpace bool                // the previous attempt failed because the disk was full
-	segment    compression.Segment // the current segment, if fast is set
+	changes    int64       // total size of the chunks so far
+	pool       *workerPool // nil in the small lane
+	fast       bool        // frames get light compression
+	outOfSpace bool        // the previous attempt failed because the disk was full
 	encrypter  *keys.Encrypter
 	batches    []*batch // not stored yet; the last one is being filled
 	appended   []storepack.Batch
@@ -78,7 +75,7 @@ type newBlock struct {
 
 // newAssembly starts to ingest a point on top of base. newest is the group's newest point.
 func (in *ingester) newAssembly(l group.Lane, e group.Entry, p ident.Point, base, newest *store.Point) (*assembly, error) {
-	a := &assembly{s: in.s, opt: in.opt, policy: in.policy, lane: l, e: e, point: p, base: base, newest: newest,
+	a := &assembly{s: in.s, opt: in.opt, lane: l, e: e, point: p, base: base, newest: newest,
 		volumes: map[ident.VolumeID]*newVolume{}}
 	if l == group.Large {
 		a.pool = in.pool

@@ -13,7 +13,6 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
-	"github.com/weirstor/weir/raftstore/replica/internal/compression"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/chain"
@@ -27,7 +26,6 @@ import (
 type ingester struct {
 	s        *store.Store
 	opt      *Options
-	policy   *compression.Policy
 	bucket   *cloud.Objects // nil if there is no bucket
 	pool     *workerPool
 	locators *locators
@@ -40,7 +38,7 @@ const (
 )
 
 // A point is stored fast if its wire packs reach fastWireBytes, or lagWireBytes while its group lags. Full compression is half of
-// a node's work, so it is left to the compactor in these cases.
+// a node's work, so these points get light compression, and the compactor recompresses them if space becomes short.
 const (
 	lagWireBytes  = 4 << 20
 	fastWireBytes = 16 << 20

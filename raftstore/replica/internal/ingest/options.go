@@ -14,13 +14,14 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Options configure the Workers. The first five fields have the meaning that they have in replica.Options.
+// Options configure the Workers. The first four fields have the meaning that they have in replica.Options.
 type Options struct {
-	Packs    *packs.Store
-	Fetch    FetchFunc
-	Peer     Peer
-	Decode   DecodeFunc
-	HasQuota func(ident.GroupID) bool
+	Packs  *packs.Store
+	Fetch  FetchFunc
+	Peer   Peer
+	Decode DecodeFunc
+
+	StoringFast func() // reports that a point is being stored with light compression; it must not block
 
 	SmallPoints   int   // small points that are ingested at the same time
 	LargePoints   int   // large points that are ingested at the same time

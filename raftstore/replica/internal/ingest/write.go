@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/replica/internal/compression"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
@@ -153,14 +151,11 @@ func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block)
 // storeBatches appends the batches in parallel, and writes their index entries.
 func (a *assembly) storeBatches() (err error) {
 	if a.fast {
-		if err := a.s.Index.AllowLoose(); err != nil {
+		if err := a.beginFast(); err != nil {
 			return err
 		}
-		a.chooseCompression()
 	}
-	began := time.Now()
 	a.pool.Each(len(a.batches), func(i int) { a.batches[i].store(a.s.PackStore, a.e.Number) })
-	a.segment.Took += time.Since(began)
 	for _, p := range a.batches {
 		if p.refs != nil { // recorded even after an error, so that abort releases it
 			a.appended = append(a.appended, p.appended)
@@ -174,19 +169,12 @@ func (a *assembly) storeBatches() (err error) {
 	return err
 }
 
-// chooseCompression decides whether the batches get light compression or none.
-func (a *assembly) chooseCompression() {
+// beginFast must precede the storing of lightly compressed frames.
+func (a *assembly) beginFast() error {
 	if !a.outOfSpace { // otherwise the retries would keep the compactor from freeing space
-		a.policy.NoteActivity(time.Now())
+		a.opt.StoringFast()
 	}
-	if a.segment.Bytes == 0 || a.segment.Bytes >= compression.SegmentBytes {
-		a.policy.End(a.segment)
-		a.segment = a.policy.Begin(a.freeFor())
-	}
-	for _, p := range a.batches {
-		p.builder.Bare = a.segment.Raw
-		a.segment.Bytes += int64(p.fresh) * leaf.BlockSize
-	}
+	return a.s.Index.AllowLoose()
 }
 
 func (a *assembly) indexBatch(p *batch) error {
@@ -195,7 +183,6 @@ func (a *assembly) indexBatch(p *batch) error {
 	if err != nil || !p.appended.Loose {
 		return err
 	}
-	a.segment.Backlog += bytes
 	return a.s.Index.Packs.PutLoose(p.appended.Pack())
 }
 
@@ -230,14 +217,11 @@ func (a *assembly) commit(t *turn) (*store.Point, error) {
 	if err == nil {
 		a.appended = append(a.appended, batch)
 		t.leave()
-		began := time.Now()
 		err = storepack.SyncAll(a.appended)
-		a.segment.Took += time.Since(began)
 	}
 	if err != nil {
 		return nil, errors.Join(err, a.abort())
 	}
-	a.policy.End(a.segment)
 	if err = a.intake.Commit(p); err == nil {
 		a.publishPoison(p)
 		err = a.s.Index.Packs.Register(batch.Pack())
@@ -247,17 +231,4 @@ func (a *assembly) commit(t *turn) (*store.Point, error) {
 		return nil, fmt.Errorf("point %v: %w", a.point, err)
 	}
 	return &store.Point{Point: p, Decoded: a.e.Commit}, nil
-}
-
-// freeFor returns the free disk space that uncompressed content may count on. It returns 0 if stored bytes count against a quota
-// or against the local limit of a bucket.
-func (a *assembly) freeFor() int64 {
-	if a.s.Opt.HasBucket || a.opt.HasQuota != nil && a.opt.HasQuota(a.point.Group) {
-		return 0
-	}
-	usage, err := a.s.Opt.FS.GetDiskUsage(a.s.Opt.Dir)
-	if err != nil {
-		return 0
-	}
-	return int64(min(usage.AvailBytes, 1<<62))
 }
