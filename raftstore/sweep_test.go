@@ -38,14 +38,22 @@ type sweepCase struct {
 	outcome damagetest.Outcome
 }
 
-const sweepVolumeBytes = 256 << 10
+// The volume has a part that gets small changes, followed by one that arrives in a bulk pack.
+const (
+	sweepBulkAt      = 256 << 10
+	sweepVolumeBytes = sweepBulkAt + 1<<20
+)
 
 func newSweepCase(t *testing.T, nodes int, policy string, seed uint64) *sweepCase {
 	c := startRealCluster(t, nodes)
 	s := &sweepCase{t: t, c: c, g: c.borrowingGateway("gw", sweepVolumeBytes, nil), client: c.client(), dir: filepath.Join(c.dir, "n1"),
 		disk: filepath.Join(t.TempDir(), "standby"), points: map[ident.Point][]byte{}, rng: rand.New(rand.NewPCG(seed, 0))}
 	s.g.Write(noise(1, 192<<10), 0)
+	s.g.Write(noise(5, sweepVolumeBytes-sweepBulkAt), sweepBulkAt)
 	s.snapshot("first")
+	if linked, err := filepath.Glob(filepath.Join(s.dir, "replica", "store", "*-*.pack")); len(linked) == 0 {
+		t.Fatalf("the node has no linked pack: %v", err)
+	}
 	group, volume := s.g.Group(), s.g.Volume()
 	_, err := rpc.NewProviderClient(s.client).AddDisk(t.Context(), &rpc.AddDiskRequest{Disk: &rpc.Disk{
 		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: "v", Node: "n1", Kind: "raw", Place: s.disk, Policy: policy}})

@@ -36,6 +36,7 @@ type pacer struct {
 // session equal those already sent.
 type effort struct {
 	pace       codec.Pace
+	bulk       bool  // the epoch is part of a burst on a fast link, so it may use bulk packs
 	bytes      int64 // size of the epoch
 	burstBytes int64 // bytes of the same burst before and after the epoch
 }
@@ -47,6 +48,7 @@ func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 	switch {
 	case bytes >= p.least && (backlog >= p.least || p.burst > 0):
 		e.pace, e.burstBytes = p.pace, p.burst+backlog
+		e.bulk = p.sent > 0 && p.sent >= hurryRate*p.waited
 	case slow:
 		e.pace = codec.PaceCPUBound
 	}

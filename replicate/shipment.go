@@ -133,6 +133,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	group := s.opt.Group
 	p.encoder.SetPace(h.effort.pace, h.effort.burstBytes)
 	p.encoder.WriteUpTo(s.format)
+	p.encoder.AllowBulk(h.effort.bulk)
 	p.dedup = s.startDedup(term, dataBytes(volumes))
 	ctx, cancel := context.WithCancel(ctx)
 	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, p.dedup, s.share), cancel: cancel, done: make(chan struct{})}

@@ -16,9 +16,14 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// FormatVersion is the newest format version that this build reads. An index stays at version 1 until the first frame
-// of storepack.TypeLoose is written. From then on, builds that cannot read such frames reject it.
-const FormatVersion = 2
+// An index starts at format version 1. The version is raised before the store gets something that older builds cannot read, so
+// that they reject the index.
+const (
+	versionLoose  = 2 // frames of storepack.TypeLoose
+	versionLinked = 3 // linked packs
+
+	FormatVersion = versionLinked // the newest version that this build reads
+)
 
 // ErrNoPoint means that a point is not in the index.
 var ErrNoPoint = errors.New("point is not in the snapshot index")

@@ -129,6 +129,11 @@ func (r *rebuild) flush(o *pebble.WriteOptions) error {
 
 // read scans all store packs.
 func (r *rebuild) read(store *storepack.Store, report func(done, of int64)) error {
+	if store.Linked() > 0 {
+		if err := r.d.AllowLinked(); err != nil {
+			return err
+		}
+	}
 	packs := store.Packs()
 	of := int64(0)
 	for _, n := range packs {

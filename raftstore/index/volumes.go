@@ -99,16 +99,19 @@ func (t *Volumes) putFormat(leased uint32) error {
 }
 
 // AllowLoose raises the version of the format, durably, so that frames of storepack.TypeLoose may be written.
-func (d *DB) AllowLoose() error { return d.Volumes.raiseFormat() }
+func (d *DB) AllowLoose() error { return d.Volumes.raiseFormat(versionLoose) }
 
-func (t *Volumes) raiseFormat() error {
+// AllowLinked raises the version of the format, durably, so that bulk packs may be linked into the store.
+func (d *DB) AllowLinked() error { return d.Volumes.raiseFormat(versionLinked) }
+
+func (t *Volumes) raiseFormat(to uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	was := t.version
-	if was == FormatVersion {
+	if was >= to {
 		return nil
 	}
-	t.version = FormatVersion
+	t.version = to
 	err := t.putFormat(t.leased)
 	if err != nil {
 		t.version = was

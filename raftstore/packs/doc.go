@@ -1,5 +1,5 @@
 // Package packs stores content-addressed packs in a local directory. It holds a node's wire packs from their arrival
-// until the replicas have ingested them, and does not interpret their content. The subpackage storepack holds the
+// until the replicas have ingested them, and interprets only bulk packs, to verify them. The subpackage storepack holds the
 // node's own long-term copy of volume content.
 //
 //	DIR/tmp/          files being written; emptied at Open

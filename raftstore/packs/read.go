@@ -52,7 +52,7 @@ func (s *Store) stored(buf []byte, id pack.ID, last bool) ([]byte, entry, error)
 	if _, err := io.ReadFull(io.NewSectionReader(o, 0, int64(o.size)), b); err != nil {
 		return nil, o.entry, s.damaged(id, o.entry, err)
 	}
-	if f, own := o.ReaderAt.(vfs.File); own && last {
+	if f, own := o.ReaderAt.(vfs.File); own && last && !pack.IsBulk(b) { // the standby disks read a bulk pack next
 		durable.Drop(f)
 	}
 	return b, o.entry, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/target/errkind"
 )
@@ -196,7 +197,8 @@ func (s *Store) take(id pack.ID) (release func()) {
 
 // Put verifies that b is the pack id and stores it, encrypted for the group if encryption is enabled. On success the
 // pack and its directory entry are on stable storage. An existing pack is not written again. Put does not retain b. It
-// fails with pack.ErrCorrupt if b does not match id, ErrFull, keys.ErrKey, or a file system error.
+// fails with pack.ErrCorrupt if b does not match id or if the content of a bulk pack does not match its leaves,
+// or with ErrFull, keys.ErrKey, or a file system error.
 func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	late := len(b) > landedBytesMax && len(b) <= pack.MaxBytes && !s.opt.Keys.Encrypting() // verify while writing
 	if !late {
@@ -211,7 +213,11 @@ func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 		}
 		return nil
 	}
-	if err := s.room(int64(len(b))); err != nil {
+	err := s.room(int64(len(b)))
+	if err == nil && pack.IsBulk(b) {
+		err = storepack.VerifyBulk(b)
+	}
+	if err != nil {
 		return fmt.Errorf("put pack %s: %w", id, err)
 	}
 	encrypter, err := s.opt.Keys.Encrypter(context.Background(), group)
@@ -340,6 +346,19 @@ func (s *Store) drop(id pack.ID) {
 	if e.location.no != 0 {
 		s.landing.free(e.location, e.size)
 	}
+}
+
+// Link gives the file of a pack a second name, path, which must be in the same file system. The content is durable, the name is not.
+// The store never modifies the file. Link fails if the pack is encrypted or has no file of its own.
+func (s *Store) Link(id pack.ID, path string) error {
+	defer s.take(id)()
+	s.mu.Lock()
+	e, ok := s.have[id]
+	s.mu.Unlock()
+	if !ok || e.damaged || e.encrypted || e.location.no != 0 {
+		return fmt.Errorf("%w as a plain file: %s", ErrNotFound, id)
+	}
+	return s.opt.FS.Link(s.file(id, false), path)
 }
 
 // Delete removes the pack. A missing pack is not an error. The deletion is not durable on return: after power loss the

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/pack/packtest"
 )
@@ -367,5 +368,16 @@ func TestReadFindsDamage(t *testing.T) {
 	}
 	if _, err := s.Read(b, p.ID); !errors.Is(err, ErrDamaged) || s.Has(p.ID) {
 		t.Errorf("got %v, want ErrDamaged and a pack that is fetched again", err)
+	}
+}
+
+// A bulk pack whose content differs from its leaves is refused, although its ID and its checksums are right.
+func TestBulkPackIsVerified(t *testing.T) {
+	s := open(t, vfs.NewMem(), Options{})
+	b := pack.AppendHeader(nil, pack.Bulk)
+	b = append(pack.BeginBulkFrame(b, pack.BulkVolume{}, 0, &[pack.SlotBlocks]leaf.Leaf{1}), bytes.Repeat([]byte{1}, pack.SlotBytes)...)
+	pack.EndFrame(b, pack.HeaderBytes, pack.BulkRaw)
+	if err := s.Put(ident.GroupID{}, pack.Sum(b), b); !errors.Is(err, pack.ErrCorrupt) || s.Has(pack.Sum(b)) {
+		t.Errorf("Put: %v, stored: %v", err, s.Has(pack.Sum(b)))
 	}
 }

@@ -35,7 +35,7 @@ func (n *node) seal() {
 // compact runs a compaction round now, possibly alongside the node's own compactor.
 func (n *node) compact() {
 	n.tb.Helper()
-	if err := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy).Round(context.Background()); err != nil {
+	if err := gc.NewCompactor(n.store, n.groups, n.deleter).Round(context.Background()); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -188,7 +188,7 @@ func TestCompactUnderReaders(t *testing.T) {
 	// Compact every closed pack, even if it is not mostly dead.
 	for range 8 {
 		for no := range n.store.Index.Packs.All() {
-			c := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy)
+			c := gc.NewCompactor(n.store, n.groups, n.deleter)
 			if !n.store.PackStore.Closed(no) {
 				continue
 			}
@@ -268,7 +268,7 @@ func TestCompactDamaged(t *testing.T) {
 	if _, err := f.WriteAt([]byte("spoiled"), 100<<10); err != nil {
 		t.Fatal(err)
 	}
-	c := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy)
+	c := gc.NewCompactor(n.store, n.groups, n.deleter)
 	o, err := n.store.Owners()
 	if err := errors.Join(err, c.CompactPack(context.Background(), o, 1), n.deleter.DeleteDead()); err != nil && !errors.Is(err, storepack.ErrDamaged) {
 		t.Fatal(err)

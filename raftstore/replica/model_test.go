@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs"
@@ -36,6 +37,7 @@ type source struct {
 	end      ident.Seq
 	points   []*sourcePoint
 	packs    *wirePacks
+	large    bool // all writes are tagged as LargeData
 }
 
 type sourceVolume struct {
@@ -168,6 +170,9 @@ func (s *source) seal() *sourcePoint {
 	changes := make([]codec.VolumeChange, len(s.volumes))
 	for i, v := range s.volumes {
 		v.begin()
+		for k := 0; s.large && k < len(v.changed); k++ {
+			v.changed[k].Tag = classify.MakeTag(classify.LargeData, classify.Unknown, true)
+		}
 		changes[i] = codec.VolumeChange{Volume: v.id, Size: int64(len(v.content)), Extents: v.changed, Old: memoryView(v.old),
 			New: memoryView(v.content), State: s.states[v.id]}
 	}

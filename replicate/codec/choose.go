@@ -72,6 +72,7 @@ func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 		for next < end && next-at < int64(j.reach) && next < to {
 			next += blockSize
 		}
+		next = j.bulk.windowEnd(at, next, next < end && next < to)
 		if err := j.turn(ctx, next-at); err != nil {
 			return err
 		}
@@ -99,6 +100,7 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	}
 	w.blocks = j.blocks
 	j.markDeduplicated(i, w)
+	j.markBulk(i, w)
 	from := 0
 	for from < len(w.blocks) {
 		to := from + 1
@@ -121,7 +123,7 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 // allocate provides w with a buffer for n bytes of new content. If the previous window consisted only of data blocks, it
 // uses the memory of the results stream directly, which saves a copy.
 func (j *job) allocate(w *window, n int) {
-	if !j.mixed {
+	if !j.mixed && !j.bulk.on {
 		w.new = j.results.nextBuffer(n)
 	}
 	if w.inStream = w.new != nil; !w.inStream {
@@ -171,7 +173,7 @@ func (j *job) look(c *VolumeChange, w *window, meta bool) error {
 // sameChunk reports whether block to can continue the chunk that starts at block from.
 func (j *job) sameChunk(from, to int) bool {
 	a, b := &j.blocks[from], &j.blocks[to]
-	return a.unchanged == b.unchanged && a.class == b.class && a.deduplicated == b.deduplicated
+	return a.unchanged == b.unchanged && a.class == b.class && a.deduplicated == b.deduplicated && a.bulk == b.bulk
 }
 
 // tally adds blocks, the first of which is at off, to the volume's state and counts.
@@ -214,6 +216,10 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	}
 	if err := j.closeZeroes(i, pass); err != nil {
 		return 0, err
+	}
+	if first.bulk {
+		j.writeBulk(i, w, from, to)
+		return to, nil
 	}
 	if first.deduplicated {
 		j.deduplicate(i, w, from, to)
@@ -307,9 +313,9 @@ func (j *job) bounds(i int, w *window, from, to int) (a, b int) {
 	return a, min(b, int(j.changes[i].Size-w.off))
 }
 
-// dataUpTo returns the first block at or after k that is unchanged or zero.
+// dataUpTo returns the first block at or after k that is unchanged, zero or sent in a bulk pack.
 func (j *job) dataUpTo(k int) int {
-	for k < len(j.blocks) && !j.blocks[k].unchanged && !j.blocks[k].zero() {
+	for k < len(j.blocks) && !j.blocks[k].unchanged && !j.blocks[k].zero() && !j.blocks[k].bulk {
 		k++
 	}
 	return k

@@ -32,6 +32,7 @@ type Encoder struct {
 	pending     stateUpdate // updates from the last encoded epoch, applied by Accept
 
 	frameType  uint8 // the frame type to write
+	bulk       bool  // see AllowBulk
 	pieceSize  int64
 	pace       Pace
 	burstBytes int64   // see SetPace
@@ -51,7 +52,7 @@ func NewEncoder(opt Options) *Encoder {
 
 // Encode encodes one epoch. changes must list every volume of the group once; volumes without extents serve only as
 // sources of copies. Encode passes the packs to put in order, on the calling goroutine, after decoding and verifying
-// each. put takes ownership of the pack. If Encode fails, the packs already passed to put are useless.
+// each wire pack. put takes ownership of the pack. If Encode fails, the packs already passed to put are useless.
 //
 // The epoch's updates to the Encoder take effect with Accept. Calling Encode again without Accept discards them.
 func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(pack.Pack) error) (Summary, error) {
@@ -136,6 +137,9 @@ func (e *Encoder) Record(r engine.Recorder) { e.opt.Recorder = r }
 // prepare sizes the index for the volumes and adds the next part of their old content to it.
 func (e *Encoder) prepare(ctx context.Context, changes []VolumeChange) error {
 	e.makeIndex(changes)
+	if e.bulk { // processor time is short, and most of the old content came with the same burst
+		return nil
+	}
 	return e.Warm(ctx, changes, e.opt.WarmBytes)
 }
 

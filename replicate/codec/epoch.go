@@ -128,7 +128,7 @@ func (c *collector) take(j *job) error {
 	c.enc.pending.add(&j.update)
 	c.enc.decisions.keep(j.priced)
 	for i, p := range j.packs {
-		if !p.ID.IsZero() || len(c.small.Bytes) >= packMin {
+		if !p.ID.IsZero() && !pack.IsBulk(p.Bytes) || len(c.small.Bytes) >= packMin { // only wire packs have an order
 			if err := c.putSmall(); err != nil {
 				return err
 			}

@@ -21,6 +21,7 @@ type block struct {
 	class        classify.Class
 	unchanged    bool
 	deduplicated bool // the provider already stores the block, so no literal is sent
+	bulk         bool // the block is sent in a bulk pack
 	first, last  int  // changed bytes lie in [first, last), within the block
 	changed      int
 	rest         bool // only zeroes follow last, as at the end of a file

@@ -36,6 +36,7 @@ type workspace struct {
 	blocks   []block
 	frame    frameWriter
 	open     []byte // the pack that is being filled; empty: none
+	bulk     bulkState
 	results  results
 	matcher  *matcher
 	unpacker *unpacker
@@ -109,6 +110,8 @@ func (j *job) begin() {
 		j.frame.number(v)
 	}
 	j.open = j.open[:0] // a failed epoch may have left data behind
+	j.bulk.open, j.bulk.frames = j.bulk.open[:0], 0
+	j.bulk.repeats.reset()
 	j.results.reset()
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
@@ -193,9 +196,11 @@ func (j *job) run(ctx context.Context) error {
 	j.begin()
 	defer j.release()
 	for _, s := range stretches {
+		j.startBulk(s)
 		if err := j.volume(ctx, s); err != nil {
 			return fmt.Errorf("encoding volume %s: %w", j.changes[s.change].Volume, err)
 		}
+		j.closeBulk()
 	}
 	j.update.logged = j.fs.logged
 	for i, n := range j.notices {

@@ -139,7 +139,7 @@ func (r *frameReader) readShort(t *tight.Reader, volumes, table []ident.VolumeID
 
 // closeShort finishes the epoch as a short pack if the open frame is the whole epoch and fits in one.
 func (j *job) closeShort() (done bool, err error) {
-	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || len(j.pieces) > 1 || j.dedup.bytes > 0 {
+	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || len(j.packs) > 0 || len(j.pieces) > 1 || j.dedup.bytes > 0 {
 		return false, nil
 	}
 	b, size, ok := j.frame.appendShort(pack.AppendShort(j.open, j.enc.frameType), j.verify.volumes)

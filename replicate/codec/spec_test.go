@@ -25,6 +25,7 @@ func TestSpecification(t *testing.T) {
 		"pack.Version": pack.Version, "pack.ShortHeadBytes": pack.ShortHeadBytes, "tight.BytesMax": tight.BytesMax, "pack.Wire": int64(pack.Wire), "pack.Store": int64(pack.Store),
 		"pack.AlgSHA256": pack.AlgSHA256, "codec.FrameType": FrameType, "codec.MaxColumnBytes": MaxColumnBytes,
 		"codec.MaxSegmentBytes": MaxSegmentBytes, "codec.MaxSegmentZero": MaxSegmentZero, "codec.MaxVolumes": MaxVolumes, "codec.MaxRepeat": MaxRepeat, "codec.MaxInnerBytes": MaxInnerBytes, "codec.MaxInnerRatio": MaxInnerRatio,
+		"pack.Bulk": int64(pack.Bulk), "pack.BulkFramesMax": pack.BulkFramesMax,
 		"codec.MaxOffset": MaxOffset, "deflate.MaxSteps": deflate.MaxSteps, "deflate.MaxMargin": deflate.MaxMargin,
 	} {
 		row := regexp.MustCompile("(?m)^\\| `" + regexp.QuoteMeta(name) + "` \\| (\\d+) \\|$").FindStringSubmatch(spec)

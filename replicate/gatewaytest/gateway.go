@@ -13,13 +13,14 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // dir is the group's directory in the in-memory file system.
 const dir = "/group"
 
-// Gateway is a simulated gateway. Only Die is safe for concurrent use.
+// Gateway is a simulated gateway. It sends every large write in bulk packs, as if it were part of a burst. Only Die is safe for concurrent use.
 type Gateway struct {
 	t        testing.TB
 	provider replicate.Provider
@@ -71,7 +72,8 @@ func (g *Gateway) start() {
 	}
 	content, _ := g.provider.(replicate.Content)
 	g.ship = replicate.NewShipper(replicate.Options{Group: g.group, GroupName: "g", Provider: provider, Content: content,
-		Gateway: g.id, GatewayName: "gw", Logger: slog.New(slog.DiscardHandler), CheckEvery: 50 * time.Millisecond})
+		Gateway: g.id, GatewayName: "gw", Logger: slog.New(slog.DiscardHandler), CheckEvery: 50 * time.Millisecond,
+		Codec: codec.Options{AlwaysBulk: true}})
 	go func(s *replicate.Shipper, done chan error) { done <- s.Run(ctx) }(g.ship, g.done)
 }
 

@@ -2,5 +2,5 @@
 // file of at most MaxBytes, made of frames that can be read individually. docs/format-pack.md specifies the format.
 //
 // Wire packs carry an epoch's encoded changes from gateway to provider. Store packs contain the provider's own frames.
-// This package does not interpret the content of a frame.
+// Bulk packs carry new large data from the gateway in the frames of a store pack. This package does not parse the content of a frame.
 package pack

@@ -20,12 +20,13 @@ const (
 
 var magic = [8]byte{'W', 'E', 'I', 'R', 'P', 'A', 'C', 'K'}
 
-// Kind distinguishes wire packs from store packs.
+// Kind says what the frames of a pack are.
 type Kind uint8
 
 const (
 	Wire  Kind = 1 // encoded changes of one epoch, from gateway to provider
 	Store Kind = 2 // the provider's own frames of volume content
+	Bulk  Kind = 3 // whole slots of one epoch, from gateway to provider, which stores them as they are
 )
 
 func (k Kind) String() string {
@@ -34,6 +35,8 @@ func (k Kind) String() string {
 		return "wire"
 	case Store:
 		return "store"
+	case Bulk:
+		return "bulk"
 	}
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
@@ -76,7 +79,7 @@ func readHeader(b []byte) (Kind, error) {
 		return 0, fmt.Errorf("%w: %d, this build reads %d", ErrVersion, b[8], Version)
 	}
 	kind := Kind(b[9])
-	if kind != Wire && kind != Store {
+	if kind < Wire || kind > Bulk {
 		return 0, fmt.Errorf("%w: unknown kind %d", ErrVersion, b[9])
 	}
 	return kind, nil

@@ -63,8 +63,12 @@ func Read(t testing.TB, dir string, limit int64) Files {
 
 var serialParts = regexp.MustCompile(`\b[0-9a-f][0-9a-f-]{7,}|\b[0-9a-f]{2}\b|[0-9]+`)
 
+// linkedPack matches the name of a store pack that a gateway has built, which serialParts would not tell from the others.
+var linkedPack = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{8}-[0-9a-f]{16}\.pack$`)
+
 // KindOf returns the path of a file without the parts that differ from run to run. The result can be part of a subtest's name.
 func KindOf(path string) string {
+	path = linkedPack.ReplaceAllString(path, "linked.pack")
 	return strings.ReplaceAll(serialParts.ReplaceAllString(path, "N"), "/", ":")
 }
 

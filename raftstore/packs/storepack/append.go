@@ -81,10 +81,11 @@ func (a *active) sync() error {
 	return a.err
 }
 
-// Batch is a set of appended frames that still have to be made durable and added to the index.
+// Batch is a set of appended or linked frames that still have to be made durable and added to the index.
 type Batch struct {
-	s *Store
-	a *active
+	s  *Store
+	no uint32
+	a  *active // nil for a linked pack
 
 	// Loose means that the frames were built with fast compression, and that recompressing them would save
 	// significant space.
@@ -92,10 +93,13 @@ type Batch struct {
 }
 
 // Pack is the number of the pack that has the batch.
-func (t Batch) Pack() uint32 { return t.a.no }
+func (t Batch) Pack() uint32 { return t.no }
 
 // Sync makes the batch and its pack's directory entry durable. If it fails, nothing may refer to the batch's frames.
 func (t Batch) Sync() error {
+	if t.a == nil {
+		return full(durable.SyncDir(t.s.opt.FS, t.s.dir))
+	}
 	err := t.a.sync()
 	if err != nil {
 		t.s.abandon(t.a)
@@ -107,8 +111,11 @@ func (t Batch) Sync() error {
 // pack cannot be deleted until then.
 func (t Batch) Release() {
 	t.s.mu.Lock()
-	t.s.packs[t.a.no].pending--
+	t.s.packs[t.no].pending--
 	t.s.mu.Unlock()
+	if t.a == nil {
+		return
+	}
 	if err := t.a.release(); err != nil {
 		t.s.opt.Logger.Error("store packs: close", "pack", t.a.no, "err", err)
 	}
@@ -128,7 +135,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	if err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
-	batch := Batch{s: s, a: a, Loose: b.saved > len(b.out)/16}
+	batch := Batch{s: s, no: a.no, a: a, Loose: b.saved > len(b.out)/16}
 	if _, err := a.f.WriteAt(b.out, at); err != nil {
 		s.abandon(a)
 		batch.Release()
@@ -199,14 +206,15 @@ func (s *Store) reserve(n int) (*active, int64, error) {
 func (s *Store) beginLocked() error {
 	no := s.next
 	s.next++
-	f, err := s.opt.FS.OpenReadWrite(s.path(no), durable.Category)
+	path := s.pathOf(no, Owner{})
+	f, err := s.opt.FS.OpenReadWrite(path, durable.Category)
 	if err != nil {
 		return fmt.Errorf("create store pack %d: %w", no, err)
 	}
 	s.packs[no] = &info{bytes: pack.HeaderBytes}
 	if _, err := f.WriteAt(pack.AppendHeader(nil, pack.Store), 0); err != nil {
 		delete(s.packs, no)
-		return errors.Join(fmt.Errorf("begin store pack %d: %w", no, err), f.Close(), durable.Remove(s.opt.FS, s.path(no)))
+		return errors.Join(fmt.Errorf("begin store pack %d: %w", no, err), f.Close(), durable.Remove(s.opt.FS, path))
 	}
 	s.active = newActive(no, f, func() error { return durable.SyncDir(s.opt.FS, s.dir) })
 	return nil
@@ -228,7 +236,7 @@ func (s *Store) abandon(a *active) {
 // commit.
 const syncsAtOnce = 16
 
-// SyncAll makes all batches durable, with one fdatasync for each pack.
+// SyncAll makes all batches durable, with one fdatasync for each pack that was written, and one for all linked packs.
 func SyncAll(batches []Batch) error {
 	var all errgroup.Group
 	all.SetLimit(syncsAtOnce)

@@ -8,4 +8,7 @@
 //
 // Store packs are local to the node and are identified by number. The active pack grows up to pack.MaxBytes and is
 // never written again after that. Points of many groups share a pack and an fdatasync.
+//
+// A linked pack is a bulk pack that a gateway has built, added with a hard link. It is never written. The name of its file gives the
+// volume and the point of its frames.
 package storepack

@@ -9,12 +9,13 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/target/errkind"
 )
 
 // Constants of the frame format. See docs/format-store.md.
 const (
-	SlotBlocks     = 16                          // blocks per slot
+	SlotBlocks     = pack.SlotBlocks             // blocks per slot
 	SlotBytes      = SlotBlocks * leaf.BlockSize // 64 KiB of a volume, aligned
 	FrameBlocksMax = 16                          // maximum data blocks per frame
 	FrameSlotsMax  = 4096                        // maximum slots per frame
@@ -26,11 +27,11 @@ const (
 
 // Types of frames.
 const (
-	TypeRaw       = 1 // uncompressed blocks
-	TypeZstd      = 2 // blocks compressed together
-	TypePoint     = 3 // record of a point whose blocks are all durable; index.Point
-	TypeEncrypted = 4 // one of the others, encrypted by package keys
-	TypeLoose     = 7 // blocks compressed together with the fast codec; never in an object
+	TypeRaw       = pack.BulkRaw  // uncompressed blocks
+	TypeZstd      = pack.BulkZstd // blocks compressed together
+	TypePoint     = 3             // record of a point whose blocks are all durable; index.Point
+	TypeEncrypted = 4             // one of the others, encrypted by package keys
+	TypeLoose     = pack.BulkS2   // blocks compressed together with the fast codec; never in an object
 )
 
 // ErrFrame means that a frame is damaged. For a newer format the decoder returns errkind.Version instead.

@@ -35,7 +35,8 @@ func (s *Store) read(ref Ref) (*Frame, error) {
 }
 
 // ReadRaw returns the type and payload of the frame at ref, after verifying its checksum and decrypting it if
-// necessary. The caller owns the payload. The errors are those of Read.
+// necessary. The caller owns the payload. The errors are those of Read. Like Read, and unlike Scan and Survey, it does not set
+// the volume and the point in the frame of a linked pack.
 func (s *Store) ReadRaw(ref Ref) (uint8, []byte, error) { return s.readRaw(nil, ref) }
 
 // readRaw is ReadRaw, into buf if that is large enough.
@@ -116,6 +117,7 @@ func (s *Store) Scan(no uint32, f func(ref Ref, typ uint8, payload []byte) error
 		if err != nil {
 			return s.locked(ref, err)
 		}
+		i.owner.stamp(payload)
 		if err := f(ref, typ, payload); err != nil {
 			return err
 		}

@@ -27,6 +27,7 @@ func (s *Store) Records(no uint32, f func(payload []byte) error) error {
 // find the next one. A frame with an impossible length is passed with a Ref of length 0, and nothing after it can be
 // found.
 func (s *Store) Survey(no uint32, f func(ref Ref, typ uint8, payload []byte) error, damaged func(ref Ref, err error)) error {
+	owner := s.ownerOf(no)
 	err := s.walk(no, func(ref Ref, _ uint8) error {
 		typ, payload, err := s.ReadRaw(ref)
 		if errors.Is(err, ErrDamaged) {
@@ -36,6 +37,7 @@ func (s *Store) Survey(no uint32, f func(ref Ref, typ uint8, payload []byte) err
 		if err != nil {
 			return err
 		}
+		owner.stamp(payload)
 		return f(ref, typ, payload)
 	})
 	var end *endError

@@ -6,8 +6,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 
@@ -86,6 +84,7 @@ type info struct {
 	bytes    int64 // size so far
 	pending  int   // appends whose index entries are not written yet
 	finished bool
+	owner    Owner
 }
 
 // Open opens the store in dir, which it creates durably if absent. Packs of earlier runs are never appended to.
@@ -105,7 +104,7 @@ func Open(dir string, opt Options) (*Store, error) {
 		return nil, fmt.Errorf("store packs: %w", err)
 	}
 	for _, name := range names {
-		no, err := parseName(name)
+		no, owner, err := parseName(name)
 		if err != nil {
 			opt.Logger.Warn("store packs: ignoring a file that is not a pack", "file", opt.FS.PathJoin(dir, name))
 			continue
@@ -114,7 +113,7 @@ func Open(dir string, opt Options) (*Store, error) {
 		if err != nil {
 			return nil, fmt.Errorf("store packs: %w", err)
 		}
-		s.packs[no] = &info{bytes: stat.Size(), finished: true}
+		s.packs[no] = &info{bytes: stat.Size(), finished: true, owner: owner}
 		s.next = max(s.next, no+1)
 	}
 	return s, nil
@@ -134,19 +133,28 @@ func (s *Store) SyncFound() error {
 	return durable.SyncDir(s.opt.FS, s.dir)
 }
 
-// FileName returns the name of the file that has pack no.
-func FileName(no uint32) string { return fmt.Sprintf("%08x%s", no, suffix) }
+// FileName returns the name of the file that has pack no, unless that is a linked pack.
+func FileName(no uint32) string { return fileName(no, Owner{}) }
 
-func parseName(name string) (uint32, error) {
-	digits, ok := strings.CutSuffix(name, suffix)
-	no, err := strconv.ParseUint(digits, 16, 32)
-	if !ok || err != nil || len(digits) != 8 || no == 0 {
-		return 0, fmt.Errorf("%q is not the name of a store pack", name)
+func fileName(no uint32, o Owner) string {
+	if o == (Owner{}) {
+		return fmt.Sprintf("%08x%s", no, suffix)
 	}
-	return uint32(no), nil
+	return fmt.Sprintf("%08x-%08x-%016x%s", no, o.Volume, o.Point, suffix)
 }
 
-func (s *Store) path(no uint32) string { return s.opt.FS.PathJoin(s.dir, FileName(no)) }
+func parseName(name string) (no uint32, o Owner, err error) {
+	_, _ = fmt.Sscanf(name, "%x-%x-%x", &no, &o.Volume, &o.Point) // the comparison detects all errors
+	if no == 0 || fileName(no, o) != name {
+		return 0, Owner{}, fmt.Errorf("%q is not the name of a store pack", name)
+	}
+	return no, o, nil
+}
+
+// path returns the path of an existing pack. The caller must not hold s.mu.
+func (s *Store) path(no uint32) string { return s.pathOf(no, s.ownerOf(no)) }
+
+func (s *Store) pathOf(no uint32, o Owner) string { return s.opt.FS.PathJoin(s.dir, fileName(no, o)) }
 
 // Skip prevents new packs from getting numbers up to no, which the index may still refer to.
 func (s *Store) Skip(no uint32) {
@@ -211,7 +219,7 @@ func (s *Store) Delete(no uint32) (bool, error) {
 	s.files.drop(no)
 	s.cache.drop(no)
 	s.passing.forget(no)
-	err := s.opt.FS.Remove(s.path(no))
+	err := s.opt.FS.Remove(s.pathOf(no, i.owner))
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt may not have been durable
 		err = durable.SyncDir(s.opt.FS, s.dir)
 	}

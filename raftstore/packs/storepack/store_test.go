@@ -301,7 +301,7 @@ func TestAppendWaitsForNoSync(t *testing.T) {
 func TestNames(t *testing.T) {
 	for name, want := range map[string]uint32{"00000001.pack": 1, "ffffffff.pack": 1<<32 - 1, "00000000.pack": 0, "1.pack": 0,
 		"00000001": 0, "0000000g.pack": 0} {
-		no, err := parseName(name)
+		no, _, err := parseName(name)
 		if no != want || (err == nil) != (want != 0) {
 			t.Errorf("%s: %d, %v", name, no, err)
 		}

@@ -46,6 +46,7 @@ type assembly struct {
 	pool       *workerPool // nil in the small lane
 	fast       bool        // frames get light compression
 	outOfSpace bool        // the previous attempt failed because the disk was full
+	linked     bool        // a bulk pack was linked into the store
 	encrypter  *keys.Encrypter
 	batches    []*batch // not stored yet; the last one is being filled
 	appended   []storepack.Batch

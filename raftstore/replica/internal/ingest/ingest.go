@@ -134,11 +134,20 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 	}
 	a.fast = wire >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || wire >= lagWireBytes && g.Lagging()
 	a.outOfSpace = g.OutOfSpace()
-	read := func(i int) ([]byte, error) {
-		if i >= len(e.Commit.Packs) {
-			return nil, io.EOF
+	left := e.Commit.Packs
+	read := func(int) ([]byte, error) { // the decoder gets the wire packs; the bulk packs between them are stored here
+		for len(left) > 0 {
+			id := left[0].ID
+			left = left[1:]
+			b, err := in.wirePack(ctx, buf, p.Group, id)
+			if err != nil || !pack.IsBulk(b) {
+				return b, err
+			}
+			if err := a.addBulk(id, b); err != nil {
+				return nil, err
+			}
 		}
-		return in.wirePack(ctx, buf, p.Group, e.Commit.Packs[i].ID)
+		return nil, io.EOF
 	}
 	err = in.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit, Parallel: a.pool})
 	if err == nil {

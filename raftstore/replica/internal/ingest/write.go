@@ -57,17 +57,8 @@ func (a *assembly) writeVolume(v *newVolume) error {
 // writeSlot adds the blocks of one slot whose content has really changed to a batch.
 func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 	w := pendingSlot{volume: v.number, slot: slot}
-	at, err := a.reader.Lookup(v.number, slot, a.e.Number, &w.now)
-	if err != nil {
+	if err := a.lookUp(&w); err != nil {
 		return err
-	}
-	w.older = w.now
-	if at == a.e.Number {
-		own := w.now
-		w.own = &own
-		if _, err := a.reader.Lookup(v.number, slot, a.e.Number-1, &w.older); err != nil {
-			return err
-		}
 	}
 	var changed [index.SlotBlocks]storepack.Block
 	n, referred := 0, false
@@ -92,6 +83,17 @@ func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 		return nil
 	}
 	return a.add(&w, changed[:n])
+}
+
+// lookUp fills in the entries of w's slot: at the previous point, and as far as this point has flushed it.
+func (a *assembly) lookUp(w *pendingSlot) error {
+	at, err := a.reader.Lookup(w.volume, w.slot, a.e.Number, &w.now)
+	if w.older = w.now; err != nil || at != a.e.Number {
+		return err
+	}
+	w.own = new(w.now)
+	_, err = a.reader.Lookup(w.volume, w.slot, a.e.Number-1, &w.older)
+	return err
 }
 
 // add adds a slot to the current batch, and stores the batches once there are enough to occupy the worker pool.
@@ -202,6 +204,11 @@ func (a *assembly) verify() error {
 func (a *assembly) commit(t *turn) (*store.Point, error) {
 	if err := a.storePoison(); err != nil {
 		return nil, errors.Join(err, a.abort())
+	}
+	if a.linked { // the point's record must be in a pack with a higher number than its content
+		if err := a.s.PackStore.FinishPack(); err != nil {
+			return nil, errors.Join(err, a.abort())
+		}
 	}
 	p := &index.Point{Point: a.point, Number: a.e.Number, Commit: a.e.Commit.Encode()}
 	if a.base != nil {

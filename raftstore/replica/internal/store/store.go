@@ -117,14 +117,14 @@ func (s *Store) WhileOpen(f func() error) error {
 // checkStore refuses an empty index if there are store packs from which it could be rebuilt.
 func (s *Store) checkStore(groups int, usage map[uint32]index.Usage) error {
 	count, bytes := s.PackStore.Usage()
-	if groups > 0 || len(usage) > 0 || count <= lostIndexPacks {
+	if groups > 0 || len(usage) > 0 || count-s.PackStore.Linked() <= lostIndexPacks {
 		return nil
 	}
 	return s.indexDamage(fmt.Errorf("it is empty, although there are %d store packs of %d bytes", count, bytes))
 }
 
 // lostIndexPacks is the number of packs that may exist next to an empty index. The first, unfinished points of a new node can
-// leave that many.
+// leave that many. Linked packs do not count, because a point links many of them at once.
 const lostIndexPacks = 16
 
 // CheckAgainstPacks returns an error if the index, which contains the given number of groups, does not match the store packs.
