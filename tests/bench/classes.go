@@ -81,6 +81,7 @@ func measureClasses(ctx context.Context, o options) (table string, err error) {
 	for round := range o.rounds + 1 {
 		for i, u := range classUses {
 			f := firstSync{options: o, flags: u.flags}
+			f.idle = 0 // only the rate and the bytes sent are reported
 			if f.binary = binary(i); round == o.rounds {
 				f.flags = append([]string{"--limit", "100Mbit"}, u.flags...)
 			}

@@ -24,7 +24,8 @@
 //	extents     the memory of ten million dirty extents on a volume of 1 TiB
 //	groups      the resources that 200 idle groups use, and their effect on a busy group
 //	memory      peak memory of gateway and node under load, at their minimum settings
-//	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy
+//	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy;
+//	            -cell ratios runs only the rows that its table of ratios needs
 //	classes     the same with and without each use of the class of a write
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //	classifier  the wire and night workloads, packaged with the built-in model and with every fixed rule

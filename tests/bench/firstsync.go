@@ -20,11 +20,12 @@ import (
 // transfer is the measured cost of copying an image to the standby site.
 type transfer struct {
 	took   time.Duration
-	sent   int64    // bytes
-	stored int64    // bytes written to files
-	cpu    []string // CPU seconds of each process
-	memory []string // peak MiB of each process
-	stolen float64  // steal time as a fraction of all CPUs, including setup and verification
+	sent   int64           // bytes
+	stored int64           // bytes written to files
+	device int64           // bytes that reached the block device
+	cpu    []time.Duration // of each process, until it is idle
+	memory []string        // peak MiB of each process
+	stolen float64         // steal time as a fraction of all CPUs, including setup and verification
 }
 
 // carrier is one method of copying an image. Its run function gets an empty directory.
@@ -36,15 +37,15 @@ type carrier struct {
 
 func carriers(o options) []carrier {
 	return []carrier{
-		{"Weir, all cores", 0, firstSync{o, nil, false}.run},
+		{byWeir, 0, firstSync{o, nil, false}.run},
 		{"Weir, one core", 1, firstSync{o, nil, false}.run},
-		{"Weir, adopted", 0, firstSync{o, nil, true}.run},
+		{byAdoption, 0, firstSync{o, nil, true}.run},
 		{"`dd` to the same disk", 0, diskAlone},
 		{"`zstd -1 -T0`", 0, zstdAt("-1")},
-		{"`zstd -3 -T0`", 0, zstdAt("-3")},
+		{byZstd, 0, zstdAt("-3")},
 		{"`zstd -3`, one core", 1, zstdAt("-3")},
-		{"1 Gbit/s: Weir", 0, firstSync{o, []string{"--limit", "1000Mbit"}, false}.run},
-		{"1 Gbit/s: `nbdcopy` to nbdkit", 0, plainCopy},
+		{byWeirAtGbit, 0, firstSync{o, []string{"--limit", "1000Mbit"}, false}.run},
+		{byNbdcopyGbit, 0, plainCopy},
 		{"100 Mbit/s: Weir", 0, firstSync{o, []string{"--limit", "100Mbit"}, false}.run},
 	}
 }
@@ -57,28 +58,38 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -image-mib %d first-sync`, %s\n\n", o.imageMiB, machine())
-	row(&b, []string{"content", "by", "MB/s", "MB sent", "MB to disk", "processor s, gateway + node", "MiB at most", "stolen"})
-	b.WriteString("|---|---|---:|---:|---:|---:|---:|---:|\n")
+	row(&b, []string{"content", "by", "MB/s", "MB sent", "MB to files", "MB at the device", "processor s, gateway + node", "MiB at most", "stolen"})
+	b.WriteString("|---|---|---:|---:|---:|---:|---:|---:|---:|\n")
+	measured := map[syncCell]transfer{}
 	for _, kind := range imageKinds {
 		for _, c := range carriers(o) {
-			if !strings.Contains(kind.name+" "+c.name, o.cells) {
+			cell := syncCell{kind.name, c.name}
+			if !cell.selected(o.cells) {
 				continue
 			}
 			image, err := kind.in(ctx, o, dir)
 			if err != nil {
 				return "", err
 			}
+			if _, err := harness.Run(ctx, "cksum", image); err != nil { // every carrier finds the image in the page cache
+				return "", err
+			}
 			t, err := c.measure(ctx, filepath.Join(dir, "run"), image)
 			if err != nil {
 				return "", fmt.Errorf("%s, %s: %w", kind.name, c.name, err)
 			}
+			measured[cell] = t
+			var cpu []string
+			for _, used := range t.cpu {
+				cpu = append(cpu, fmt.Sprintf("%.1f", used.Seconds()))
+			}
 			cells := []string{kind.name, c.name, fmt.Sprintf("%.0f", float64(o.imageMiB<<20)/1e6/t.took.Seconds()),
-				megabytes(t.sent), megabytes(t.stored), strings.Join(t.cpu, " + "), strings.Join(t.memory, " + "), fmt.Sprintf("%.0f %%", 100*t.stolen)}
+				megabytes(t.sent), megabytes(t.stored), megabytes(t.device), strings.Join(cpu, " + "), strings.Join(t.memory, " + "), fmt.Sprintf("%.0f %%", 100*t.stolen)}
 			row(&b, cells)
 			fmt.Println(strings.Join(cells, " | "))
 		}
 	}
-	return b.String(), nil
+	return b.String() + ratioTable(measured, o.imageMiB<<20), nil
 }
 
 // megabytes formats n bytes as MB, or returns "" if n is 0.
@@ -146,11 +157,26 @@ func (f firstSync) run(ctx context.Context, dir, image string) (t transfer, err 
 		return t, err
 	}
 	defer func() { err = errors.Join(err, gateway.Kill()) }()
-	if t.took, err = f.send(ctx, gateway, image, disk); err != nil {
+	prepare, send := f.commands(gateway, image, disk)
+	if err := runAll(ctx, prepare); err != nil {
 		return t, err
 	}
+	before, err := deviceWritten(dir)
+	if err != nil {
+		return t, err
+	}
+	began := time.Now()
+	if err := runAll(ctx, send); err != nil {
+		return t, err
+	}
+	t.took = time.Since(began)
+	if err := awaitIdle(ctx, f.idle, gateway.PID(), node.PID()); err != nil {
+		return t, err
+	}
+	after, deviceErr := deviceWritten(dir)
+	t.device = after - before
 	status, err := gateway.Client.Status(ctx)
-	if err := errors.Join(err, t.note(gateway.PID()), t.note(node.PID())); err != nil {
+	if err := errors.Join(err, deviceErr, t.note(gateway.PID()), t.note(node.PID())); err != nil {
 		return t, err
 	}
 	t.sent = int64(status.Groups[0].Wire.SentBytes)
@@ -158,28 +184,29 @@ func (f firstSync) run(ctx context.Context, dir, image string) (t transfer, err 
 	return t, err
 }
 
-// send returns the time from the first write, or from the adoption, until the standby disk is complete.
-func (f firstSync) send(ctx context.Context, gateway *harness.Daemon, image, disk string) (time.Duration, error) {
+// commands returns the commands that prepare the transfer, and those from the first write, or from the adoption, until the standby
+// disk is complete.
+func (f firstSync) commands(gateway *harness.Daemon, image, disk string) (before, timed [][]string) {
 	weir := func(args ...string) []string {
 		return append(append([]string{f.binary}, args...), "--data", gateway.Data)
 	}
 	follow, wait := weir("disk", "add", "v", "raw", disk), weir("wait", "v", "--timeout", "1h")
-	before := [][]string{weir("volume", "create", "v", fmt.Sprint(f.imageMiB<<20)), wait, follow, wait}
-	timed := [][]string{{"nbdcopy", "--connections=1", "--flush", image, uriOf(gateway)}, wait}
+	before = [][]string{weir("volume", "create", "v", fmt.Sprint(f.imageMiB<<20)), wait, follow, wait}
+	timed = [][]string{{"nbdcopy", "--connections=1", "--flush", image, uriOf(gateway)}, wait}
 	if own := disk + ".source"; f.adopt {
 		before = [][]string{{"cp", image, own}, {"sync", own}, weir("wait", "first")}
 		timed = [][]string{weir("volume", "create", "v", "--adopt", own), follow, wait}
 	}
-	var began time.Time
-	for _, commands := range [][][]string{before, timed} {
-		began = time.Now()
-		for _, c := range commands {
-			if _, err := harness.Run(ctx, c...); err != nil {
-				return 0, err
-			}
+	return before, timed
+}
+
+func runAll(ctx context.Context, commands [][]string) error {
+	for _, c := range commands {
+		if _, err := harness.Run(ctx, c...); err != nil {
+			return err
 		}
 	}
-	return time.Since(began), nil
+	return nil
 }
 
 // note adds a process's CPU time, peak memory and written bytes to t.
@@ -187,7 +214,7 @@ func (t *transfer) note(pid int) error {
 	cpu, err := (&process{pid: pid}).cpu()
 	kib, peakErr := procNumber(pid, "status", "VmHWM:")
 	written, ioErr := procNumber(pid, "io", "\nwrite_bytes:")
-	t.cpu, t.memory = append(t.cpu, fmt.Sprintf("%.1f", cpu.Seconds())), append(t.memory, fmt.Sprint(kib>>10))
+	t.cpu, t.memory = append(t.cpu, cpu), append(t.memory, fmt.Sprint(kib>>10))
 	t.stored += written
 	return errors.Join(err, peakErr, ioErr)
 }
@@ -216,16 +243,13 @@ func zstdAt(level string) func(context.Context, string, string) (transfer, error
 		if err := cmd.Run(); err != nil {
 			return t, err
 		}
-		t.took, t.cpu = time.Since(began), []string{fmt.Sprintf("%.1f", (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())}
+		t.took, t.cpu = time.Since(began), []time.Duration{cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
 		return t, nil
 	}
 }
 
 // diskAlone is a baseline that writes the image once with direct I/O.
 func diskAlone(ctx context.Context, dir, image string) (t transfer, err error) {
-	if _, err := harness.Run(ctx, "cksum", image); err != nil { // load the image into the page cache
-		return t, err
-	}
 	var st unix.Stat_t
 	copied, began := filepath.Join(dir, "copy.raw"), time.Now()
 	if _, err := harness.Run(ctx, "dd", "if="+image, "of="+copied, "bs=4M", "oflag=direct", "conv=fsync,sparse"); err != nil {

@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/weirstor/weir/tests/harness"
 )
@@ -25,8 +26,9 @@ type options struct {
 
 	logBytes int64 // bytes of log that the job "start" writes
 
-	imageMiB int64  // image size for the job "first-sync"
-	images   string // directory that keeps the images between runs
+	imageMiB int64         // image size for the job "first-sync"
+	images   string        // directory that keeps the images between runs
+	idle     time.Duration // how long the daemons must be idle after a first sync
 }
 
 func main() {
@@ -38,6 +40,7 @@ func main() {
 	flag.Int64Var(&o.logBytes, "log-bytes", 4<<30, "bytes of log that a group is opened with")
 	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync")
 	flag.StringVar(&o.images, "images", "", "folder that keeps those images for the next run")
+	flag.DurationVar(&o.idle, "idle", 35*time.Second, "how long the daemons must be idle before first-sync reads their costs")
 	flag.StringVar(&o.writes, "writes", "stable", "when job sustained has writes answered: stable or cached")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The carriers that the ratios compare.
+const (
+	byWeir        = "Weir, all cores"
+	byAdoption    = "Weir, adopted"
+	byZstd        = "`zstd -3 -T0`"
+	byWeirAtGbit  = "1 Gbit/s: Weir"
+	byNbdcopyGbit = "1 Gbit/s: `nbdcopy` to nbdkit"
+)
+
+// syncRatio is a figure of a first sync, relative to a reference of the same run.
+type syncRatio struct {
+	name, content string
+	by, reference string // carriers; no reference: the size of the image
+	of            func(transfer) float64
+}
+
+var syncRatios = []syncRatio{
+	{"programs: rate ÷ `zstd -3 -T0`", "programs", byWeir, byZstd, transfer.rate},
+	{"programs: processor time ÷ `zstd -3`", "programs", byWeir, byZstd, transfer.processor},
+	{"programs at 1 Gbit/s: rate ÷ `nbdcopy` to nbdkit", "programs", byWeirAtGbit, byNbdcopyGbit, transfer.rate},
+	{"random data at 1 Gbit/s: rate ÷ `nbdcopy` to nbdkit", "random", byWeirAtGbit, byNbdcopyGbit, transfer.rate},
+	{"random data: bytes written to the device per byte", "random", byWeir, "", transfer.atDevice},
+	{"random data, adopted: bytes written to the device per byte", "random", byAdoption, "", transfer.atDevice},
+}
+
+func (t transfer) rate() float64     { return 1 / t.took.Seconds() }
+func (t transfer) atDevice() float64 { return float64(t.device) }
+
+func (t transfer) processor() (seconds float64) {
+	for _, cpu := range t.cpu {
+		seconds += cpu.Seconds()
+	}
+	return seconds
+}
+
+// syncCell identifies a row of the first sync's table.
+type syncCell struct{ content, by string }
+
+// selected reports whether the flag -cell selects the row. The value "ratios" selects the rows that the ratios need.
+func (c syncCell) selected(cells string) bool {
+	if cells != "ratios" {
+		return strings.Contains(c.content+" "+c.by, cells)
+	}
+	return slices.ContainsFunc(syncRatios, func(r syncRatio) bool { return r.content == c.content && (r.by == c.by || r.reference == c.by) })
+}
+
+// ratioTable returns a table of the ratios whose rows were measured.
+func ratioTable(measured map[syncCell]transfer, imageBytes int64) string {
+	var b strings.Builder
+	for _, r := range syncRatios {
+		t, ok := measured[syncCell{r.content, r.by}]
+		reference, known := measured[syncCell{r.content, r.reference}]
+		if r.reference == "" {
+			reference, known = transfer{device: imageBytes}, true
+		}
+		if ok && known && r.of(t) > 0 {
+			row(&b, []string{r.name, fmt.Sprintf("%.2f", r.of(t)/r.of(reference))})
+		}
+	}
+	if b.Len() == 0 {
+		return ""
+	}
+	return "\n| measure | ratio |\n|---|---:|\n" + b.String()
+}
