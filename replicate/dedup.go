@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,6 +27,8 @@ const (
 	queryRadius      = 256      // blocks on each side of a hit that the follow-up query includes
 	sampleDivisor    = 8        // the first query samples one block in this many
 	missesMax        = 5        // after this many epochs without hits, only one in 2^missesMax makes queries
+	probeStep        = 1 << 20  // a probe reads probeBytes out of every probeStep bytes
+	probeBytes       = 128 << 10
 
 	queryTimeout = 20 * time.Second // after this, the rest of the epoch is sent without deduplication
 )
@@ -65,11 +68,11 @@ func (b *dedupPolicy) record(l *epochDedup) {
 }
 
 // startDedup returns the deduplication state for an epoch with n written bytes, or nil if the epoch makes no queries.
-func (s *Shipper) startDedup(term uint64, n int64) *epochDedup {
+func (s *Shipper) startDedup(term uint64, n int64, probe bool) *epochDedup {
 	if !s.dedup.shouldQuery(n) {
 		return nil
 	}
-	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: DedupChallenge{Cluster: s.cluster()}, stages: s.stages}
+	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: DedupChallenge{Cluster: s.cluster()}, stages: s.stages, probe: probe}
 }
 
 // epochDedup is the deduplication state of one epoch. The epoch's pieces use it concurrently.
@@ -78,6 +81,7 @@ type epochDedup struct {
 	group  ident.GroupID
 	term   uint64
 	stages *stages.Meter
+	probe  bool // the link is fast, so a range is hashed in full only if a probe of it has a hit
 
 	mu             sync.Mutex // guards the fields below while the epoch is encoded
 	loan           DedupChallenge
@@ -105,23 +109,55 @@ type volumeDedup struct {
 // Stored implements codec.Stored. It queries a sample of the blocks first, and then the neighbours of each hit. If a
 // query fails, the remaining blocks count as not stored.
 func (b volumeDedup) Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error) {
+	if b.probe {
+		if hit, err := b.probeHits(ctx, off, end); !hit {
+			return nil, cmp.Or(err, ctx.Err())
+		}
+	}
 	stored := make(map[int64]pack.Location)
 	for _, open := b.terms(); open && off < end && ctx.Err() == nil; _, open = b.terms() {
 		blocks, leaves, err := b.next(off, end)
 		if err != nil || len(blocks) == 0 {
 			return stored, err
 		}
-		var hooks []int
-		for i, l := range leaves {
-			if l != 0 && l%sampleDivisor == 0 {
-				hooks = append(hooks, i)
-			}
-		}
 		found := func(i int, at pack.Location) { stored[blocks[i]] = at }
-		b.find(ctx, leaves, nearHits(b.find(ctx, leaves, hooks, found), leaves), found)
+		b.find(ctx, leaves, nearHits(b.find(ctx, leaves, hooksOf(leaves), found), leaves), found)
 		off = (blocks[len(blocks)-1] + 1) * leaf.BlockSize
 	}
 	return stored, ctx.Err()
+}
+
+// hooksOf returns the indexes of the leaves that the first query asks for.
+func hooksOf(leaves []leaf.Leaf) (hooks []int) {
+	for i, l := range leaves {
+		if l != 0 && l%sampleDivisor == 0 {
+			hooks = append(hooks, i)
+		}
+	}
+	return hooks
+}
+
+// probeHits reports whether the provider stores a block in a few short parts of [off, end). It spares new data a second pass of
+// reading and hashing, and may miss duplicates that are shorter than probeStep.
+func (b volumeDedup) probeHits(ctx context.Context, off, end int64) (bool, error) {
+	var leaves []leaf.Leaf
+	for _, open := b.terms(); open && off < end && len(leaves) < queryBlocks-probeBytes/leaf.BlockSize; off += probeStep {
+		written := b.change.Within(off, end)
+		if len(written) == 0 {
+			break
+		}
+		if x := written[0]; x.Zero { // a discard can be very long
+			off = x.Off + x.Len - probeStep
+			continue
+		}
+		off = max(off, written[0].Off)
+		_, part, err := b.next(off, min(end, off+probeBytes))
+		if err != nil {
+			return false, err
+		}
+		leaves = append(leaves, part...)
+	}
+	return len(b.find(ctx, leaves, hooksOf(leaves), func(int, pack.Location) {})) > 0, nil
 }
 
 // hashBlocks is the number of blocks read at a time, few enough to stay in the CPU cache.

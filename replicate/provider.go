@@ -20,6 +20,7 @@ type Provider interface {
 	OpenSession(ctx context.Context, r SessionRequest) (Session, error)
 
 	// PutPack returns when a quorum of the group's replicas has the pack on stable storage. It does not retain p.Bytes.
+	// If p is Pooled, the caller must not use p.Bytes afterwards.
 	PutPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Pack) error
 
 	// HasPack reports whether a quorum of the group's replicas has the pack on stable storage already.
@@ -166,7 +167,12 @@ func knownBytes(u ident.UUID) []byte {
 }
 
 func (r *Remote) PutPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Pack) error {
-	_, err := rpc.PutPack(ctx, r.client, &rpc.PutPackRequest{Group: group, Term: term, ID: p.ID, Data: p.Bytes})
+	q := &rpc.PutPackRequest{Group: group, Term: term, ID: p.ID, Data: p.Bytes}
+	if p.Pooled {
+		q.OwnPooled()
+		defer q.Release()
+	}
+	_, err := rpc.PutPack(ctx, r.client, q)
 	return err
 }
 

@@ -134,7 +134,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	p.encoder.SetPace(h.effort.pace, h.effort.burstBytes)
 	p.encoder.WriteUpTo(s.format)
 	p.encoder.AllowBulk(h.effort.bulk)
-	p.dedup = s.startDedup(term, dataBytes(volumes))
+	p.dedup = s.startDedup(term, dataBytes(volumes), h.effort.bulk)
 	ctx, cancel := context.WithCancel(ctx)
 	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, p.dedup, s.share), cancel: cancel, done: make(chan struct{})}
 	volumes = s.withFallbacks(k.out.ctx, volumes, previous)

@@ -180,7 +180,7 @@ func (j *job) writeSlot(w *window, a int) (n int, compressed bool) {
 	}
 	before := len(k.open)
 	if before == 0 {
-		k.open = pack.AppendHeader(slices.Grow(k.open, pack.MaxBytes), pack.Bulk)
+		k.open = pack.AppendHeader(*pack.Buffers.Get(0), pack.Bulk)
 	}
 	var leaves [pack.SlotBlocks]leaf.Leaf
 	for i := range leaves {
@@ -212,8 +212,13 @@ func appendSlot(b, content []byte, zstd bool) ([]byte, uint8) {
 // closeBulk adds the open bulk pack, if there is one, to the packs of the piece.
 func (j *job) closeBulk() {
 	k := &j.bulk
-	if len(k.open) > 0 {
-		j.packs = append(j.packs, pack.Pack{Ref: refOf(k.open), Bytes: bytes.Clone(k.open)})
+	if len(k.open) == 0 {
+		return
 	}
-	k.open, k.frames = k.open[:0], 0
+	p := pack.Pack{Ref: refOf(k.open), Bytes: k.open, Pooled: len(k.open) >= pack.PooledMin}
+	if !p.Pooled {
+		p.Bytes = bytes.Clone(k.open)
+		pack.Buffers.Put(&k.open)
+	}
+	j.packs, k.open, k.frames = append(j.packs, p), nil, 0
 }

@@ -110,7 +110,7 @@ func (j *job) begin() {
 		j.frame.number(v)
 	}
 	j.open = j.open[:0] // a failed epoch may have left data behind
-	j.bulk.open, j.bulk.frames = j.bulk.open[:0], 0
+	j.bulk.open, j.bulk.frames = nil, 0
 	j.bulk.repeats.reset()
 	j.results.reset()
 	j.matcher.start(e.index, j)

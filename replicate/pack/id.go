@@ -83,7 +83,8 @@ type Ref struct {
 // Pack is a finished pack in memory. Bytes must not be changed.
 type Pack struct {
 	Ref
-	Bytes []byte
+	Bytes  []byte
+	Pooled bool // Bytes is from Buffers; the last user may give it back
 
 	Lent []DedupRange // ranges that the provider is known to store already, in order
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"io"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
@@ -23,7 +24,33 @@ type PutPackRequest struct {
 	Term      uint64
 	ID        pack.ID
 	Forwarded bool   // sent by another node: store the pack locally and do not forward it
-	Data      []byte // the whole pack; a server may keep it
+	Data      []byte // the whole pack; a server may keep it until it calls Release
+
+	pooled mem.Buffer // counts the users of Data if that is from pack.Buffers; otherwise nil
+}
+
+// OwnPooled declares that Data is from pack.Buffers. It goes back there after the last Release, once gRPC has sent it too.
+func (r *PutPackRequest) OwnPooled() { r.pooled = mem.NewBuffer(new(r.Data), pack.Buffers) }
+
+// Hold keeps Data valid until one more call to Release.
+func (r *PutPackRequest) Hold() {
+	if r.pooled != nil {
+		r.pooled.Ref()
+	}
+}
+
+// Release ends one use of Data. Without it, the memory is left to the garbage collector.
+func (r *PutPackRequest) Release() {
+	if r.pooled != nil {
+		r.pooled.Free()
+	}
+}
+
+// Forward returns the request that passes r's pack to another node. It shares r's Data.
+func (r *PutPackRequest) Forward() *PutPackRequest {
+	q := *r
+	q.Forwarded = true
+	return &q
 }
 
 // PackData is a whole pack.
@@ -47,19 +74,31 @@ func (r *PutPackRequest) marshalBulk() mem.BufferSlice {
 	if r.Forwarded {
 		head[57] = 1
 	}
+	if r.Hold(); r.pooled != nil { // gRPC releases it
+		return mem.BufferSlice{mem.SliceBuffer(head), r.pooled}
+	}
 	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(r.Data)}
 }
 
 func (r *PutPackRequest) unmarshalBulk(s mem.BufferSlice) error {
-	b := s.Materialize()
-	if len(b) < putHeadBytes || len(b) > putHeadBytes+pack.MaxBytes {
-		return fmt.Errorf("%w: pack message of %d bytes", ErrBadRequest, len(b))
+	n := s.Len() - putHeadBytes
+	if n < 0 || n > pack.MaxBytes {
+		return fmt.Errorf("%w: pack message of %d bytes", ErrBadRequest, s.Len())
 	}
+	if n < pack.PooledMin {
+		r.Data = make([]byte, n)
+	} else {
+		r.Data = *pack.Buffers.Get(n)
+		r.OwnPooled()
+	}
+	b, from := make([]byte, putHeadBytes), s.Reader()
+	defer from.Close()
+	_, _ = io.ReadFull(from, b) // s is in memory and long enough
+	_, _ = io.ReadFull(from, r.Data)
 	copy(r.Group.UUID[:], b)
 	r.Term = binary.LittleEndian.Uint64(b[16:])
 	copy(r.ID[:], b[24:])
 	r.Forwarded = b[57] == 1
-	r.Data = b[putHeadBytes:]
 	return nil
 }
 

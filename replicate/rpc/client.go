@@ -248,15 +248,20 @@ func DialNode(addr string, conf *tls.Config, traffic *Traffic) (*grpc.ClientConn
 	)
 }
 
-// explained wraps transport credentials so that a failed handshake names the web proxy that the connection went through.
+// explained wraps transport credentials so that a failed handshake names the web proxy that the connection went through,
+// and so that the TLS records of one write are sent together.
 type explained struct {
 	credentials.TransportCredentials
 	addr string
 }
 
 func (e explained) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := e.TransportCredentials.ClientHandshake(ctx, host, raw)
-	return conn, info, dial.Explain(e.addr, err)
+	below := &dial.Joiner{Conn: raw}
+	conn, info, err := e.TransportCredentials.ClientHandshake(ctx, host, below)
+	if err != nil {
+		return nil, nil, dial.Explain(e.addr, err)
+	}
+	return below.Above(conn), info, nil
 }
 
 func (e explained) Clone() credentials.TransportCredentials {

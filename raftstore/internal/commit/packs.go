@@ -92,6 +92,7 @@ func (s *PackService) ReplicasFor(ctx context.Context, group ident.GroupID, term
 
 // PutPack implements rpc.BulkServer.
 func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.PutPackReply, error) {
+	defer r.Release()
 	if r.Forwarded {
 		if err := port.RequireNode(ctx); err != nil {
 			return nil, err
@@ -147,8 +148,10 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 	results := make(chan sendResult, len(p))
 	for _, to := range p {
 		s.wg.Add(1)
+		r.Hold() // the transfer may outlive the call
 		go func() {
 			defer s.wg.Done()
+			defer r.Release()
 			freed, disk, err := s.send(ctx, to, r)
 			if err == nil {
 				s.acks.add(r.ID, meta.Ack{Node: to.ID, Freed: freed})
@@ -217,9 +220,8 @@ func (s *PackService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequ
 	defer cancel()
 	var trailer metadata.MD
 	_, err = port.Call(ctx, s.peers, to.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PutPackReply, error) {
-		q := &rpc.PutPackRequest{Group: r.Group, Term: r.Term, ID: r.ID, Forwarded: true, Data: r.Data}
 		out := new(rpc.PutPackReply)
-		return out, cc.Invoke(ctx, methodPutPack, q, out, grpc.Trailer(&trailer))
+		return out, cc.Invoke(ctx, methodPutPack, r.Forward(), out, grpc.Trailer(&trailer))
 	})
 	if err != nil {
 		return 0, 0, err
