@@ -36,7 +36,7 @@ type pacer struct {
 // session equal those already sent.
 type effort struct {
 	pace       codec.Pace
-	bulk       bool  // the epoch is part of a burst on a fast link, so it may use bulk packs
+	bulk       bool  // the epoch may use bulk packs: packaging is the bottleneck, or this is a burst on a fast link
 	bytes      int64 // size of the epoch
 	burstBytes int64 // bytes of the same burst before and after the epoch
 }
@@ -52,6 +52,7 @@ func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 	case slow:
 		e.pace = codec.PaceCPUBound
 	}
+	e.bulk = e.bulk || e.pace == codec.PaceCPUBound
 	if p.burst += bytes; backlog < p.least {
 		p.burst = 0
 	}

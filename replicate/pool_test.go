@@ -240,3 +240,28 @@ func TestPacer(t *testing.T) {
 		t.Errorf("a dear epoch on a link of 10 MB/s leads to pace %d", p.pace)
 	}
 }
+
+// Only a burst on a link that has proved to be fast uses bulk packs.
+func TestPacerChoosesBulk(t *testing.T) {
+	const large = 4 * burstMin
+	for _, c := range []struct {
+		name    string
+		link    time.Duration // that the previous epoch took; 0: there was none
+		backlog int64
+		want    bool
+	}{
+		{"unknown link", 0, large, false},
+		{"100 Mbit/s", 5 * time.Second, large, false},
+		{"1 Gbit/s", 500 * time.Millisecond, large, true},
+		{"faster than packaging", time.Millisecond, large, true},
+		{"no burst", time.Millisecond, 0, false},
+	} {
+		p := pacer{least: burstMin}
+		if c.link > 0 {
+			p.committed(effort{bytes: large}, large, stages.Times{stages.Packaging: 200 * time.Millisecond, stages.Link: c.link})
+		}
+		if got := p.choose(large, c.backlog, false).bulk; got != c.want {
+			t.Errorf("%s: bulk is %v", c.name, got)
+		}
+	}
+}
