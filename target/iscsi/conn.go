@@ -74,6 +74,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 		done: make(chan struct{})}
 	c.rd = wire.NewReader(&c.tap, loginBuffer)
 	c.out.init(nc)
+	c.out.beforeReply = s.opt.BeforeReply
 	c.budget.limit, c.window.share = &s.share, &s.share
 	c.send = responder{&c.out, &c.window, &c.neg}
 	c.lastSeen.Store(s.clock.Load())

@@ -26,6 +26,9 @@ type Options struct {
 	// the login. Its text is only logged, because RFC 7143 has no field for it.
 	Attach func(Attempt) (Attachment, error)
 
+	// BeforeReply, if set, is called after a reply is complete and before it is sent. It may block, to hold replies back.
+	BeforeReply func()
+
 	// Reservations stores persistent reservations across restarts. If it is nil, APTPL is refused.
 	Reservations scsi.Store
 

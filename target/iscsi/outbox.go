@@ -33,7 +33,8 @@ type mark struct {
 // outbox queues PDUs and writes them to the socket. Any goroutine may add PDUs. The goroutine that finds no write in
 // progress writes all of them.
 type outbox struct {
-	nc net.Conn
+	nc          net.Conn
+	beforeReply func() // may be nil
 
 	mu                       sync.Mutex
 	drained                  *sync.Cond
@@ -154,6 +155,9 @@ func (o *outbox) fail(err error) {
 }
 
 func (o *outbox) send(p *sendBatch) error {
+	if o.beforeReply != nil {
+		o.beforeReply()
+	}
 	if len(p.marks) == 0 {
 		_, err := o.nc.Write(p.slab)
 		return err

@@ -248,6 +248,7 @@ func (c *conn) send(b []byte) {
 	}
 	c.out.sending.Lock()
 	defer c.out.sending.Unlock()
+	c.opt.BeforeReply()
 	if _, err := c.tr.Write(b); err != nil {
 		c.fail(err)
 	}
@@ -273,6 +274,7 @@ func (c *conn) post(v *buffer) {
 		o.bufs = append(o.bufs, v.b)
 	}
 	if !c.dead.Load() {
+		c.opt.BeforeReply()
 		if err := c.tr.WriteAll(o.bufs); err != nil {
 			c.fail(err)
 		}

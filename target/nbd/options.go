@@ -64,6 +64,9 @@ type Options struct {
 	// within HandshakeTimeout. An error refuses the client, as with Authorize.
 	Attach func(context.Context, Attempt) (Attachment, error)
 
+	// BeforeReply, if set, is called after a reply is complete and before it is sent. It may block, to hold replies back.
+	BeforeReply func()
+
 	HandshakeTimeout time.Duration // for the whole handshake, TLS included; default 30 s
 	StallTimeout     time.Duration // limit for a half-sent request, unread replies or an unresponsive host; default 45 s
 	IdleTimeout      time.Duration // without any request; default: no limit
@@ -86,6 +89,9 @@ const minConnBytes = MaxPayload + 2<<20
 func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.BeforeReply == nil {
+		o.BeforeReply = func() {}
 	}
 	if o.TLS == nil {
 		o.TLSMode = TLSOff
