@@ -57,6 +57,7 @@ type Backend struct {
 	Reverter       Reverter
 	Protections    Protections
 	VMs            VMProtector
+	Pair           Pair
 }
 
 // check returns an error if a field is not set, so that the omission is found at the start and not by a request.

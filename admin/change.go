@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"net/http"
+	"sync"
 
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/once"
 )
 
@@ -30,7 +32,10 @@ func (d *dispatcher) change(w http.ResponseWriter, r *route, req *request) error
 		return err
 	}
 	before := d.routes.state(ctx, r.Path, req.Path)
-	note := d.audit.begin(ctx, r.ID, req, before)
+	begin := sync.OnceValue(func() func(int, error, any) { return d.audit.begin(ctx, r.ID, req, before) })
+	if r.Spec != calls.ForcePair.Spec { // until that call has been served, writes to the audit log may wait for the lost partner
+		begin()
+	}
 	err := ifMatch(req, before, r.State != nil)
 	if err == nil {
 		err = d.serveOnce(w, r, req)
@@ -39,7 +44,7 @@ func (d *dispatcher) change(w http.ResponseWriter, r *route, req *request) error
 	if after == nil {
 		after = req.result
 	}
-	note(req.status, errors.Join(err, req.failed), after)
+	begin()(req.status, errors.Join(err, req.failed), after)
 	return err
 }
 

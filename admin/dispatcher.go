@@ -26,11 +26,16 @@ type dispatcher struct {
 	status *statusCache
 	once   *once.Store // responses by idempotency key
 	turns  keyedMutex  // by resource
+
+	secondary error // see Options.Secondary
 }
 
 func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error {
 	if err := allowed(req, r.Spec, r.Role); err != nil {
 		return err
+	}
+	if d.secondary != nil && !secondaryAnswers(r.Spec) {
+		return d.secondary
 	}
 	req.Body = bodyOf(req.http)
 	if r.Changes() {

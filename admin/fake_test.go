@@ -59,6 +59,7 @@ type allTopics interface {
 	Reverter
 	Protections
 	VMProtector
+	Pair
 }
 
 // backendOf returns a Backend in which f serves every topic.
@@ -70,7 +71,7 @@ func backendOf(f allTopics) Backend {
 		Explainer: f, Differ: f, Places: f, TopFiler: f, Worker: f, Disks: f, DiskRepairer: f,
 		Machines: f, Scrubber: f, IndexRebuilder: f, Clones: f, Pins: f, Cluster: f, Membership: f, Rights: f.Rights(),
 		Plans: f, Runs: f, PlanCutovers: f,
-		Mover: f, Migrations: f, Failbacks: f, Failovers: f, Reverter: f, Protections: f, VMs: f,
+		Mover: f, Migrations: f, Failbacks: f, Failovers: f, Reverter: f, Protections: f, VMs: f, Pair: f,
 	}
 }
 

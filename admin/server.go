@@ -41,6 +41,8 @@ type Options struct {
 	Hosts []string
 	// Endpoint goes into the commands that enroll servers.
 	Endpoint Endpoint
+	// Secondary is set on the secondary of a pair. It is the response to all calls that only the primary answers.
+	Secondary error
 }
 
 // Server owns the listeners and the components that the package comment lists. It holds none of the system's state.
@@ -99,13 +101,13 @@ func New(opt Options) (*Server, error) {
 func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error) {
 	b, board := opt.Backend, jobService{s.jobs, s.status}
 	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
-		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines), vmRoutes(b.VMs), planRoutes(b),
+		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines), vmRoutes(b.VMs), planRoutes(b), pairRoutes(b.Pair, s.jobs),
 		scheduleRoutes(b.Schedules), packagingRoutes(b), cloneRoutes(b.Clones), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),
 		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.Journal, s.status}.routes(), s.audit.routes())
 	if err != nil {
 		return nil, err
 	}
-	s.dispatcher = &dispatcher{routes: routes, audit: s.audit, jobs: s.jobs, status: s.status, once: once.New(time.Now)}
+	s.dispatcher = &dispatcher{routes: routes, audit: s.audit, jobs: s.jobs, status: s.status, once: once.New(time.Now), secondary: opt.Secondary}
 	s.guard = &guard{gate: opt.Gate, sso: opt.SSO != nil, loopback: opt.Loopback, proxies: opt.Proxies,
 		hosts: append([]string{"localhost"}, opt.Hosts...), conns: &s.conns, health: b.Overview.Health}
 	logins, err := login.New(opt.Gate, opt.SSO, s.audit.recordLogin)
@@ -133,7 +135,7 @@ func (s *Server) Serve(l net.Listener) {
 	s.serving.Add(1)
 	go func() {
 		defer s.serving.Done()
-		if err := s.http.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
+		if err := s.http.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 			s.log.Error("admin listener ended", "address", l.Addr().String(), "error", err)
 		}
 	}()

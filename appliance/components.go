@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/plans"
 	"github.com/weirstor/weir/appliance/internal/ops/restore"
 	"github.com/weirstor/weir/appliance/internal/ops/revert"
+	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/appliance/internal/scrub"
@@ -58,6 +59,7 @@ func (s *System) API() admin.Backend {
 		Failovers:   s.failovers,
 		Reverter:    s.reverts,
 		Protections: s.protections, VMs: s.vms,
+		Pair: s.pair,
 
 		Plans: s.plans, Runs: s.plans, PlanCutovers: s.planMover,
 	}
@@ -105,7 +107,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 
 	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health)
-	s.overview.Plans = s.plans.Summaries
+	s.pair = pairing.NewService(l.supervisor)
+	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
 	s.verifier = verify.New(c, groups, s.alerting)
 	s.scrubber = scrub.New(p, c, groups, s.clones, s.alerting)
 	return s

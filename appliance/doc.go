@@ -24,10 +24,14 @@
 //	plans       after the frontends, so that a run is interrupted before its machines lose their clones
 //	run files   written when the frontends are open, and removed before they close
 //
+// Run starts the role gateway under the supervisor of package pair. The secondary of a pair opens only the admin port. When the role in
+// the pair changes, Run closes the System and starts another one.
+//
 // # Data directory
 //
 //	DATA/lock                     locked while the process runs
 //	DATA/run/                     addresses and token; see admin/runfile
+//	DATA/pair/                    this machine's state in a pair; see docs/format-pair.md
 //	DATA/admin/                   users, API tokens, jobs and audit log; see docs/format-admin.md
 //	DATA/gateway.json             the gateway's identity, per-volume settings, and the record of group main
 //	DATA/group-records/NAME.json  the record of any other group: its settings and pending decisions

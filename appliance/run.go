@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
@@ -20,21 +19,25 @@ type Ready struct {
 	Addresses   api.Addresses
 	Setup       string // URL, with its one-time token, at which the first user is created; empty if users exist
 	Fingerprint string // SHA-256 of the certificate of the admin port, hexadecimal; empty without TLS
+	Secondary   bool   // the gateway is the secondary of a pair, and serves no hosts
 }
 
 // Ready returns the addresses and credentials of a started system.
 func (s *System) Ready() Ready {
-	return Ready{Addresses: s.Addresses(), Setup: s.adminPort.Setup, Fingerprint: s.adminPort.Fingerprint()}
+	return Ready{Addresses: s.Addresses(), Setup: s.adminPort.Setup, Fingerprint: s.adminPort.Fingerprint(), Secondary: s.proc.Secondary != nil}
 }
 
 // Run starts a role, and calls ready when its frontends are open. It shuts the role down when ctx ends, or when an essential
 // component fails, whose error it then returns. To rebuild its index, the role is restarted in the same process. With socket
-// activation Run returns instead, and the service manager restarts the process.
+// activation Run returns instead, and the service manager restarts the process. A gateway in a pair calls ready again whenever
+// its role changes.
 func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, ready func(Ready)) error {
-	activated := os.Getenv("LISTEN_FDS") != ""
 	same := newRestartState()
 	same.ownsProcess = true
 	defer watchdog(log)()
+	if role == api.RoleGateway {
+		return runGateway(ctx, cfg, log, same, ready)
+	}
 	for {
 		s, err := startWith(ctx, role, cfg, log, same)
 		if err != nil {
@@ -50,7 +53,7 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 		case failed = <-s.proc.Failures():
 			log.Warn("shutting down", "reason", failed)
 		}
-		restart := errors.Is(failed, daemon.ErrRestart) && ctx.Err() == nil && !activated
+		restart := errors.Is(failed, daemon.ErrRestart) && ctx.Err() == nil && !isSocketActivated
 		if !restart {
 			s.notify(systemd.Stopping)
 		}

@@ -31,6 +31,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/plans"
 	"github.com/weirstor/weir/appliance/internal/ops/restore"
 	"github.com/weirstor/weir/appliance/internal/ops/revert"
+	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/appliance/internal/scrub"
@@ -38,6 +39,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/verify"
 	"github.com/weirstor/weir/appliance/internal/vms"
 	"github.com/weirstor/weir/appliance/internal/volumes"
+	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate"
@@ -84,6 +86,7 @@ type System struct {
 	plans           *plans.Service
 	planMover       *migration.PlanMover
 	reverts         *revert.Handler
+	pair            *pairing.Service
 }
 
 // backgroundWorkers is the number of goroutines that pack, compress and scrub alongside the frontends. They are locked to
@@ -103,6 +106,10 @@ type restartState struct {
 	storage  Storage
 
 	ownsProcess bool // nothing else runs in this process
+
+	// Set only by Run for the role gateway, which also locks the data directory:
+	supervisor *pair.Supervisor
+	turn       *pair.Turn
 }
 
 func newRestartState() restartState {
@@ -116,10 +123,8 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err := check(role, &cfg); err != nil {
 		return nil, err
 	}
-	if l.storage.InPair {
-		if err := joinObstacles(PairConfigObstacles(role, cfg)); err != nil {
-			return nil, err
-		}
+	if err := checkPairStart(role, cfg, l); err != nil {
+		return nil, err
 	}
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), runtime.NumCPU()+backgroundWorkers+replicate.Workers()))
 	clock, err := wallclock.FromEnvironment(log)
@@ -132,6 +137,12 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	}
 	p.Files = durable.On(l.storage.FS)
 	p.SetInPair(l.storage.InPair)
+	if l.supervisor != nil {
+		p.Ballot, p.BeforeReply, p.ServiceAddress = l.supervisor.Ballot, l.supervisor.AwaitLease, l.turn.Address
+		if !l.turn.Primary {
+			p.Secondary = secondaryRefusal(l.turn.Address)
+		}
+	}
 	warnAboutSettings(p)
 	if l.ownsProcess {
 		p.Memory.LimitRuntime()
@@ -139,19 +150,37 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	}
 
 	s := newSystem(p, l)
-	if err := s.start(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), explainStart(cfg, err)), s.Close())
+	if err := s.startAs(ctx, l); err != nil {
+		return nil, errors.Join(startError(role, cfg, err), s.Close())
 	}
 	return s, nil
 }
 
-// start starts the components in the order that the package comment gives.
-func (s *System) start(ctx context.Context) error {
-	lock, err := daemon.LockDataDir(s.proc.Config.Data)
-	if err != nil {
+func startError(role api.Role, cfg config.Config, err error) error {
+	return fmt.Errorf("start of the %s: %w", role.Words(), explainStart(cfg, err))
+}
+
+// startAs starts the components that the role and the turn require.
+func (s *System) startAs(ctx context.Context, l restartState) error {
+	switch {
+	case l.supervisor == nil:
+		lock, err := daemon.LockDataDir(s.proc.Config.Data)
+		if err != nil {
+			return err
+		}
+		s.proc.Closers.Add("data directory", lock.Close)
+		return s.start(ctx)
+	case !l.turn.Primary:
+		return s.startSecondary()
+	}
+	if err := s.start(ctx); err != nil {
 		return err
 	}
-	s.proc.Closers.Add("data directory", lock.Close)
+	return l.supervisor.Started(l.turn, pairedGateway{s})
+}
+
+// start starts the components in the order that the package comment gives.
+func (s *System) start(ctx context.Context) error {
 	if err := s.proc.TakeSockets(); err != nil {
 		return err
 	}

@@ -13,11 +13,11 @@ type Notice struct {
 
 // consequences lists, for a rule, the rules that its cause also makes fire.
 var consequences = map[string][]string{
-	FaultMajority:     {FaultNodeDown, RuleDiskFailed, RuleLag, RuleLogBudget},
+	FaultMajority:     {FaultNodeDown, RuleDiskFailed, RuleLag, RuleLogBudget, RuleWitness},
 	FaultNodeDown:     {RuleDiskFailed},
 	FaultNodeFull:     {RuleCapacity, FaultNodeLacks, RuleLag, RuleLogBudget},
 	RuleCertificate:   {RuleProviders, RuleLag, RuleLogBudget},
-	RuleProviders:     {RuleLag, RuleLogBudget, RuleSchedule},
+	RuleProviders:     {RuleLag, RuleLogBudget, RuleSchedule, RuleWitness},
 	RuleGatewaySilent: {RuleLag},
 	RuleMachine:       {RuleLag},
 	RuleQuota:         {RuleLockedQuota, RuleLag, RuleLogBudget},

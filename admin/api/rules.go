@@ -23,6 +23,10 @@ const (
 	RulePlanNotReady       = "plan_not_ready"
 	RuleDrillFailed        = "drill_failed"
 	RuleDrillOverdue       = "drill_overdue"
+	RuleNotPaired          = "not_paired"
+	RuleWitness            = "witness_unreachable"
+	RulePairDiffers        = "pair_differs"
+	RulePairSettings       = "pair_settings"
 	RuleHealth             = "health"
 )
 
@@ -53,6 +57,10 @@ var runbooks = map[string]string{
 	RulePlanNotReady:       "runbooks/plan-alerts.md#a-plan-is-not-ready",
 	RuleDrillFailed:        "runbooks/plan-alerts.md#a-drill-has-failed",
 	RuleDrillOverdue:       "runbooks/plan-alerts.md#a-drill-is-overdue",
+	RuleNotPaired:          "runbooks/pair.md#the-gateways-are-not-in-sync",
+	RuleWitness:            "runbooks/pair.md#the-witness-is-unreachable",
+	RulePairDiffers:        "runbooks/pair.md#the-copies-differ",
+	RulePairSettings:       "runbooks/pair.md#the-settings-differ",
 	RuleHealth:             "runbooks/README.md#by-symptom",
 }
 

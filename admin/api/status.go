@@ -59,6 +59,7 @@ type Status struct {
 	Store     *Store    `json:"store,omitempty" doc:"of this process's provider node"`
 
 	Plans []PlanSummary `json:"plans,omitempty" doc:"at a provider: the recovery plans"`
+	Pair  *Pair         `json:"pair,omitempty" doc:"at a gateway that belongs to a pair"`
 }
 
 // Addresses are the addresses that a process listens on, with the actual ports. It is also the content of DATA/run/addresses.json.

@@ -25,6 +25,9 @@ type Options struct {
 	Sessions *Sessions        // required
 	Logger   *slog.Logger     // required
 	Now      func() time.Time // the clock; time.Now when nil
+
+	// Follow is set on the secondary of a pair. The gate then writes nothing, and uses the users and tokens that the primary puts into Dir.
+	Follow bool
 }
 
 // Gate authenticates callers. It is safe for concurrent use.
@@ -50,9 +53,11 @@ func Open(o Options) (*Gate, error) {
 	if o.Dir == "" || o.Local == "" || o.Sessions == nil || o.Logger == nil {
 		return nil, fmt.Errorf("auth: Dir, Local, Sessions and Logger are required")
 	}
-	st, err := openStore(o.Files, o.Dir)
-	if err != nil {
-		return nil, err
+	st, err := followStore(o.Dir), error(nil)
+	if !o.Follow {
+		if st, err = openStore(o.Files, o.Dir); err != nil {
+			return nil, err
+		}
 	}
 	if o.Now == nil {
 		o.Now = time.Now
@@ -62,7 +67,7 @@ func Open(o Options) (*Gate, error) {
 
 // SetupToken returns a one-time token for creating the first user, and invalidates any earlier one. It returns "" if users exist.
 func (g *Gate) SetupToken() string {
-	if g.HasUsers() {
+	if g.HasUsers() || g.store.follows {
 		return ""
 	}
 	t := rand.Text()

@@ -51,12 +51,14 @@ type content struct {
 
 // store keeps users and tokens in one file. Safe for concurrent use.
 type store struct {
-	files durable.Files
-	path  string
-	mu    struct {
+	files   durable.Files
+	path    string
+	follows bool // another process writes the file
+	mu      struct {
 		sync.RWMutex
 		content content
 		byHash  map[string]int // index of a token by its SHA-256
+		seen    os.FileInfo    // the version of a followed file that content is from
 	}
 }
 
@@ -66,20 +68,29 @@ func openStore(files durable.Files, dir string) (*store, error) {
 		return nil, fmt.Errorf("users: %w", err)
 	}
 	s := &store{files: files, path: filepath.Join(dir, storeName)}
-	c := content{Version: storeVersion}
-	if err := durable.ReadJSON(s.path, storeBytesMax, &c); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("users: %w", err)
-	}
-	if c.Version != storeVersion {
-		return nil, fmt.Errorf("users: %s has version %d, want %d", s.path, c.Version, storeVersion)
-	}
-	for _, u := range c.Users {
-		if _, err := parseHash(u.Hash); err != nil || !u.Role.May(Viewer) {
-			return nil, fmt.Errorf("users: %s is damaged at user %q with role %q: %w", s.path, u.Name, u.Role, err)
-		}
+	c, err := s.load()
+	if err != nil {
+		return nil, err
 	}
 	s.adoptLocked(c)
 	return s, nil
+}
+
+// load reads and checks the file.
+func (s *store) load() (content, error) {
+	c := content{Version: storeVersion}
+	if err := durable.ReadJSON(s.path, storeBytesMax, &c); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return c, fmt.Errorf("users: %w", err)
+	}
+	if c.Version != storeVersion {
+		return c, fmt.Errorf("users: %s has version %d, want %d", s.path, c.Version, storeVersion)
+	}
+	for _, u := range c.Users {
+		if _, err := parseHash(u.Hash); err != nil || !u.Role.May(Viewer) {
+			return c, fmt.Errorf("users: %s is damaged at user %q with role %q: %w", s.path, u.Name, u.Role, err)
+		}
+	}
+	return c, nil
 }
 
 func (s *store) adoptLocked(c content) {
@@ -92,6 +103,7 @@ func (s *store) adoptLocked(c content) {
 
 // read calls look with the content, which look must not keep.
 func (s *store) read(look func(c *content)) {
+	s.refresh()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	look(&s.mu.content)
@@ -99,6 +111,9 @@ func (s *store) read(look func(c *content)) {
 
 // change calls edit on a copy of the content and saves the result durably. If edit fails, nothing changes.
 func (s *store) change(edit func(c *content) error) error {
+	if s.follows {
+		return errFollows
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := content{Version: storeVersion, Users: slices.Clone(s.mu.content.Users), Tokens: slices.Clone(s.mu.content.Tokens)}
@@ -127,6 +142,7 @@ func (s *store) user(name string) (u user, ok bool) {
 
 // token returns the token with this hash.
 func (s *store) token(sum string) (t token, ok bool) {
+	s.refresh()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	i, ok := s.mu.byHash[sum]

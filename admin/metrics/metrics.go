@@ -100,6 +100,8 @@ var allMetrics = []*metric{
 	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, atRiskMetric, lackingMetric, weightMetric, memberMetric,
 	machineStateMetric, machineAgeMetric, machineLeftMetric,
 	planReadyMetric, drillFailedMetric, drillDurationMetric, drillOverdueMetric, drillPassedMetric,
+	pairStateMetric, pairPrimaryMetric, pairTakeoverMetric, pairWitnessMetric, pairGenerationMetric, pairRoundTripMetric, pairResyncMetric,
+	pairCopiedMetric, pairProblemMetric,
 	groupNameMetric, volumeNameMetric,
 }
 
@@ -133,6 +135,7 @@ func expose(e *exposition, st api.Status) {
 	out.store(st.Store)
 	out.outage(&st)
 	out.plans(&st)
+	out.pair(st.Pair)
 	if st.Cluster != nil {
 		for _, n := range st.Cluster.Nodes {
 			out.gauge(nodeMetric, boolValue(n.Reachable), n.Name)

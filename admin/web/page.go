@@ -100,6 +100,10 @@ func (s layoutData) Part(id string) template.HTML {
 func (s *Site) serve(p *page) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v := &visit{site: s, http: r, page: p, viewer: s.opt.Viewer(r), status: s.opt.Source.Status(), memory: map[string]cachedResult{}}
+		if v.onlyAtPrimary() {
+			http.Redirect(w, r, pairPath, http.StatusSeeOther)
+			return
+		}
 		err := v.begin(r.Context())
 		streams := strings.Contains(r.Header.Get("Accept"), "text/event-stream")
 		switch {

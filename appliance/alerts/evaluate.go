@@ -69,7 +69,7 @@ func Evaluate(f *Facts) (out []Observation) {
 	for volume, r := range f.Scrambled {
 		see(RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
 	}
-	out = slices.Concat(out, observeProviders(&f.Status), observeGateways(f.Status.Groups, f.Status.Plans))
+	out = slices.Concat(out, observeProviders(&f.Status), observeGateways(f.Status.Groups, f.Status.Plans), observePair(f.Status.Pair))
 	health := observeGroupHealth(&f.Status, out)
 	if len(health) == 0 {
 		health = append(health, observeHealth(&f.Status, out))

@@ -83,6 +83,10 @@ var defaults = []Rule{
 	{api.RulePlanNotReady, "warning", 0, 0, "", 0, "the latest check of a recovery plan has found a problem", ""},
 	{api.RuleDrillFailed, "error", 0, 0, "", 0, "the last drill of a recovery plan has failed, or has missed its objective", ""},
 	{api.RuleDrillOverdue, "warning", 3600, 0, "seconds", 0, "how long a scheduled drill has been due without starting", ""},
+	{api.RuleNotPaired, "warning", 0, 0, "", time.Minute, "the secondary of a pair is missing or catching up, so it cannot take over", ""},
+	{api.RuleWitness, "warning", 0, 0, "", time.Minute, "a gateway of a pair cannot reach the provider, which has to allow a takeover", ""},
+	{api.RulePairDiffers, "error", 0, 0, "", 0, "the copies of the two gateways of a pair differ", ""},
+	{api.RulePairSettings, "warning", 0, 0, "", time.Minute, "the gateways of a pair have different settings or hooks, or a host does not use the service address", ""},
 	{RuleHealth, "warning", 0, 0, "", time.Minute, "the state is not ok, and no other rule reports the cause", ""},
 }
 

@@ -25,6 +25,8 @@ type Config struct {
 	Name  string `yaml:"name"`  // of this gateway or node
 	Certs string `yaml:"certs"` // directory with ca.crt, node.crt, node.key
 
+	TokenFile string `yaml:"token_file" for:"gateway provider"` // with a token for joining the cluster at the first start
+
 	Memory Size `yaml:"memory"` // memory limit of the process; 0: a quarter of the system's memory
 
 	Admin    string `yaml:"admin"`     // HOST:PORT, port 0 for any, or "off"
@@ -50,6 +52,8 @@ type Config struct {
 	Model       string             `yaml:"model" for:"gateway up"`       // file with the model that chooses the packaging; empty: the built-in model
 	IndexBytes  Size               `yaml:"index_bytes" for:"gateway up"` // memory limit of the deduplication index; 0: 0.1 % of the volumes plus 32 MiB, within Memory
 	Takeover    bool               `yaml:"takeover" for:"gateway up"`    // take over the group from another gateway
+
+	Pair Pair `yaml:"pair" for:"gateway"`
 
 	RPO    Duration `yaml:"rpo" for:"gateway up"` // recovery point objective of groups without their own; 0: none
 	Alerts Alerts   `yaml:"alerts"`               // alert rules and receivers
@@ -107,6 +111,7 @@ func Default() Config {
 		ServeNBD: Off, ServeISCSI: Off, Lending: "cluster", Encryption: Encryption{NewPacks: true}, S3: defaultS3(),
 		ScrubEvery: Duration(7 * 24 * time.Hour),
 		Frontends:  Frontends{NBDTLS: Off},
+		Pair:       defaultPair(),
 	}
 }
 
@@ -234,7 +239,7 @@ func (c *Config) check() error {
 		errs = append(errs, in(checkAddress(name, addr), name))
 	}
 	errs = append(errs, c.checkFrontends(), c.checkSurface(), in(c.Encryption.check(), "encryption"), in(c.S3.check(), "s3"))
-	errs = append(errs, in(c.Alerts.check(), "alerts"))
+	errs = append(errs, in(c.Alerts.check(), "alerts"), in(c.Pair.check(), "pair"))
 	for i, p := range c.Providers {
 		if checkPort(p) != nil {
 			errs = append(errs, in(in(fmt.Errorf("providers: %q is not HOST:PORT, such as p1.example:8481", p), item("", i)), "providers"))
@@ -302,6 +307,9 @@ func (c *Config) CheckGateway() error {
 	}
 	return c.check()
 }
+
+// CheckSecondary validates the configuration for the secondary of a pair, which needs no providers.
+func (c *Config) CheckSecondary() error { return c.check() }
 
 // CheckProvider validates the configuration for a provider node.
 func (c *Config) CheckProvider() error {

@@ -23,6 +23,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/image"
 	"github.com/weirstor/weir/cmd/weir/internal/operate"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/pair"
 	"github.com/weirstor/weir/cmd/weir/internal/points"
 	"github.com/weirstor/weir/cmd/weir/internal/protect"
 	"github.com/weirstor/weir/cmd/weir/internal/protectserver"
@@ -109,8 +110,8 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		recovery.PlansCommand(), recovery.DrillCommand())
 	add("Monitor and verify", status.Command(), operate.AlertCommand(), operate.EventsCommand(), operate.JobCommand(), operate.AuditCommand(),
 		standby.VerifyCommand(), standby.ScrubCommand())
-	add("Administer", cluster.Command(), cluster.CertCommand(), operate.UserCommand(), operate.TokenCommand(), operate.ContextCommand(),
-		operate.BackupCommand(), image.Command())
+	add("Administer", cluster.Command(), pair.Command(), cluster.CertCommand(), operate.UserCommand(), operate.TokenCommand(),
+		operate.ContextCommand(), operate.BackupCommand(), image.Command())
 	add("Troubleshoot", operate.DoctorCommand(), operate.SupportCommand(), analyze.DumpCommand(), operate.VersionCommand())
 	add("Plan and tune", analyze.PlanCommand(), analyze.ExplainCommand(), analyze.TraceCommand(), analyze.BenchCommand(), analyze.TrainCommand())
 	root.InitDefaultCompletionCmd()

@@ -2,7 +2,6 @@ package adminport
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -35,6 +34,10 @@ type Port struct {
 	Setup    string            // URL, with its token, at which the first user is created; empty if users exist
 	web      *daemon.ServerTLS // nil without TLS
 	run      atomic.Pointer[runfile.Announcement]
+
+	server   *admin.Server // nil while the port is off
+	listener net.Listener
+	extra    net.Listener // at the service address of a pair, unless listener covers it
 }
 
 // New returns a port that is closed until Start. token authorizes commands on this machine.
@@ -59,7 +62,7 @@ func (s *Port) Start(backend admin.Backend) error {
 	}
 	log := s.proc.Log.With("room", "admin")
 	dir := filepath.Join(s.proc.Config.Data, daemon.AdminDir)
-	gate, err := auth.Open(auth.Options{Dir: dir, Files: s.proc.Files, Local: s.Token, Sessions: s.browsers, Logger: log})
+	gate, err := auth.Open(auth.Options{Dir: dir, Files: s.proc.Files, Local: s.Token, Sessions: s.browsers, Logger: log, Follow: s.proc.Secondary != nil})
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
@@ -79,13 +82,13 @@ func (s *Port) Start(backend admin.Backend) error {
 		endpoint.Certificate = s.web.PEM
 	}
 	server, err := admin.New(admin.Options{
-		Backend: backend, Journal: s.proc.Journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Files: s.proc.Files,
-		Loopback: local, Proxies: proxies, Hosts: s.proc.HostNames(), Endpoint: endpoint,
+		Backend: backend, Journal: s.proc.Journal, Logger: log, Gate: gate, SSO: provider, Dir: s.ownDir(daemon.AdminDir), Files: s.proc.Files,
+		Loopback: local, Proxies: proxies, Hosts: s.proc.HostNames(), Endpoint: endpoint, Secondary: s.proc.Secondary,
 	})
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	s.Audit = server.Audit()
+	s.Audit, s.server, s.listener = server.Audit(), server, l
 	server.Serve(l)
 	s.proc.Closers.Add("admin", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), adminCloseTimeout)
@@ -168,8 +171,11 @@ func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
 			s.proc.Log.Warn("commands on this machine do not know the new certificate of the admin port", "error", err)
 		}
 	}
+	if cert, key, ok := s.primaryCertificate(); ok && d.Cert == "" {
+		d.Cert, d.Key = cert, key
+	}
 	if d.Cert == "" {
-		dir := filepath.Join(s.proc.Config.Data, "web")
+		dir := s.ownDir("web")
 		if _, err := certs.OpenWeb(s.proc.Files, dir, s.proc.WebNames(l.Addr()), time.Now()); err != nil {
 			return nil, err
 		}
@@ -180,7 +186,7 @@ func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
 	}
 	s.web = d
 	s.watchAdminTLS(d)
-	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetConfigForClient: d.Current}), nil
+	return s.withTLS(l), nil
 }
 
 // watchAdminTLS checks the certificate files periodically. Local commands compare the certificate with the run file, so that file

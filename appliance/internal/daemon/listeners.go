@@ -51,7 +51,7 @@ func (s *Process) Listeners(name, title, addresses string) ([]net.Listener, erro
 	}
 	var list []net.Listener
 	for _, p := range places {
-		l, err := listenAt(title, p)
+		l, err := s.listenAt(title, p)
 		if err != nil {
 			return nil, errors.Join(err, CloseAll(list))
 		}
@@ -69,9 +69,12 @@ func CloseAll(list []net.Listener) error {
 	return errors.Join(errs...)
 }
 
-func listenAt(title string, p config.Listener) (net.Listener, error) {
+func (s *Process) listenAt(title string, p config.Listener) (net.Listener, error) {
 	if p.Network == "unix" {
 		return listenUnix(title, p.Address)
+	}
+	if at, err := netip.ParseAddrPort(p.Address); err == nil && at.Addr() == s.ServiceAddress {
+		return listenUnassigned(title, at)
 	}
 	return Listen(title, p.Address)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -37,6 +38,11 @@ type Process struct {
 	Ballot  func() vote.Ballot
 	failed  chan error // receives the error of an essential component that has ended
 	pairing pairing
+
+	// Set before the start, for a gateway that belongs or may come to belong to a pair:
+	Secondary      error      // on the secondary: the answer to the calls that only the primary serves; otherwise nil
+	ServiceAddress netip.Addr // as of the start; may be zero
+	BeforeReply    func()     // holds back replies to hosts while the partner may have taken over; may be nil
 
 	// Used only by the goroutine that starts and closes the role:
 	Closers Closers
@@ -77,8 +83,11 @@ func (s *Process) HeldBallot() *rpc.Ballot {
 // HasGateway reports whether the role serves volumes.
 func (s *Process) HasGateway() bool { return s.Role != api.RoleProvider }
 
-// CheckStarted returns api.ErrUnavailable while the system is starting.
+// CheckStarted returns api.ErrUnavailable while the system is starting, and on the secondary of a pair.
 func (s *Process) CheckStarted() error {
+	if s.Secondary != nil {
+		return s.Secondary
+	}
 	if s.Phase() == api.HealthStarting {
 		return fmt.Errorf("%w: the system is starting", api.ErrUnavailable)
 	}
@@ -140,10 +149,13 @@ func (s *Process) EventsOf(group string) func(level, kind, text string) {
 }
 
 // Publish writes an event to the journal and the log.
-func (s *Process) Publish(e api.Event) {
-	s.Journal.Publish(e)
+func (s *Process) Publish(e api.Event) { Publish(s.Journal, s.Log, e) }
+
+// Publish writes an event to a journal and a log.
+func Publish(journal *admin.Journal, log *slog.Logger, e api.Event) {
+	journal.Publish(e)
 	at := map[string]slog.Level{"info": slog.LevelInfo, "warning": slog.LevelWarn, "error": slog.LevelError}[e.Level]
-	s.Log.Log(context.Background(), at, e.Text, "event", e.Kind)
+	log.Log(context.Background(), at, e.Text, "event", e.Kind)
 }
 
 // Fail shuts the role down because an essential component has ended.

@@ -133,6 +133,9 @@ func (s *Process) HostNames() []string {
 // WebNames returns the names for a self-signed certificate of a server that listens at a.
 func (s *Process) WebNames(a net.Addr) []string {
 	names := append([]string{"localhost"}, s.HostNames()...)
+	if s.ServiceAddress.IsValid() {
+		names = append(names, s.ServiceAddress.String())
+	}
 	if t, ok := a.(*net.TCPAddr); ok && !t.IP.IsUnspecified() {
 		return append(names, t.IP.String())
 	}

@@ -39,6 +39,7 @@ type Servers struct {
 	admission *admission
 	nbd       *nbd.Server   // nil if turned off
 	iscsi     *iscsi.Server // nil if turned off
+	listening []*listening
 }
 
 // Clones provides the devices of the clones that hosts can attach.
@@ -102,7 +103,8 @@ func (s *Servers) startNBD(e nbd.Exports, name, title, addresses string) error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	opt := nbd.Options{TotalBytes: s.proc.Memory.NBD, Logger: s.proc.Log.With("room", "nbd"), Authorize: s.admission.authorize, Attach: s.admission.attachNBD}
+	opt := nbd.Options{TotalBytes: s.proc.Memory.NBD, Logger: s.proc.Log.With("room", "nbd"), Authorize: s.admission.authorize, Attach: s.admission.attachNBD,
+		BeforeReply: s.proc.BeforeReply}
 	if opt.TLSMode, opt.TLS, err = s.nbdTLS(list); err != nil {
 		return errors.Join(err, daemon.CloseAll(list))
 	}
@@ -124,8 +126,8 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 	first, all := addressesOf(list)
 	s.iscsi = iscsi.NewServer(s.VolumeTargets(), iscsi.Options{
 		Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Reservations: of.Reservations, Modes: modeStore{of.File, s.groups},
-		MemoryTotal: s.proc.Memory.ISCSI, PortalAddress: advertisedPortals(s.proc.Config), Portals: portalsOf(list),
-		SaveAllReservations: s.proc.InPair,
+		MemoryTotal: s.proc.Memory.ISCSI, PortalAddress: advertisedPortals(s.proc.Config), Portals: s.portalsOf(list),
+		SaveAllReservations: s.proc.InPair, BeforeReply: s.proc.BeforeReply,
 	})
 	s.serve("iSCSI target", list, s.iscsi)
 	s.proc.SetAddresses(func(at *api.Addresses) {
@@ -145,8 +147,12 @@ func (s *Servers) SaveReservations() error {
 	return s.iscsi.SaveReservations()
 }
 
-// portalsOf returns the portals that discovery lists in addition to the one that was asked: those with a specific address.
-func portalsOf(list []net.Listener) []string {
+// portalsOf returns the portals that discovery lists in addition to the one that was asked: those with a specific address. A pair
+// lists none, because they do not move in a takeover.
+func (s *Servers) portalsOf(list []net.Listener) []string {
+	if s.proc.InPair() {
+		return nil
+	}
 	var out []string
 	for _, l := range list {
 		if t, ok := l.Addr().(*net.TCPAddr); ok && !t.IP.IsUnspecified() {
@@ -180,6 +186,7 @@ type frontend interface {
 
 // serve runs a server on all of its listeners. If the server ends unexpectedly, the role shuts down.
 func (s *Servers) serve(name string, list []net.Listener, d frontend) {
+	s.listening = append(s.listening, &listening{name: name, server: d, list: list})
 	closing := make(chan struct{})
 	joined := make(chan struct{}, len(list))
 	for _, l := range list {

@@ -33,6 +33,7 @@ type Overview struct {
 	checks  []func() api.Health
 
 	Plans func() []api.PlanSummary // set before the start
+	Pair  func() *api.Pair         // set before the start; returns nil for a single gateway
 }
 
 // AddChecks adds the health of further components, which are asked once the process has started. Call it before that.
@@ -77,11 +78,17 @@ func (s *Overview) Health() api.Health {
 	return s.health(groups)
 }
 
-// health returns the most urgent problem: a fault of a component, or else a group that lacks protection.
+// health returns the most urgent problem: a fault of a component, a group that lacks protection, or else a problem of the pair.
 func (s *Overview) health(groups []api.Group) api.Health {
-	h := s.componentHealth(groups)
+	h, pair := s.componentHealth(groups), api.Health{State: api.HealthOK}
+	if p := s.Pair(); p != nil {
+		pair = p.Health()
+	}
 	if h.State == api.HealthOK {
 		h = recoveryHealth(groups)
+	}
+	if h.State == api.HealthOK || pair.State == api.HealthFailed || s.proc.Secondary != nil {
+		h = pair
 	}
 	if h.State == api.HealthDegraded || h.State == api.HealthFailed {
 		h.Runbook = api.RunbookOf(cmp.Or(h.Rule, api.RuleHealth))
@@ -141,7 +148,7 @@ func (s *Overview) componentHealth(groups []api.Group) api.Health {
 func (s *Overview) Status() api.Status {
 	st := api.Status{
 		Version: s.version, Role: s.proc.Role, Node: s.proc.DisplayName(), Started: s.proc.Started, Now: s.proc.Clock.Now(), Data: s.proc.Config.Data,
-		Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(),
+		Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(), Pair: s.Pair(),
 	}
 	if s.proc.CheckStarted() != nil {
 		st.Health = s.health(nil)

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,7 +16,6 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
-	"github.com/weirstor/weir/target/textfile"
 )
 
 func clusterToken() *cobra.Command {
@@ -99,7 +97,7 @@ func clusterJoin() *cobra.Command {
 			if dir == "" {
 				dir = filepath.Join(data, "certs")
 			}
-			token, err := readToken(c.InOrStdin(), args[0])
+			token, err := cli.TokenArgument(c.InOrStdin(), args[0])
 			if err != nil {
 				return err
 			}
@@ -139,22 +137,4 @@ func startCommand(role, data string, via []string) string {
 		words = append(words, "--providers", strings.Join(via, ","))
 	}
 	return shell.Join(words...)
-}
-
-// tokenBytesMax limits how much is read from standard input.
-const tokenBytesMax = 16 << 10
-
-func readToken(in io.Reader, arg string) (string, error) {
-	if arg != "-" {
-		in = strings.NewReader(arg) // "$(cat FILE)" keeps a byte order mark
-	}
-	b, err := io.ReadAll(io.LimitReader(in, tokenBytesMax))
-	if err != nil {
-		return "", err
-	}
-	token, err := textfile.Token(b)
-	if err != nil {
-		return "", fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
-	}
-	return token, nil
 }

@@ -170,7 +170,11 @@ func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready
 	if a.NBD != "" {
 		a.NBD = a.NBDScheme() + "://" + a.NBD + "/"
 	}
-	fmt.Fprintf(out, "weir (%s) is ready, data in %s\n", role.Words(), cfg.Data)
+	words := role.Words()
+	if r.Secondary {
+		words = "secondary gateway"
+	}
+	fmt.Fprintf(out, "weir (%s) is ready, data in %s\n", words, cfg.Data)
 	for _, l := range append(render.Addresses(a), render.Address{Label: "sha256", Value: r.Fingerprint}, render.Address{Label: "set up", Value: r.Setup}) {
 		if l.Value != "" {
 			fmt.Fprintf(out, "  %-9s %s\n", l.Label, l.Value)

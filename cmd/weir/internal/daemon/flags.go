@@ -95,7 +95,8 @@ func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 	if token == "" && c.Flags().Lookup("token") != nil {
 		token = os.Getenv("WEIR_JOIN_TOKEN")
 	}
-	if token == "" {
+	fromFile := token == "" && cfg.TokenFile != "" && c.Flags().Lookup("token") != nil
+	if token == "" && !fromFile || cfg.Pair.Join != "" || appliance.InPair(cfg.Data) { // a secondary gets the primary's certificate
 		return nil
 	}
 	if cfg.Data == "" && cfg.Certs == "" {
@@ -106,6 +107,9 @@ func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 		return err // nil if it has already joined
 	}
 	token, err := textfile.Token([]byte(token))
+	if fromFile {
+		token, err = textfile.ReadToken(cfg.TokenFile)
+	}
 	if err != nil {
 		return fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
 	}

@@ -177,7 +177,11 @@ func healthLines(s api.Status, headline api.Notice, width int) []string {
 	for _, l := range render.Addresses(s.Addresses) {
 		where = append(where, l.Label+" "+l.Value)
 	}
-	return append(out, wrap("  "+strings.Join(where, ", "), width, 2)...)
+	out = append(out, wrap("  "+strings.Join(where, ", "), width, 2)...)
+	if s.Pair != nil {
+		out = append(out, wrap("  pair: "+s.Pair.Role+"; "+s.Pair.Summary(), width, 2)...)
+	}
+	return out
 }
 
 // groupSection shows a single group in detail, or several groups with one line each and problems first.

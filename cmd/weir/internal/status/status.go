@@ -75,6 +75,9 @@ func showStatus(p *output.Printer, s api.Status) {
 	for _, l := range render.Addresses(s.Addresses) {
 		p.Row("  "+l.Label, l.Value)
 	}
+	if s.Pair != nil {
+		p.Row("  pair", s.Pair.Role+"; "+s.Pair.Summary())
+	}
 	showStore(p, s.Store)
 	if machines := s.Protections(); len(machines) > 0 {
 		p.Line("")
@@ -170,7 +173,7 @@ func listVolumes(p *output.Printer, s api.Status) {
 // nextStep suggests the next step of a setup or a move. It returns "" if there is none, or if the health has more urgent advice.
 func nextStep(s api.Status) string {
 	switch {
-	case s.Health.Action != "", s.Role == api.RoleProvider:
+	case s.Health.Action != "", s.Role == api.RoleProvider, s.Pair != nil && s.Pair.Role == api.PairSecondary:
 		return ""
 	case len(s.Groups) == 1 && s.Groups[0].Elsewhere != nil:
 		return s.Groups[0].Elsewhere.Action()

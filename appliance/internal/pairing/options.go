@@ -1,0 +1,55 @@
+package pairing
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/pair"
+)
+
+// addressHookName is the hook that moves the service address in a routed network.
+const addressHookName = "service-address"
+
+// Dir returns the directory of a gateway's own state in a pair.
+func Dir(data string) string { return filepath.Join(data, daemon.PairDir) }
+
+// Options returns the options of the supervisor of a gateway with this configuration.
+func Options(cfg config.Config, version string, log *slog.Logger, event func(level, kind, text string)) pair.Options {
+	name, _ := os.Hostname() // the status also shows the link address
+	return pair.Options{
+		Data: cfg.Data, Dir: Dir(cfg.Data), IsLocal: daemon.IsLocal, Certs: daemon.CertsDir(cfg), Providers: cfg.Providers,
+		Name: name, Version: version, Settings: func() map[string]string { return settingDigests(cfg) },
+		Timeout: time.Duration(cfg.Pair.Timeout), ResyncRate: int64(cfg.Pair.ResyncRate), VerifyEvery: time.Duration(cfg.ScrubEvery),
+		AddressHook: func(service netip.Prefix) func(context.Context, bool) error { return addressHook(cfg.Data, service) },
+		Log:         log, Event: event,
+	}
+}
+
+// addressHook returns a function that runs the hook, or nil if the hook does not exist.
+func addressHook(data string, service netip.Prefix) func(ctx context.Context, held bool) error {
+	path := filepath.Join(data, "hooks", addressHookName)
+	if there, _ := daemon.Exists(path); !there {
+		return nil
+	}
+	return func(ctx context.Context, held bool) error {
+		action := "release"
+		if held {
+			action = "acquire"
+		}
+		c := daemon.HookCommand(ctx, path)
+		c.Env = append(os.Environ(), "WEIR_HOOK="+addressHookName, "WEIR_ADDRESS="+service.Addr().String(), "WEIR_ACTION="+action)
+		daemon.KillWithChildren(c)
+		if out, err := c.CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %.1000s", path, err, bytes.TrimSpace(out))
+		}
+		return nil
+	}
+}

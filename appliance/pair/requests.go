@@ -1,0 +1,175 @@
+package pair
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/pair/vote"
+)
+
+var (
+	statusAdvice = api.Step("to see why", "weir pair status")
+	errSingle    = api.Advise(fmt.Errorf("%w: this gateway does not belong to a pair", api.ErrConflict), "%s",
+		api.Step("to set one up", "weir pair init --address CIDR"))
+)
+
+// refusal converts an error of the rules for the operator.
+func refusal(err error) error { return api.Advise(asAPIError(err), "%s", statusAdvice) }
+
+// Switch ends the primary's turn, so that the partner takes over.
+func (s *Supervisor) Switch() error {
+	return s.beginSwitch(func(seen *snapshot) error {
+		other := seen.session.hello.Load()
+		switch {
+		case other == nil:
+			return refusal(vote.ErrNotInSync)
+		case compareReleases(other.Version, s.opt.Version) < 0:
+			return api.Advise(fmt.Errorf("%w: %s runs the older release %s, which may be unable to read the files of %s", api.ErrConflict, other.Name, other.Version, s.opt.Version),
+				"update it first")
+		case seen.state.Differ:
+			return api.Advise(fmt.Errorf("%w: the copies of the two gateways differ", api.ErrConflict), "%s", api.PairDiffersAction)
+		}
+		return nil
+	})
+}
+
+// beginSwitch ends the primary's turn if the partner can take over, and check agrees.
+func (s *Supervisor) beginSwitch(check func(*snapshot) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.state.isMember() {
+		return errSingle
+	}
+	if err := s.machine.CanSwitch(); err != nil {
+		return refusal(err)
+	}
+	if r := s.session.report.Load(); r == nil || !r.Carrier {
+		return api.Advise(fmt.Errorf("%w: %s has no carrier in the hosts' network", api.ErrConflict, s.state.Partner.Name), "check its network cable and switch port")
+	}
+	if err := check(s.seen.Load()); err != nil {
+		return err
+	}
+	s.turn.end()
+	return nil
+}
+
+// compareReleases orders two versions, such as 0.3.0-1a2b3c4d, by their release numbers.
+func compareReleases(a, b string) int {
+	numbers := func(version string) []int {
+		n := make([]int, 3)
+		_, _ = fmt.Sscanf(version, "%d.%d.%d", &n[0], &n[1], &n[2]) // a missing number counts as 0
+		return n
+	}
+	return slices.Compare(numbers(a), numbers(b))
+}
+
+// Force makes this member the primary without the witness. The gateway's audit log gets the entry by once the gateway has started.
+func (s *Supervisor) Force(by api.AuditEntry) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.state.isMember() {
+		return errSingle
+	}
+	step, err := s.machine.Force()
+	if err != nil {
+		return refusal(err)
+	}
+	if !s.turn.Primary {
+		s.forcedBy = &by
+	}
+	s.opt.Event("warning", "pair.forced", by.Who+" has made this gateway the primary without the witness")
+	s.run(step)
+	return nil
+}
+
+// Remove ends the pair, and lets this gateway continue as a single one. It keeps the service address unless releaseAddress is set.
+func (s *Supervisor) Remove(releaseAddress bool) error {
+	s.requests.Lock()
+	defer s.requests.Unlock()
+	seen := s.seen.Load()
+	switch {
+	case !seen.state.isMember() && (!releaseAddress || seen.service == nil):
+		return errSingle
+	case !seen.turn.isStarted():
+		return fmt.Errorf("%w: the gateway is starting", api.ErrUnavailable)
+	}
+	if releaseAddress {
+		if err := checkNoHosts(seen); err != nil {
+			return err
+		}
+	}
+	var err error
+	if seen.state.isMember() {
+		if err := s.leave(); err != nil {
+			return err
+		}
+		seen.turn.fs.Disable()
+		err = seen.turn.gateway.LeavePair()
+	}
+	if releaseAddress {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.state.Address = netip.Prefix{}
+		s.mustSave()
+		err = errors.Join(err, s.releaseAddress())
+		s.publish()
+	}
+	return err
+}
+
+// checkNoHosts refuses if a host is attached at the service address.
+func checkNoHosts(seen *snapshot) error {
+	connections, err := seen.service.Connections()
+	if err != nil {
+		return err
+	}
+	for _, session := range seen.turn.gateway.Sessions() {
+		if isAmong(connections, session) {
+			return api.Advise(fmt.Errorf("%w: host %s is attached at the service address, and would lose its volume", api.ErrConflict, session.Remote),
+				"nothing was changed; detach the hosts first, or omit --release-address")
+		}
+	}
+	return nil
+}
+
+// leave returns when the rules have dissolved the pair and the link's port is free.
+func (s *Supervisor) leave() error {
+	s.mu.Lock()
+	if s.state.hasPartner() && s.session == nil && s.granted != s.machine.Held() { // as after force
+		s.mu.Unlock()
+		return api.Advise(fmt.Errorf("%w: neither the partner nor the witness knows that this gateway continues alone, so the partner could still take over", api.ErrUnavailable),
+			"nothing was changed; try again when the provider is reachable")
+	}
+	step, err := s.machine.Remove()
+	c, listening := s.session, s.listening
+	if err == nil {
+		s.run(step)
+	}
+	s.mu.Unlock()
+	if err != nil {
+		return refusal(err)
+	}
+	if s.await(s.ctx, func(seen *snapshot) bool { return !seen.state.isMember() || seen.session != c }).state.isMember() {
+		return api.Advise(fmt.Errorf("%w: the link broke before the secondary had agreed, so the pair still exists", api.ErrConflict), "try again")
+	}
+	if c != nil {
+		<-c.ended
+	}
+	<-listening
+	return nil
+}
+
+// dissolve stops all contact with the partner. The caller holds the mutex.
+func (s *Supervisor) dissolve() {
+	s.stopListening()
+	if s.session != nil {
+		s.session.fail(errRemoved)
+	}
+	if s.state.Record.State == vote.Single && (s.state.hasPartner() || s.state.Invitation != invitation{}) {
+		s.state.Partner, s.state.Invitation = partner{}, invitation{}
+		s.mustSave()
+	}
+}

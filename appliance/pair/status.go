@@ -1,0 +1,170 @@
+package pair
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Status describes the pair. It does not block.
+func (s *Supervisor) Status() api.Pair {
+	seen := s.seen.Load()
+	st := seen.state
+	p := api.Pair{State: api.PairSingle, Role: api.PairPrimary}
+	if st.Address.IsValid() {
+		p.Address = st.Address.String()
+	}
+	if !st.isMember() {
+		return p
+	}
+	p.State, p.Role, p.Generation = seen.pairState(), roleOf(seen.view.Serving), st.Record.Generation
+	p.Witness, p.CopiedBytes, p.Verified, p.Resync = s.reachable.Load().state, s.copiedBytes.Load(), s.verified.Load(), seen.resyncProgress()
+	p.Members = []api.PairMember{{Name: s.opt.Name, Role: p.Role, Link: st.Link.String(), Version: s.opt.Version, Online: true}}
+
+	other, condition := seen.partnerReports()
+	if st.hasPartner() {
+		m := api.PairMember{Name: cmp.Or(other.Name, st.Partner.Name), Link: st.Partner.Link.String(), Version: other.Version}
+		if partner := seen.view.Partner; partner != nil {
+			m.Online, m.Role = true, roleOf(partner.Serving)
+			p.RoundTripSeconds = time.Duration(seen.session.roundTrip.Load()).Seconds()
+		}
+		p.Members = append(p.Members, m)
+	}
+	secondary := condition
+	if !seen.view.Serving {
+		secondary = report{Carrier: s.network.Load().carrier, Witness: p.Witness}
+		if p.State == api.PairResyncing {
+			p.Resync = condition.Resync
+		}
+	}
+	p.Takeover = p.State == api.PairPaired && secondary.Carrier && secondary.Witness == api.WitnessReachable
+	p.Problems = slices.Concat(s.syncProblems(seen, p, secondary), s.witnessProblems(p, secondary), s.settingProblems(seen, other))
+	for i := range p.Problems {
+		p.Problems[i].State = cmp.Or(p.Problems[i].State, api.HealthDegraded)
+	}
+	return p
+}
+
+func roleOf(serving bool) string {
+	if serving {
+		return api.PairPrimary
+	}
+	return api.PairSecondary
+}
+
+// partnerReports returns what the partner has reported on the current link, or zero values.
+func (seen *snapshot) partnerReports() (hello, report) {
+	if c := seen.session; c != nil {
+		return *cmp.Or(c.hello.Load(), &hello{}), *cmp.Or(c.report.Load(), &report{})
+	}
+	return hello{}, report{}
+}
+
+// pairState returns the state that the API shows for a member.
+func (seen *snapshot) pairState() string {
+	v := seen.view
+	switch {
+	case v.InSync && v.Partner.InSync:
+		return api.PairPaired
+	case v.Mirroring || v.Serving && v.Partner != nil && v.Partner.Mirroring:
+		return api.PairResyncing
+	case !v.Serving || seen.blocked():
+		return api.PairDisconnected
+	case !seen.state.hasPartner():
+		return api.PairWaiting
+	}
+	return api.PairAlone
+}
+
+// syncProblems explains why the secondary's copy could not be served.
+func (s *Supervisor) syncProblems(seen *snapshot, p api.Pair, secondary report) (found []api.Health) {
+	if seen.state.Differ {
+		found = append(found, api.Health{Rule: api.RulePairDiffers, Reason: "the copies of the two gateways differ", Action: api.PairDiffersAction})
+	}
+	h, other, fault := api.Health{Rule: api.RuleNotPaired}, seen.state.Partner, *s.fault.Load()
+	if fault != "" {
+		fault = " (last error: " + fault + ")"
+	}
+	switch p.State {
+	case api.PairPaired:
+		if secondary.Carrier {
+			return found
+		}
+		h.Reason, h.Action = "the secondary has no carrier in the hosts' network, so hosts could not reach it", "check its network cable and switch port"
+	case api.PairWaiting:
+		h.Reason = "no secondary has joined the pair yet, so nothing takes over if this gateway fails"
+		h.Action = api.Steps(api.Step("on the second machine, run", "weir pair join TOKEN --data DIR"), api.Step("for a new token, run here", "weir pair init"))
+	case api.PairResyncing:
+		h.Reason = "the secondary is catching up, and cannot take over yet" + fault
+		h.Action = api.Step("keep the primary running; to see the progress", "weir pair status --watch")
+	case api.PairAlone:
+		h.Reason = fmt.Sprintf("the secondary %s is unreachable at %s, so new writes are on one gateway only%s", other.Name, other.Link, fault)
+		h.Action = api.Step("start its gateway, or repair the link; it then catches up by itself. If it is lost, create a token for another one", "weir pair init")
+		if partner := seen.view.Partner; partner != nil {
+			h.Reason = fmt.Sprintf("the secondary %s is online but does not catch up, so new writes are on one gateway only", other.Name)
+			h.Action = api.Step("to see why, run there", "weir pair status")
+		}
+	default:
+		h.Reason, h.Action, _ = strings.Cut(seen.view.Reason, ". ")
+		if h.Reason += fault; seen.blocked() {
+			h.State, h.Reason = api.HealthFailed, "The hosts' requests are on hold. "+h.Reason
+		}
+		return slices.Insert(found, 0, h)
+	}
+	return append(found, h)
+}
+
+func (s *Supervisor) witnessProblems(p api.Pair, secondary report) []api.Health {
+	h := api.Health{Rule: api.RuleWitness, Action: "check that gateway's connection to the provider; hosts are served, and weir pair switch still works"}
+	switch contact := s.reachable.Load(); {
+	case p.State != api.PairPaired:
+		return nil
+	case contact.err != nil:
+		h.Reason = fmt.Sprintf("this gateway cannot reach the witness, so hosts would have to wait if its partner failed: %v", contact.err)
+	case secondary.Witness == api.WitnessUnreachable:
+		h.Reason = "the secondary cannot reach the witness, so it would not take over if this gateway failed"
+	default:
+		return nil
+	}
+	return []api.Health{h}
+}
+
+// sessionSettleTime is how long a session must exist before the list of connections is sure to include it.
+const sessionSettleTime = 3 * time.Second
+
+// settingProblems lists what would behave differently after a takeover.
+func (s *Supervisor) settingProblems(seen *snapshot, other hello) (found []api.Health) {
+	if own := s.ownHello.Load(); own != nil {
+		if names := differingSettings(*own, other); len(names) > 0 {
+			found = append(found, api.Health{Rule: api.RulePairSettings, Reason: "the gateways differ in " + strings.Join(names, ", ") + ", which a takeover would change",
+				Action: "make them equal on both; a setting takes effect when that gateway restarts"})
+		}
+	}
+	hosts := s.network.Load().hosts
+	if hosts == nil || !seen.turn.isStarted() || seen.blocked() {
+		return found
+	}
+	for _, session := range seen.turn.gateway.Sessions() {
+		if time.Since(session.Since) > sessionSettleTime && !isAmong(hosts.Connections, session) {
+			return append(found, api.Health{Rule: api.RulePairSettings,
+				Reason: fmt.Sprintf("host %s is attached at this machine's own address, so it would lose its volume in a takeover", session.Remote),
+				Action: api.Step("attach it at "+seen.state.Address.Addr().String()+" instead; to list the hosts", "weir session list")})
+		}
+	}
+	return found
+}
+
+// differingSettings returns the sorted names of the settings that differ. A setting that only one release knows does not count.
+func differingSettings(own, other hello) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(own.Settings)) {
+		if digest, known := other.Settings[name]; known && digest != own.Settings[name] {
+			names = append(names, name)
+		}
+	}
+	return names
+}

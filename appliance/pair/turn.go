@@ -1,0 +1,142 @@
+package pair
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"sync"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/pair/vote"
+	"github.com/weirstor/weir/intercept/mirror"
+	"github.com/weirstor/weir/intercept/vfs"
+)
+
+// Gateway is the running gateway of a primary's turn.
+type Gateway interface {
+	// EnterPair refuses if the gateway has something that cannot be mirrored. Otherwise the gateway refuses such things from now on.
+	EnterPair() error
+	// LeavePair undoes EnterPair.
+	LeavePair() error
+	// ListenAt makes the gateway accept hosts at the service address, which the machine need not have yet. The zero address undoes that.
+	ListenAt(netip.Addr) error
+	// Sessions lists the hosts that are attached.
+	Sessions() []api.Session
+	// Audit records a change that did not come through the gateway's API.
+	Audit(api.AuditEntry)
+}
+
+// Turn is a period in which the process has one role. The caller starts the role, calls Supervisor.Started, waits for Ended or for the
+// end of the process, closes the role, and calls Supervisor.End.
+type Turn struct {
+	Primary bool
+	InPair  bool       // false for a single gateway
+	Address netip.Addr // the service address; may be zero
+
+	fs      *mirror.FS // nil for a secondary
+	started chan struct{}
+	ended   chan struct{}
+	end     func()
+
+	gateway        Gateway // set before started is closed
+	releaseAddress func()  // guarded by the Supervisor's mutex
+}
+
+// FS returns the file system through which a primary must change the data directory. It is nil for a secondary.
+func (t *Turn) FS() vfs.FS {
+	if t.fs == nil {
+		return nil
+	}
+	return t.fs
+}
+
+// Ended returns a channel that is closed when the process must change its role.
+func (t *Turn) Ended() <-chan struct{} { return t.ended }
+
+func (t *Turn) isStarted() bool { return isClosed(t.started) }
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// beginTurn ends the current turn, and prepares the next one. The caller holds the mutex.
+func (s *Supervisor) beginTurn(primary bool) {
+	if s.turn != nil {
+		s.turn.end()
+	}
+	t := &Turn{Primary: primary, InPair: s.state.isMember(), Address: s.state.Address.Addr(), started: make(chan struct{}), ended: make(chan struct{}),
+		releaseAddress: func() {}}
+	t.end = sync.OnceFunc(func() { close(t.ended) })
+	if primary {
+		t.fs = mirror.New(vfs.OS{}, s.opt.Data, mirror.Options{Local: s.opt.IsLocal, DiskFailed: s.diskFailed, Timeout: mirrorTimeoutFactor * s.opt.Timeout})
+	}
+	s.turn = t
+}
+
+// Begin returns the turn that the process must take now. A member that was alone first waits for one vote, which takes a few seconds
+// at most, because it almost always continues as the primary.
+func (s *Supervisor) Begin(ctx context.Context) (*Turn, error) {
+	t := s.await(ctx, func(seen *snapshot) bool { return seen.view.State != vote.Alone || seen.view.Serving }).turn
+	if t.Primary && t.InPair {
+		// The rules decide at each resync whether the dirty map describes the partner's copy.
+		if err := t.fs.Enable(true); err != nil {
+			return nil, fmt.Errorf("%w: %w", api.ErrConflict, err)
+		}
+	}
+	return t, nil
+}
+
+// Started reports that the gateway of a primary's turn accepts hosts. It takes the service address, and makes the hosts of the former
+// primary reconnect.
+func (s *Supervisor) Started(t *Turn, g Gateway) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.gateway = g
+	if s.service != nil {
+		if err := s.holdAddress(); err != nil {
+			return err
+		}
+		s.resetHosts()
+	}
+	if forced := s.forcedBy; forced != nil {
+		s.forcedBy = nil
+		s.tasks.Go(func() { g.Audit(*forced) })
+	}
+	close(t.started)
+	return nil
+}
+
+// End reports that the role of a turn is closed. clean means that it closed without an error. A primary yields if its partner is in
+// sync. If the process is exiting, a secondary yields too. The partner then needs no witness.
+func (s *Supervisor) End(t *Turn, clean, exiting bool) {
+	s.mu.Lock()
+	member, release := s.machine != nil, t.releaseAddress
+	s.mu.Unlock()
+	release()
+	if !member || !t.Primary && !exiting {
+		return
+	}
+	clean = clean && t.Primary && s.handOver()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clean = clean && !s.state.Differ
+	if t.Primary {
+		s.beginTurn(false)
+	}
+	if exiting {
+		s.run(s.machine.Shutdown(clean))
+		s.cancelVote()
+	} else {
+		s.run(s.machine.Yield(clean))
+	}
+	if t.Primary {
+		s.detachMirror()
+		t.fs.Disable()
+		s.publish()
+	}
+}

@@ -1,0 +1,214 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"os"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/pairing"
+	"github.com/weirstor/weir/appliance/pair"
+	"github.com/weirstor/weir/appliance/pair/link"
+	"github.com/weirstor/weir/appliance/systemd"
+)
+
+// PairJoined is the result of JoinPair.
+type PairJoined = pair.Joined
+
+// JoinPair makes the empty directory data that of the secondary of a pair. linkAddress is IP, IP:PORT or empty.
+func JoinPair(ctx context.Context, data, token, linkAddress string) (PairJoined, error) {
+	parsed, err := link.ParseToken(token)
+	if err != nil {
+		return PairJoined{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	lock, err := daemon.LockDataDir(data)
+	if err != nil {
+		return PairJoined{}, err
+	}
+	defer lock.Close()
+	return pair.Join(ctx, pairing.Options(config.Config{Data: data}, Version(), nil, nil), parsed, linkAddress)
+}
+
+// InPair reports whether the gateway in the directory data belongs to a pair.
+func InPair(data string) bool { return pair.IsMember(pairing.Dir(data)) }
+
+// runGateway is Run for the role gateway. It runs the turns that the supervisor orders. A single gateway has only one.
+func runGateway(ctx context.Context, cfg config.Config, log *slog.Logger, same restartState, ready func(Ready)) (err error) {
+	if err := checkGateway(&cfg); err != nil {
+		return err
+	}
+	lock, err := daemon.LockDataDir(cfg.Data)
+	if err != nil {
+		return startError(api.RoleGateway, cfg, err)
+	}
+	defer lock.Close()
+	opt := pairing.Options(cfg, Version(), log, func(level, kind, text string) {
+		daemon.Publish(same.journal, log, api.Event{Level: level, Kind: kind, Text: text})
+	})
+	setup, err := pairing.ConfiguredSetup(cfg, opt)
+	if err == nil && setup.Joins() {
+		err, setup = setup.Join(ctx), nil
+	}
+	if err == nil {
+		same.supervisor, err = pair.Open(ctx, opt)
+	}
+	if err != nil {
+		return startError(api.RoleGateway, cfg, err)
+	}
+	defer func() { err = errors.Join(err, same.supervisor.Close()) }()
+	cfg.Providers = same.supervisor.Providers()
+	for again := true; again && err == nil; setup = nil {
+		again, err = runTurn(ctx, &cfg, log, same, setup, ready)
+	}
+	return err
+}
+
+// checkGateway validates the configuration before anything is written. A secondary needs no addresses of providers, because it gets them
+// from the primary.
+func checkGateway(cfg *config.Config) error {
+	if err := applyLearnedAddresses(api.RoleGateway, cfg); err != nil {
+		return err
+	}
+	if len(cfg.Providers) == 0 && (cfg.Pair.Join != "" || InPair(cfg.Data)) {
+		if err := cfg.CheckSecondary(); err != nil {
+			return fmt.Errorf("%w: %w", api.ErrInvalid, err)
+		}
+		return nil
+	}
+	return check(api.RoleGateway, cfg)
+}
+
+// runTurn runs the gateway or the secondary's admin port until the role changes or the process must end. setup may be nil.
+func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same restartState, setup *pairing.Setup, ready func(Ready)) (again bool, err error) {
+	supervisor := same.supervisor
+	if same.turn, err = supervisor.Begin(ctx); err != nil {
+		return false, startError(api.RoleGateway, *cfg, err)
+	}
+	same.storage = Storage{FS: same.turn.FS(), InPair: same.turn.InPair}
+	s, err := startWith(ctx, api.RoleGateway, *cfg, log, same)
+	if err != nil {
+		supervisor.End(same.turn, false, true)
+		return false, err
+	}
+	if setup != nil {
+		s.proc.Closers.Run("setup of the pair", func(ctx context.Context) { setup.Init(ctx, supervisor) })
+	}
+	ready(s.Ready())
+	s.notify(systemd.Ready)
+	select {
+	case <-ctx.Done():
+		log.Info("shutting down", "reason", context.Cause(ctx))
+		s.selfReport.MarkStopped()
+	case err = <-s.proc.Failures():
+		log.Warn("shutting down", "reason", err)
+	case <-same.turn.Ended():
+		again = true
+	}
+	if !again {
+		s.notify(systemd.Stopping)
+	}
+	cfg.Admin = s.sameAddresses().Admin
+	err = errors.Join(err, s.Close())
+	again = again && err == nil && ctx.Err() == nil
+	supervisor.End(same.turn, err == nil, !again)
+	return again, err
+}
+
+// secondaryRefusal is the answer of a secondary to the calls that only the primary serves.
+func secondaryRefusal(service netip.Addr) error {
+	return api.Advise(fmt.Errorf("%w: this gateway is the secondary of a pair", api.ErrUnavailable), "%s",
+		api.Step("run the command on the primary, which has the address "+service.String()+"; to see which machine that is", "weir pair status"))
+}
+
+// startSecondary opens only the admin port. The other components stay in the state that they have before a start.
+func (s *System) startSecondary() error {
+	if err := s.adminPort.Start(s.API()); err != nil {
+		return err
+	}
+	run, err := s.adminPort.Announce()
+	if err != nil {
+		return err
+	}
+	s.proc.Closers.Add("run files", func() error {
+		run.Withdraw()
+		return nil
+	})
+	return nil
+}
+
+// isSocketActivated is evaluated at the start of the process, because taking the sockets clears the variable.
+var isSocketActivated = os.Getenv("LISTEN_FDS") != ""
+
+// checkPairStart refuses to start a member of a pair with settings that a pair does not support, or without its supervisor.
+func checkPairStart(role api.Role, cfg config.Config, l restartState) error {
+	if l.supervisor == nil && InPair(cfg.Data) {
+		return obstacle{cfg.Data + " belongs to a pair of gateways, and its partner may have newer data", "start it with weir gateway"}
+	}
+	if !l.storage.InPair {
+		return nil
+	}
+	if err := joinObstacles(PairConfigObstacles(role, cfg)); err != nil || l.turn == nil {
+		return err
+	}
+	return checkPairListeners(cfg, l.turn.Address)
+}
+
+// checkPairListeners refuses listeners with which the process could not change its role.
+func checkPairListeners(cfg config.Config, service netip.Addr) error {
+	if isSocketActivated {
+		return obstacle{"the gateway gets its sockets from systemd, and a pair must open and close them itself",
+			"disable the socket units, set nbd, iscsi and admin instead, and restart the gateway"}
+	}
+	if at, err := netip.ParseAddrPort(cfg.Admin); err == nil && at.Addr() == service {
+		return obstacle{"the setting admin names the service address, so the secondary could not be reached",
+			"set it to this machine's own address or to 0.0.0.0; the primary then also answers at the service address"}
+	}
+	return nil
+}
+
+// pairedGateway implements pair.Gateway.
+type pairedGateway struct{ *System }
+
+// EnterPair implements pair.Gateway.
+func (s pairedGateway) EnterPair() error {
+	if isSocketActivated {
+		return checkPairListeners(s.proc.Config, netip.Addr{})
+	}
+	return s.System.EnterPair()
+}
+
+// ListenAt implements pair.Gateway.
+func (s pairedGateway) ListenAt(service netip.Addr) error {
+	wasOpen := len(s.Addresses().OpenToOthers()) > 0
+	if err := errors.Join(s.frontends.ListenAt(service), s.adminPort.ListenAt(service)); err != nil {
+		return err
+	}
+	if !wasOpen {
+		s.frontends.WarnExposed()
+	}
+	return nil
+}
+
+// Sessions implements pair.Gateway.
+func (s pairedGateway) Sessions() []api.Session { return s.frontends.Sessions() }
+
+// Audit implements pair.Gateway.
+func (s pairedGateway) Audit(e api.AuditEntry) {
+	log := s.adminPort.Audit
+	if log == nil {
+		return
+	}
+	seq, err := log.Begin(e)
+	if err == nil {
+		err = log.End(seq, http.StatusOK, "", nil)
+	}
+	if err != nil {
+		s.proc.Event("error", "audit.failed", fmt.Sprintf("%s by %s from %s is not in the audit log: %v", e.Action, e.Who, e.From, err))
+	}
+}

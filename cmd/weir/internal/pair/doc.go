@@ -1,0 +1,2 @@
+// Package pair implements weir pair, which sets up and operates a pair of gateways.
+package pair
