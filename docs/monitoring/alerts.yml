@@ -91,6 +91,14 @@ groups:
           summary: "The points of group {{ $labels.group }} at {{ $labels.instance }} take {{ $value | humanizePercentage }} of its quota"
           description: "Replication pauses at the quota. Raise it with weir group quota, or keep fewer points with weir snapshot retention."
           runbook: "runbooks/disk-full.md#a-group-is-at-its-quota"
+      - alert: WeirNoTakeover
+        expr: weir_pair_takeover_possible == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The pair of {{ $labels.instance }} could not take over from a failed gateway"
+          description: "weir pair status says why."
+          runbook: "runbooks/pair.md"
       - alert: WeirAlert
         expr: weir_alert_firing == 1
         labels: {severity: warning}
