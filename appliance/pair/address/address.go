@@ -1,10 +1,3 @@
-// Package address moves the service address of a gateway pair to the machine that is the primary.
-//
-// The address has a kernel lifetime of two seconds and must be renewed, so a process that is killed or frozen loses it. It is added as a
-// host address, so the machine's own connections do not use it as their source. The new holder announces it with gratuitous ARP or with
-// neighbor advertisements, and provokes a reset of the connections that hosts had to the former holder.
-//
-// The process needs the capabilities CAP_NET_ADMIN and CAP_NET_RAW, and the socket families AF_NETLINK and AF_PACKET.
 package address
 
 import (
@@ -102,6 +95,12 @@ func (s *Service) Interface() string { return s.iface }
 
 // Own returns the interface's own address in the subnet. The result is invalid if there is none.
 func (s *Service) Own() netip.Addr { return s.own }
+
+// Carrier reports whether the interface is up and has a link.
+func (s *Service) Carrier() (bool, error) {
+	iface, err := s.link()
+	return err == nil && iface.Flags&net.FlagRunning != 0, err
+}
 
 // link looks up the interface by name each time, because a bond or VLAN that is created again has a new index.
 func (s *Service) link() (*net.Interface, error) {

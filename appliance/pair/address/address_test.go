@@ -121,17 +121,10 @@ func TestAddressExpiresWithoutRenewal(t *testing.T) {
 
 func TestCarrier(t *testing.T) {
 	eachFamily(t, func(t *testing.T, n *network) {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		s, changes, ended := find(t, n), make(chan bool), make(chan error)
-		go func() { ended <- s.WatchCarrier(ctx, func(up bool) { changes <- up }) }()
+		s := find(t, n)
 		for i, command := range []string{"link show own", "link set own down", "link set own up", "link delete own"} {
-			if n.host.ip(t, "%s", command); <-changes != (i%2 == 0) {
-				t.Errorf("wrong state after ip %s", command)
-			}
-		}
-		if cancel(); <-ended != nil {
-			t.Error("the watch has ended with an error")
+			n.host.ip(t, "%s", command)
+			testenv.Until(t, "the carrier follows ip "+command, func() bool { up, _ := s.Carrier(); return up == (i%2 == 0) })
 		}
 	})
 }

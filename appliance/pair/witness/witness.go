@@ -1,5 +1,3 @@
-// Package witness casts the votes of a gateway pair at the provider cluster. A secondary runs no gateway, so the client needs only the
-// configuration and the mirrored certificate.
 package witness
 
 import (
@@ -8,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -29,13 +26,6 @@ type connection struct {
 	calls   rpc.WitnessClient
 	gateway string
 	close   func() error
-}
-
-// New returns a client that votes for the named gateway on an existing connection, which Close leaves open.
-func New(conn grpc.ClientConnInterface, gatewayName string) *Client {
-	return &Client{connect: func() (*connection, error) {
-		return &connection{rpc.NewWitnessClient(conn), gatewayName, func() error { return nil }}, nil
-	}}
 }
 
 // Open returns a client with its own connection, to which no bandwidth limit applies. The client reads the certificate and the saved node
@@ -100,7 +90,7 @@ func (c *Client) failed(ctx context.Context, conn *connection) {
 	}
 }
 
-// Close closes the client's own connection.
+// Close closes the client's connection.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
