@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -72,6 +73,11 @@ func (r *replayFS) Create(name string) (vfs.File, error) {
 	r.created = append(r.created, name)
 	r.mu.Unlock()
 	return r.open(name, r.OS.Create)
+}
+
+func (r *replayFS) Lock(name string) (io.Closer, error) {
+	ending(r.t, nil)(nil, os.WriteFile(r.copyOf(name), nil, 0o600)) // Lock creates the file
+	return r.OS.Lock(name)
 }
 
 func (r *replayFS) Open(name string) (vfs.File, error) { return r.open(name, r.OS.Open) }
@@ -150,6 +156,7 @@ func mirroredFiles(t *testing.T, dir string) map[string][32]byte {
 func pairConfig(t *testing.T) config.Config {
 	node, c := siteConfigs(t)
 	node.KeepLast = -1
+	ending(t, nil)(nil, os.Link(filepath.Join(node.Certs, "../ca/ca.key"), filepath.Join(node.Certs, "ca.key"))) // to renew certificates
 	p := start(t, api.RoleProvider, node)
 	t.Cleanup(func() { stop(t, p) })
 	ending(t, nil)(nil, os.CopyFS(filepath.Join(c.Data, "certs"), os.DirFS(c.Certs)))
