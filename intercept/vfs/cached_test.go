@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,18 +16,20 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// cached reports whether a file's first page is in the page cache. A non-blocking read succeeds only then (preadv2(2), RWF_NOWAIT).
+// cached reports whether a file's first page is in the page cache. It asks mincore(2), because even a non-blocking read starts
+// readahead, and succeeds if that ends first. File systems in memory reject such a read, which skips the test.
 func cached(t *testing.T, f File) bool {
 	t.Helper()
-	_, err := unix.Preadv2(f.(*osFile).fd(), [][]byte{make([]byte, 512)}, 0, unix.RWF_NOWAIT)
-	switch {
-	case err == nil:
-		return true
-	case errors.Is(err, unix.EAGAIN):
-		return false
+	page, err := unix.Mmap(f.(*osFile).fd(), 0, 1, unix.PROT_READ, unix.MAP_SHARED)
+	must(t, err)
+	var resident byte
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&page[0])), 1, uintptr(unsafe.Pointer(&resident)))
+	must(t, unix.Munmap(page))
+	_, err = unix.Preadv2(f.(*osFile).fd(), [][]byte{make([]byte, 512)}, 0, unix.RWF_NOWAIT)
+	if errno != 0 || err != nil && !errors.Is(err, unix.EAGAIN) {
+		t.Skipf("the file system of %s does not tell what is cached: %v, %v", f.(*osFile).Name(), errno, err)
 	}
-	t.Skipf("the file system of %s does not tell what is cached: %v", f.(*osFile).Name(), err)
-	return false
+	return resident&1 != 0
 }
 
 func TestWritebackWaitsForTheDisk(t *testing.T) {
