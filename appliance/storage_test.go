@@ -76,8 +76,11 @@ func (r *replayFS) Create(name string) (vfs.File, error) {
 }
 
 func (r *replayFS) Lock(name string) (io.Closer, error) {
-	ending(r.t, nil)(nil, os.WriteFile(r.copyOf(name), nil, 0o600)) // Lock creates the file
-	return r.OS.Lock(name)
+	lock, err := r.OS.Lock(name)
+	if err == nil {
+		err = os.WriteFile(r.copyOf(name), nil, 0o600) // Lock creates the file
+	}
+	return lock, err
 }
 
 func (r *replayFS) Open(name string) (vfs.File, error) { return r.open(name, r.OS.Open) }
