@@ -22,6 +22,8 @@ import (
 )
 
 // A returning secondary is compared only in the ranges of the dirty map, and gets only the blocks that differ.
+//
+//weir:race-full-only
 func TestResyncCopiesWhatChanged(t *testing.T) {
 	r := newRig(t, 1, patient)
 	f := create(t, r.fs, root+"/base", noise(8*mib))
