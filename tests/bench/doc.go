@@ -27,6 +27,8 @@
 //	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy;
 //	            -cell ratios runs only the rows that its table of ratios needs
 //	classes     the same with and without each use of the class of a write
+//	pair        stable 4 KiB writes in a pair of gateways against a single one, also with a delay on the mirror link (needs root)
+//	pair-resync the bytes that the secondary of a pair gets after a restart (needs root)
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //	classifier  the wire and night workloads, packaged with the built-in model and with every fixed rule
 //

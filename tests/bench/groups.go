@@ -39,8 +39,15 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 		if role == "provider" && o.nodeDir != "" {
 			data = filepath.Join(o.nodeDir, role)
 		}
+		own := filepath.Join(certs, role)
+		if role == "gateway" { // a pair needs its certificate in the data directory
+			own = filepath.Join(data, "certs")
+			if err := errors.Join(os.Mkdir(data, 0o700), os.Rename(filepath.Join(certs, role), own)); err != nil {
+				return nil, err
+			}
+		}
 		return harness.Spec{Binary: o.binary, Data: data, Log: filepath.Join(dir, role+".log"),
-			Args: append([]string{role, "--certs", filepath.Join(certs, role), "--admin", "127.0.0.1:0"}, args...)}.Start(ctx)
+			Args: append([]string{role, "--certs", own, "--admin", "127.0.0.1:0"}, args...)}.Start(ctx)
 	}
 	var s twoSites
 	if s.node, err = start("provider", append(node, "--listen", addr, "--bootstrap")); err != nil {

@@ -57,7 +57,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, classifier, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -113,6 +113,10 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measurePackaging(ctx, o)
 		case "classifier":
 			table, err = measureClassifier(ctx, o)
+		case "pair":
+			table, err = inNetwork(ctx, o, job, measurePair)
+		case "pair-resync":
+			table, err = inNetwork(ctx, o, job, measurePairResync)
 		case "truth":
 			table, err = measureTruth(ctx)
 		default:

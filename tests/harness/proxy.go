@@ -15,6 +15,7 @@ type Trouble struct {
 	From func(host string) bool // selects the affected connections by client address; nil selects all
 
 	Delay, Jitter time.Duration // data is delayed by Delay plus up to Jitter in both directions, and stays in order
+	OneWay        bool          // only the data to the server is delayed
 
 	StallTo   bool // nothing passes to the server
 	StallFrom bool // nothing passes from the server
@@ -196,7 +197,7 @@ func (r *relay) carry(to, from net.Conn, toServer bool) {
 			}
 		}
 	}()
-	err := r.listen(from, pieces, over)
+	err := r.listen(from, toServer, pieces, over)
 	close(pieces)
 	<-over
 	if r.isHalf() {
@@ -211,13 +212,13 @@ func (r *relay) carry(to, from net.Conn, toServer bool) {
 }
 
 // listen queues the data read from one side, until a read fails or over is closed.
-func (r *relay) listen(from net.Conn, pieces chan<- piece, over <-chan struct{}) error {
+func (r *relay) listen(from net.Conn, toServer bool, pieces chan<- piece, over <-chan struct{}) error {
 	b := make([]byte, pieceBytes)
 	var last time.Time
 	for {
 		n, err := from.Read(b)
 		if n > 0 {
-			last = r.dueAfter(last)
+			last = r.dueAfter(last, toServer)
 			select {
 			case pieces <- piece{bytes.Clone(b[:n]), last}:
 			case <-over:
@@ -232,12 +233,12 @@ func (r *relay) listen(from net.Conn, pieces chan<- piece, over <-chan struct{})
 
 // dueAfter returns the time at which a piece that was just read may be forwarded. The time is never before last, so that
 // pieces stay in order.
-func (r *relay) dueAfter(last time.Time) time.Time {
+func (r *relay) dueAfter(last time.Time, toServer bool) time.Time {
 	p := r.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	due := time.Now()
-	if t := &p.mu.trouble; t.Delay+t.Jitter > 0 && t.hits(r.host) {
+	if t := &p.mu.trouble; t.Delay+t.Jitter > 0 && t.hits(r.host) && (toServer || !t.OneWay) {
 		p.mu.suffered.Delayed++
 		due = due.Add(t.Delay)
 		if t.Jitter > 0 {
