@@ -5,65 +5,83 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/lab"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// measureClassifier packages the wire and night workloads with the built-in model and with every fixed rule. The model is
-// trained on generated volumes only, so it has seen neither workload.
-func measureClassifier(ctx context.Context, o options) (string, error) {
-	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench classifier`, %s\n", machine())
-	for _, w := range []struct {
-		name string
-		open newWorkload
-	}{{"wire", wire.New}, {"night", wire.Night}} {
-		if !strings.Contains(w.name, o.cells) {
-			continue
-		}
-		if err := classifierTable(ctx, &b, w.name, w.open); err != nil {
-			return "", fmt.Errorf("%s: %w", w.name, err)
-		}
-	}
-	return b.String(), nil
-}
+const fillBytes = 192 << 20 // size of the large epoch
 
-// classifierTable prints the cost of every rule at the sensitivity balanced, and adds the best ones to b.
-func classifierTable(ctx context.Context, b *strings.Builder, name string, open newWorkload) error {
-	list := []*variant{{name: "warm-up"}, {name: "the trained model"}} // the first variant of each step finds cold caches
-	for search := range engine.NumSearch {
-		for squeeze := engine.SqueezeS2; squeeze < engine.NumSqueeze; squeeze++ {
+// strategies returns the built-in model and the fixed rules, all at the sensitivity balanced. Rules that do not use the index
+// send several times as many bytes, and are left out. The first entry only warms the caches for the others.
+func strategies() []*variant {
+	list := []*variant{{name: "warm-up", opt: codec.Options{Model: engine.Fixed(engine.SearchIndex, engine.SqueezeS2)}}, {name: "the trained model"}}
+	for _, search := range []engine.Search{engine.SearchInner, engine.SearchIndex} {
+		for _, squeeze := range []engine.Squeeze{engine.SqueezeMost, engine.SqueezeHigh, engine.SqueezeNormal, engine.SqueezeSplit} {
 			rule := engine.Fixed(search, squeeze)
 			list = append(list, &variant{name: rule.Name, opt: codec.Options{Model: rule}})
 		}
 	}
-	err := eachImageStep(ctx, "ext4", open, func(step string, c codec.VolumeChange) error { return packageStep(ctx, list, step, c) })
+	return list
+}
+
+// measureClassifier compares the built-in model with fixed rules on the wire workload, on the numbered steps of the night
+// workload, and on one large epoch. The model is trained on generated volumes only, so it has seen none of them.
+func measureClassifier(ctx context.Context) (string, error) {
+	steps, night, fill := strategies(), strategies(), strategies()
+	err := eachImageStep(ctx, "ext4", wire.New, func(step string, c codec.VolumeChange) error {
+		if fill[0].enc == nil {
+			if err := packageFill(ctx, fill, c); err != nil {
+				return err
+			}
+		}
+		return packageStep(ctx, steps, step, c)
+	})
+	if err != nil {
+		return "", err
+	}
+	err = eachImageStep(ctx, "ext4", wire.Night, func(step string, c codec.VolumeChange) error {
+		if wire.IsUpdate(step) {
+			return nil
+		}
+		return packageStep(ctx, night, step, c)
+	})
+	if err != nil {
+		return "", err
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench classifier`, %s\n\n", machine())
+	row(&b, []string{"KiB sent (CPU, s)", "wire workload", "night workload", "one large epoch"})
+	b.WriteString("|---|---:|---:|---:|\n")
+	for i := 1; i < len(steps); i++ {
+		line := []string{steps[i].name}
+		for _, v := range []*variant{steps[i], night[i], fill[i]} {
+			line = append(line, fmt.Sprintf("%d (%.1f)", v.wire/1024, v.work.Seconds()))
+		}
+		row(&b, line)
+		fmt.Println(strings.Join(line, "  "))
+	}
+	return b.String(), nil
+}
+
+// packageFill packages the first fillBytes of data in the old image of c as one epoch on an empty volume.
+func packageFill(ctx context.Context, list []*variant, c codec.VolumeChange) error {
+	blocks, err := differing(emptyView{}, c.Old.(imageView))
 	if err != nil {
 		return err
 	}
-	var rules lab.Evaluation
-	for _, v := range list[2:] {
-		fmt.Printf("%s  %.1f KiB  %.2f s\n", v.name, float64(v.wire)/1024, v.work.Seconds())
-		rules.Rows = append(rules.Rows, lab.Row{Name: v.name, Kind: "rule", Wire: v.wire, Work: v.work})
-	}
-	model := lab.Row{Name: list[1].name, Wire: list[1].wire, Work: list[1].work}
-	b.WriteString("\n")
-	row(b, []string{name + " workload", "KiB", "CPU, s", "bytes ÷ the model's", "CPU ÷ the model's"})
-	b.WriteString("|---|---:|---:|---:|---:|\n")
-	add := func(role string, r lab.Row) {
-		line := []string{role + r.Name, fmt.Sprintf("%.1f", float64(r.Wire)/1024), fmt.Sprintf("%.2f", r.Work.Seconds()),
-			fmt.Sprintf("%.3f", float64(r.Wire)/float64(model.Wire)), fmt.Sprintf("%.2f", float64(r.Work)/float64(model.Work))}
-		row(b, line)
-		fmt.Println(strings.Join(line, "  "))
-	}
-	add("", model)
-	if r, ok := rules.BestRule(model.Work); ok {
-		add("fewest bytes in no more time: ", r)
-	}
-	if r, ok := rules.CheapestRule(model.Wire); ok {
-		add("least time for no more bytes: ", r)
-	}
+	c.Old, c.New, c.Extents = emptyView{}, c.Old, blocks[:min(len(blocks), fillBytes/4096)]
+	return packageStep(ctx, list, "fill", c)
+}
+
+// emptyView is a codec.Sparse of zeroes.
+type emptyView struct{}
+
+// ReadAt implements codec.View.
+func (emptyView) ReadAt(p []byte, _ int64) error {
+	clear(p)
 	return nil
 }
+
+// DataFrom implements codec.Sparse.
+func (emptyView) DataFrom(_, end int64) int64 { return end }

@@ -30,7 +30,7 @@
 //	pair        stable 4 KiB writes in a pair of gateways against a single one, also with a delay on the mirror link (needs root)
 //	pair-resync the bytes that the secondary of a pair gets after a restart (needs root)
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
-//	classifier  the wire and night workloads, packaged with the built-in model and with every fixed rule
+//	classifier  the wire and night workloads and a large epoch, packaged with the built-in model and with fixed rules
 //
 // With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end JOB -->" in FILE.
 package main

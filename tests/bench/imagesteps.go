@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/codec"
@@ -138,11 +140,26 @@ func (v imageView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
+// DataFrom implements codec.Sparse.
+func (v imageView) DataFrom(off, end int64) int64 {
+	at, err := v.f.Seek(off, unix.SEEK_DATA)
+	switch {
+	case errors.Is(err, unix.ENXIO):
+		return end
+	case err != nil:
+		return off
+	}
+	return min(at, end)
+}
+
 // differing lists the 4 KiB blocks that differ.
-func differing(old, now codec.View) (xs []codec.Extent, err error) {
+func differing(old, now codec.Sparse) (xs []codec.Extent, err error) {
 	const block, window = 4096, 1 << 20
 	a, b := make([]byte, window), make([]byte, window)
 	for off := int64(0); off < packagedBytes; off += window {
+		if end := off + window; old.DataFrom(off, end) == end && now.DataFrom(off, end) == end {
+			continue
+		}
 		if err := errors.Join(old.ReadAt(a, off), now.ReadAt(b, off)); err != nil {
 			return nil, err
 		}

@@ -112,7 +112,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		case "packaging":
 			table, err = measurePackaging(ctx, o)
 		case "classifier":
-			table, err = measureClassifier(ctx, o)
+			table, err = measureClassifier(ctx)
 		case "pair":
 			table, err = inNetwork(ctx, o, job, measurePair)
 		case "pair-resync":
