@@ -22,20 +22,21 @@ STEPS="01-save 02-insert-line 03-tar 04-gzip-1 05-log 06-rotate 07-rotate-9 08-t
   13-sqlite-vacuum 14-pg-delete 15-pg-rewrite 16-dump-gzip"
 # Each of these packages is updated in one step, from the second newest version that apt offers to the newest.
 PACKAGES="libc6 libssl3 systemd openssh-server bind9-libs python3.11-minimal nginx git postgresql-15"
-versions() { apt-cache madison "$1" | awk -F' *[|] *' '/Packages$/ && !seen[$2]++ { print $2 }' | head -n 2; }
-updates() { for p in $PACKAGES; do if [ "$(versions "$p" | wc -l)" = 2 ]; then echo "$p"; fi; done; }
+updates() { # prints lines of a package, its old version and its new one
+  apt-cache madison $PACKAGES | awk -F' *[|] *' '/Packages$/ && !seen[$1, $2]++ { if (++n[$1] == 2) print $1, $2, newest[$1]; newest[$1] = $2 }'
+}
 unpack() { # package, version, directory; the downloaded file stays off the volume
   local t; t=$(mktemp -d)
   (cd "$t" && apt-get -qq -o APT::Sandbox::User=root download "$1=$2")
   dpkg-deb -x "$t"/*.deb "$3"; rm -r "$t"
 }
 case $1 in
-list) printf '%s\n' $STEPS; for p in $(updates); do echo "update-$p:$(versions "$p" | tac | paste -sd '>')"; done ;;
+list) printf '%s\n' $STEPS; updates | awk '{ print "update-" $1 ":" $2 ">" $3 }' ;;
 prepare)
   m=$2; cd "$m"; chmod 755 .
   mkdir src pg backup log packages; chown postgres pg
   cp -r "$GOSRC"/{net,runtime,go,encoding,syscall,cmd/vendor} src
-  for p in $(updates); do unpack "$p" "$(versions "$p" | tail -n 1)" "packages/$p"; done
+  updates | while read -r p old _; do unpack "$p" "$old" "packages/$p" </dev/null; done
   log 1 120000 >log/access.log; log 2 40000 >log/proxy.log
   cat src/syscall/*.go >large.txt
   (cd src/encoding && zlibzip "$m/report.docx" xml json)
