@@ -45,6 +45,7 @@ func everything() api.Status {
 	s.Store.Bucket = &api.Bucket{Calls: []api.BucketCall{{Kind: "put", Count: 1, Seconds: 0.5,
 		Histogram: api.Histogram{Bounds: []float64{1e-3, 1}, Counts: []uint64{0, 1, 0}}}}}
 	s.Plans = []api.PlanSummary{{Name: "shop", NextDrill: s.Started, LastDrill: &api.RunSummary{}, Groups: []api.PlanGroup{{Passed: api.Point{Time: s.Started}}}}}
+	s.Pair = &api.Pair{State: api.PairPaired}
 	s.Alerts = []api.Alert{{Rule: "lag", Subject: "main", Level: "warning"}}
 	return s
 }

@@ -291,8 +291,8 @@ func (p *prometheus) checkRules(t *testing.T, ctx context.Context) {
 var onlyAtTimes = map[string]bool{"weir_first_sync_left_bytes": true, "weir_lag_objective_seconds": true, "weir_group_quota_bytes": true,
 	"weir_gateway_silent": true, "weir_gateway_unheard_seconds": true, "weir_point_age_seconds": true} // provider role only
 
-// featureMetric matches the metrics that need a bucket, a protected machine or a recovery plan.
-var featureMetric = regexp.MustCompile(`^weir_(bucket|machine|plan|drill)_`)
+// featureMetric matches the metrics that need a bucket, a protected machine, a recovery plan or a pair.
+var featureMetric = regexp.MustCompile(`^weir_(bucket|machine|plan|drill|pair)_`)
 
 // usedMetric finds the metrics that the rules name.
 var usedMetric = regexp.MustCompile(`\bweir_[a-z_]+[a-z]\b`)
