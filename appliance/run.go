@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
@@ -125,8 +124,8 @@ func check(role api.Role, cfg *config.Config) error {
 // applyLearnedAddresses sets a gateway's provider addresses, if none are configured, to those that joining or the last run stored. A
 // gateway that starts in the data directory of weir up keeps using the certificate that it had there.
 func applyLearnedAddresses(role api.Role, cfg *config.Config) error {
-	if dir := daemon.CertsDir(*cfg); role == api.RoleGateway && daemon.HasOwnCertificates(dir) {
-		cfg.Certs = filepath.Join(dir, daemon.LocalGateway)
+	if dir := daemon.GatewayCertsDir(*cfg); role == api.RoleGateway && dir != daemon.CertsDir(*cfg) {
+		cfg.Certs = dir
 	}
 	if role != api.RoleGateway || len(cfg.Providers) > 0 {
 		return nil

@@ -103,6 +103,9 @@ func (s *Supervisor) inviteAgain(linkAddress string, invited invitation) error {
 		return api.Advise(fmt.Errorf("%w: this gateway already has the partner %s", api.ErrConflict, s.state.Partner.Name),
 			"%s", api.Step("to replace it, first run", "weir pair remove"))
 	}
+	if err := s.checkPartnerIsOutranked(); err != nil {
+		return err
+	}
 	if at, err := ParseLink(linkAddress, s.state.Link); err != nil {
 		return err
 	} else if at != s.state.Link {
@@ -166,7 +169,7 @@ func (s *Supervisor) unusedAddress(ctx context.Context, seen *snapshot, at netip
 func (s *Supervisor) latestGeneration(ctx context.Context) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, initTimeout)
 	defer cancel()
-	latest, err := s.witness.Latest(ctx)
+	latest, err := s.witness.latest(ctx)
 	switch {
 	case errors.Is(err, rpc.ErrTooOld):
 		return 0, api.Advise(fmt.Errorf("%w: the provider cannot be the witness of a pair yet: %w", api.ErrConflict, err), "update all provider nodes first")

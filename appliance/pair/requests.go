@@ -135,13 +135,22 @@ func checkNoHosts(seen *snapshot) error {
 	return nil
 }
 
+// checkPartnerIsOutranked refuses to forget an unreachable partner that could still win a vote, as after Force. The caller holds the
+// mutex.
+func (s *Supervisor) checkPartnerIsOutranked() error {
+	if !s.state.hasPartner() || s.session != nil || s.granted == s.machine.Held() {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: the witness does not know yet that this gateway continues alone, so the partner could still take over", api.ErrUnavailable),
+		"nothing was changed; try again when the provider is reachable")
+}
+
 // leave returns when the rules have dissolved the pair and the link's port is free.
 func (s *Supervisor) leave() error {
 	s.mu.Lock()
-	if s.state.hasPartner() && s.session == nil && s.granted != s.machine.Held() { // as after force
+	if err := s.checkPartnerIsOutranked(); err != nil {
 		s.mu.Unlock()
-		return api.Advise(fmt.Errorf("%w: neither the partner nor the witness knows that this gateway continues alone, so the partner could still take over", api.ErrUnavailable),
-			"nothing was changed; try again when the provider is reachable")
+		return err
 	}
 	step, err := s.machine.Remove()
 	c, listening := s.session, s.listening

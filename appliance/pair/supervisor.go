@@ -15,7 +15,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/pair/address"
 	"github.com/weirstor/weir/appliance/pair/vote"
-	"github.com/weirstor/weir/appliance/pair/witness"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -24,7 +23,7 @@ type Options struct {
 	Data      string                 // the data directory, which the caller has locked
 	Dir       string                 // the local directory for the state file
 	IsLocal   func(name string) bool // reports whether a file of the data directory is left out of the mirror
-	Certs     string                 // the directory of the gateway's certificate
+	Certs     func() string          // returns the directory of the gateway's certificate, which a secondary's first resync can change
 	Providers []string               // may be empty
 
 	Name     string                   // of this machine
@@ -45,7 +44,7 @@ type Options struct {
 // Supervisor runs one member of a pair. It is safe for concurrent use.
 type Supervisor struct {
 	opt     Options
-	witness *witness.Client
+	witness witnessCache
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
 	tasks   sync.WaitGroup
@@ -106,9 +105,8 @@ func Open(stop context.Context, opt Options) (*Supervisor, error) {
 			return nil, errors.Join(err, s.file.f.Close())
 		}
 	}
-	if s.witness, err = witness.Open(s.Providers(), opt.Data, opt.Certs); err != nil {
-		return nil, err
-	}
+	s.witness.opt = opt
+	s.witness.opt.Providers = s.Providers()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.network.Store(&network{carrier: true})
 	s.reachable.Store(&witnessContact{state: api.WitnessUnknown})
@@ -160,9 +158,9 @@ func (s *Supervisor) Close() error {
 	s.cancel()
 	s.tasks.Wait()
 	if s.file == nil {
-		return nil
+		return s.witness.close()
 	}
-	return errors.Join(s.witness.Close(), s.file.f.Close())
+	return errors.Join(s.witness.close(), s.file.f.Close())
 }
 
 // Ballot returns the ballot under which the gateway opens sessions at the provider, or zero for a single gateway.

@@ -2,10 +2,12 @@ package pair
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/pair/vote"
+	"github.com/weirstor/weir/appliance/pair/witness"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -14,6 +16,51 @@ const (
 	voteRetry   = 250 * time.Millisecond // the minimum time between two attempts
 	probeRetry  = time.Second            // between two probes while the witness does not answer
 )
+
+// witnessCache keeps a client of the witness for the current directory of the gateway's certificate.
+type witnessCache struct {
+	opt Options
+
+	mu     sync.Mutex
+	certs  string
+	client *witness.Client // nil until the first call
+}
+
+func (w *witnessCache) open() (_ *witness.Client, err error) {
+	certs := w.opt.Certs()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.client == nil || certs != w.certs {
+		_ = w.close() // the new client replaces it in any case
+		w.certs = certs
+		w.client, err = witness.Open(w.opt.Providers, w.opt.Data, certs)
+	}
+	return w.client, err
+}
+
+func (w *witnessCache) vote(ctx context.Context, b vote.Ballot) (vote.Ballot, error) {
+	c, err := w.open()
+	if err != nil {
+		return vote.Ballot{}, err
+	}
+	return c.Vote(ctx, b)
+}
+
+func (w *witnessCache) latest(ctx context.Context) (vote.Ballot, error) {
+	c, err := w.open()
+	if err != nil {
+		return vote.Ballot{}, err
+	}
+	return c.Latest(ctx)
+}
+
+// close requires the mutex, or that no call is in progress.
+func (w *witnessCache) close() error {
+	if w.client == nil {
+		return nil
+	}
+	return w.client.Close()
+}
 
 // witnessContact is the outcome of the latest call to the witness.
 type witnessContact struct {
@@ -42,10 +89,10 @@ func (s *Supervisor) ask(b vote.Ballot, notBefore time.Time) {
 		retry := time.Now().Add(voteRetry)
 		call, end := context.WithTimeout(ctx, voteTimeout)
 		defer end()
-		latest, err := s.witness.Vote(call, b)
+		latest, err := s.witness.vote(call, b)
 		if err == nil {
-			s.noteWitness(nil)
 			s.event(func(m *vote.Machine) vote.Step {
+				s.noteWitness(nil)
 				s.granted = latest
 				return m.Voted(b, latest)
 			})
@@ -64,7 +111,7 @@ func (s *Supervisor) probeWitness() {
 			return
 		}
 		call, cancel := context.WithTimeout(s.ctx, voteTimeout)
-		_, err := s.witness.Latest(call)
+		_, err := s.witness.latest(call)
 		cancel()
 		s.noteWitness(err)
 		pause := vote.TickInterval

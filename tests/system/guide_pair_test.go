@@ -267,6 +267,8 @@ func TestGuidePair(t *testing.T) {
 }
 
 // A configured pair sets itself up, finds and repairs a difference, and needs an operator after two faults.
+//
+//weir:full-only
 func TestConfiguredPairAndDoubleFaults(t *testing.T) {
 	s := newTwoGateways(t)
 	if s == nil {
@@ -310,8 +312,16 @@ func TestConfiguredPairAndDoubleFaults(t *testing.T) {
 	s.await("gw2", "auditing", func(api.Status) bool { return strings.Count(s.weir("gw2", 0, "", "audit"), "forcePair") == 2 })
 
 	s.weir("gw2", 3, "could still take over", "pair", "remove")
+	s.weir("gw2", 3, "could still take over", "pair", "init")
 
-	// An empty machine replaces the lost one.
+	// The gateway becomes a single one, keeps its address over a restart, and gets an empty machine as its new partner.
+	s.provider = start(t, s.ctx, s.provider.Spec)
+	s.await("gw2", "confirmed by the witness", func(st api.Status) bool { return st.Pair.Witness == api.WitnessReachable })
+	s.weir("gw2", 0, "single gateway", "pair", "remove")
+	s.must(s.running["gw2"].Stop())
+	s.launch("gw2", joining...)
+	s.awaitPair("gw2", api.PairPrimary, api.PairSingle)
+	host.awaitWrites()
 	s.must(os.RemoveAll(s.data("gw1")))
 	var token api.PairToken
 	s.must(json.Unmarshal([]byte(s.weir("gw2", 0, "", "pair", "init", "--json")), &token))
@@ -319,6 +329,7 @@ func TestConfiguredPairAndDoubleFaults(t *testing.T) {
 	s.weir("gw1", 0, "is now the secondary", "pair", "join", token.Token)
 	s.launch("gw1", keys...)
 	s.awaitPair("gw1", api.PairSecondary, api.PairPaired)
-	s.weir("gw2", 0, "", "pair", "switch")
+	s.weir("gw2", 0, `"paired"`, "pair", "switch", "--json")
 	host.awaitWrites()
+	s.weir("gw1", 0, "equal", "pair", "verify")
 }

@@ -145,6 +145,15 @@ func CertsDir(cfg config.Config) string {
 	return filepath.Join(cfg.Data, "certs")
 }
 
+// GatewayCertsDir is CertsDir for weir gateway. In the data directory of weir up, a gateway keeps the certificate that it had there.
+func GatewayCertsDir(cfg config.Config) string {
+	dir := CertsDir(cfg)
+	if HasOwnCertificates(dir) {
+		return filepath.Join(dir, LocalGateway)
+	}
+	return dir
+}
+
 // HasOwnCertificates reports whether dir holds the certificates that weir up creates for itself.
 func HasOwnCertificates(dir string) bool {
 	own, _ := Exists(filepath.Join(dir, LocalGateway))

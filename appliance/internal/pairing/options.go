@@ -25,8 +25,9 @@ func Dir(data string) string { return filepath.Join(data, daemon.PairDir) }
 func Options(cfg config.Config, version string, log *slog.Logger, event func(level, kind, text string)) pair.Options {
 	name, _ := os.Hostname() // the status also shows the link address
 	return pair.Options{
-		Data: cfg.Data, Dir: Dir(cfg.Data), IsLocal: daemon.IsLocal, Certs: daemon.CertsDir(cfg), Providers: cfg.Providers,
-		Name: name, Version: version, Settings: func() map[string]string { return settingDigests(cfg) },
+		Data: cfg.Data, Dir: Dir(cfg.Data), IsLocal: daemon.IsLocal, Providers: cfg.Providers,
+		Certs: func() string { return daemon.GatewayCertsDir(cfg) },
+		Name:  name, Version: version, Settings: func() map[string]string { return settingDigests(cfg) },
 		Timeout: time.Duration(cfg.Pair.Timeout), ResyncRate: int64(cfg.Pair.ResyncRate), VerifyEvery: time.Duration(cfg.ScrubEvery),
 		AddressHook: func(service netip.Prefix) func(context.Context, bool) error { return addressHook(cfg.Data, service) },
 		Log:         log, Event: event,
