@@ -119,6 +119,7 @@ func (f *FS) MkdirAll(dir string) error {
 	for _, p := range missing {
 		if err == nil || f.exists(p) {
 			f.tree.markReplaced(p)
+			f.tree.markChanged(p)
 		}
 	}
 	return err

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -157,10 +155,15 @@ func tree(tb testing.TB, fsys vfs.FS, dir string) map[string][]byte {
 
 func sameTree(tb testing.TB, what string, got, want map[string][]byte) {
 	tb.Helper()
-	if g, w := slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)); !slices.Equal(g, w) {
-		tb.Fatalf("%s has %q, want %q", what, g, w)
+	for name := range got {
+		if _, ok := want[name]; !ok {
+			tb.Fatalf("%s has the extra name %s", what, name)
+		}
 	}
 	for name := range want {
+		if _, ok := got[name]; !ok {
+			tb.Fatalf("%s lacks %s", what, name)
+		}
 		if err := sameBytes(got[name], want[name]); err != nil {
 			tb.Fatalf("%s, file %s: %v", what, name, err)
 		}

@@ -197,6 +197,16 @@ func failAt(m *vfstest.Mem, k int, fault error) (fired func() bool) {
 	}
 }
 
+// afterPowerLoss returns m after a loss of power. It creates the directories of files that have reappeared, because vfstest.Mem, unlike a
+// real file system, would otherwise drop such a directory together with its last file.
+func afterPowerLoss(t *testing.T, m *vfstest.Mem) *vfstest.Mem {
+	m = m.AfterPowerLoss()
+	for name := range tree(t, m, root) {
+		must(t, m.MkdirAll(filepath.Dir(filepath.Join(root, name))))
+	}
+	return m
+}
+
 // aloneAfterBreak lets the primary continue alone as soon as the link breaks. The returned function stops the secondary.
 func (r *rig) aloneAfterBreak() (stop func()) {
 	var watcher sync.WaitGroup
@@ -239,7 +249,7 @@ func randomFaults(t *testing.T, seed uint64) {
 		if rng.IntN(3) == 0 {
 			r.b = r.b.AfterKill()
 		} else {
-			r.b = r.b.AfterPowerLoss()
+			r.b = afterPowerLoss(t, r.b)
 		}
 	}
 	for range 12 {
@@ -276,12 +286,12 @@ func randomFaults(t *testing.T, seed uint64) {
 		switch rng.IntN(6) {
 		case 0: // a planned switch
 			r.handOver()
-			old := r.a.AfterPowerLoss()
+			old := afterPowerLoss(t, r.a)
 			restartPrimary(r.b.AfterKill(), true)
 			r.b = old
 		case 1: // a takeover
 			r.disconnect()
-			old := r.a.AfterPowerLoss()
+			old := afterPowerLoss(t, r.a)
 			restartPrimary(r.b.AfterKill(), false)
 			r.b = old
 		case 2: // only the link breaks
@@ -328,7 +338,7 @@ func cutResync(t *testing.T, seed uint64, k int, useMap bool) (fired bool) {
 	r.pair(false)
 	work.during(t, 60, func() {})
 	r.disconnect()
-	r.b = r.b.AfterPowerLoss()
+	r.b = afterPowerLoss(t, r.b)
 	work.during(t, 60, func() {})
 
 	hasFired := failAt(r.b, k, vfstest.ErrPowerLost)
@@ -340,7 +350,7 @@ func cutResync(t *testing.T, seed uint64, k int, useMap bool) (fired bool) {
 	if fired = hasFired(); !fired {
 		must(t, err)
 	}
-	r.b = r.b.AfterPowerLoss()
+	r.b = afterPowerLoss(t, r.b)
 	r.pair(true)
 	r.handOver()
 	return fired

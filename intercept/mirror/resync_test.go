@@ -315,3 +315,14 @@ func TestResyncRestoresLostFile(t *testing.T) {
 	r.pair(true)
 	r.handOver()
 }
+
+// A handover also syncs a directory that was removed and created again, so that its former entries cannot come back.
+func TestHandoverSyncsNewDirectory(t *testing.T) {
+	r := newRig(t, 1, patient)
+	r.pair(false)
+	for i := range 16 {
+		create(t, r.fs, fmt.Sprint(root, "/dir/", i), nil)
+	}
+	must(t, errors.Join(vfs.RemoveAll(r.fs, root+"/dir"), r.fs.MkdirAll(root+"/dir")))
+	r.handOver()
+}
