@@ -18,6 +18,9 @@
 //	latency     percentiles of a 4 KiB write at depth 1, with and without sealing, destaging and packaging beside it
 //	sustained   bursts of a minute with replication on: the rates at start and end, and CPU and disk utilization
 //	scattered   changes all over a full volume until the standby disk shows them, with and without the page cache
+//	scattered-load  the same changes without a pause: processor time against nbdkit file, rate against plain writes
+//	point-read  reads of a recent snapshot and of its clone, against nbdkit file on the standby disk
+//	pgbench     PostgreSQL on a volume for -seconds, against nbdkit file: transactions per second, and the lag over time
 //	nbd-alone   the NBD server alone, on memory, against nbdkit and go-nbd
 //	iscsi-alone the iSCSI target alone, against tgtd
 //	start       how long a group takes to open with a full log and a cold cache, and the disk's own throughput

@@ -22,13 +22,15 @@ type options struct {
 	cells   string // substring of the cells to run
 	out     string
 	binary  string
-	writes  string // write mode for the job "sustained"
+	writes  string // write mode for the jobs "sustained" and "pgbench"
+
+	scale int // pgbench's scale factor
 
 	logBytes int64 // bytes of log that the job "start" writes
 
 	imageMiB int64         // image size for the job "first-sync"
 	images   string        // directory that keeps the images between runs
-	idle     time.Duration // how long the daemons must be idle after a first sync
+	idle     time.Duration // how long the daemons must be idle before their costs are read
 }
 
 func main() {
@@ -37,11 +39,12 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds; the median of their ratios is printed")
 	flag.StringVar(&o.cells, "cell", "", "run only the cells whose name contains this")
 	flag.StringVar(&o.out, "out", "", "write the tables into this file too")
+	flag.IntVar(&o.scale, "scale", 50, "scale factor of the job pgbench; each unit is 15 MB of tables")
 	flag.Int64Var(&o.logBytes, "log-bytes", 4<<30, "bytes of log that a group is opened with")
-	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync")
+	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync, and of the volume of scattered-load")
 	flag.StringVar(&o.images, "images", "", "folder that keeps those images for the next run")
-	flag.DurationVar(&o.idle, "idle", 35*time.Second, "how long the daemons must be idle before first-sync reads their costs")
-	flag.StringVar(&o.writes, "writes", "stable", "when job sustained has writes answered: stable or cached")
+	flag.DurationVar(&o.idle, "idle", 35*time.Second, "how long the daemons must be idle before first-sync and scattered-load read their costs")
+	flag.StringVar(&o.writes, "writes", "stable", "write mode of the jobs sustained and pgbench: stable or cached")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -57,7 +60,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -71,6 +74,12 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureSustained(ctx, o)
 		case "scattered":
 			table, err = measureScattered(ctx, o)
+		case "scattered-load":
+			table, err = measureScatteredLoad(ctx, o)
+		case "point-read":
+			table, err = measurePointRead(ctx, o)
+		case "pgbench":
+			table, err = measurePgbench(ctx, o)
 		case "writes":
 			table, err = measureWrites(ctx, o)
 		case "neighbours":

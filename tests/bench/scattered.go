@@ -24,6 +24,12 @@ import (
 // scatteredBlocks is the number of blocks that one run of the job "scattered" changes: one in 32 of the export.
 const scatteredBlocks = exportBytes / leaf.BlockSize / 32
 
+// scatteredContents are the changes that a block gets.
+var scatteredContents = []struct {
+	name   string
+	change func(p []byte, block int)
+}{{"new content", randomPrefix(leaf.BlockSize)}, {"8 bytes changed", randomPrefix(8)}, {"other table rows", otherRows}}
+
 // measureScattered changes random blocks of a full volume, as a database does, and waits for the standby disk. It also
 // measures with a cold page cache, because real volumes are far larger than the cache and the old blocks are rarely in
 // it.
@@ -81,17 +87,14 @@ func scatterOn(ctx context.Context, o options, table *strings.Builder, name, par
 		return err
 	}
 	defer func() { err = errors.Join(err, s.host.Close()) }()
-	if err := s.fill(); err != nil {
+	if err := fillScattered(s.weir.Addresses.NBD, exportBytes); err != nil {
 		return err
 	}
-	for _, kind := range []struct {
-		name    string
-		content func(p []byte, block int)
-	}{{"new content", randomPrefix(leaf.BlockSize)}, {"8 bytes changed", randomPrefix(8)}, {"other table rows", otherRows}} {
+	for _, kind := range scatteredContents {
 		var rates [5][]float64
 		for range o.rounds {
-			cached, err1 := s.rate(ctx, kind.content, readAll)
-			cold, err2 := s.rate(ctx, kind.content, dropCached)
+			cached, err1 := s.rate(ctx, kind.change, readAll)
+			cold, err2 := s.rate(ctx, kind.change, dropCached)
 			single, err3 := s.diskRate(1)
 			queued, err4 := s.diskRate(32)
 			if err := errors.Join(err1, err2, err3, err4); err != nil {
@@ -154,17 +157,23 @@ func randomPrefix(n int) func(p []byte, block int) {
 // otherRows is a change that replaces a block with new table rows.
 func otherRows(p []byte, block int) { fillRows(p, rand.New(rand.NewPCG(1, uint64(block)))) }
 
-func (s *scattering) fill() error {
+// fillScattered writes firstContent to the export v at addr, which has the given size, and flushes it.
+func fillScattered(addr string, size int64) (err error) {
+	host, err := client.Dial(addr, "v")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, host.Close()) }()
 	p := make([]byte, 1<<20)
-	for off := 0; off < exportBytes; off += len(p) {
+	for off := 0; off < int(size); off += len(p) {
 		for at := 0; at < len(p); at += leaf.BlockSize {
 			firstContent(p[at:at+leaf.BlockSize], (off+at)/leaf.BlockSize)
 		}
-		if err := s.host.WriteAt(p, int64(off), false); err != nil {
+		if err := host.WriteAt(p, int64(off), false); err != nil {
 			return err
 		}
 	}
-	return nil
+	return host.Flush()
 }
 
 // rate writes scattered blocks with the given content, and measures from the first write until the standby disk has the last.

@@ -35,6 +35,8 @@ type sample struct {
 	group api.Group
 	cpu   time.Duration // CPU time of the server
 	load  machineLoad
+
+	diskLag time.Duration // age of the first standby disk's point; 0 if that is not known
 }
 
 // measureSustained writes for a minute with replication and a standby disk. It reports the write rate at the start and at
@@ -135,6 +137,9 @@ func take(ctx context.Context, d *harness.Daemon) (sample, error) {
 		return sample{}, fmt.Errorf("%d groups and %d volumes, want one of each", len(st.Groups), len(st.Volumes))
 	}
 	s := sample{at: time.Now(), host: st.Volumes[0].Host.WrittenBytes, group: st.Groups[0]}
+	if len(st.Disks) > 0 && !st.Disks[0].Point.Time.IsZero() {
+		s.diskLag = s.at.Sub(st.Disks[0].Point.Time)
+	}
 	if s.cpu, err = (&process{pid: d.PID()}).cpu(); err != nil {
 		return s, err
 	}

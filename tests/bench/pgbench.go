@@ -1,0 +1,182 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/tests/harness"
+)
+
+const (
+	pgClients    = 8
+	pgBuffers    = "128MB"  // pgbench's tables take 15 MB for each unit of -scale
+	pgScaleBytes = 32 << 20 // size of the volume for each unit of -scale
+	pgLogBytes   = 2 << 30  // and for PostgreSQL's write-ahead log, which has a soft limit of 1 GiB
+	lagPeriods   = 10       // rows of the table of the lag
+)
+
+// measurePgbench runs PostgreSQL on a file system on nbdkit, and then on a volume of Weir with a standby disk. pgbench runs as fast as
+// it can for -seconds on each. The job needs root.
+func measurePgbench(ctx context.Context, o options) (table string, err error) {
+	o.export = int64(o.scale)*pgScaleBytes + pgLogBytes
+	theirs, err := pgbenchOnPeer(ctx, o)
+	if err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp("", "weir-bench-")
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--writes", o.writes, "--disk=v:raw:"+filepath.Join(dir, "standby.raw"))
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, d.Kill()) }()
+	var tps float64
+	var list []sample
+	err = withPostgres(ctx, o, uriOf(d), func(db postgres) (err error) {
+		if _, err := d.Client.Wait(ctx, "v", 0, nil); err != nil {
+			return err
+		}
+		list, err = sampled(ctx, d, func() (err error) {
+			tps, err = db.bench(ctx, o.seconds)
+			return err
+		})
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -scale %d -writes %s pgbench`, %s\n\n", o.seconds, o.scale, o.writes, machine())
+	row(&b, []string{"transactions a second", "weir", peerFor(o.writes), "ratio"})
+	b.WriteString("|---|---:|---:|---:|\n")
+	row(&b, []string{fmt.Sprintf("%d clients", pgClients), fmt.Sprintf("%.0f", tps), fmt.Sprintf("%.0f", theirs), fmt.Sprintf("%.2f", tps/theirs)})
+	b.WriteString("\n" + lagTable(list))
+	fmt.Print(b.String())
+	return b.String(), nil
+}
+
+// pgbenchOnPeer returns the transactions per second on nbdkit.
+func pgbenchOnPeer(ctx context.Context, o options) (tps float64, err error) {
+	dir, err := os.MkdirTemp("", "weir-bench-")
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	p, err := peer(ctx, o, dir, peerFor(o.writes))
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, p.stop()) }()
+	err = withPostgres(ctx, o, p.uri, func(db postgres) (err error) {
+		tps, err = db.bench(ctx, o.seconds)
+		return err
+	})
+	return tps, err
+}
+
+// lagTable summarizes the samples in at most lagPeriods rows.
+func lagTable(list []sample) string {
+	var b strings.Builder
+	row(&b, []string{"until second", "host, MB/s", "link, MB/s", "weir, cores", "lag, median s", "highest", "standby disk's lag, median s", "highest"})
+	b.WriteString(strings.Repeat("|---:", 8) + "|\n")
+	first := list[0]
+	for part := range slices.Chunk(list[1:], (len(list)+lagPeriods-2)/lagPeriods) {
+		var lags, diskLags []float64
+		for _, s := range part {
+			lags, diskLags = append(lags, s.group.LagSeconds), append(diskLags, s.diskLag.Seconds())
+		}
+		last := part[len(part)-1]
+		var line []string
+		seconds := max(last.at.Sub(first.at).Seconds(), 0.001)
+		for _, v := range []float64{last.at.Sub(list[0].at).Seconds(), float64(last.host-first.host) / 1e6 / seconds,
+			float64(last.group.Wire.SentBytes-first.group.Wire.SentBytes) / 1e6 / seconds, (last.cpu - first.cpu).Seconds() / seconds,
+			median(lags), slices.Max(lags), median(diskLags), slices.Max(diskLags)} {
+			line = append(line, fmt.Sprintf("%.1f", v))
+		}
+		row(&b, line)
+		first = last
+	}
+	return b.String()
+}
+
+// postgres is a PostgreSQL server that listens only on a Unix socket.
+type postgres struct {
+	bin    string // directory of its programs
+	socket string // directory of its socket and log
+}
+
+// withPostgres creates a file system on the export, and a server with pgbench's tables in it. It calls use, and cleans up.
+func withPostgres(ctx context.Context, o options, uri string, use func(postgres) error) (err error) {
+	versions, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is valid
+	if len(versions) == 0 {
+		return errors.New("PostgreSQL is not installed; install the package postgresql")
+	}
+	m, err := harness.Attach(ctx, uri)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, m.Close()) }()
+	if err := m.Format(ctx); err != nil {
+		return err
+	}
+	db, data := postgres{bin: slices.Max(versions)}, filepath.Join(m.Dir, "data")
+	if db.socket, err = os.MkdirTemp("", "weir-pg-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(db.socket)) }()
+	if _, err := harness.Run(ctx, "install", "-d", "-m", "700", "-o", "postgres", data, db.socket); err != nil {
+		return err
+	}
+	if _, err := db.run(ctx, "initdb", "-D", data, "-A", "trust", "-E", "UTF8", "--locale", "C"); err != nil {
+		return err
+	}
+	settings := fmt.Sprintf("-c listen_addresses= -k %s -c shared_buffers=%s", db.socket, pgBuffers)
+	if _, err := db.run(ctx, "pg_ctl", "-w", "-D", data, "-l", filepath.Join(db.socket, "log"), "-o", settings, "start"); err != nil {
+		return err
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
+		defer cancel()
+		_, stopErr := db.run(ctx, "pg_ctl", "-w", "-D", data, "-m", "immediate", "stop")
+		err = errors.Join(err, stopErr)
+	}()
+	if _, err := db.run(ctx, "pgbench", "-qi", "-s", strconv.Itoa(o.scale), "postgres"); err != nil {
+		return err
+	}
+	if _, err := db.run(ctx, "psql", "-Xc", "checkpoint", "postgres"); err != nil {
+		return err
+	}
+	return use(db)
+}
+
+// run runs one of PostgreSQL's programs as the user postgres.
+func (db postgres) run(ctx context.Context, program string, args ...string) (string, error) {
+	return harness.Run(ctx, append([]string{"setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups",
+		"env", "--chdir=/", "HOME=" + db.socket, "PGHOST=" + db.socket, filepath.Join(db.bin, program)}, args...)...)
+}
+
+var tpsLine = regexp.MustCompile(`(?m)^tps = ([0-9.]+)`)
+
+// bench runs pgbench's default transactions, and returns their number per second.
+func (db postgres) bench(ctx context.Context, seconds int) (float64, error) {
+	out, err := db.run(ctx, "pgbench", "-n", "-M", "prepared", "-c", strconv.Itoa(pgClients), "-T", strconv.Itoa(seconds), "postgres")
+	if err != nil {
+		return 0, err
+	}
+	found := tpsLine.FindStringSubmatch(out)
+	if found == nil {
+		return 0, fmt.Errorf("pgbench printed no rate:\n%s", out)
+	}
+	return strconv.ParseFloat(found[1], 64)
+}
