@@ -19,10 +19,14 @@ const (
 	// hurryRate is the link rate, in bytes per second, below which a burst never uses codec.PaceCPUBound. One epoch that was
 	// slow to package says little about the next.
 	hurryRate = 50e6
+
+	// An epoch is scattered if it has at least scatteredExtents extents, of at most scatteredBytes on average.
+	scatteredExtents = 256
+	scatteredBytes   = 64 << 10
 )
 
-// pacer chooses the packaging effort during a burst, from the bottleneck of the last large epoch. It is used by Run's
-// goroutine.
+// pacer chooses the packaging effort during a burst, from the bottleneck of the last large epoch, and for scattered epochs that
+// fall behind. It is used by Run's goroutine.
 type pacer struct {
 	sent, waited float64 // decaying sums of pack bytes, and of seconds spent waiting for the link
 
@@ -30,6 +34,8 @@ type pacer struct {
 	pace  codec.Pace
 	took  time.Duration // duration of the last large epoch; 0: there was none
 	burst int64         // bytes of the burst so far; 0: there is none
+
+	behind bool // packaging made the last epoch take so long that the next one had to wait
 }
 
 // effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs rebuilt after a broken
@@ -57,6 +63,25 @@ func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 		p.burst = 0
 	}
 	return e
+}
+
+// catchUp raises the pace of a scattered epoch while packaging is behind. Such epochs are slow to package long before they are
+// large enough for a burst.
+func (p *pacer) catchUp(e effort, volumes []intercept.EpochVolume) effort {
+	var extents int64
+	for i := range volumes {
+		extents += int64(len(volumes[i].Extents))
+	}
+	if p.behind && e.pace == codec.PaceBalanced && extents >= scatteredExtents && e.bytes <= extents*scatteredBytes {
+		e.pace = codec.PaceCPUBound
+	}
+	return e
+}
+
+// noteDelay records the stage times of a committed epoch, and whether the next epoch was already sealed by then.
+func (p *pacer) noteDelay(t stages.Times, nextWaits bool) {
+	packaging := t[stages.Packaging]
+	p.behind = nextWaits && packaging > 2*t[stages.Link] && packaging > t.Busy()/3
 }
 
 // overlaps reports whether it is worth starting the next epoch before this one is committed.

@@ -73,7 +73,8 @@ func (s *Shipper) begin(e *intercept.Epoch) {
 
 // effortOf chooses the effort for the last of epochs, which must list all epochs in flight.
 func (s *Shipper) effortOf(epochs ...*intercept.Epoch) effort {
-	return s.pacer.choose(dataBytes(epochs[len(epochs)-1].Volumes()), backlog(s.opt.Group, epochs...), s.stages.LimitedBy(stages.Packaging))
+	volumes := epochs[len(epochs)-1].Volumes()
+	return s.pacer.catchUp(s.pacer.choose(dataBytes(volumes), backlog(s.opt.Group, epochs...), s.stages.LimitedBy(stages.Packaging)), volumes)
 }
 
 func (s *Shipper) release() {
@@ -220,7 +221,9 @@ func (s *Shipper) committed(number uint64) error {
 	if s.ahead != nil {
 		end = s.stages.EndEarlier
 	}
-	s.pacer.committed(h.effort, h.commit.PackBytes(), end(hostBytes(h.epoch), h.commit.PackBytes()))
+	times := end(hostBytes(h.epoch), h.commit.PackBytes())
+	s.pacer.committed(h.effort, h.commit.PackBytes(), times)
+	s.pacer.noteDelay(times, s.opt.Group.Pending().Epochs > 0)
 	if h.commit.IsResync() {
 		s.resynced(h.commit, number)
 	}

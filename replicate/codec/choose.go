@@ -234,7 +234,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	level := j.chooseSearch(i, pass, w, from, to, a, b, more, scattered && j.pageBudget.exhausted())
 	matches, whole := j.matcher.cover(w, a, b), false
 	if scattered {
-		j.pageBudget.charge(to-from, j.matcher.reads, matches)
+		j.pageBudget.charge(to-from, j.matcher, matches, j.enc.pace == PaceCPUBound)
 	}
 	if pass == passData && level == engine.SearchInner {
 		u, end := j.unpacker, j.dataUpTo(to)

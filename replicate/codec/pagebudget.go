@@ -1,34 +1,44 @@
 package codec
 
+import "github.com/weirstor/weir/classify/engine"
+
 // Parameters of pageBudget.
 const (
 	pageChunkMax   = 64 << 10 // a data chunk of up to this many bytes counts as scattered
 	pageReadsFree  = 1024     // reads that a job starts with, and the most that it can save up
 	pageMatchMin   = 128      // a shorter match saves too little after compression to earn reads
 	pageMatchBytes = 32       // matched bytes that earn one read
+	pageHurryPrice = 8        // price of a read while packaging is the bottleneck
 )
 
 // pageBudget limits the index lookups of one job for scattered chunks. Pages of table rows resemble each other, so a search
-// reads about a hundred candidates for each block, and the resulting short copies make every node decompress as many frames.
+// reads about a hundred candidates for each block, and each of the resulting short copies costs every node a read too.
 //
 // Each block earns one read, and long matches earn more. A chunk is searched in full if the budget is not in debt, and else
 // only compared with its own old content. Content without long matches is thus sampled, and content with them is searched
-// throughout. The budget depends only on content, which keeps the packs deterministic.
+// throughout. The budget depends only on content and on the epoch's pace, which keeps the packs deterministic.
 type pageBudget struct {
 	spent int // reads that were not earned
 }
 
 func (p *pageBudget) exhausted() bool { return p.spent > pageReadsFree }
 
-// charge accounts for a chunk of the given number of blocks, whose search read the given number of locations.
-func (p *pageBudget) charge(blocks, reads int, matches []match) {
-	earned := blocks
+// charge accounts for a chunk of the given number of blocks, for which m has found matches. In a hurry, blocks earn less, and
+// searching a block counts as a read even if the index offers no candidate.
+func (p *pageBudget) charge(blocks int, m *matcher, matches []match, hurry bool) {
+	reads := m.reads
 	for i := range matches {
-		if m := &matches[i]; m.op == opNear && m.n >= pageMatchMin {
-			earned += m.n / pageMatchBytes
+		if x := &matches[i]; x.op == opNear && x.n >= pageMatchMin {
+			reads -= x.n / pageMatchBytes
 		}
 	}
-	p.spent = max(0, p.spent+reads-earned)
+	if hurry {
+		if m.level >= engine.SearchIndex {
+			reads += blocks
+		}
+		reads *= pageHurryPrice
+	}
+	p.spent = max(0, p.spent+reads-blocks)
 }
 
 // isScattered reports whether the page budget applies to a chunk of n bytes. It never does where bytes on the link matter more

@@ -61,10 +61,19 @@ func TestScatteredRowsAreNotSearchedInFull(t *testing.T) {
 }
 
 func TestScatteredMovedRowsAreFound(t *testing.T) {
-	_, wire := encodeScattered(t, PaceBalanced, func(block, old []byte, rnd *rand.Rand) {
-		copy(block, old[rnd.IntN(len(old)-blockSize):])
-	})
-	if wire > 100 {
-		t.Errorf("a block of moved rows takes %d bytes on the link, want at most 100", wire)
+	for _, pace := range []Pace{PaceBalanced, PaceCPUBound} {
+		_, wire := encodeScattered(t, pace, func(block, old []byte, rnd *rand.Rand) {
+			copy(block, old[rnd.IntN(len(old)-blockSize):])
+		})
+		if wire > 100 {
+			t.Errorf("pace %d: a block of moved rows takes %d bytes on the link, want at most 100", pace, wire)
+		}
+	}
+}
+
+func TestScatteredRowsInAHurry(t *testing.T) {
+	reads, wire := encodeScattered(t, PaceCPUBound, func(block, _ []byte, rnd *rand.Rand) { fillRows(block, rnd) })
+	if t.Logf("for each block: %d reads and %d bytes", reads, wire); reads > 2 {
+		t.Error("want at most 2 reads, of which one is of the block itself")
 	}
 }
