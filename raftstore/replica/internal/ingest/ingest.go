@@ -37,8 +37,9 @@ const (
 	SmallChangeBytes = 4 << 20
 )
 
-// A point is stored fast if its wire packs reach fastWireBytes, or lagWireBytes while its group lags. Full compression is half of
-// a node's work, so these points get light compression, and the compactor recompresses them if space becomes short.
+// A point is stored fast if its wire packs or scattered blocks reach fastWireBytes, or lagWireBytes while its group lags.
+// Full compression is half of a node's work, so these points get light compression, and the compactor
+// recompresses them if space becomes short.
 const (
 	lagWireBytes  = 4 << 20
 	fastWireBytes = 16 << 20
@@ -119,6 +120,10 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 	for _, ref := range e.Commit.Packs {
 		wire += int64(ref.Size)
 	}
+	changed, scattered := workOf(e.Commit)
+	if changed > SmallChangeBytes && t.lane == group.Small {
+		return nil, errLarge
+	}
 	var buf []byte
 	if wire > smallWireBytes {
 		if t.lane == group.Small {
@@ -132,7 +137,8 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 	if err != nil {
 		return nil, err
 	}
-	a.fast = wire >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || wire >= lagWireBytes && g.Lagging()
+	work := max(wire, scattered)
+	a.fast = work >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || work >= lagWireBytes && g.Lagging()
 	a.outOfSpace = g.OutOfSpace()
 	left := e.Commit.Packs
 	read := func(int) ([]byte, error) { // the decoder gets the wire packs; the bulk packs between them are stored here
