@@ -32,6 +32,7 @@ func (s *Store) load() error {
 		if err := durable.SyncDir(s.opt.FS, s.path(folder)); err != nil {
 			return err
 		}
+		s.made.Store(s.path(folder), nil)
 		names, err := s.opt.FS.List(s.path(folder))
 		if err != nil {
 			return err

@@ -41,6 +41,7 @@ func NewDeleter(s *store.Store, opt Options) *Deleter {
 // reference to a deleted pack. After an error, the next call retries the remaining packs.
 func (d *Deleter) DeleteDead() error {
 	dead := slices.DeleteFunc(d.s.Index.Packs.TakeDead(), storepack.IsShared) // the cluster deletes objects in the bucket
+	dead = slices.DeleteFunc(dead, d.postponeIfOpen)
 	if len(dead) == 0 {
 		return nil
 	}
@@ -55,12 +56,17 @@ func (d *Deleter) DeleteDead() error {
 	return err
 }
 
-// deleteIfDead deletes a store pack if it is closed and has no live block.
-func (d *Deleter) deleteIfDead(no uint32) error {
-	if d.s.PackStore.Size(no) > 0 && !d.s.PackStore.Closed(no) {
+// postponeIfOpen reports whether a pack is still being written, and if so queues it for the next call of DeleteDead.
+func (d *Deleter) postponeIfOpen(no uint32) bool {
+	open := d.s.PackStore.Size(no) > 0 && !d.s.PackStore.Closed(no)
+	if open {
 		d.s.Index.Packs.PutDead(no)
-		return nil
 	}
+	return open
+}
+
+// deleteIfDead deletes a closed store pack if it has no live block.
+func (d *Deleter) deleteIfDead(no uint32) error {
 	if d.s.Index.Packs.Usage(no).Live > 0 { // its last blocks entered the index after it was listed as dead
 		return nil
 	}
