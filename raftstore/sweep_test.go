@@ -152,15 +152,21 @@ func (s *sweepCase) start() (step string) {
 
 // read compares a point with want on n1 alone. Wrong data fails the test, and an error is returned.
 func (s *sweepCase) read(p ident.Point, want []byte) error {
-	d, err := s.c.nodes["n1"].Device(p, s.g.Volume())
+	r, err := s.c.nodes["n1"].store.Copies.Point(p)
 	if err != nil {
 		return err
 	}
 	got := make([]byte, len(want))
-	if err := d.ReadAt(got, 0); err != nil {
-		return err
+	if s.c.nodes["n1"].LocalReader(p, s.g.Volume()).TryRead(got, 0) {
+		s.compare(p, got, want)
 	}
-	s.compare(p, got, want)
+	for _, read := range []func(ident.VolumeID, []byte, int64) error{r.ReadAt, r.ReadStored} { // with and without the standby disk
+		clear(got)
+		if err := read(s.g.Volume(), got, 0); err != nil {
+			return err
+		}
+		s.compare(p, got, want)
+	}
 	return nil
 }
 
@@ -294,6 +300,31 @@ func TestNodeDamageSweep(t *testing.T) {
 	}
 	_ = running.Wait() // the cases report through t
 	t.Log(&counts)
+}
+
+// TestStandbyDamageSweep damages a standby disk in each way while its node is running, and therefore reading from it. No read and no
+// new point may be affected.
+//
+//weir:no-race
+func TestStandbyDamageSweep(t *testing.T) {
+	s := newSweepCase(t, 1, "resync", testenv.Seed(t))
+	dir, name := filepath.Split(s.disk)
+	older := damagetest.Read(t, dir, sweepVolumeBytes)
+	s.c.start("n1")
+	for i, how := range []damagetest.Damage{damagetest.Flip, damagetest.Zero, damagetest.Older, damagetest.Truncate, damagetest.Delete} {
+		s.g.Write(noise(uint64(10+i), 512), 512)
+		s.snapshot(string(how))
+		testenv.Eventually(t, "the standby disk is up to date", s.checkDisk)
+		at := damagetest.Read(t, dir, sweepVolumeBytes).Apply(t, dir, name, how, older, s.rng)
+		for p, want := range s.points {
+			if err := s.read(p, want); err != nil {
+				t.Errorf("%s: %v", how, err)
+			}
+		}
+		s.g.Write(noise(uint64(20+i), 512), at&^511^512) // needs the old content of the damaged block
+		p := s.g.Commit()
+		testenv.Eventually(t, "n1 has the newest point", func() error { return s.read(p, s.g.Content()) })
+	}
 }
 
 // TestScrubRepairsStandbyDisk flips a bit in a standby disk without changing the time of its file.
