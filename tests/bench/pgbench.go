@@ -44,7 +44,7 @@ func measurePgbench(ctx context.Context, o options) (table string, err error) {
 	var tps float64
 	var list []sample
 	err = withPostgres(ctx, o, uriOf(d), func(db postgres) (err error) {
-		if _, err := d.Client.Wait(ctx, "v", 0, nil); err != nil {
+		if err := waitFor(ctx, d)(); err != nil {
 			return err
 		}
 		list, err = sampled(ctx, d, func() (err error) {
@@ -88,13 +88,13 @@ func pgbenchOnPeer(ctx context.Context, o options) (tps float64, err error) {
 // lagTable summarizes the samples in at most lagPeriods rows.
 func lagTable(list []sample) string {
 	var b strings.Builder
-	row(&b, []string{"until second", "host, MB/s", "link, MB/s", "weir, cores", "lag, median s", "highest", "standby disk's lag, median s", "highest"})
+	row(&b, []string{"until second", "host, MB/s", "link, MB/s", "weir, cores", "lag, median s", "highest", "at the standby disk at most, median s", "highest"})
 	b.WriteString(strings.Repeat("|---:", 8) + "|\n")
 	first := list[0]
 	for part := range slices.Chunk(list[1:], (len(list)+lagPeriods-2)/lagPeriods) {
 		var lags, diskLags []float64
 		for _, s := range part {
-			lags, diskLags = append(lags, s.group.LagSeconds), append(diskLags, s.diskLag.Seconds())
+			lags, diskLags = append(lags, s.group.LagSeconds), append(diskLags, diskLag(list, s))
 		}
 		last := part[len(part)-1]
 		var line []string
@@ -108,6 +108,18 @@ func lagTable(list []sample) string {
 		first = last
 	}
 	return b.String()
+}
+
+// diskLag returns an upper bound, in seconds, on the age of the oldest write that the standby disk lacks in the sample s. That write
+// was not committed in any earlier sample whose committed point the disk holds.
+func diskLag(list []sample, s sample) float64 {
+	from := list[0]
+	for _, earlier := range list {
+		if !earlier.at.After(s.at) && earlier.group.Committed.End <= s.diskEnd {
+			from = earlier
+		}
+	}
+	return s.at.Sub(from.at).Seconds() + from.group.LagSeconds
 }
 
 // postgres is a PostgreSQL server that listens only on a Unix socket.

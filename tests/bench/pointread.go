@@ -93,9 +93,6 @@ func makeRecentPoint(ctx context.Context, o options, d *harness.Daemon) error {
 		}
 	}
 	batches := makeBatches(rand.Perm(exportBytes / leaf.BlockSize)[:scatteredBlocks], otherRows)
-	_, _, err := writeBatches(d.Addresses.NBD, batches, func() error {
-		_, err := d.Client.Wait(ctx, "v", 0, nil)
-		return err
-	})
-	return errors.Join(err, awaitIdle(ctx, loadIdle, d.PID()))
+	_, _, err := writeBatches(d.Addresses.NBD, batches, waitFor(ctx, d))
+	return errors.Join(err, awaitIdle(ctx, o.idle, d.PID()))
 }

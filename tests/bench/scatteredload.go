@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/harness"
 )
 
 // The load of the job "scattered-load". The host stays at most loadBatchesAhead batches ahead of the standby disk. An unlimited
@@ -22,8 +23,7 @@ import (
 const (
 	loadBatchBlocks  = 8192
 	loadBatchesAhead = 4
-	loadDepth        = 16              // writes in flight
-	loadIdle         = 3 * time.Second // without work, after which the daemons count as idle
+	loadDepth        = 16 // writes in flight
 )
 
 // measureScatteredLoad keeps a gateway and a node busy with scattered changes. It compares their processor time with nbdkit's for
@@ -93,6 +93,9 @@ func loadRound(ctx context.Context, o options, results [][]loadResult) (err erro
 		if err := errors.Join(fillScattered(file.addr, o.export), fillScattered(s.gateway.Addresses.NBD, o.export)); err != nil {
 			return err
 		}
+		if err := errors.Join(waitFor(ctx, s.gateway)(), awaitIdle(ctx, o.idle, s.gateway.PID(), s.node.PID())); err != nil {
+			return err
+		}
 		order := rand.Perm(int(o.export / leaf.BlockSize))
 		share := len(order) / len(scatteredContents) / loadBatchBlocks * loadBatchBlocks
 		for i, content := range scatteredContents {
@@ -100,7 +103,7 @@ func loadRound(ctx context.Context, o options, results [][]loadResult) (err erro
 				continue
 			}
 			batches := makeBatches(order[i*share:][:share], content.change)
-			r, err := s.load(ctx, batches)
+			r, err := s.load(ctx, o, batches)
 			if err != nil {
 				return err
 			}
@@ -136,25 +139,18 @@ func makeBatches(blocks []int, change func(p []byte, block int)) [][]blockWrite 
 
 // load writes the batches through the gateway. The rate is taken when the standby disk has them, and the processor time when both
 // daemons are idle.
-func (s *twoSites) load(ctx context.Context, batches [][]blockWrite) (r loadResult, err error) {
+func (s *twoSites) load(ctx context.Context, o options, batches [][]blockWrite) (r loadResult, err error) {
 	gateway, node := &process{pid: s.gateway.PID()}, &process{pid: s.node.PID()}
-	wait := func() error {
-		_, err := s.gateway.Client.Wait(ctx, "v", 0, nil)
-		return err
-	}
-	if err := errors.Join(wait(), awaitIdle(ctx, loadIdle, gateway.pid, node.pid)); err != nil {
-		return r, err
-	}
 	before, err := take(ctx, s.gateway)
 	if err != nil {
 		return r, err
 	}
 	r.gateway, err = gateway.watch(func() (blocks float64, took time.Duration, err error) {
 		r.node, err = node.watch(func() (float64, time.Duration, error) {
-			if blocks, took, err = writeBatches(s.gateway.Addresses.NBD, batches, wait); err != nil {
+			if blocks, took, err = writeBatches(s.gateway.Addresses.NBD, batches, waitFor(ctx, s.gateway)); err != nil {
 				return 0, 0, err
 			}
-			return blocks, took, awaitIdle(ctx, loadIdle, gateway.pid, node.pid)
+			return blocks, took, awaitIdle(ctx, o.idle, gateway.pid, node.pid)
 		})
 		return blocks, took, err
 	})
@@ -164,6 +160,14 @@ func (s *twoSites) load(ctx context.Context, batches [][]blockWrite) (r loadResu
 	after, err := take(ctx, s.gateway)
 	r.wireBytes = float64(after.group.Wire.SentBytes-before.group.Wire.SentBytes) / float64(len(batches)*loadBatchBlocks)
 	return r, err
+}
+
+// waitFor returns a function that waits until the standby disk has all writes to the volume so far.
+func waitFor(ctx context.Context, d *harness.Daemon) func() error {
+	return func() error {
+		_, err := d.Client.Wait(ctx, "v", 0, nil)
+		return err
+	}
 }
 
 // writeBatches writes and flushes one batch after the other. After each it calls wait in the background. It returns the number of

@@ -36,7 +36,7 @@ type sample struct {
 	cpu   time.Duration // CPU time of the server
 	load  machineLoad
 
-	diskLag time.Duration // age of the first standby disk's point; 0 if that is not known
+	diskEnd uint64 // end of the point that the first standby disk holds
 }
 
 // measureSustained writes for a minute with replication and a standby disk. It reports the write rate at the start and at
@@ -137,8 +137,8 @@ func take(ctx context.Context, d *harness.Daemon) (sample, error) {
 		return sample{}, fmt.Errorf("%d groups and %d volumes, want one of each", len(st.Groups), len(st.Volumes))
 	}
 	s := sample{at: time.Now(), host: st.Volumes[0].Host.WrittenBytes, group: st.Groups[0]}
-	if len(st.Disks) > 0 && !st.Disks[0].Point.Time.IsZero() {
-		s.diskLag = s.at.Sub(st.Disks[0].Point.Time)
+	if len(st.Disks) > 0 {
+		s.diskEnd = st.Disks[0].Point.End
 	}
 	if s.cpu, err = (&process{pid: d.PID()}).cpu(); err != nil {
 		return s, err
