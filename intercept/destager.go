@@ -28,6 +28,7 @@ type destager struct {
 	logger     *slog.Logger
 	recordCost int64 // see Pool.recordCost
 	retry      time.Duration
+	batchTime  time.Duration // see batchDelay; 0: layers are never batched
 	foreground bool
 	done       <-chan struct{}
 
@@ -97,6 +98,8 @@ func (d *destager) await() (l *layer, kept ident.Seq) {
 		var again <-chan time.Time
 		if d.shouldYield() {
 			again = time.After(paceTick)
+		} else if delay := d.batchDelay(); delay > 0 && !overflow {
+			again = time.After(delay)
 		} else {
 			l, kept = d.destageable(overflow, urgent && !held)
 		}
@@ -202,7 +205,7 @@ func (d *destager) abandon(l *layer) {
 	d.stacks.Lock()
 	l.busy = false
 	d.stacks.Unlock()
-	d.merger.mergeOldest()
+	d.merger.mergeOldestIf(func([]*layer) bool { return true }) // later layers may hold discards that free space
 }
 
 // moveStart durably records in the checkpoint that the base includes l. If l ends at a named point that is not committed yet,

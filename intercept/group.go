@@ -126,7 +126,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	g.replicationThrottle = &replicationThrottle{log: g.log, ledger: g.ledger, meter: g.meter, done: g.done}
 	g.destageThrottle = &destageThrottle{used: g.log.Used}
 	g.destager = &destager{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
-		catalog: g.catalog, arrivals: g.arrivals, throttle: g.destageThrottle,
+		catalog: g.catalog, arrivals: g.arrivals, throttle: g.destageThrottle, batchTime: min(batchEpochs*opt.EpochInterval, batchTimeMax),
 		logger: logger, recordCost: opt.Pool.recordCost, retry: opt.retry, foreground: opt.foreground, done: g.done}
 	g.destager.writer = &baseWriter{dir: g.dir, log: g.log, bases: g.bases, shadows: g.shadows, content: g.content,
 		disk: g.disk, logger: logger, progress: g.destager.progress, hasSlack: g.destager.hasSlack,

@@ -68,13 +68,11 @@ func (m *merger) mayJoin(a, b *layer) bool {
 // mergeable reports whether l may be merged with a neighbour; called with the stacks locked.
 func (l *layer) mergeable() bool { return l.complete.Load() && !l.busy && !l.handedOut.Load() }
 
-// mergeOldest merges the oldest layers for as long as nothing needs the state between them. On a full disk the oldest layer
-// cannot be destaged, while the discards that would free space are in later layers. The merged layer may need no additional
-// space.
-func (m *merger) mergeOldest() {
+// mergeOldestIf merges the two oldest layers for as long as nothing needs the state between them and wanted returns true.
+func (m *merger) mergeOldestIf(wanted func(pair []*layer) bool) {
 	m.Lock()
 	defer m.Unlock()
-	for pair := m.oldestPair(); pair != nil; pair = m.oldestPair() {
+	for pair := m.oldestPair(); pair != nil && wanted(pair); pair = m.oldestPair() {
 		m.stacks.replace(pair, mergeLayers(pair))
 	}
 }

@@ -1,0 +1,36 @@
+package intercept
+
+import "time"
+
+// Destaging a layer takes two syncs for each volume and up to two for the group, however little the layer holds. A host's flush may have to
+// wait for each of them. While hosts keep writing, small committed layers are therefore merged and destaged together.
+const (
+	batchEpochs   = 4 // epoch intervals from one destage to the next
+	batchTimeMax  = 10 * time.Second
+	batchBytesMax = 4 << 20 // log space from which a layer is destaged at once
+)
+
+// batchDelay merges the oldest layers while they are committed and small. It returns how long to wait for more of them, or 0.
+func (d *destager) batchDelay() time.Duration {
+	if d.batchTime == 0 {
+		return 0
+	}
+	used, budget := d.log.Used()
+	if used >= budget/4 || len(*d.shadows.chain.Load()) > 0 {
+		return 0
+	}
+	d.merger.mergeOldestIf(func(pair []*layer) bool { return d.batchable(pair[0]) && d.batchable(pair[1]) })
+	l := d.stacks.current.Load().layers[0]
+	if !d.batchable(l) || l.end < d.ledger.committedEnd() || l.end == d.log.Watermark() { // no later layer can join it
+		return 0
+	}
+	return max(0, d.batchTime-time.Since(d.began))
+}
+
+// batchable reports whether l may wait for later layers.
+func (d *destager) batchable(l *layer) bool {
+	d.stacks.Lock()
+	defer d.stacks.Unlock()
+	return l.complete.Load() && l.end <= d.ledger.committedEnd() && !l.busy && l.before == l.after && !d.stacks.rounds.keepsEnd(l) &&
+		d.logBytes(l) < batchBytesMax
+}

@@ -1,0 +1,136 @@
+package intercept
+
+import (
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+const steadyBytes = 64 << 10
+
+// steadyHost writes a few sectors to each of two volumes in every epoch. The commit of an epoch arrives during the next one.
+type steadyHost struct {
+	g       *Group
+	volumes [2]*Volume
+	want    [2][]byte
+	rng     *rand.Rand
+}
+
+func steadyOptions(m *vfstest.Mem) Options {
+	return Options{FS: m, LogBudget: 16 * mib, SegmentBytes: 256 << 10, EpochInterval: time.Second}
+}
+
+func newSteadyHost(t *testing.T, m *vfstest.Mem, seed uint64) *steadyHost {
+	g, err := Create(scenarioDir, steadyOptions(m))
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := &steadyHost{g: g, rng: rand.New(rand.NewPCG(seed, 0))}
+	for i, name := range []string{"a", "b"} {
+		h.volumes[i], h.want[i] = mustCreateVolume(t, g, name, steadyBytes), make([]byte, steadyBytes)
+	}
+	return h
+}
+
+func (h *steadyHost) write(t *testing.T) {
+	for i, v := range h.volumes {
+		off, p := 512*h.rng.Int64N(steadyBytes/512-16), fill(byte(h.rng.Uint32()), 512*(1+h.rng.IntN(16)))
+		mustWrite(t, v, off, p)
+		copy(h.want[i][off:], p)
+	}
+}
+
+func (h *steadyHost) run(t *testing.T, epochs int) {
+	for range epochs {
+		h.write(t)
+		e := next(t, h.g)
+		h.write(t)
+		commit(t, h.g, e)
+		synctest.Wait()
+	}
+}
+
+// A steady trickle of writes costs few syncs besides those of the log, and is destaged as soon as it ends.
+func TestSyncsPerEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const epochs = 40
+		m := vfstest.NewMem(1)
+		h := newSteadyHost(t, m, 1)
+		defer closeGroup(t, h.g)
+		h.run(t, 10)
+		var syncs atomic.Int64
+		m.SetHook(func(op vfstest.Op) error {
+			if strings.HasPrefix(op.Name, "sync") && !strings.HasSuffix(op.Path, ".seg") {
+				syncs.Add(1)
+			}
+			return nil
+		})
+		h.run(t, epochs)
+		// Each epoch writes the checkpoint twice. Each batch syncs the redo file, the checkpoint, and two files for each volume.
+		got := float64(syncs.Load()) / epochs
+		if t.Logf("%.2f syncs per epoch", got); got > 2+6.0/batchEpochs+0.1 {
+			t.Error("layers are not destaged in batches")
+		}
+		commit(t, h.g, next(t, h.g))
+		if synctest.Wait(); ident.Seq(h.g.ledger.baseEnd.Load()) != h.g.log.Watermark() {
+			t.Error("an idle group has writes that are not destaged")
+		}
+	})
+}
+
+// A batch does not wait for a commit that never comes.
+func TestBatchEndsWithoutCommits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newSteadyHost(t, vfstest.NewMem(1), 1)
+		defer closeGroup(t, h.g)
+		h.run(t, 3)
+		destaged := func() bool { return ident.Seq(h.g.ledger.baseEnd.Load()) == h.g.ledger.committedEnd() }
+		if destaged() {
+			t.Fatal("no batch is waiting")
+		}
+		if time.Sleep(batchEpochs * time.Second); !destaged() {
+			t.Error("the batch is still waiting")
+		}
+	})
+}
+
+func TestBatchPowerLossAtEveryOperation(t *testing.T) {
+	seed := testenv.Seed(t)
+	for k, through := 0, false; !through; k++ {
+		synctest.Test(t, func(t *testing.T) {
+			m := vfstest.NewMem(seed + uint64(k))
+			h := newSteadyHost(t, m, seed)
+			h.run(t, batchEpochs)
+			last := m.Ops() + k
+			m.SetHook(func(op vfstest.Op) error {
+				if op.Number > last {
+					return vfstest.ErrPowerLost
+				}
+				return nil
+			})
+			time.Sleep(batchEpochs * time.Second)
+			through = m.Ops() <= last
+			after := m.AfterPowerLoss()
+			_ = h.g.Close() // the power is off
+			g, err := Open(scenarioDir, steadyOptions(after))
+			if err != nil {
+				t.Fatalf("power lost after %d operations: %v", k, err)
+			}
+			defer closeGroup(t, g)
+			synctest.Wait()
+			for i, v := range g.Volumes() {
+				same(t, v.Name(), contentOf(t, v), h.want[i])
+			}
+			if through && k < 10 {
+				t.Errorf("the batch had only %d operations", k)
+			}
+		})
+	}
+}
