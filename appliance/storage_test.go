@@ -278,7 +278,9 @@ func changeAdminState(t *testing.T, s *System) {
 	ok(nil, err)
 	defer a.Close()
 	ok(a.CreateToken(ctx, api.TokenCreate{Name: "monitor", Role: "viewer"}))
-	ok(a.Verify(ctx, "v", quiet))
+	job, err := a.Background(ctx, "verify", "", nil)
+	ok(nil, err)
+	ok(a.WaitJob(ctx, job.ID, func(api.Job) {}))
 	ok(s.alerting.SilenceAlerts(ctx, api.SilenceCreate{Rule: api.RuleLag, ForSeconds: 60}, "test"))
 }
 
