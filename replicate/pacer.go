@@ -35,7 +35,8 @@ type pacer struct {
 	took  time.Duration // duration of the last large epoch; 0: there was none
 	burst int64         // bytes of the burst so far; 0: there is none
 
-	behind bool // packaging made the last epoch take so long that the next one had to wait
+	behind   bool      // packaging made the last epoch take so long that the next one had to wait
+	lastBulk time.Time // when the last epoch was sealed, if it could use bulk packs
 }
 
 // effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs rebuilt after a broken
@@ -58,9 +59,24 @@ func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 	case slow:
 		e.pace = codec.PaceCPUBound
 	}
-	e.bulk = e.bulk || e.pace == codec.PaceCPUBound
+	if e.bulk = e.bulk || e.pace == codec.PaceCPUBound; e.bulk && e.pace == codec.PaceBalanced {
+		e.pace = codec.PaceCPUBound // the link is fast and is not the bottleneck
+	}
 	if p.burst += bytes; backlog < p.least {
 		p.burst = 0
+	}
+	return e
+}
+
+// chooseSealed is choose for an epoch that was sealed at the given time. A burst with bulk packs continues without a backlog while
+// hosts write at hurryRate or more. Otherwise it would end whenever replication catches up, and the next epoch would fall behind again.
+func (p *pacer) chooseSealed(sealed time.Time, bytes, backlog int64, slow bool) effort {
+	if !p.lastBulk.IsZero() && float64(bytes) >= hurryRate*sealed.Sub(p.lastBulk).Seconds() {
+		p.burst = max(p.burst, p.least)
+	}
+	e := p.choose(bytes, backlog, slow)
+	if p.lastBulk = (time.Time{}); e.bulk {
+		p.lastBulk = sealed
 	}
 	return e
 }

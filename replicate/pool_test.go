@@ -265,3 +265,20 @@ func TestPacerChoosesBulk(t *testing.T) {
 		}
 	}
 }
+
+// Replication that catches up with a fast writer keeps using bulk packs, until the writer slows down.
+func TestBurstContinuesWithFastWriter(t *testing.T) {
+	const large = 4 * burstMin
+	p, sealed := pacer{least: burstMin}, time.Now()
+	p.committed(effort{bytes: large}, large, stages.Times{stages.Packaging: time.Second})
+	for i, step := range []struct {
+		after   time.Duration
+		backlog int64
+		want    bool
+	}{{0, large, true}, {time.Second, 0, true}, {time.Second, 0, true}, {time.Minute, 0, false}, {time.Second, 0, false}} {
+		sealed = sealed.Add(step.after)
+		if got := p.chooseSealed(sealed, large, step.backlog, false).bulk; got != step.want {
+			t.Errorf("epoch %d: bulk is %v", i, got)
+		}
+	}
+}

@@ -73,8 +73,9 @@ func (s *Shipper) begin(e *intercept.Epoch) {
 
 // effortOf chooses the effort for the last of epochs, which must list all epochs in flight.
 func (s *Shipper) effortOf(epochs ...*intercept.Epoch) effort {
-	volumes := epochs[len(epochs)-1].Volumes()
-	return s.pacer.catchUp(s.pacer.choose(dataBytes(volumes), backlog(s.opt.Group, epochs...), s.stages.LimitedBy(stages.Packaging)), volumes)
+	e := epochs[len(epochs)-1]
+	chosen := s.pacer.chooseSealed(e.SealedAt(), dataBytes(e.Volumes()), backlog(s.opt.Group, epochs...), s.stages.LimitedBy(stages.Packaging))
+	return s.pacer.catchUp(chosen, e.Volumes())
 }
 
 func (s *Shipper) release() {
