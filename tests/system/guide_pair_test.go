@@ -3,10 +3,14 @@ package system
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +23,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	apiclient "github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"
@@ -126,6 +131,25 @@ func (s *twoGateways) awaitPair(machine, role, state string) api.Pair {
 	}).Pair
 }
 
+// get checks that a page of a machine's admin port contains want.
+func (s *twoGateways) get(machine, path, want string) {
+	s.t.Helper()
+	found, err := runfile.InDir(s.data(machine))
+	s.must(err)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(found.Certificate)
+	c := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "localhost"}, DisableKeepAlives: true}}
+	req, err := http.NewRequestWithContext(s.ctx, http.MethodGet, "https://"+found.Addresses.Admin+path, nil)
+	s.must(err)
+	req.Header.Set("Authorization", "Bearer "+found.Token)
+	resp, err := c.Do(req)
+	s.must(err)
+	defer resp.Body.Close()
+	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), want) {
+		s.t.Errorf("%s at %s lacks %q: status %d, %v", path, machine, want, resp.StatusCode, err)
+	}
+}
+
 // countingHost writes the numbers 1, 2, 3 and so on to the volume web. Like a real host, it reconnects and repeats a write that got no
 // reply. After each reconnection it checks that the volume has its last acknowledged write.
 type countingHost struct {
@@ -226,6 +250,9 @@ func TestGuidePair(t *testing.T) {
 	s.weir("gw1", 0, "--nbd "+harness.SpareAddress+":10809", "volume", "attach", "web")
 	s.weir("gw1", 5, "already has the partner", "pair", "init")
 	s.weir("gw2", 0, "secondary; paired", "status", "--check")
+	s.get("gw2", "/metrics", "\nweir_pair_primary 0\n")
+	s.get("gw2", "/", "This gateway is the secondary")
+	s.get("gw1", "/pair", "Switch roles")
 	s.weir("gw2", 3, "the secondary of a pair", "volume", "create", "db", "1M")
 	s.weir("gw2", 5, "partner is online", "pair", "force", "--partner-is-off")
 	s.weir("gw1", 0, "", "volume", "create", "db", "1M")
