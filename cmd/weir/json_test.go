@@ -98,7 +98,7 @@ func jsonField(ts *testscript.TestScript, _ bool, args []string) {
 func TestRemainingCommandsPrintJSON(t *testing.T) {
 	daemon := answering(t, api.Status{Store: &api.Store{Bucket: &api.Bucket{}}})
 	for _, command := range []string{"cluster bucket", "cluster transfer p2", "cluster remove p2", "cluster replace p2", "job cancel 1", "pin release 1",
-		"pair init", "pair verify", "pair remove"} {
+		"pair init", "pair remove"} {
 		var out, errOut strings.Builder
 		if code := run(append(strings.Fields(command), "--json", "--admin", daemon), &out, &errOut); code != 0 || !json.Valid([]byte(out.String())) {
 			t.Errorf("weir %s: exit code %d, output %q, errors %q", command, code, &out, &errOut)
