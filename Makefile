@@ -100,8 +100,8 @@ wire: build ## only count the bytes on the wire, step by step
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench wire
 
 soak: ## the crash and cluster tests with many rounds
-	$(RUNNER) -full -run 'Crash|TenGroups|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove' ./tests/system -- \
-		-rounds=$(SOAK_ROUNDS) -cluster-rounds=$(SOAK_ROUNDS) -nemesis-rounds=$(SOAK_ROUNDS) -group-rounds=$(SOAK_ROUNDS)
+	$(RUNNER) -full -run 'Crash|TenGroups|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove|^TestPair$$' ./tests/system -- \
+		-pair-rounds=$(SOAK_ROUNDS) -rounds=$(SOAK_ROUNDS) -cluster-rounds=$(SOAK_ROUNDS) -nemesis-rounds=$(SOAK_ROUNDS) -group-rounds=$(SOAK_ROUNDS)
 	WEIR_SOAK=1 $(GO) test -count=$(SOAK_ROUNDS) -timeout 12h ./raftstore -run ExactlyOnceWalk
 	$(GO) test -count=1 -timeout 2h ./raftstore -run TestManyPoints -points 100000
 	WEIR_SOAK=1 $(GO) test -count=$$(($(SOAK_ROUNDS) / 10 + 1)) -timeout 12h ./intercept ./raftstore/raftdisk ./raftstore/clone ./raftstore/packs \
