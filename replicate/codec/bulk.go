@@ -2,6 +2,7 @@ package codec
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/klauspost/compress/s2"
 
@@ -221,4 +222,15 @@ func (j *job) closeBulk() {
 		pack.Buffers.Put(&k.open)
 	}
 	j.packs, k.open, k.frames = append(j.packs, p), nil, 0
+}
+
+// copyEpochMin is the size of an epoch from which new programs are taken for part of a large copy.
+const copyEpochMin = 48 << 20
+
+// copiedIn reports whether the open chunk is unknown content that a large copy writes to empty blocks, while the link is not known
+// to be the bottleneck. That is typical of the first epoch of a first sync. Approximate copies of the old zeroes would triple its
+// processor time, and save only a few percent.
+func (j *job) copiedIn(matches []match) bool {
+	return j.written >= copyEpochMin && j.sensitivity == Balanced && j.pace() != PaceLinkBound && j.traits[engine.RunFresh] == 1 &&
+		!slices.ContainsFunc(matches, fromOld)
 }

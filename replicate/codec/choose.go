@@ -265,7 +265,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	j.hitRatesOf(j.changes[i].Volume)[pass].update(level, b-a, matches)
 	if pass == passData && j.looksDeep(&j.changes[i]) {
 		matches = j.slices(i, w, a, b, j.rows.cover(w, a, b, matches))
-		if j.approximates() {
+		if j.approximates() && !j.copiedIn(matches) {
 			matches = j.approx.cover(w, a, b, matches)
 		}
 	}
