@@ -62,9 +62,11 @@ func newStandbyCase(t *testing.T) *standbyCase {
 	c.v = c.src.addVolume(standbySlots<<16 + 512)
 	c.node = newNode(t, nil, c.src, func(o *Options) { o.frameCacheBytes, o.FS = 1, countedPacks{o.FS, c.reads} })
 	c.spec = c.rawDisk(c.src, filepath.Join(t.TempDir(), "disk.raw"), disk.Refuse)
-	for off := int64(0); off < int64(len(c.v.content)); off += 512 {
-		c.v.write(off, c.src.random(64))
+	content := make([]byte, len(c.v.content))
+	for off := 0; off < len(content); off += 512 {
+		copy(content[off:], c.src.random(64))
 	}
+	c.v.write(0, content)
 	c.first = c.ingest(true)
 	c.reads.Store(0)
 	return c
