@@ -11,9 +11,13 @@ import (
 )
 
 // exposureMax is ten times the worst score that systemd-analyze security may give a role; 100 is a service without any protection.
-const exposureMax = "19"
+var exposureMax = map[string]string{"up": "19", "provider": "19", "gateway": "25"}
 
-// The roles' service units differ only in the role, are valid for systemd, and drop the privileges that they do not need.
+// withoutPair removes from the gateway's unit the rights with which a pair moves its service address.
+var withoutPair = strings.NewReplacer("CAP_NET_ADMIN CAP_NET_RAW\n", "\n", " AF_PACKET\n", "\n",
+	"# A pair of gateways needs these capabilities and AF_PACKET to move its service address.\n", "")
+
+// The roles' service units differ only in the role and the rights of a pair, are valid for systemd, and drop the privileges that they do not need.
 func TestUnits(t *testing.T) {
 	testenv.Need(t, "systemd-analyze")
 	const folder = "../package/units"
@@ -26,11 +30,17 @@ func TestUnits(t *testing.T) {
 		}
 		text := strings.Replace(string(b), "Description=Weir "+is+"\n", "", 1)
 		text = strings.NewReplacer("weir "+role+" ", "weir ROLE ", "/"+role+".yaml", "/ROLE.yaml", "weir/"+role, "weir/ROLE").Replace(text)
+		if role == "gateway" {
+			if n := strings.Count(text, "=CAP_NET_ADMIN CAP_NET_RAW\n") + strings.Count(text, " AF_PACKET\n"); n != 3 {
+				t.Errorf("%s has %d of the 3 settings that a pair needs", path, n)
+			}
+			text = withoutPair.Replace(text)
+		}
 		if same != "" && text != same {
 			t.Errorf("%s is not as the others:\n%s\nwant\n%s", path, text, same)
 		}
 		same = text
-		if out, err := exec.Command("systemd-analyze", "security", "--offline=true", "--no-pager", "--threshold="+exposureMax, path).CombinedOutput(); err != nil {
+		if out, err := exec.Command("systemd-analyze", "security", "--offline=true", "--no-pager", "--threshold="+exposureMax[role], path).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", path, err, out)
 		}
 	}

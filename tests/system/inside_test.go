@@ -17,7 +17,7 @@ import (
 var insideScript string
 
 // exposureMax is the worst `systemd-analyze security` score allowed for a role. An unprotected service scores 10.
-const exposureMax = 2.2
+var exposureMax = map[string]float64{"weir-up": 2.2, "weir-provider": 2.2, "weir-gateway": 2.8} // a gateway may move a service address
 
 const insideUnit = `[Unit]
 Description=What is in force in the appliance
@@ -94,8 +94,8 @@ func TestApplianceInside(t *testing.T) {
 			t.Errorf("%s is %q, want %q", s, values["sysctl."+s], want)
 		}
 		if s, found := strings.CutPrefix(name, "security."); found {
-			if score, err := strconv.ParseFloat(want, 64); err != nil || score > exposureMax {
-				t.Errorf("exposure of %s is %q, want at most %v", s, want, exposureMax)
+			if score, err := strconv.ParseFloat(want, 64); err != nil || score > exposureMax[s] {
+				t.Errorf("exposure of %s is %q, want at most %v", s, want, exposureMax[s])
 			}
 		}
 	}
