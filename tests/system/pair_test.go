@@ -135,12 +135,11 @@ func (r *pairRound) fillDisk(m *pairMember) {
 	r.must(syscall.Statfs(disk, &st))
 	r.host.mayBeFull.Store(true)
 	refused := r.host.refused.Load()
-	testenv.Eventually(r.t, "the disk is full", func() error {
+	r.host.await("the full disk has an effect", func() bool {
+		// The size follows the usage, because the gateway frees space by itself. The call fails if the usage has grown meanwhile.
 		var now syscall.Statfs_t
 		r.must(syscall.Statfs(disk, &now))
-		return syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("nr_blocks=", now.Blocks-now.Bfree))
-	})
-	r.host.await("the full disk has an effect", func() bool {
+		_ = syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("nr_blocks=", now.Blocks-now.Bfree))
 		p, err := r.primary.status()
 		return r.host.refused.Load() > refused || err == nil && p.State != api.PairPaired
 	})
