@@ -2,10 +2,6 @@ package disk
 
 import (
 	"bytes"
-	"errors"
-	"math/rand/v2"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,30 +44,33 @@ func TestPeek(t *testing.T) {
 	}
 }
 
-// Reads beside direct writes see whole writes, and leave no outdated content in the page cache.
+// A direct write waits for the reads in progress and admits no new ones, so that the page cache cannot keep outdated content.
 func TestPeekBesideDirectWrites(t *testing.T) {
-	f, rng := directFile(t, directMin), rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	var stop atomic.Bool
-	var reader sync.WaitGroup
-	reader.Go(func() {
-		for p := make([]byte, PeekBytesMax); !stop.Load(); {
-			if f.peek(p, rng.Int64N(directMin/PeekBytesMax)*PeekBytesMax) && bytes.Count(p, p[:1]) != len(p) {
-				t.Error("a read returned a part of a direct write")
-				return
-			}
-		}
-	})
-	got := make([]byte, directMin)
-	for i := range 100 {
-		want := bytes.Repeat([]byte{byte(1 + i)}, directMin)
-		if err := errors.Join(f.WriteAt(want, 0), f.ReadAt(got, 0)); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("write %d does not read back: %v", i, err)
-		}
+	f, want, got := directFile(t, directMin), bytes.Repeat([]byte{1}, directMin), make([]byte, PeekBytesMax)
+	if !f.direct.peeks.enter() {
+		t.Fatal("an idle file cannot be read")
 	}
-	err := f.Close()
-	stop.Store(true)
-	reader.Wait()
-	if err != nil || f.peek(got[:leaf.BlockSize], 0) {
+	if err := f.WriteAt(want, 0); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the write waits for the read", func() bool {
+		if !f.peek(got, 0) {
+			return true
+		}
+		if !leaf.IsZero(got) {
+			t.Fatal("the write has not waited")
+		}
+		return false
+	})
+	f.direct.peeks.leave()
+	if err := f.Sync(); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the file is read again", func() bool { return f.peek(got, 0) })
+	if !bytes.Equal(got, want[:len(got)]) {
+		t.Error("a read after the write returns outdated content")
+	}
+	if err := f.Close(); err != nil || f.peek(got, 0) {
 		t.Errorf("a closed file can be read: %v", err)
 	}
 }
