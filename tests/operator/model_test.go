@@ -219,7 +219,9 @@ func (m *model) runCommands(ctx context.Context, s step) ([]result, error) {
 	case slices.ContainsFunc(m.now.status[node].Groups, overQuota):
 		limit = quotaLimit
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	var sent requests
+	defer sent.close()
+	ctx, cancel := context.WithTimeout(sent.track(ctx), limit)
 	defer cancel()
 	results := make([]result, len(s.commands))
 	var running sync.WaitGroup
@@ -233,6 +235,12 @@ func (m *model) runCommands(ctx context.Context, s step) ([]result, error) {
 	}
 	if running.Wait(); limit == *patience && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return results, violated(ruleEnds, "the commands ran for %v", limit)
+	}
+	if ctx.Err() != nil {
+		for _, d := range m.w.daemons {
+			d.Client.Close() // the next step must not reuse a connection that is being shut down
+		}
+		sent.interrupt()
 	}
 	return results, nil
 }
