@@ -74,8 +74,9 @@ func TestSyncsPerEpoch(t *testing.T) {
 		})
 		h.run(t, epochs)
 		// Each epoch writes the checkpoint twice. Each batch syncs the redo file, the checkpoint, and two files for each volume.
+		// A batch is due at the instant at which an epoch ends, so it may miss that epoch.
 		got := float64(syncs.Load()) / epochs
-		if t.Logf("%.2f syncs per epoch", got); got > 2+6.0/batchEpochs+0.1 {
+		if t.Logf("%.2f syncs per epoch", got); got > 2+6.0/(batchEpochs-1)+0.1 {
 			t.Error("layers are not destaged in batches")
 		}
 		commit(t, h.g, next(t, h.g))
