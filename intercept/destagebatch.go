@@ -29,8 +29,10 @@ func (d *destager) batchDelay() time.Duration {
 
 // batchable reports whether l may wait for later layers.
 func (d *destager) batchable(l *layer) bool {
+	if !l.complete.Load() || d.logBytes(l) >= batchBytesMax { // the log's lock must not be taken under that of the stacks
+		return false
+	}
 	d.stacks.Lock()
 	defer d.stacks.Unlock()
-	return l.complete.Load() && l.end <= d.ledger.committedEnd() && !l.busy && l.before == l.after && !d.stacks.rounds.keepsEnd(l) &&
-		d.logBytes(l) < batchBytesMax
+	return l.end <= d.ledger.committedEnd() && !l.busy && l.before == l.after && !d.stacks.rounds.keepsEnd(l)
 }
