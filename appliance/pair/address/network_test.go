@@ -119,6 +119,11 @@ func eachFamily(t *testing.T, test func(*testing.T, *network)) {
 			for _, m := range []*machine{n.former, n.own, n.host} {
 				testenv.Until(t, "the link is up", func() bool { return strings.Contains(m.ip(t, "link show eth0"), "state UP") })
 			}
+			if name == "IPv6" { // the kernel sends its own solicitations from the link-local address
+				testenv.Until(t, "duplicate address detection is done", func() bool {
+					return strings.Contains(n.own.ip(t, "address show eth0 -tentative"), "inet6 fe80:")
+				})
+			}
 			test(t, n)
 		})
 	}
