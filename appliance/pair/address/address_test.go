@@ -147,7 +147,7 @@ func TestHookMovesARoutedAddress(t *testing.T) {
 		t.Fatalf("%+v, %v", s, err)
 	}
 	release := hold(t, s, always)
-	if !<-calls || !<-calls || !strings.Contains(own.ip(t, "address show lo"), "198.51.100.7/32") {
+	if first, second := <-calls, <-calls; !first || !second || !strings.Contains(own.ip(t, "address show lo"), "198.51.100.7/32") {
 		t.Error("the address is not held, or the failed hook was not repeated")
 	}
 	if release(); <-calls {
