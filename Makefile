@@ -7,6 +7,8 @@ RUNNER      = $(GO) run ./tests/runner
 # One build mode lets the product, the linters and the tests share the build cache.
 export CGO_ENABLED = 0
 export GOFLAGS += -trimpath
+# The compiler and the linters are faster with fewer garbage collections. The runner builds with the same settings.
+TOOL_GC = GOGC=600 GOMEMLIMIT=2GiB
 
 # Losses of power that make test-vm tries; 0 is one at each flush.
 POWER_ROUNDS  ?= 100
@@ -55,8 +57,8 @@ packages: ## install the Debian packages that the tests need
 	tests/install.sh
 
 vet: ## run go vet and staticcheck on all code, tests included
-	$(GO) vet ./...
-	$(GO) run $(STATICCHECK) ./...
+	$(TOOL_GC) $(GO) vet ./...
+	$(TOOL_GC) $(GO) run $(STATICCHECK) ./...
 
 lint: vet ## also check formatting, imports and docs
 	$(GO) test -count=1 ./tests/lint

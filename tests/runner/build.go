@@ -11,7 +11,19 @@ import (
 	"strings"
 )
 
-const binaryDir = "build/test/bin"
+const (
+	binaryDir   = "build/test/bin"
+	unoptimized = "-N -l -dwarf=false"
+)
+
+// raceFlags build with the race detector.
+var raceFlags = []string{
+	"-race",
+	"-tags=pebblegozstd", // keeps Pebble on the product's zstd, and saves compiling the C library
+	"-gcflags=all=-dwarf=false",
+	// The flag -race also checks each conversion of an unsafe pointer. The compressors convert one for every few bytes.
+	"-gcflags=github.com/klauspost/compress/...=-dwarf=false -d=checkptr=0",
+}
 
 // programs are the executables that tests start. Each is built only if a selected test imports the package that
 // starts it.
@@ -20,9 +32,14 @@ var programs = []struct {
 	variable string // passes the executable's path to the tests
 	module   string
 	source   string
+	flags    []string // of go build
 }{
-	{"/tests/harness", "WEIR_BINARY", ".", "./cmd/weir"},
-	{"/buckettest", "WEIR_S3_SERVER", "tests/s3server", "github.com/versity/versitygw/cmd/versitygw"},
+	{"/tests/harness", "WEIR_BINARY", ".", "./cmd/weir", nil},
+	{"/buckettest", "WEIR_S3_SERVER", "tests/s3server", "github.com/versity/versitygw/cmd/versitygw", []string{
+		// Most of the server's code is clients of other services. Optimizing them only costs time.
+		"-gcflags=github.com/...=-dwarf=false", "-gcflags=github.com/aws/...=" + unoptimized,
+		"-gcflags=github.com/Azure/...=" + unoptimized, "-gcflags=github.com/hashicorp/...=" + unoptimized, "-ldflags=-w",
+	}},
 }
 
 // build builds everything that the jobs need, and sets the path of each job's test binary.
@@ -34,9 +51,8 @@ func build(ctx context.Context, jobs []*job) error {
 		// The go command does not link a binary again if the existing file is up to date.
 		cmd := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-w", "-o", b.dir+"/")
 		if b.race {
-			// The race detector needs cgo. The tag keeps Pebble on the product's zstd, and saves compiling the C library.
-			cmd.Args = append(cmd.Args, "-race", "-tags=pebblegozstd")
-			cmd.Env = append(os.Environ(), "CGO_ENABLED=1")
+			cmd.Args = append(cmd.Args, raceFlags...)
+			cmd.Env = append(cmd.Env, "CGO_ENABLED=1") // The race detector needs cgo.
 		}
 		cmd.Args = append(cmd.Args, b.packages...)
 		if err := cmd.Run(); err != nil {
@@ -58,7 +74,8 @@ func buildPrograms(ctx context.Context, jobs []*job) error {
 		if err != nil {
 			return err
 		}
-		if err := goCommand(ctx, "build", "-C", p.module, "-o", binary, p.source).Run(); err != nil {
+		args := slices.Concat([]string{"build", "-C", p.module, "-o", binary}, p.flags, []string{p.source})
+		if err := goCommand(ctx, args...).Run(); err != nil {
 			return fmt.Errorf("building %s: %w", p.source, err)
 		}
 		if err := os.Setenv(p.variable, binary); err != nil {
@@ -70,6 +87,7 @@ func buildPrograms(ctx context.Context, jobs []*job) error {
 
 func goCommand(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Env = append(os.Environ(), "GOGC=600", "GOMEMLIMIT=2GiB") // Fewer garbage collections make the compiler faster.
 	cmd.Stderr = os.Stderr
 	return cmd
 }
