@@ -23,7 +23,7 @@
 // The volume checks the range and tags the write with its class. wal.Log.Reserve assigns its place in the order, and Write
 // copies the payload to the log's page cache. The write is then inserted into the active layer, where readers find it. Complete
 // returns once all earlier records are written too. Finally, Volume.awaitAck waits for an fdatasync of the log, which all
-// waiting writers share, and applies the two throttles.
+// waiting writers share, and applies the throttles.
 //
 // If the volume has cached writes (Volume.SetCached), only flushes and writes with FUA always wait for the sync. Other writes
 // wait only when much unsynced data has accumulated.
@@ -50,6 +50,7 @@
 //	outbox               hands epochs to replication and records the outcome
 //	replicationThrottle  slows hosts to the commit rate, if enabled
 //	destageThrottle      slows hosts to the destage rate before the log is full
+//	floodThrottle        slows large writes that delay the flushes of another volume
 //	destager             writes layers to the bases and frees the log; runs a goroutine
 //
 // The ledger is the exception: before each write, it has Group.listFiles collect the files of bases, shadows and firstSyncs.

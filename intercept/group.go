@@ -35,6 +35,7 @@ type Group struct {
 	replicationThrottle *replicationThrottle
 	arrivals            *arrivals
 	destageThrottle     *destageThrottle
+	floodThrottle       *floodThrottle
 	activity            *activity
 	disk                *fair.User
 	meter               *rateMeter
@@ -66,7 +67,7 @@ func (g *Group) SetReplication(on bool) {
 }
 
 // Flush makes all previously acknowledged writes to the group's volumes durable. In sync mode it also waits for their commit.
-func (g *Group) Flush() error { return g.durable(g.log.Watermark(), nil) }
+func (g *Group) Flush() error { return g.durable(nil, g.log.Watermark(), nil) }
 
 // Close makes acknowledged writes durable, stops the group's goroutines and closes its files. It does not seal the current
 // epoch or wait for replication. All epochs must have been released, and no other call may be in progress. If the group has
@@ -124,6 +125,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 		content: g.content, firstSyncs: g.firstSyncs, sealer: g.sealer, commitWaits: g.commitWaits, meter: g.meter,
 		logger: logger, now: opt.Now, done: g.done}
 	g.replicationThrottle = &replicationThrottle{log: g.log, ledger: g.ledger, meter: g.meter, done: g.done}
+	g.floodThrottle = &floodThrottle{log: g.log}
 	g.destageThrottle = &destageThrottle{used: g.log.Used}
 	g.destager = &destager{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
 		catalog: g.catalog, arrivals: g.arrivals, throttle: g.destageThrottle, batchTime: min(batchEpochs*opt.EpochInterval, batchTimeMax),

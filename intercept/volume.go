@@ -34,6 +34,7 @@ type Volume struct {
 	handle           *Handle
 	writers          sync.Pool
 	throttleSchedule schedule // guarded by destageThrottle.mu
+	flood            flood
 	stats            stats
 	latency          latency
 	gone             atomic.Bool // deleted
@@ -172,7 +173,7 @@ func (v *Volume) flush(hungUp func() bool) error {
 	v.stats.flushed()
 	v.group.activity.note()
 	began := clock()
-	if err := v.group.durable(v.group.log.Watermark(), hungUp); err != nil {
+	if err := v.group.durable(&v.flood, v.group.log.Watermark(), hungUp); err != nil {
 		return deviceError(err)
 	}
 	v.latency.histograms[OpFlush].add(began, 1)

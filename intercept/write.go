@@ -250,14 +250,17 @@ func (v *Volume) SetCached(on bool) error {
 // throttling delays have passed. hungUp may be nil.
 func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) (err error) {
 	g, large := v.group, n >= largeWriteBytes
+	if large {
+		g.floodThrottle.wroteLarge(&v.flood)
+	}
 	switch {
 	case fua:
-		err = g.durable(seq, hungUp)
+		err = g.durable(&v.flood, seq, hungUp)
 	case !v.cached.Load():
 		if n < fair.LargeBytes {
 			g.disk.Flushes()
 		}
-		err = g.log.Sync(seq)
+		err = g.floodThrottle.sync(&v.flood, seq)
 	case g.log.NeedsSync():
 		large, err = true, g.log.SyncOldest()
 	}
@@ -266,7 +269,7 @@ func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) 
 	}
 	var wait time.Duration
 	if large {
-		wait = g.disk.Pause()
+		wait = max(g.disk.Pause(), v.flood.pause())
 	}
 	if g.destageThrottle.on.Load() {
 		wait = max(wait, g.destageThrottle.wait(n, &v.throttleSchedule, len(g.stacks.table.Load().volumes), time.Now()))
@@ -276,13 +279,14 @@ func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) 
 	return v.check(0, 0) // if the volume was deleted meanwhile, its image may have been released without these writes
 }
 
-// largeWriteBytes is the size from which a batch of writes is subject to the pauses that share the disk fairly between groups.
+// largeWriteBytes is the size from which a batch of writes is subject to the pauses that share the disk fairly.
 const largeWriteBytes = 64 << 10
 
-// durable waits until all records up to seq are on stable storage and, in sync mode, committed.
-func (g *Group) durable(seq ident.Seq, hungUp func() bool) error {
+// durable waits until all records up to seq are on stable storage and, in sync mode, committed. own belongs to the volume
+// that waits, and is nil for the whole group.
+func (g *Group) durable(own *flood, seq ident.Seq, hungUp func() bool) error {
 	g.disk.Flushes()
-	if err := g.log.Sync(seq); err != nil {
+	if err := g.floodThrottle.sync(own, seq); err != nil {
 		return err
 	}
 	return g.commitWaits.await(seq, hungUp)

@@ -108,6 +108,9 @@ func (l *Log) Watermark() ident.Seq { return ident.Seq(l.syncer.watermark.Load()
 // Synced is the sequence up to which every record is on stable storage.
 func (l *Log) Synced() ident.Seq { return ident.Seq(l.syncer.synced.Load()) }
 
+// SyncedBytes returns how many of the bytes that were logged since the log was opened are on stable storage.
+func (l *Log) SyncedBytes() int64 { return l.syncer.syncedBytes.Load() }
+
 // NeedsSync reports whether too much data is unsynced. While hosts are flushing, the threshold is the amount that a flush
 // should have to wait for. Otherwise it is a quarter of the log's limit, because data must reach the disk before its
 // space can be freed.
