@@ -21,6 +21,8 @@ func TestPairPage(t *testing.T) {
 			[]string{"Takeover is possible", "&lt;gw2&gt;", "in sync", "/pair/switch", "/pair/verify", "/pair/remove"}, []string{"/pair/init", "/pair/force"}},
 		{&api.Pair{State: api.PairResyncing, Role: api.PairSecondary, Members: members, Resync: &api.Progress{Done: 1, Total: 4}, Problems: []api.Health{behind}},
 			[]string{"Takeover is not possible", "catching up, 25 %", "runbooks/pair.md", "/pair/force"}, []string{"/pair/switch", "/pair/remove"}},
+		{&api.Pair{State: api.PairAlone, Role: api.PairPrimary, Members: members}, []string{"Replace a lost secondary", "/pair/init"}, []string{"/pair/force"}},
+		{&api.Pair{State: api.PairDisconnected, Role: api.PairPrimary, Members: members}, []string{"/pair/force"}, []string{"/pair/init", "/pair/switch"}},
 	} {
 		site := newSite(t, &fake{status: api.Status{Role: api.RoleGateway, Pair: c.pair}})
 		page := get(t, site, pairPath).Body.String()
