@@ -85,8 +85,9 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "weir",
 		Short: "Storage gateway that serves volumes over NBD and iSCSI and replicates them to another site",
-		Long: "Weir serves volumes to hosts over NBD and iSCSI, and replicates every write to a provider cluster. The cluster keeps\n" +
-			"recovery points, and standby disks from which machines can start at the other site.\n\n" + exit.Help,
+		Long: "Weir copies the disks of running VMs and Linux servers, or serves volumes to hosts over NBD and iSCSI, and replicates\n" +
+			"the changes to a provider cluster. The cluster keeps recovery points, and standby disks from which the machines can\n" +
+			"start at the other site.\n\n" + exit.Help,
 		Example:       "  weir demo\n  weir up --data /srv/weir --volume web:20G\n  weir status --data /srv/weir",
 		SilenceUsage:  true,
 		SilenceErrors: true,
