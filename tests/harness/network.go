@@ -94,6 +94,15 @@ func (n *Network) On(name string, program ...string) []string {
 	return append([]string{"ip", "netns", "exec", n.namespace(name)}, program...)
 }
 
+// AddTap connects a new tap device in the hub to the network, for a virtual machine.
+func (n *Network) AddTap(ctx context.Context, device string) error {
+	_, err := Run(ctx, "ip", "-n", n.Hub(), "tuntap", "add", device, "mode", "tap")
+	if err == nil {
+		_, err = Run(ctx, "ip", "-n", n.Hub(), "link", "set", device, "master", "br0", "up")
+	}
+	return err
+}
+
 // Cut drops all packets between the named machine and the addresses in others, in both directions.
 func (n *Network) Cut(ctx context.Context, name string, others ...string) error {
 	return errors.Join(n.Deafen(ctx, name, others...), n.rule(ctx, name, "out", "daddr", others))

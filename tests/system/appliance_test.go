@@ -27,6 +27,8 @@ type machine struct {
 	image   string
 	forward string // port forwards of QEMU's user network
 	calls   bool   // may reach the test's servers; otherwise its network is isolated
+	tap     string // a tap device that replaces the user network
+	mac     string // the hardware address at tap
 	uefi    bool
 	keeps   bool          // keeps its system disk across boots; otherwise the disk is reset
 	reboots bool          // may reboot itself; otherwise a reboot powers it off
@@ -97,11 +99,15 @@ func (m *machine) boot(t *testing.T, ctx context.Context) {
 		_, err := os.Stat(socket)
 		return err
 	})
+	network, card := fmt.Sprintf("user,id=n,restrict=%t%s", !m.calls, m.forward), "virtio-net-pci,netdev=n"
+	if m.tap != "" {
+		network, card = "tap,id=n,script=no,downscript=no,ifname="+m.tap, card+",mac="+m.mac
+	}
 	args := []string{"-accel", "tcg", "-cpu", "max", "-smp", "2", "-m", "1024", "-nodefaults", "-display", "none",
 		"-chardev", "socket,id=s,server=on,wait=off,path=" + filepath.Join(m.dir, "serial.sock") + ",logfile=" + filepath.Join(m.dir, "console"),
 		"-serial", "chardev:s", "-serial", "file:" + filepath.Join(m.dir, "second"), "-device", "virtio-rng-pci",
 		"-drive", "file=" + system + ",if=virtio,format=qcow2", "-drive", "file=nbd+unix:///?socket=" + socket + ",if=virtio,format=raw",
-		"-netdev", fmt.Sprintf("user,id=n,restrict=%t%s", !m.calls, m.forward), "-device", "virtio-net-pci,netdev=n"}
+		"-netdev", network, "-device", card}
 	if _, err := os.Stat(filepath.Join(m.dir, "seed")); err == nil {
 		args = append(args, "-drive", "file="+filepath.Join(m.dir, "seed")+",if=virtio,format=raw")
 	}

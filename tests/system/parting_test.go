@@ -1,23 +1,19 @@
 package system
 
 import (
-	"bufio"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/harness/hubtest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -53,52 +49,11 @@ func partsNetworks(t *testing.T) bool {
 	return true
 }
 
-// inNetwork reruns the calling test in the hub of a network of machines, and forwards its output.
+// inNetwork reruns the calling test in the hub of a network of machines.
 func inNetwork(t *testing.T, machines []string) {
 	t.Helper()
-	ctx := testContext(t, parentLimit)
-	net, err := harness.NewNetwork(ctx, machines...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := net.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	args := []string{"netns", "exec", net.Hub(), os.Args[0], "-test.run=^" + t.Name() + "$", "-test.v"}
-	flag.Visit(func(f *flag.Flag) {
-		if !strings.HasPrefix(f.Name, "test.") || f.Name == "test.timeout" || f.Name == "test.short" {
-			args = append(args, "-"+f.Name+"="+f.Value.String())
-		}
-	})
-	cmd := exec.CommandContext(ctx, "ip", args...)
-	cmd.Env = append(os.Environ(), harness.HubVariable+"="+net.Prefix(), "WEIR_BINARY="+weirBinary)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	lines := bufio.NewScanner(out)
-	lines.Buffer(nil, 16<<20)
-	var said []string
-	for lines.Scan() {
-		t.Log(lines.Text())
-		if message.MatchString(lines.Text()) {
-			said = append(said, fmt.Sprintf("%.300s", lines.Text()))
-		}
-	}
-	if err := errors.Join(lines.Err(), cmd.Wait()); err != nil {
-		t.Fatalf("%v; it said last:\n%s", err, strings.Join(said[max(0, len(said)-12):], "\n"))
-	}
+	hubtest.Rerun(t, testContext(t, parentLimit), weirBinary, machines...)
 }
-
-// message matches a test's log messages, except the headings of log dumps, which would bury the reason for a failure.
-var message = regexp.MustCompile(`^ +\w+_test\.go:\d+: .*[^:]$`)
 
 // memoryDisk mounts a small tmpfs at dir.
 func memoryDisk(t *testing.T, ctx context.Context, dir string) {
