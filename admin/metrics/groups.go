@@ -11,7 +11,7 @@ var (
 	standingMetric = gauge("group_standing", "1 for the state of a group (needs_you, moving, lags, in_step, moved, empty), 0 for the others.", "group", "standing")
 	atRiskMetric   = gauge("group_at_risk", "1 while a group is unprotected, behind its RPO, or lacks a required standby disk; NaN while that is not known.", "group")
 	lackingMetric  = gauge("group_volumes_without_standby", "Volumes of a group that have no usable standby disk and are not exempt; NaN while that is not known.", "group")
-	weightMetric   = gauge("group_weight", "Share of a group in what busy groups compete for.", "group")
+	weightMetric   = gauge("group_weight", "Weight of a group, which sets its share of resources among busy groups.", "group")
 	memberMetric   = gauge("volume_info", "Always 1; joins the metrics of a volume with its group.", "volume", "group")
 )
 

@@ -11,7 +11,7 @@ func histogram(name, help string, labels ...string) *metric {
 }
 
 var latencyMetric = histogram("request_duration_seconds",
-	"Time of requests of hosts, from the frontend to the volume and back there.", "volume", "operation")
+	"Latency of the hosts' requests, from the frontend to the volume and back.", "volume", "operation")
 
 func (s samples) latency(v api.Volume) {
 	for _, l := range v.Latency {

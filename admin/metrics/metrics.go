@@ -78,7 +78,7 @@ var (
 
 // Metrics for the health of the system.
 var (
-	stageMetric     = counter("stage_seconds_total", "Time of replication by stage; what waits for a provider counts when it has answered.", "group", "stage")
+	stageMetric     = counter("stage_seconds_total", "Time of replication by stage; a wait for the provider is counted when it ends.", "group", "stage")
 	cpuMetric       = counter("packaging_cpu_seconds_total", "Processor time of packaging.", "group")
 	objectiveMetric = gauge("lag_objective_seconds", "Recovery point objective, where one is set.", "group")
 	replMetric      = gauge("replication", "1 for the present state of replication (on, off, blocked, fenced, stopped; moved: cut over as planned), 0 for the others.", "group", "state")

@@ -6,7 +6,7 @@ import (
 
 // The metrics of quotas.
 var (
-	storedMetric = gauge("group_held_bytes", "Store packs that the points of a group take on the provider node that holds most.", "group")
+	storedMetric = gauge("group_held_bytes", "Size of a group's store packs on the provider node that stores the most.", "group")
 	quotaMetric  = gauge("group_quota_bytes", "Bytes that the points of a group may hold on each provider node, where a quota is set.", "group")
 )
 
