@@ -8,11 +8,11 @@ type Access struct {
 	Hosts      []AccessEntry `json:"hosts" doc:"addresses and networks, and unix for the Unix sockets; NBD and iSCSI"`
 	Initiators []AccessEntry `json:"initiators" doc:"iSCSI names; iSCSI"`
 	Users      []AccessUser  `json:"users" doc:"CHAP names; iSCSI"`
-	Mutual     *AccessUser   `json:"mutual,omitempty" doc:"what the target answers to an initiator that asks who it is"`
+	Mutual     *AccessUser   `json:"mutual,omitempty" doc:"the target's own name and secret, for mutual CHAP"`
 	TLS        []AccessEntry `json:"tls" doc:"names in client certificates; NBD"`
 	ReadOnly   bool          `json:"read_only" doc:"nobody may write"`
 	Sharing    bool          `json:"sharing" doc:"several clients may write at a time"`
-	Revision   uint64        `json:"revision" doc:"counts the changes; sent with a change, it has to be that of the rules in force, or 0"`
+	Revision   uint64        `json:"revision" doc:"increases with each change; in a request, it must be the current revision or 0"`
 }
 
 // AccessEntry allows one name.
@@ -25,7 +25,7 @@ type AccessEntry struct {
 type AccessUser struct {
 	Name     string `json:"name"`
 	ReadOnly bool   `json:"read_only,omitempty" doc:"may not write"`
-	Secret   string `json:"secret,omitempty" doc:"12 to 255 printable characters; never answered; a user keeps its secret when it is absent"`
+	Secret   string `json:"secret,omitempty" doc:"12 to 255 printable characters; never returned; a user keeps its secret when it is absent"`
 }
 
 // String hides the secret.

@@ -14,7 +14,7 @@ type Alert struct {
 	Alias   string    `json:"alias,omitempty" doc:"second name of the rule, under which receivers and metrics also get the alert"`
 	Level   string    `json:"level" enum:"warning,error"`
 	Subject string    `json:"subject" doc:"volume, group, node, disk, directory or file"`
-	Group   string    `json:"group,omitempty" doc:"of the subject; absent: it belongs to none"`
+	Group   string    `json:"group,omitempty" doc:"the group of the subject; absent: it belongs to none"`
 	State   string    `json:"state" enum:"firing,resolved"`
 	Since   time.Time `json:"since"`
 	Fired   time.Time `json:"fired" doc:"when it fired"`
@@ -54,7 +54,7 @@ type AlertRule struct {
 	Level      string  `json:"level" enum:"warning,error"`
 	Limit      float64 `json:"limit" doc:"a value above it is wrong"`
 	Unit       string  `json:"unit,omitempty"`
-	ForSeconds float64 `json:"for_seconds" doc:"it has to last before it fires"`
+	ForSeconds float64 `json:"for_seconds" doc:"how long the condition must last before the alert fires"`
 	About      string  `json:"about"`
 	Runbook    string  `json:"runbook,omitempty" doc:"the page of the manual about it, below /manual/"`
 }
@@ -86,7 +86,7 @@ type ReceiverCreate struct {
 	Token      string `json:"token,omitempty" doc:"sent to the webhook as a bearer token"`
 
 	MailServer string   `json:"mail_server,omitempty" doc:"HOST:PORT; instead of webhook_url"`
-	TLS        string   `json:"tls,omitempty" enum:"starttls,tls,off" doc:"of the mail server; starttls when absent"`
+	TLS        string   `json:"tls,omitempty" enum:"starttls,tls,off" doc:"TLS mode of the mail server; starttls when absent"`
 	User       string   `json:"user,omitempty"`
 	Password   string   `json:"password,omitempty"`
 	From       string   `json:"from,omitempty" doc:"the sender's address"`
@@ -98,8 +98,8 @@ type Alerts struct {
 	Items     []Alert         `json:"items" doc:"firing ones first, then those that are over, the latest first"`
 	Rules     []AlertRule     `json:"rules"`
 	Receivers []AlertReceiver `json:"receivers"`
-	Silences  []Silence       `json:"silences" doc:"that last"`
-	Health    Health          `json:"health,omitzero" doc:"it changes at once, while an alert waits until a fault has lasted"`
+	Silences  []Silence       `json:"silences" doc:"the silences that are in effect"`
+	Health    Health          `json:"health,omitzero" doc:"the current health, which changes immediately; an alert fires only after its condition has lasted for some time"`
 }
 
 // AlertTest is the result of sending a test message to each receiver.

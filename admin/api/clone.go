@@ -13,7 +13,7 @@ type Clone struct {
 	ReadOnly  bool          `json:"read_only"`
 	Created   time.Time     `json:"created,omitzero"`
 	OwnBytes  int64         `json:"own_bytes" doc:"how much of the volumes the clone has itself: what was written to it, and what was filled"`
-	Filled    bool          `json:"filled" doc:"the clone has everything itself and needs its point no more"`
+	Filled    bool          `json:"filled" doc:"the clone holds all of its data, and no longer needs its point"`
 	Volumes   []CloneVolume `json:"volumes"`
 	Error     string        `json:"error,omitempty" doc:"why the clone is not served"`
 }

@@ -13,7 +13,7 @@ type Cluster struct {
 // ClusterFault is a problem with the nodes of a cluster.
 type ClusterFault struct {
 	Kind   string `json:"kind" doc:"majority, node_down, node_full, bucket or node_lacks: the name of the alert rule that watches it"`
-	Node   string `json:"node" doc:"that has the fault; for majority the one that is left and says so"`
+	Node   string `json:"node" doc:"the node that has the fault; for majority, the remaining node that reports it"`
 	Reason string `json:"reason"`
 	Action string `json:"action"`
 }
@@ -35,7 +35,7 @@ type Node struct {
 	Voter     bool   `json:"voter"`
 	Leader    bool   `json:"leader"`
 	Reachable bool   `json:"reachable"`
-	Packs     uint64 `json:"packs,omitempty" doc:"that it stores, as gateways sent them and of points"`
+	Packs     uint64 `json:"packs,omitempty" doc:"number of wire packs and store packs on the node"`
 	PackBytes uint64 `json:"pack_bytes,omitempty"`
 	DiskBytes uint64 `json:"disk_bytes,omitempty" doc:"size of the file system under its data directory; absent: not known"`
 	FreeBytes uint64 `json:"free_bytes,omitempty" doc:"free space on it"`

@@ -15,8 +15,8 @@ type GatewayContact struct {
 	Heard time.Time `json:"heard,omitzero" doc:"its latest call; absent: none is known"`
 
 	UnheardSeconds  float64  `json:"unheard_seconds,omitempty" doc:"since that call"`
-	LagSeconds      *float64 `json:"lag_seconds,omitempty" doc:"of the group at that call; absent: the gateway did not say"`
-	PointAgeSeconds float64  `json:"point_age_seconds,omitempty" doc:"of the group's newest point"`
+	LagSeconds      *float64 `json:"lag_seconds,omitempty" doc:"the group's lag at that call; absent: the gateway did not report it"`
+	PointAgeSeconds float64  `json:"point_age_seconds,omitempty" doc:"age of the group's newest point"`
 	Retired         bool     `json:"retired,omitempty" doc:"the gateway no longer has the group, whose recovery points remain"`
 }
 

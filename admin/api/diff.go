@@ -6,7 +6,7 @@ type SnapshotDiff struct {
 	From       Point        `json:"from"`
 	To         Point        `json:"to"`
 	FileSystem string       `json:"file_system,omitempty" doc:"what was recognised on the volume; absent: no files can be named"`
-	Changed    int64        `json:"changed_bytes" doc:"of sectors of 512 bytes that differ"`
+	Changed    int64        `json:"changed_bytes" doc:"total size of the 512-byte sectors that differ"`
 	Classes    []ClassBytes `json:"classes" doc:"changed bytes by class"`
 	Files      []FileChange `json:"files" doc:"those with the most changed bytes first"`
 	Omitted    int          `json:"omitted" doc:"files that are not listed"`
@@ -23,7 +23,7 @@ type FileChange struct {
 	Inode   uint64       `json:"inode"`
 	Size    int64        `json:"size"`
 	OldSize int64        `json:"old_size"`
-	Bytes   int64        `json:"changed_bytes" doc:"of sectors that have its content at the later moment"`
+	Bytes   int64        `json:"changed_bytes" doc:"size of the changed sectors that hold the file's content in the later state"`
 	Classes []ClassBytes `json:"classes,omitempty"`
 }
 

@@ -7,7 +7,7 @@ type Disk struct {
 	ID       string  `json:"id"`
 	Volume   string  `json:"volume"`
 	VolumeID string  `json:"volume_id"`
-	GroupID  string  `json:"group_id,omitempty" doc:"of the volume"`
+	GroupID  string  `json:"group_id,omitempty" doc:"UUID of the volume's group"`
 	Kind     string  `json:"kind" doc:"raw, block or nbd"`
 	Place    string  `json:"place"`
 	Node     string  `json:"node,omitempty" doc:"provider node that writes the disk"`
@@ -16,12 +16,12 @@ type Disk struct {
 	Behind   bool    `json:"behind" doc:"there is a committed point that the disk does not show yet"`
 	Policy   string  `json:"policy,omitempty" doc:"what to do in conflict: refuse, resync or overwrite"`
 	Applied  uint64  `json:"applied_bytes" doc:"bytes written to the disk since its node started"`
-	Change   uint64  `json:"change_bytes,omitempty" doc:"to be written to bring the disk to its next point; absent while that is not known, or nothing is"`
-	Changed  uint64  `json:"changed_bytes,omitempty" doc:"of them, those that are written"`
-	Took     float64 `json:"last_change_seconds,omitempty" doc:"what bringing the disk to its latest point took"`
+	Change   uint64  `json:"change_bytes,omitempty" doc:"bytes to write to bring the disk to its next point; absent if unknown or 0"`
+	Changed  uint64  `json:"changed_bytes,omitempty" doc:"how many of those bytes have been written"`
+	Took     float64 `json:"last_change_seconds,omitempty" doc:"time taken to bring the disk to its latest point"`
 	Error    string  `json:"error,omitempty"`
 	Conflict []Range `json:"conflict,omitempty" doc:"ranges that were changed by somebody else"`
-	Lost     []Range `json:"lost,omitempty" doc:"the first 1024 ranges whose content the gateway lost before it sent it; the disk has, or is about to get, a poison text there"`
+	Lost     []Range `json:"lost,omitempty" doc:"the first 1024 ranges that the gateway lost before it sent them; the disk has, or will get, a marker text in place of their data"`
 
 	Compared time.Time `json:"compared,omitzero" doc:"when all of it was last read and found equal to its point; absent: not since its node started"`
 }
@@ -38,13 +38,13 @@ type DiskAdd struct {
 	Kind   string `json:"kind" enum:"raw,block,nbd"`
 	Place  string `json:"place" doc:"absolute path at the provider node, or URI for nbd"`
 	Node   string `json:"node,omitempty" doc:"provider node; may be left out when there is one"`
-	Policy string `json:"policy,omitempty" doc:"what to do with a disk that does not have what it should: refuse, resync or overwrite" enum:"refuse,resync,overwrite"`
+	Policy string `json:"policy,omitempty" doc:"what to do if the disk holds other data: refuse, resync or overwrite" enum:"refuse,resync,overwrite"`
 }
 
 // DiskRepair is the result of repairing a standby disk that differed from its recovery point.
 type DiskRepair struct {
-	Found DiskReport  `json:"found" doc:"what differed, before"`
-	After *DiskReport `json:"after,omitempty" doc:"the same afterwards; absent when nothing differed"`
+	Found DiskReport  `json:"found" doc:"the comparison before the repair"`
+	After *DiskReport `json:"after,omitempty" doc:"the comparison after the repair; absent when nothing differed"`
 	Saved string      `json:"saved,omitempty" doc:"file at the disk's node with what was replaced; remove it when it is not needed"`
 }
 

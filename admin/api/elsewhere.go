@@ -11,7 +11,7 @@ type Elsewhere struct {
 	From       string `json:"from" doc:"GATEWAY/GROUP, as a restore names it"`
 	FailedOver bool   `json:"failed_over,omitempty"`
 	Holder     string `json:"holder,omitempty" doc:"gateway that has taken the group since; absent: none, so nothing protects the machines"`
-	Unknown    bool   `json:"unknown,omitempty" doc:"the cluster does not answer, so whether a gateway has is not known"`
+	Unknown    bool   `json:"unknown,omitempty" doc:"the cluster does not answer, so it is not known whether a gateway has taken the group"`
 }
 
 // Text describes the state in a sentence.

@@ -8,7 +8,7 @@ import (
 // Estimate is a range for a duration, based on recent measurements.
 type Estimate struct {
 	Known bool    `json:"known" doc:"false: too little was measured yet, and there is no high_seconds"`
-	Low   float64 `json:"low_seconds,omitempty" doc:"it takes at least this, also when more is not known"`
+	Low   float64 `json:"low_seconds,omitempty" doc:"lower bound, which is valid even if the upper bound is not known"`
 	High  float64 `json:"high_seconds,omitempty"`
 }
 

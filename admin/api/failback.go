@@ -21,14 +21,14 @@ type Failback struct {
 	State      string    `json:"state" enum:"filling,following,returning,failed"`
 	Began      time.Time `json:"began" doc:"by this process"`
 	Holder     string    `json:"holder,omitempty" doc:"gateway that has the group"`
-	HandedOver bool      `json:"handed_over" doc:"the holder has left it, and the newest point is all that it had"`
+	HandedOver bool      `json:"handed_over" doc:"the other gateway has handed the group over, and the newest point contains all of its writes"`
 	Held       Point     `json:"held" doc:"point that the gateway has"`
 	Head       Point     `json:"head" doc:"newest point of the group"`
-	Done       int64     `json:"done_bytes" doc:"looked at in this round"`
-	Total      int64     `json:"total_bytes" doc:"to be looked at in this round"`
-	Fetched    int64     `json:"fetched_bytes" doc:"of content, from the cluster"`
-	Near       int64     `json:"near_bytes" doc:"of content that the gateway had: each block has the hash that the point has there"`
+	Done       int64     `json:"done_bytes" doc:"bytes examined in this round"`
+	Total      int64     `json:"total_bytes" doc:"total bytes to examine in this round"`
+	Fetched    int64     `json:"fetched_bytes" doc:"bytes of content fetched from the cluster"`
+	Near       int64     `json:"near_bytes" doc:"bytes reused from the gateway's own content, because their block hashes match the point"`
 	Rounds     int       `json:"rounds" doc:"points that were ingested"`
-	Round      float64   `json:"round_seconds" doc:"that the latest round took; the last one, in which writes wait, takes about as long"`
+	Round      float64   `json:"round_seconds" doc:"duration of the latest round; the final round, during which writes wait, takes about as long"`
 	Error      string    `json:"error,omitempty" doc:"why it has failed, or what it waits for"`
 }

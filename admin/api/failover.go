@@ -19,16 +19,16 @@ const (
 // Failover describes the state from which the standby site would run a group, or is running it.
 type Failover struct {
 	Name    string  `json:"name" doc:"GATEWAY/GROUP"`
-	ID      string  `json:"id" doc:"of the group"`
+	ID      string  `json:"id" doc:"UUID of the group"`
 	Gateway string  `json:"gateway"`
 	Contact string  `json:"contact" doc:"with the gateway" enum:"unknown,heard,stopped,silent,moved,revoked"`
 	State   string  `json:"state" enum:"standby,moved,fenced,done" doc:"moved: it was cut over; fenced: failed over at another node, or not to the end"`
 	Point   Point   `json:"point" doc:"the point that the machine starts from, with its time; what was written after it is not on the disks"`
-	Age     float64 `json:"age_seconds" doc:"of that point"`
+	Age     float64 `json:"age_seconds" doc:"age of that point"`
 
 	Unreadable uint64 `json:"unreadable_points,omitempty" doc:"the number of later points, which no node can read because of damage"`
 
-	Disks   []Disk   `json:"disks" doc:"that the servers start on, one for each volume"`
+	Disks   []Disk   `json:"disks" doc:"the disks from which the machines start, one for each volume"`
 	Lacking []string `json:"lacking,omitempty" doc:"volumes without a disk that can be used"`
 	Exempt  []string `json:"exempt,omitempty" doc:"of those, the volumes that need no standby disk; a failover continues without them"`
 	Loss    Loss     `json:"loss" doc:"the writes that the disks do not contain"`

@@ -8,7 +8,7 @@ type Group struct {
 	ID          string    `json:"id"`
 	Timeline    string    `json:"timeline"`
 	Volumes     []string  `json:"volumes"`
-	Replication string    `json:"replication" doc:"on, off, or why it stands still" enum:"on,off,blocked,fenced,stopped"`
+	Replication string    `json:"replication" doc:"on, off, or the state that prevents replication" enum:"on,off,blocked,fenced,stopped"`
 	Committed   Point     `json:"committed" doc:"newest point that the provider has"`
 	Sealed      uint64    `json:"epochs_sealed"`
 	Pending     Pending   `json:"pending"`
@@ -17,13 +17,13 @@ type Group struct {
 	Rates       Rates     `json:"rates"`
 	Wire        Wire      `json:"wire"`
 	Error       string    `json:"error,omitempty" doc:"latched or latest failure"`
-	Mode        GroupMode `json:"mode" doc:"when a flush is answered"`
+	Mode        GroupMode `json:"mode" doc:"when a flush is acknowledged"`
 	Limit       *Limit    `json:"limit,omitempty" doc:"limit of the link; absent: none is set"`
 	Kept        *Kept     `json:"kept,omitempty" doc:"how far its points reach back; absent while the provider does not report it"`
-	Quota       *Quota    `json:"quota,omitempty" doc:"what the group may take at the provider, and takes; absent while the provider does not answer"`
+	Quota       *Quota    `json:"quota,omitempty" doc:"the group's quota and usage at the provider; absent while the provider does not answer"`
 
-	Weight    int    `json:"weight,omitempty" doc:"its share of what busy groups compete for, 1 to 1000; only at a gateway"`
-	Health    Health `json:"health,omitzero" doc:"of this group alone; only at a gateway"`
+	Weight    int    `json:"weight,omitempty" doc:"the group's share of resources among busy groups, 1 to 1000; only at a gateway"`
+	Health    Health `json:"health,omitzero" doc:"health of this group alone; only at a gateway"`
 	Migration string `json:"migration,omitempty" enum:"following,cutover,fenced,done,aborted" doc:"state of its latest migration; absent: it has had none. A provider reports only following, until the source is fenced"`
 	Failback  string `json:"failback,omitempty" enum:"filling,following,returning,failed" doc:"state of its return to this gateway; absent: none is under way"`
 
@@ -33,28 +33,28 @@ type Group struct {
 	DeletedVolumes   []DeletedVolume   `json:"deleted_volumes,omitempty" doc:"deleted volumes that recovery points still contain; only at a gateway"`
 	FailingSchedules []ScheduleFailure `json:"failing_schedules,omitempty" doc:"snapshot schedules whose latest attempt failed; only at a gateway"`
 
-	Protection *Protection `json:"protection,omitempty" doc:"of the machine whose copy the group is; only at a gateway"`
+	Protection *Protection `json:"protection,omitempty" doc:"protection state of the machine that is copied to this group; only at a gateway"`
 
 	Opened time.Time `json:"opened,omitzero" doc:"when the gateway began to open it: at its start, or for a decision or a failback"`
 
 	Gateway      *GatewayContact `json:"gateway,omitempty" doc:"only at a provider, which knows nothing of pending, log, rates and wire"`
 	LagUnknown   bool            `json:"lag_unknown,omitempty" doc:"at a provider: the gateway does not report its lag now"`
 	CutOff       bool            `json:"cut_off,omitempty" doc:"at a gateway: the group is to be replicated, and no provider is reachable"`
-	StalledDisks int             `json:"stalled_disks,omitempty" doc:"disks that have failed or are in conflict, and do not follow whatever the lag is"`
+	StalledDisks int             `json:"stalled_disks,omitempty" doc:"number of standby disks that are not being updated, because they have failed or are in conflict"`
 
 	ObjectiveSeconds float64     `json:"objective_seconds,omitempty" doc:"the recovery point objective; absent: none is set"`
 	Bottleneck       string      `json:"bottleneck,omitempty" doc:"what slows the group down; only while it lags. GET /groups/{group}/lag says more"`
-	BottleneckText   string      `json:"bottleneck_text,omitempty" doc:"the same in words, with figures"`
+	BottleneckText   string      `json:"bottleneck_text,omitempty" doc:"the bottleneck in words, with figures"`
 	BottleneckAction string      `json:"bottleneck_action,omitempty" doc:"what to do about it"`
 	Stages           []StageTime `json:"stages" doc:"where the time of replication went since the start"`
 	PackagingCPU     float64     `json:"packaging_cpu_seconds" doc:"processor time of packaging since the start"`
 
 	Elsewhere *Elsewhere `json:"elsewhere,omitempty" doc:"after a cutover or a failover: what protects its servers"`
-	Moved     bool       `json:"moved,omitempty" doc:"it was cut over: its servers run elsewhere, and that this gateway takes no writes is as it should be"`
-	Choices   []string   `json:"choices,omitempty" doc:"what an operator can decide, when the group is read-only because its history and the cluster's have parted: restore, takeover, overwrite"`
+	Moved     bool       `json:"moved,omitempty" doc:"the group was cut over: its machines run elsewhere, so it is expected to be read-only on this gateway"`
+	Choices   []string   `json:"choices,omitempty" doc:"the operator's choices when the group is read-only because its history has diverged from the cluster's: restore, takeover, overwrite"`
 	Deciding  string     `json:"deciding,omitempty" doc:"decision that is being carried out"`
 
-	DecidingProgress *Progress `json:"deciding_progress,omitempty" doc:"of an overwrite: how far it is"`
+	DecidingProgress *Progress `json:"deciding_progress,omitempty" doc:"progress of an overwrite"`
 	Branches         []Branch  `json:"branches,omitempty" doc:"histories of this group, or of what was in its place, that were replaced by a restore"`
 }
 
@@ -125,10 +125,10 @@ type Pending struct {
 
 // Rates show whether a lagging group is catching up. It is, while hosts write more slowly than data is committed.
 type Rates struct {
-	DirtyingBytes float64 `json:"dirtying_bytes_per_second" doc:"that hosts write, of late"`
-	DrainingBytes float64 `json:"draining_bytes_per_second" doc:"of what hosts wrote, that were committed of late; 0 while nothing was"`
+	DirtyingBytes float64 `json:"dirtying_bytes_per_second" doc:"recent rate of the hosts' writes"`
+	DrainingBytes float64 `json:"draining_bytes_per_second" doc:"recent rate at which the hosts' writes were committed; 0 if none were"`
 	CatchUp       float64 `json:"catch_up_seconds,omitempty" doc:"until the lag is gone; absent when it does not lag or that is not known yet, -1 when it grows"`
-	Overflow      bool    `json:"overflow" doc:"the log ran full: epochs are moved to the base before they are committed"`
+	Overflow      bool    `json:"overflow" doc:"the write log has overflowed: epochs are moved to the base before they are committed"`
 	Throttle      bool    `json:"throttle" doc:"hosts are slowed down while the group lags"`
 }
 
@@ -145,7 +145,7 @@ type GroupChange struct {
 type Log struct {
 	UsedBytes   int64  `json:"used_bytes"`
 	BudgetBytes int64  `json:"budget_bytes"`
-	NoSpace     string `json:"no_space,omitempty" doc:"what there is no space for on the gateway's disk"`
+	NoSpace     string `json:"no_space,omitempty" doc:"what has failed for lack of space on the gateway's disk"`
 	Waiting     bool   `json:"waiting" doc:"writes wait for space in the log, or have been refused for lack of it"`
 }
 

@@ -4,10 +4,10 @@ package api
 type Latency struct {
 	Operation string  `json:"operation" enum:"read,write,flush"`
 	Ops       uint64  `json:"ops" doc:"since the process started"`
-	Seconds   float64 `json:"seconds" doc:"that these took together"`
+	Seconds   float64 `json:"seconds" doc:"total duration of these requests"`
 	RecentOps uint64  `json:"recent_ops" doc:"in the last full interval of ten seconds"`
-	P50       float64 `json:"p50_seconds" doc:"that half of the recent ones stayed below, estimated; 0 when there was none"`
-	P99       float64 `json:"p99_seconds" doc:"that 99 of 100 recent ones stayed below, estimated; 0 when there was none"`
+	P50       float64 `json:"p50_seconds" doc:"estimated median latency of recent requests; 0 if there were none"`
+	P99       float64 `json:"p99_seconds" doc:"estimated 99th percentile of the latency of recent requests; 0 if there were none"`
 
 	Histogram Histogram `json:"-"`
 }

@@ -7,7 +7,7 @@ type Limit struct {
 	Schedule      string    `json:"schedule" doc:"rules of time, days and rate; the first that fits applies"`
 	Zone          string    `json:"zone" doc:"time zone of the schedule"`
 	BitsPerSecond int64     `json:"bits_per_second" doc:"in force now; 0: none"`
-	InForce       string    `json:"in_force" doc:"the same in words"`
+	InForce       string    `json:"in_force" doc:"the current limit in words"`
 	Until         time.Time `json:"until,omitzero" doc:"when another limit will be in force; absent: it stays"`
 }
 

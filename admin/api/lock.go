@@ -10,8 +10,8 @@ type Kept struct {
 	Oldest       time.Time `json:"oldest,omitzero" doc:"time of the oldest point without a name; absent: there is no point yet"`
 	LockDays     uint32    `json:"lock_days" doc:"0: the group has no lock"`
 	LockedPoints uint32    `json:"locked_points"`
-	GrowthBytes  int64     `json:"growth_bytes,omitempty" doc:"of a locked group: by how much what it stores grows in a day, judged by the last one"`
-	Note         string    `json:"note,omitempty" doc:"what an update has done to the retention rule, or has left to be done"`
+	GrowthBytes  int64     `json:"growth_bytes,omitempty" doc:"for a locked group: daily growth of its stored data, estimated from the last day"`
+	Note         string    `json:"note,omitempty" doc:"how an upgrade has changed the retention rule, or which change it recommends"`
 }
 
 // LockText describes the lock.
@@ -33,16 +33,16 @@ type Lock struct {
 	Points     uint32    `json:"locked_points"`
 	QuotaBytes int64     `json:"quota_bytes"`
 	Room       *LockRoom `json:"room,omitempty" doc:"in the answer to a request with days"`
-	Refusal    string    `json:"refusal,omitempty" doc:"of a dry run: why the lock would be refused"`
+	Refusal    string    `json:"refusal,omitempty" doc:"in a dry run: why the lock would be refused"`
 	Text       string    `json:"text" doc:"all of it in words, some lines"`
 }
 
 // LockRoom is the space that a lock needs on each node that stores the group.
 type LockRoom struct {
 	HeldBytes    int64  `json:"held_bytes"`
-	ContentBytes int64  `json:"content_bytes" doc:"of the volumes, uncompressed: what malware writes again"`
-	DailyBytes   *int64 `json:"daily_bytes,omitempty" doc:"what a day of points takes; absent until points reach back an hour"`
-	LeastBytes   int64  `json:"least_bytes" doc:"the smallest quota that is taken"`
+	ContentBytes int64  `json:"content_bytes" doc:"uncompressed size of the volumes' content, all of which malware could overwrite"`
+	DailyBytes   *int64 `json:"daily_bytes,omitempty" doc:"space that one day of points uses; absent until points reach back an hour"`
+	LeastBytes   int64  `json:"least_bytes" doc:"the smallest quota that is accepted"`
 	AdvisedBytes int64  `json:"advised_bytes" doc:"a quota with space for all days too"`
 	MostBytes    *int64 `json:"most_bytes,omitempty" doc:"the largest quota that fits on the disks; absent with a bucket"`
 }
@@ -51,6 +51,6 @@ type LockRoom struct {
 type LockSet struct {
 	Days       uint32 `json:"days" doc:"0: no lock; at most 3650"`
 	QuotaBytes int64  `json:"quota_bytes,omitempty" doc:"absent: the quota stays"`
-	Shorten    bool   `json:"shorten,omitempty" doc:"days may be fewer than they are; only with the token in the data directory of a provider node"`
+	Shorten    bool   `json:"shorten,omitempty" doc:"allow fewer days than now; only with the token in the data directory of a provider node"`
 	DryRun     bool   `json:"dry_run,omitempty" doc:"change nothing: only show the space that the lock needs"`
 }

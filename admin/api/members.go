@@ -4,15 +4,15 @@ import "time"
 
 // JoinTokenCreate is the request for a join token.
 type JoinTokenCreate struct {
-	Role    string `json:"role" doc:"what the machine will be: node, gateway or operator"`
+	Role    string `json:"role" doc:"role of the new member: node, gateway or operator"`
 	Name    string `json:"name,omitempty" doc:"name that it must have; any when absent"`
-	Seconds int64  `json:"seconds" doc:"how long the token is good"`
+	Seconds int64  `json:"seconds" doc:"how long the token is valid"`
 }
 
 // JoinToken admits one machine to the cluster, once.
 type JoinToken struct {
 	ID      string    `json:"id"`
-	Token   string    `json:"token,omitempty" doc:"what the machine is given; only in the answer to its creation"`
+	Token   string    `json:"token,omitempty" doc:"the token to give to the new member; returned only when it is created"`
 	Role    string    `json:"role"`
 	Name    string    `json:"name,omitempty" doc:"name that the machine must have"`
 	Issuer  string    `json:"issuer,omitempty"`
@@ -27,7 +27,7 @@ type JoinTokenList struct {
 
 // Placement lists the groups that are not yet on their assigned nodes.
 type Placement struct {
-	Replicas int              `json:"replicas" doc:"that a group should have"`
+	Replicas int              `json:"replicas" doc:"number of replicas that each group should have"`
 	Groups   uint64           `json:"groups"`
 	Moving   []PlacementGroup `json:"moving"`
 }
@@ -37,12 +37,12 @@ type PlacementGroup struct {
 	ID       string   `json:"id"`
 	Name     string   `json:"name"`
 	Replicas []string `json:"replicas" doc:"nodes that have it"`
-	Joining  []string `json:"joining" doc:"nodes that take it in"`
+	Joining  []string `json:"joining" doc:"nodes that are still copying the group"`
 }
 
 // Autopilot says whether the leader removes unreachable nodes.
 type Autopilot struct {
 	Cleanup      bool  `json:"cleanup"`
-	GraceSeconds int64 `json:"grace_seconds" doc:"how long a node must not have answered; at least 60"`
-	Keep         int64 `json:"keep" doc:"nodes that are left at least; 0: as many as a group has replicas"`
+	GraceSeconds int64 `json:"grace_seconds" doc:"how long a node must be unreachable before it is removed; at least 60"`
+	Keep         int64 `json:"keep" doc:"minimum number of nodes to keep; 0: the number of replicas"`
 }

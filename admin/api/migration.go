@@ -6,20 +6,20 @@ import "time"
 type Migration struct {
 	ID       string          `json:"id"`
 	Group    string          `json:"group"`
-	Protect  string          `json:"protect,omitempty" doc:"while nothing protects the servers at the destination: the command that does, at a gateway that reaches the disks"`
-	State    string          `json:"state" enum:"following,cutover,fenced,done,aborted" doc:"fenced: beyond the point of no return, and not all steps done: cut over again"`
+	Protect  string          `json:"protect,omitempty" doc:"while the machines at the destination are unprotected: the command that protects them, to be run at a gateway that can reach the disks"`
+	State    string          `json:"state" enum:"following,cutover,fenced,done,aborted" doc:"fenced: the cutover is past its point of no return, but is not finished; repeat it"`
 	Started  time.Time       `json:"started"`
 	Ended    time.Time       `json:"ended,omitzero"`
 	Disks    []MigrationDisk `json:"disks"`
 	Handover bool            `json:"handover,omitempty" doc:"to another gateway"`
-	Clone    *MigrationClone `json:"clone,omitempty" doc:"of an instant cutover"`
-	Point    string          `json:"point,omitempty" doc:"that the disks were left at"`
-	Steps    []MigrationStep `json:"steps" doc:"of the latest cutover"`
-	Downtime float64         `json:"downtime_seconds,omitempty" doc:"from the moment at which writes began to wait"`
-	Error    string          `json:"error,omitempty" doc:"that ended the latest cutover"`
-	Waiting  MigrationLag    `json:"waiting" doc:"what a cutover now would have to bring over first"`
-	Sync     *MigrationPlan  `json:"sync,omitempty" doc:"what is done and left until the destination follows; absent once it does"`
-	Cutover  *MigrationPlan  `json:"cutover,omitempty" doc:"how long writes would wait in a cutover now, and for what; absent until the destination follows. Draining and hooks are among the parts, not in the sum"`
+	Clone    *MigrationClone `json:"clone,omitempty" doc:"the clone of an instant cutover"`
+	Point    string          `json:"point,omitempty" doc:"the point that the disks held when they were released"`
+	Steps    []MigrationStep `json:"steps" doc:"the steps of the latest cutover"`
+	Downtime float64         `json:"downtime_seconds,omitempty" doc:"measured from the moment at which writes were paused"`
+	Error    string          `json:"error,omitempty" doc:"the error that ended the latest cutover"`
+	Waiting  MigrationLag    `json:"waiting" doc:"the backlog that a cutover would have to send first"`
+	Sync     *MigrationPlan  `json:"sync,omitempty" doc:"progress and remaining work until the destination has caught up; absent once it has"`
+	Cutover  *MigrationPlan  `json:"cutover,omitempty" doc:"how long a cutover now would pause writes, by step; absent until the destination has caught up. Draining and hooks are listed, but not included in the sum"`
 }
 
 // Trial returns a volume of the group and the destination node, for a test on a clone. Both are empty for a handover.
@@ -41,7 +41,7 @@ type MigrationPlan struct {
 
 // MigrationPart is one part of a MigrationPlan.
 type MigrationPart struct {
-	Part  string   `json:"part" enum:"sending,disks,commit,cluster,drain,quiesce,start" doc:"sending: volumes that the provider does not have all of; disks: writing them; commit: the last writes; cluster: comparing, fencing and letting go; drain: before that, while hosts work on, slowed down if they are too fast; quiesce, start: hooks"`
+	Part  string   `json:"part" enum:"sending,disks,commit,cluster,drain,quiesce,start" doc:"sending: the first sync of volumes; disks: writing the disks; commit: the last writes; cluster: comparing, fencing and detaching; drain: sending the backlog beforehand, while hosts keep writing and are throttled if necessary; quiesce, start: hooks"`
 	Time  Estimate `json:"time"`
 	Done  int64    `json:"done_bytes,omitempty"`
 	Total int64    `json:"total_bytes,omitempty"`
@@ -66,7 +66,7 @@ func (p MigrationPart) Text() string {
 
 // MigrationStart is the request to start a migration.
 type MigrationStart struct {
-	Instant  bool              `json:"instant,omitempty" doc:"the destination starts on a served clone at once, and its disks are filled while it runs; otherwise it gets the disks that follow"`
+	Instant  bool              `json:"instant,omitempty" doc:"the destination starts on a clone immediately, and its disks are filled while it runs; otherwise it uses the standby disks"`
 	Handover bool              `json:"handover,omitempty" doc:"another gateway takes the group over, and restores from its newest point; there are no disks"`
 	Node     string            `json:"node,omitempty" doc:"provider node that serves the clone; one that answers when absent"`
 	Places   map[string]string `json:"places,omitempty" doc:"by volume: absolute path, at the node, of a block device or of a file without content, that becomes the disk"`
@@ -76,7 +76,7 @@ type MigrationStart struct {
 type MigrationClone struct {
 	Name    string                 `json:"name"`
 	Node    string                 `json:"node"`
-	Filled  bool                   `json:"filled" doc:"the places are plain disks that have everything"`
+	Filled  bool                   `json:"filled" doc:"the destination disks are complete, and can be used as plain disks"`
 	Done    int64                  `json:"done_bytes"`
 	Total   int64                  `json:"total_bytes"`
 	Volumes []MigrationCloneVolume `json:"volumes"`
@@ -98,7 +98,7 @@ type MigrationDisk struct {
 	Place  string `json:"place"`
 	Node   string `json:"node"`
 	State  string `json:"state,omitempty"`
-	Point  Point  `json:"point" doc:"that the disk shows"`
+	Point  Point  `json:"point" doc:"the point that the disk holds"`
 	Behind bool   `json:"behind"`
 }
 
@@ -114,5 +114,5 @@ type MigrationStep struct {
 // MigrationLag is how far the destination lags.
 type MigrationLag struct {
 	Seconds float64 `json:"lag_seconds"`
-	Bytes   int64   `json:"bytes" doc:"of the log that are not committed"`
+	Bytes   int64   `json:"bytes" doc:"bytes in the write log that are not committed"`
 }

@@ -12,6 +12,6 @@ type VolumeMoved struct {
 	From     string   `json:"from,omitempty" doc:"the group that has its earlier points; absent when it was in the group already"`
 	Copied   int64    `json:"copied_bytes" doc:"on the gateway's disk"`
 	Held     float64  `json:"held_seconds" doc:"the longest that its writes waited"`
-	Disks    []Disk   `json:"disks,omitempty" doc:"standby disks that have followed"`
+	Disks    []Disk   `json:"disks,omitempty" doc:"the standby disks that have been updated"`
 	Warnings []string `json:"warnings,omitempty"`
 }

@@ -6,10 +6,10 @@ import "time"
 // unknown during an outage.
 type Outage struct {
 	LastSeen time.Time `json:"last_seen,omitzero" doc:"the cluster's latest answer; absent: none since this process started"`
-	Reason   string    `json:"reason,omitempty" doc:"what the latest try met; absent while the first one is under way"`
-	Slow     bool      `json:"slow,omitempty" doc:"replication still hears from a node: the answers are only late"`
+	Reason   string    `json:"reason,omitempty" doc:"why the latest attempt failed; absent during the first attempt"`
+	Slow     bool      `json:"slow,omitempty" doc:"replication still reaches a node, so the cluster is only slow"`
 	Nodes    []string  `json:"nodes,omitempty" doc:"the members when it was last seen"`
-	Points   uint64    `json:"points,omitempty" doc:"that it kept of this gateway's group then"`
+	Points   uint64    `json:"points,omitempty" doc:"number of points of this gateway's group that the cluster had at that time"`
 }
 
 // DiskUnknown is the state of a standby disk for which the cluster gives no report. Its point is the last known one.

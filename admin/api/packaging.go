@@ -15,10 +15,10 @@ type Decision struct {
 	Offset   int64          `json:"offset"`
 	Length   int64          `json:"length"`
 	Class    string         `json:"class"`
-	Encoding string         `json:"encoding" doc:"what most of its changed bytes came from"`
+	Encoding string         `json:"encoding" doc:"the encoding that covered most of the changed bytes"`
 	Search   string         `json:"search" doc:"where copies were looked for; each includes those before it: plain, near, index, inner"`
 	Why      []string       `json:"why" doc:"features, and the limits that the model compared them with, from the root of its tree"`
-	From     DecisionShares `json:"from" doc:"bytes of the chunk that each encoder covered: what the others could not do for less"`
+	From     DecisionShares `json:"from" doc:"bytes of the chunk that each encoder covered, because it was the cheapest for them"`
 	Out      int64          `json:"out_bytes" doc:"bytes of packs that the chunk takes, its share of the compressed columns"`
 }
 
@@ -27,8 +27,8 @@ type DecisionShares struct {
 	Same    int64 `json:"same" doc:"old content of the same address"`
 	Zero    int64 `json:"zero"`
 	Copy    int64 `json:"copy" doc:"earlier content of other offsets"`
-	Repeat  int64 `json:"repeat" doc:"what the epoch made before"`
-	Stream  int64 `json:"stream" doc:"deflate streams, as what they have"`
+	Repeat  int64 `json:"repeat" doc:"content that occurred earlier in the same epoch"`
+	Stream  int64 `json:"stream" doc:"deflate streams, encoded by their uncompressed content"`
 	Literal int64 `json:"literal"`
 }
 
@@ -39,6 +39,6 @@ type TraceRecorded struct {
 	Epochs  int64   `json:"epochs"`
 	Runs    int64   `json:"runs" doc:"decisions where to look for copies"`
 	Columns int64   `json:"columns" doc:"decisions how to compress"`
-	Dropped int64   `json:"dropped" doc:"decisions that the bound left no space for"`
+	Dropped int64   `json:"dropped" doc:"decisions that were not recorded, because the file reached its size limit"`
 	Seconds float64 `json:"seconds"`
 }

@@ -34,16 +34,16 @@ const (
 // Pair is the state of a pair of gateways, as one of them sees it.
 type Pair struct {
 	State      string       `json:"state" enum:"single,waiting,resyncing,paired,alone,disconnected"`
-	Role       string       `json:"role" enum:"primary,secondary" doc:"of this gateway; a single gateway is the primary"`
+	Role       string       `json:"role" enum:"primary,secondary" doc:"role of this gateway; a single gateway is the primary"`
 	Generation uint64       `json:"generation" doc:"grows with every takeover, broken link and completed resync"`
 	Address    string       `json:"address,omitempty" doc:"the service address, with the length of its network prefix"`
 	Members    []PairMember `json:"members" doc:"this gateway first; empty for a single gateway"`
 	Witness    string       `json:"witness,omitempty" enum:"reachable,unreachable,unknown" doc:"whether this gateway reaches the provider cluster, which decides a takeover"`
 	Takeover   bool         `json:"takeover" doc:"the secondary would take over if the primary failed now"`
 
-	Resync           *Progress `json:"resync,omitempty" doc:"while the secondary catches up"`
+	Resync           *Progress `json:"resync,omitempty" doc:"progress while the secondary catches up"`
 	CopiedBytes      int64     `json:"copied_bytes" doc:"at the primary: content that resyncs have copied since it became the primary"`
-	RoundTripSeconds float64   `json:"round_trip_seconds,omitempty" doc:"of the latest heartbeat"`
+	RoundTripSeconds float64   `json:"round_trip_seconds,omitempty" doc:"round-trip time of the latest heartbeat"`
 
 	Verified *PairVerification `json:"verified,omitempty" doc:"at the primary: the latest comparison of the two copies"`
 	Problems []Health          `json:"problems" doc:"what is wrong with the pair, the most urgent first"`

@@ -13,5 +13,5 @@ type FilePlace struct {
 // FileRun is one extent of a file.
 type FileRun struct {
 	FileOffset int64 `json:"file_offset"`
-	Range      Range `json:"range" doc:"of the volume"`
+	Range      Range `json:"range" doc:"the range on the volume"`
 }

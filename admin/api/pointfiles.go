@@ -11,7 +11,7 @@ type PointFiles struct {
 	Items      []PointFile `json:"items" doc:"directories first, each by name"`
 	Omitted    int         `json:"omitted" doc:"entries that are not listed"`
 	Complete   bool        `json:"complete" doc:"false: the file system has more files or a longer journal than are looked at, or is damaged"`
-	Notes      []string    `json:"notes,omitempty" doc:"what a reader has to know"`
+	Notes      []string    `json:"notes,omitempty" doc:"notes and warnings about the listing"`
 	Unreplayed string      `json:"unreplayed,omitempty" doc:"why the file system's journal was not replayed; reading its files then needs ignore_journal"`
 }
 
@@ -24,7 +24,7 @@ type PointFile struct {
 	Modified time.Time `json:"modified,omitzero"`
 	Inode    uint64    `json:"inode"`
 
-	Target string `json:"target,omitempty" doc:"of a symbolic link"`
+	Target string `json:"target,omitempty" doc:"target of a symbolic link"`
 	// NTFS has none of the following.
 	Mode     string  `json:"mode,omitempty" doc:"permissions in octal, such as 0644"`
 	ModeText string  `json:"mode_text,omitempty" doc:"type and permissions as ls prints them, such as -rw-r--r--"`

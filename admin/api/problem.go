@@ -52,7 +52,7 @@ type Problem struct {
 	Type   string `json:"type" doc:"urn:weir:problem:CODE"`
 	Title  string `json:"title"`
 	Status int    `json:"status" doc:"HTTP status code"`
-	Detail string `json:"detail,omitempty" doc:"what went wrong, for a person"`
+	Detail string `json:"detail,omitempty" doc:"human-readable description of the error"`
 	Action string `json:"action,omitempty" doc:"what to do about it"`
 	Field  string `json:"field,omitempty" doc:"field of the request's body that is wrong"`
 }

@@ -56,7 +56,7 @@ type Protection struct {
 	Warnings []string           `json:"warnings,omitempty"`
 	Standby  *ProtectionStandby `json:"standby,omitempty"`
 
-	StandbyState string `json:"standby_state" enum:"none,incomplete,filling,ready,failed,unknown" doc:"of the standby disks of all its volumes"`
+	StandbyState string `json:"standby_state" enum:"none,incomplete,filling,ready,failed,unknown" doc:"combined state of the standby disks of all its volumes"`
 	Leftovers    bool   `json:"leftovers,omitempty" doc:"protection has ended, but the protector has not yet confirmed that it removed its change tracking"`
 }
 
@@ -107,7 +107,7 @@ type ProtectionStandby struct {
 // ProtectorReport is the heartbeat of a protector.
 type ProtectorReport struct {
 	Round    string   `json:"round,omitempty" doc:"the open round, whose lease is renewed"`
-	Done     int64    `json:"done_bytes,omitempty" doc:"of the open round"`
+	Done     int64    `json:"done_bytes,omitempty" doc:"progress of the open round"`
 	Total    int64    `json:"total_bytes,omitempty"`
 	Compare  string   `json:"compare,omitempty" doc:"why the open round reads whole disks"`
 	Error    string   `json:"error,omitempty" doc:"why the latest round failed"`

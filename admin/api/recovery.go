@@ -13,7 +13,7 @@ type Recovery struct {
 	Action string `json:"action,omitempty" doc:"what to do about it"`
 	Rule   string `json:"rule,omitempty" doc:"the alert rule that reports the problem; absent: there is no problem"`
 
-	Time            time.Time `json:"time,omitzero" doc:"of the recovery point that a failover would use"`
+	Time            time.Time `json:"time,omitzero" doc:"time of the recovery point that a failover would use"`
 	Loss            Loss      `json:"loss"`
 	LagLimitSeconds float64   `json:"lag_limit_seconds" doc:"the lag above which the group is behind: its RPO, or else the limit of the alert rule lag"`
 

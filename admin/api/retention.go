@@ -37,10 +37,10 @@ func (r Retention) DeletedVolumeLifetime() time.Duration {
 type DeletedVolume struct {
 	Name      string    `json:"name"`
 	ID        string    `json:"id"`
-	Size      int64     `json:"size" doc:"of the volume, in bytes; its points may take more or less"`
+	Size      int64     `json:"size" doc:"size of the volume in bytes; its points may use more or less space"`
 	Deleted   time.Time `json:"deleted"`
 	Points    int       `json:"points" doc:"recovery points that contain it, counted about once a minute"`
-	Snapshots int       `json:"snapshots,omitempty" doc:"those of them that have a name, and do not expire with the others"`
+	Snapshots int       `json:"snapshots,omitempty" doc:"how many of those points have a name, and so do not expire with the others"`
 	Expires   time.Time `json:"expires,omitzero" doc:"when the unnamed points are deleted, unless they are locked or in use, or the group gets new points before; absent: the retention rule only counts points"`
 }
 
@@ -66,6 +66,6 @@ type RetentionSet struct {
 type RetentionPlan struct {
 	Group     string     `json:"group"`
 	Retention Retention  `json:"retention"`
-	Drops     []Snapshot `json:"drops" doc:"points that the rule does not keep, oldest first; they go within seconds once the rule is set"`
+	Drops     []Snapshot `json:"drops" doc:"points that the rule does not keep, oldest first; they are deleted within seconds once the rule is set"`
 	Unlisted  int        `json:"unlisted,omitempty" doc:"further points that the rule does not keep"`
 }

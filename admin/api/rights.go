@@ -6,7 +6,7 @@ import "time"
 type Certificate struct {
 	Name   string    `json:"name"`
 	Role   string    `json:"role" doc:"node, gateway or operator"`
-	Key    string    `json:"key_sha256" doc:"of its public key"`
+	Key    string    `json:"key_sha256" doc:"fingerprint of its public key"`
 	Issued time.Time `json:"issued"`
 	State  string    `json:"state" doc:"accepted; removed: of a node that may join again for an hour; revoked"`
 	Since  time.Time `json:"since,omitzero" doc:"when it was removed or revoked"`
@@ -21,7 +21,7 @@ type CertificateList struct {
 // Revocation is the request to revoke the certificates of a name.
 type Revocation struct {
 	Name string `json:"name"`
-	Role string `json:"role,omitempty" doc:"node, gateway or operator; needed when the cluster knows the name in none, or in several"`
+	Role string `json:"role,omitempty" doc:"node, gateway or operator; needed if the cluster does not know the name, or knows it in several roles"`
 }
 
 // Grant is the request to let a gateway read and take over another gateway's group.
@@ -34,5 +34,5 @@ type Grant struct {
 // Granted lists the gateways that may read and take over a group.
 type Granted struct {
 	Group    string   `json:"group"`
-	Gateways []string `json:"gateways" doc:"its holder first"`
+	Gateways []string `json:"gateways" doc:"the gateway that owns the group comes first"`
 }

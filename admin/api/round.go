@@ -16,7 +16,7 @@ const (
 type RoundBegin struct {
 	Identity string       `json:"identity" doc:"identifies the source machine, for example by its UUID; rounds of any other machine are refused"`
 	Disks    []SourceDisk `json:"disks" doc:"all disks of the machine; volumes are created and grown to match"`
-	Request  string       `json:"request,omitempty" doc:"from the orders that the protector had before it began"`
+	Request  string       `json:"request,omitempty" doc:"the request in the orders that the protector had received before it began the round"`
 	Lease    float64      `json:"lease_seconds,omitempty" doc:"the round is aborted if none of its calls arrives for this long; 30 when absent"`
 }
 
@@ -78,7 +78,7 @@ type RoundProgress struct {
 	ID      string    `json:"id"`
 	Began   time.Time `json:"began"`
 	Done    int64     `json:"done_bytes" doc:"read at the source"`
-	Total   int64     `json:"total_bytes" doc:"to be read; 0 while unknown"`
+	Total   int64     `json:"total_bytes" doc:"bytes to read; 0 while unknown"`
 	Written int64     `json:"written_bytes" doc:"sent to the gateway"`
 	Compare string    `json:"compare,omitempty" doc:"why whole disks are read"`
 }
@@ -86,9 +86,9 @@ type RoundProgress struct {
 // SealedRound describes a sealed round.
 type SealedRound struct {
 	ID          string    `json:"id"`
-	Moment      time.Time `json:"moment" doc:"that the disks show"`
+	Moment      time.Time `json:"moment" doc:"the time at which the disks had this content"`
 	End         uint64    `json:"end" doc:"sequence number at which it ends"`
-	Seconds     float64   `json:"seconds" doc:"from its beginning to its seal"`
+	Seconds     float64   `json:"seconds" doc:"time from the start of the round until it was sealed"`
 	Written     int64     `json:"written_bytes"`
 	Application bool      `json:"application_consistent,omitempty"`
 	Compare     string    `json:"compare,omitempty" doc:"why whole disks were read"`

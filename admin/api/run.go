@@ -142,7 +142,7 @@ type RunDisk struct {
 type CheckResult struct {
 	Check        string  `json:"check" doc:"as in the plan file"`
 	Passed       bool    `json:"passed"`
-	AfterSeconds float64 `json:"after_seconds,omitempty" doc:"from power-on until it passed"`
+	AfterSeconds float64 `json:"after_seconds,omitempty" doc:"time from power-on until the check passed"`
 	Detail       string  `json:"detail,omitempty" doc:"the outcome of the latest attempt"`
 }
 

@@ -13,8 +13,8 @@ type ScrubResult struct {
 type ScrubVolume struct {
 	Volume    string  `json:"volume"`
 	VolumeID  string  `json:"volume_id"`
-	Bytes     int64   `json:"bytes" doc:"that were read"`
-	LostBytes int64   `json:"lost_bytes" doc:"that are damaged and could not be repaired from the provider"`
+	Bytes     int64   `json:"bytes" doc:"bytes that were read"`
+	LostBytes int64   `json:"lost_bytes" doc:"bytes that are damaged and could not be repaired from the provider"`
 	Lost      []Range `json:"lost,omitempty" doc:"the first 1024 ranges of those bytes"`
 
 	LostFiles []string `json:"lost_files,omitempty" doc:"the paths of the files in the listed ranges, as far as the volume's file systems can be read"`
@@ -24,14 +24,14 @@ type ScrubVolume struct {
 type ScrubNode struct {
 	Node     string        `json:"node"`
 	Packs    uint64        `json:"packs"`
-	Bytes    uint64        `json:"bytes" doc:"of packs that were read"`
+	Bytes    uint64        `json:"bytes" doc:"bytes of packs that were read"`
 	Damages  []ScrubDamage `json:"damages"`
-	Repaired uint64        `json:"repaired_bytes" doc:"of volumes, that were damaged and were stored again from another replica"`
+	Repaired uint64        `json:"repaired_bytes" doc:"damaged bytes of volumes that were repaired from another replica"`
 	Mended   uint64        `json:"mended_bytes" doc:"the same, from the gateway's own content of the volume"`
 	Omitted  uint64        `json:"omitted" doc:"damages that are not listed"`
 	Error    string        `json:"error,omitempty" doc:"why the node was not read"`
 
-	DisksRepaired uint64 `json:"disks_repaired_bytes,omitempty" doc:"of standby disks, that were damaged and were written again"`
+	DisksRepaired uint64 `json:"disks_repaired_bytes,omitempty" doc:"damaged bytes of standby disks that were rewritten"`
 	DisksFailed   uint32 `json:"disks_failed,omitempty" doc:"standby disks that could not be read, or that differ from their point and were not repaired"`
 }
 

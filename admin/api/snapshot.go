@@ -16,7 +16,7 @@ type Snapshot struct {
 	Lost      bool             `json:"lost,omitempty" doc:"no provider node could store the point, so it cannot be read"`
 	Damaged   bool             `json:"damaged,omitempty" doc:"a scrub found blocks of the point that it could not repair; the others can be read"`
 
-	LockedUntil time.Time `json:"locked_until,omitzero" doc:"it cannot be deleted before about then; absent: it is not locked"`
+	LockedUntil time.Time `json:"locked_until,omitzero" doc:"approximate time until which the point cannot be deleted; absent: it is not locked"`
 	GroupID     string    `json:"group_id,omitempty"`
 	Expires     time.Time `json:"expires,omitzero" doc:"when the gateway deletes the snapshot; absent if it never does, and at a provider node"`
 }
@@ -27,7 +27,7 @@ type SnapshotVolume struct {
 	ID     string       `json:"id"`
 	Size   int64        `json:"size"`
 	State  string       `json:"state_hash"`
-	Chunks []ChunkCount `json:"chunks,omitempty" doc:"what the epoch of the point did to the volume; left out in lists"`
+	Chunks []ChunkCount `json:"chunks,omitempty" doc:"the changes to the volume in the point's epoch; left out in lists"`
 
 	Earlier bool `json:"earlier,omitempty" doc:"set by weir snapshot list: another volume has this name now"`
 }
@@ -35,13 +35,13 @@ type SnapshotVolume struct {
 // SnapshotCreate is the request to snapshot the current state of a group.
 type SnapshotCreate struct {
 	Name          string `json:"name" doc:"1 to 64 characters of a-z, 0-9, dot, dash, underscore; begins with a letter"`
-	Consistent    bool   `json:"consistent,omitempty" doc:"let the hooks freeze and thaw of the gateway bring the applications of the source to rest meanwhile"`
+	Consistent    bool   `json:"consistent,omitempty" doc:"pause the applications on the source with the gateway's hooks freeze and thaw"`
 	ExpireSeconds int64  `json:"expire_seconds,omitempty" doc:"the gateway deletes the snapshot after this time; absent: never"`
 }
 
 // SnapshotName is the request to name an existing recovery point.
 type SnapshotName struct {
-	Name          string `json:"name" doc:"as for a new one; empty: the point has no name any more"`
+	Name          string `json:"name" doc:"same rules as for a new snapshot; empty: remove the point's name"`
 	ExpireSeconds int64  `json:"expire_seconds,omitempty" doc:"the gateway deletes the snapshot after this time; absent: never"`
 }
 

@@ -28,7 +28,7 @@ type Health struct {
 	Rule    string `json:"rule,omitempty" doc:"the alert rule that reports the same condition; absent: the rule health"`
 	Runbook string `json:"runbook,omitempty" doc:"the page of the manual about it, below /manual/; only for the whole system"`
 
-	Progress *Progress `json:"progress,omitempty" doc:"of what a start is at, such as a restore"`
+	Progress *Progress `json:"progress,omitempty" doc:"progress of the current startup step, such as a restore"`
 }
 
 // The states of Health.
@@ -54,9 +54,9 @@ type Status struct {
 	Volumes   []Volume  `json:"volumes"`
 	Disks     []Disk    `json:"disks"`
 	Cluster   *Cluster  `json:"cluster,omitempty"`
-	Outage    *Outage   `json:"outage,omitempty" doc:"while the cluster does not answer; disks are then those last seen, if any"`
+	Outage    *Outage   `json:"outage,omitempty" doc:"present while the cluster does not answer; the disks are then listed as last seen, if at all"`
 	Alerts    []Alert   `json:"alerts" doc:"what is wrong now"`
-	Store     *Store    `json:"store,omitempty" doc:"of this process's provider node"`
+	Store     *Store    `json:"store,omitempty" doc:"storage of this process's provider node"`
 
 	Plans []PlanSummary `json:"plans,omitempty" doc:"at a provider: the recovery plans"`
 	Pair  *Pair         `json:"pair,omitempty" doc:"at a gateway that belongs to a pair"`

@@ -6,12 +6,12 @@ import "time"
 type TopFiles struct {
 	Volume    string      `json:"volume"`
 	Since     time.Time   `json:"since" doc:"start of the count: it begins again with the gateway"`
-	Wire      int64       `json:"wire_bytes" doc:"of all data chunks of the volume in committed epochs"`
+	Wire      int64       `json:"wire_bytes" doc:"bytes sent for all data chunks of the volume in committed epochs"`
 	Changed   int64       `json:"changed_bytes" doc:"bytes of these that differed from what was there before"`
-	Files     []TopFile   `json:"files" doc:"the dearest first, by what lies at each offset now"`
+	Files     []TopFile   `json:"files" doc:"the most expensive first; bytes are attributed to the file that is at each offset now"`
 	Omitted   int         `json:"omitted" doc:"files that are not listed"`
-	Elsewhere []TopRegion `json:"elsewhere" doc:"what belongs to no file: journal, bitmaps, what was deleted since; the dearest first"`
-	Forgotten int64       `json:"forgotten_wire_bytes" doc:"of many cheap ranges that are no longer listed separately"`
+	Elsewhere []TopRegion `json:"elsewhere" doc:"regions outside files, such as the journal, bitmaps and deleted files; the most expensive first"`
+	Forgotten int64       `json:"forgotten_wire_bytes" doc:"bytes sent for cheap ranges that are no longer listed separately"`
 	Notes     []string    `json:"notes,omitempty"`
 }
 

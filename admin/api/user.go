@@ -55,7 +55,7 @@ type TokenList struct {
 type TokenCreate struct {
 	Name string `json:"name" doc:"1 to 64 printable characters"`
 	Role string `json:"role" enum:"viewer,operator,admin"`
-	Days int    `json:"days,omitempty" doc:"how long it is good; 0: until it is revoked"`
+	Days int    `json:"days,omitempty" doc:"days for which the token is valid; 0: until it is revoked"`
 }
 
 // TokenCreated is a new token with its secret, which is never shown again.
@@ -68,5 +68,5 @@ type TokenCreated struct {
 type Me struct {
 	Name string `json:"name"`
 	Role string `json:"role" enum:"viewer,operator,admin"`
-	Via  string `json:"via" doc:"how the caller has shown it" enum:"local,token,session"`
+	Via  string `json:"via" doc:"how the caller authenticated" enum:"local,token,session"`
 }

@@ -8,7 +8,7 @@ type Volume struct {
 	GroupID   string       `json:"group_id,omitempty" doc:"UUID of the group; at a provider groups may share a name"`
 	Size      int64        `json:"size"`
 	BlockSize int          `json:"block_size" enum:"512,4096"`
-	Writes    string       `json:"writes,omitempty" enum:"stable,cached" doc:"when a plain write is answered: on the gateway's stable storage, or in its memory"`
+	Writes    string       `json:"writes,omitempty" enum:"stable,cached" doc:"when a plain write is acknowledged: once it is on the gateway's stable storage, or in its memory"`
 	Host      HostCounters `json:"host"`
 	Latency   []Latency    `json:"latency,omitempty" doc:"how long requests of hosts took; absent where no host is served"`
 	Tags      []TagCount   `json:"tags" doc:"writes by in-path tag"`

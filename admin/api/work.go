@@ -50,7 +50,7 @@ type RightSide struct {
 // VolumeRepair is the result of repairing the differences of a volume between the gateway and the provider.
 type VolumeRepair struct {
 	After    VerifyVolume `json:"after" doc:"the comparison after the repair"`
-	Snapshot string       `json:"snapshot,omitempty" doc:"has what the provider had before it got the gateway's content"`
+	Snapshot string       `json:"snapshot,omitempty" doc:"the snapshot that keeps the provider's content from before the repair"`
 	Saved    string       `json:"saved,omitempty" doc:"a sparse file on the gateway with the blocks of an adopted image that were overwritten"`
 }
 
@@ -60,11 +60,11 @@ type Explanation struct {
 	Range   Range           `json:"range"`
 	Notes   []string        `json:"notes,omitempty" doc:"what is known of the volume: file system, partition table"`
 	Parts   []ExplainPart   `json:"parts" doc:"regions of the range, in address order"`
-	Changes *ExplainChanges `json:"changes,omitempty" doc:"what one point changed in the range: the one asked for, else the head; absent while there is none"`
+	Changes *ExplainChanges `json:"changes,omitempty" doc:"the changes that the requested point, or else the newest one, made in the range; absent if there is no point"`
 	Epochs  []ExplainEpoch  `json:"epochs" doc:"latest epochs that touched the volume, newest first"`
 	Chunks  []ChunkCount    `json:"chunks" doc:"totals of the volume since the start; empty for a point"`
 
-	Decisions []Decision `json:"decisions,omitempty" doc:"what packaging decided last in the range, the latest first, and why; absent for a point"`
+	Decisions []Decision `json:"decisions,omitempty" doc:"the latest packaging decisions in the range with their reasons, newest first; absent for a point"`
 }
 
 // ExplainChanges lists the changes of a recovery point, as the provider stores them.
@@ -72,7 +72,7 @@ type ExplainChanges struct {
 	Point    Point          `json:"point"`
 	Since    *Point         `json:"since,omitempty" doc:"earlier point that it was compared with; absent: nothing but zeroes"`
 	Complete bool           `json:"complete" doc:"these are the changes of the point's own epoch; false: the point before it is not kept, and those of all epochs since the earlier one are listed"`
-	Range    Range          `json:"range" doc:"what was looked at"`
+	Range    Range          `json:"range" doc:"the range that was examined"`
 	Totals   []ExplainTotal `json:"totals" doc:"by class, of listed and omitted chunks"`
 	Chunks   []ExplainChunk `json:"chunks" doc:"in address order"`
 	Omitted  uint64         `json:"omitted" doc:"chunks that are not listed"`

@@ -51,13 +51,13 @@ var (
 // RemoveNodeIn is the input of RemoveNode.
 type RemoveNodeIn struct {
 	Node  string `path:"node"`
-	Force bool   `query:"force" doc:"even though too few other nodes have what it stores"`
+	Force bool   `query:"force" doc:"remove the node even if too few other nodes have its data"`
 }
 
 // ReplaceNodeIn is the input of ReplaceNode.
 type ReplaceNodeIn struct {
 	Node  string `path:"node"`
-	Force bool   `query:"force" doc:"even though it answers, or too few other nodes have what it stores"`
+	Force bool   `query:"force" doc:"remove the node even if it is online, or too few other nodes have its data"`
 }
 
 // TransferLeadIn is the input of TransferLead.

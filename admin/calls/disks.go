@@ -41,5 +41,5 @@ type OfDisk struct {
 // DetachDiskIn is the input of DetachDisk.
 type DetachDiskIn struct {
 	Disk  string `path:"disk"`
-	Force bool   `query:"force" doc:"even though others may have changed what it has"`
+	Force bool   `query:"force" doc:"detach the disk even if another program may have changed it"`
 }

@@ -41,7 +41,7 @@ type ToPoint[B any] struct {
 // Page selects one page of a list.
 type Page struct {
 	Limit  int    `query:"limit" min:"1" max:"1000" default:"1000" doc:"items of a page"`
-	Cursor string `query:"cursor" doc:"where the page begins: next of the page before"`
+	Cursor string `query:"cursor" doc:"cursor at which the page begins: the field next of the previous page"`
 }
 
 // Part is a range of bytes.
