@@ -17,7 +17,7 @@ import (
 )
 
 // ErrRaftStateExists means that a node still has its Raft state.
-var ErrRaftStateExists = errors.New("what the cluster has agreed on is there")
+var ErrRaftStateExists = errors.New("the node still has its Raft state")
 
 // ErrBucketNeeded means that the cluster uses a bucket and Recover was not given it. The points in the bucket would be lost.
 var ErrBucketNeeded = errors.New("the cluster keeps its packs in a bucket, and none is given")

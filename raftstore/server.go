@@ -112,7 +112,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	rpc.RegisterRightsServer(n.server, m.Rights)
 	n.wg.Go(func() {
 		if err := n.server.Serve(n.port.RPC); err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {
-			n.log.Error("serving", "err", err)
+			n.log.Error("the RPC server has failed", "err", err)
 		}
 	})
 }

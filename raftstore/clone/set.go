@@ -302,7 +302,7 @@ func (s *Set) Delete(name string) error {
 		return fmt.Errorf("%w: %s", ErrNotFound, name)
 	}
 	if err := c.close(); err != nil {
-		s.opt.Logger.Warn("closing a clone that is deleted", "clone", name, "err", err)
+		s.opt.Logger.Warn("cannot close a deleted clone", "clone", name, "err", err)
 	}
 	if err := s.files(c.spec.ID).remove(); err != nil {
 		return fmt.Errorf("delete clone %s: %w", name, err)

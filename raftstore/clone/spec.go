@@ -75,7 +75,7 @@ func (s *Spec) valid() error {
 		case v.Size <= 0 || v.Size > sizeMax || v.BlockSize != 512 && v.BlockSize != 4096 || v.Size%int64(v.BlockSize) != 0:
 			return fmt.Errorf("%w: volume %s of %d bytes in blocks of %d", ErrSpec, v.Name, v.Size, v.BlockSize)
 		case v.Place != "" && (places[v.Place] || s.ReadOnly):
-			return fmt.Errorf("%w: place %s is given twice, or to a clone that is not written to", ErrSpec, v.Place)
+			return fmt.Errorf("%w: path %s is given twice, or for a read-only clone", ErrSpec, v.Place)
 		}
 		ids[v.ID], names[v.Name], places[v.Place] = true, true, true
 	}

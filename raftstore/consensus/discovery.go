@@ -41,7 +41,7 @@ func (re *Discovery) Here(ctx context.Context, r *peer.HereRequest) (*peer.HereR
 		}
 	}
 	if who := port.Caller(ctx); who.Name != port.NodeName(raft.Server{ID: id}) {
-		return nil, fmt.Errorf("%w: node %s says where %q is", rpc.ErrBadRequest, who.Name, id)
+		return nil, fmt.Errorf("%w: node %s cannot announce the address of another node, %q", rpc.ErrBadRequest, who.Name, id)
 	}
 	re.raft.addresses.record(id, raft.ServerAddress(r.GetAddress()))
 	end := re.raft.logEnd()

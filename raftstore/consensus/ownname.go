@@ -83,7 +83,7 @@ func identityFromRaft(dir string, lost error, log *slog.Logger) (f DirIdentity, 
 // another ID. This happens if an older build gave the directory a new identity after the identity file was lost.
 func (s *Server) checkOwnID() error {
 	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.opt.Bootstrap {
-		return fmt.Errorf("%w: its cluster knows %s alone, %s says %s", ErrNoIdentity, all[0].ID, s.dataDir.Path(IdentityFile), s.ID())
+		return fmt.Errorf("%w: the only member of its cluster is %s, but %s says %s", ErrNoIdentity, all[0].ID, s.dataDir.Path(IdentityFile), s.ID())
 	}
 	return nil
 }

@@ -170,7 +170,7 @@ func (s *Server) openRaft() error {
 	if doubtful, err := s.voteHold.begin(s.dataDir.Path(OriginFile)); err != nil {
 		return err
 	} else if doubtful {
-		s.log.Warn("a reason not to vote yet", "err", errVoteHeld)
+		s.log.Warn("this node starts without voting", "err", errVoteHeld)
 	}
 	conf := s.raftConfig()
 	s.port.SetServerID(conf.LocalID)

@@ -153,7 +153,7 @@ func (s *Server) checkDiverged(m *raft.AppendEntriesRequest) error {
 	for i := m.PrevLogEntry; i > 0 && i <= min(agreed, m.PrevLogEntry+uint64(len(m.Entries))); i++ {
 		theirs, ours := termAt(i, m, s.wal), storedTerm(i, s.wal)
 		if ours != 0 && theirs != ours {
-			err := fmt.Errorf("%w (entry %d was agreed on in term %d, node %s has one of term %d)", ErrDiverged, i, ours, port.NodeName(raft.Server{ID: raft.ServerID(m.ID)}), theirs)
+			err := fmt.Errorf("%w (entry %d was committed in term %d, but node %s has one of term %d)", ErrDiverged, i, ours, port.NodeName(raft.Server{ID: raft.ServerID(m.ID)}), theirs)
 			s.log.Error("this node has stopped following the leader", "err", err)
 			s.fsm.fail(err)
 			return err

@@ -66,7 +66,7 @@ func (r *records) everHeldPoint() (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("what is known of the disk: %w", err)
+		return false, fmt.Errorf("reading the recorded state of the disk: %w", err)
 	}
 	r.markerExists = true
 	return true, nil

@@ -36,7 +36,7 @@ func (r *records) save(ctx context.Context, from Backing, blocks runs) (path str
 	path = r.savedPath()
 	f, err := r.fs.OpenReadWrite(path, durable.Category)
 	if err != nil {
-		return "", fmt.Errorf("save what is replaced: %w", err)
+		return "", fmt.Errorf("saving the blocks to be overwritten: %w", err)
 	}
 	err = saveTo(ctx, from, f, blocks)
 	if err == nil {
@@ -46,9 +46,9 @@ func (r *records) save(ctx context.Context, from Backing, blocks runs) (path str
 		err = durable.SyncDir(r.fs, r.fs.PathDir(path))
 	}
 	if err != nil {
-		return "", errors.Join(fmt.Errorf("save what is replaced: %w", err), r.fs.Remove(path))
+		return "", errors.Join(fmt.Errorf("saving the blocks to be overwritten: %w", err), r.fs.Remove(path))
 	}
-	r.log.Warn("what is replaced on the disk was saved", "file", path, "blocks", blocks.blocks())
+	r.log.Warn("the disk's old blocks were saved before being overwritten", "file", path, "blocks", blocks.blocks())
 	return path, nil
 }
 

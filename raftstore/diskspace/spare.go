@@ -84,7 +84,7 @@ func (s *Spare) Hold() error {
 		if IsFull(err) {
 			err = fmt.Errorf("%w: %w", ErrFull, err)
 		}
-		return errors.Join(fmt.Errorf("keep %d bytes of the disk back: %w", s.bytes, err), durable.Remove(s.fs, s.path))
+		return errors.Join(fmt.Errorf("reserving %d bytes of disk space: %w", s.bytes, err), durable.Remove(s.fs, s.path))
 	}
 	s.held = true
 	return nil

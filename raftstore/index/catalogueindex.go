@@ -41,20 +41,20 @@ const bookBatchBytes = 1 << 20
 // disk free. OpenCatalogueIndex returns storepack.ErrFull if the disk is full.
 func OpenCatalogueIndex(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*CatalogueIndex, error) {
 	if err := fs.RemoveAll(dir); err != nil {
-		return nil, fmt.Errorf("book of objects: %w", err)
+		return nil, fmt.Errorf("temporary index of bucket objects: %w", err)
 	}
 	spare, err := diskspace.NewSpare(fs, "", 0)
 	if err != nil {
-		return nil, fmt.Errorf("book of objects: %w", err)
+		return nil, fmt.Errorf("temporary index of bucket objects: %w", err)
 	}
 	b := &CatalogueIndex{fs: fs, room: diskspace.NewFS(fs, spare, nil), dir: dir, reserve: reserve, volumes: map[ident.VolumeID]uint32{}}
 	damaged := func(i pebble.DataCorruptionInfo) {
-		log.Debug("book of objects: damage", "file", i.Path, "err", i.Details)
+		log.Debug("the temporary index of bucket objects is damaged", "file", i.Path, "err", i.Details)
 	}
 	b.db, err = pebble.Open(dir, &pebble.Options{FS: b.room, DisableWAL: true, MemTableSize: 8 << 20, FormatMajorVersion: pebbleFormat,
 		Logger: quietLogger{log}, EventListener: &pebble.EventListener{DataCorruption: damaged}})
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("book of objects: %w", err), b.lost(), fs.RemoveAll(dir))
+		return nil, errors.Join(fmt.Errorf("temporary index of bucket objects: %w", err), b.lost(), fs.RemoveAll(dir))
 	}
 	b.batch = b.db.NewBatch()
 	return b, nil
@@ -65,7 +65,7 @@ func (b *CatalogueIndex) Lost() bool { return b.room.Frozen() }
 
 func (b *CatalogueIndex) lost() error {
 	if b.Lost() {
-		return fmt.Errorf("book of objects: %w", storepack.ErrFull)
+		return fmt.Errorf("temporary index of bucket objects: %w", storepack.ErrFull)
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (b *CatalogueIndex) space() error {
 	if err != nil || u.TotalBytes == 0 || int64(min(u.AvailBytes, 1<<62)) >= b.reserve {
 		return b.lost()
 	}
-	return fmt.Errorf("book of objects: %w: %d bytes are free, %d are to be left", storepack.ErrFull, u.AvailBytes, b.reserve)
+	return fmt.Errorf("temporary index of bucket objects: %w: %d bytes are free, and %d must stay free", storepack.ErrFull, u.AvailBytes, b.reserve)
 }
 
 // Add adds the nonzero blocks listed in the catalogue of object no. It returns storepack.ErrFull if the disk is full.
@@ -95,7 +95,7 @@ func (b *CatalogueIndex) Add(no uint32, c *storepack.Catalogue) error {
 				continue
 			}
 			if err := b.batch.Set(bookKey(volume, s.Slot, no, f.At), bookValue(f, s, first), nil); err != nil {
-				return fmt.Errorf("book of objects: %w", err)
+				return fmt.Errorf("temporary index of bucket objects: %w", err)
 			}
 			first += n
 		}
@@ -139,7 +139,7 @@ func (b *CatalogueIndex) flush() error {
 	err := errors.Join(b.batch.Commit(pebble.NoSync), b.batch.Close())
 	b.batch = b.db.NewBatch()
 	if err != nil {
-		return errors.Join(fmt.Errorf("book of objects: %w", err), b.lost())
+		return errors.Join(fmt.Errorf("temporary index of bucket objects: %w", err), b.lost())
 	}
 	return b.space()
 }
@@ -162,7 +162,7 @@ func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]l
 			return out, err
 		}
 		if b.it, err = b.db.NewIter(nil); err != nil {
-			return out, fmt.Errorf("book of objects: %w", err)
+			return out, fmt.Errorf("temporary index of bucket objects: %w", err)
 		}
 	}
 	from := bookKey(volume, slot, ^uint32(0), 0)
@@ -173,14 +173,14 @@ func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]l
 		}
 		value, err := b.it.ValueAndErr()
 		if err != nil {
-			return out, fmt.Errorf("book of objects: %w", err)
+			return out, fmt.Errorf("temporary index of bucket objects: %w", err)
 		}
 		if err := fillFromFrame(k, value, want, usable, &out); err != nil {
 			return out, err
 		}
 	}
 	if err := b.it.Error(); err != nil {
-		return out, fmt.Errorf("book of objects: %w", err)
+		return out, fmt.Errorf("temporary index of bucket objects: %w", err)
 	}
 	return out, nil
 }
@@ -188,13 +188,13 @@ func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]l
 // fillFromFrame fills in the wanted blocks of out that one frame provides.
 func fillFromFrame(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool, out *Slot) error {
 	if len(value) < 7 {
-		return fmt.Errorf("%w: book of objects: %d bytes for a slot", ErrDamaged, len(value))
+		return fmt.Errorf("%w: temporary index of bucket objects: %d bytes for a slot", ErrDamaged, len(value))
 	}
 	no := ^binary.BigEndian.Uint32(k[12:])
 	ref := storepack.Ref{Pack: no, At: binary.BigEndian.Uint32(k[16:]), Len: binary.LittleEndian.Uint32(value)}
 	mask, block, heads := binary.LittleEndian.Uint16(value[4:]), value[6], value[7:]
 	if len(heads) != 9*bits.OnesCount16(mask) {
-		return fmt.Errorf("%w: book of objects: %d bytes for mask %04x", ErrDamaged, len(heads), mask)
+		return fmt.Errorf("%w: temporary index of bucket objects: %d bytes for mask %04x", ErrDamaged, len(heads), mask)
 	}
 	for ; mask != 0; mask &= mask - 1 {
 		i := bits.TrailingZeros16(mask)

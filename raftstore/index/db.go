@@ -145,7 +145,7 @@ func (d *DB) options(opt Options) *pebble.Options {
 // damaged logs a missing or corrupt database file. The read that hit it returns an error.
 func (d *DB) damaged(info pebble.DataCorruptionInfo) {
 	if !d.fs.Frozen() {
-		d.logger.Error("snapshot index: damage", "file", info.Path, "err", info.Details)
+		d.logger.Error("snapshot index: a file is damaged", "file", info.Path, "err", info.Details)
 	}
 }
 

@@ -26,7 +26,7 @@ func (o *Objects) Indexed() (map[uint32]storepack.Nonce, error) {
 	err := o.kv.scan([]byte{keyObjectUsed}, func(k, v []byte) error {
 		var nonce storepack.Nonce
 		if len(k) != 5 || len(v) != 0 && len(v) != len(nonce) {
-			return fmt.Errorf("%w: %x with %d bytes is not the key of a indexed pack", ErrDamaged, k, len(v))
+			return fmt.Errorf("%w: %x with %d bytes is not the key of an indexed pack", ErrDamaged, k, len(v))
 		}
 		copy(nonce[:], v)
 		out[binary.BigEndian.Uint32(k[1:])] = nonce
@@ -82,7 +82,7 @@ func (o *Objects) Manifests() (map[ident.GroupID]*roaring64.Bitmap, error) {
 	err := o.kv.scan([]byte{keyPast}, func(k, v []byte) error {
 		objects := roaring64.New()
 		if err := objects.UnmarshalBinary(slices.Clone(v)); err != nil || len(k) != 17 {
-			return fmt.Errorf("%w: objects of a past under %x: %w", ErrDamaged, k, errors.Join(err))
+			return fmt.Errorf("%w: object list of a manifest, at key %x: %w", ErrDamaged, k, errors.Join(err))
 		}
 		out[ident.GroupID{UUID: ident.UUID(k[1:])}] = objects
 		return nil

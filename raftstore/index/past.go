@@ -51,7 +51,7 @@ func (d *DB) WriteManifest(w io.Writer, g ident.GroupID, upTo uint64) (*roaring6
 		err = p.w.Flush()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("past of group %s: %w", g, err)
+		return nil, fmt.Errorf("manifest of group %s: %w", g, err)
 	}
 	return p.objects, nil
 }
@@ -143,14 +143,14 @@ func (p *pastReader) points(f func(*Point) error) error {
 	for {
 		n, err := binary.ReadUvarint(p.in)
 		if err != nil || n > CommitBytesMax+1<<20 {
-			return fmt.Errorf("%w: record of %d bytes in a past: %w", ErrDamaged, n, errors.Join(err))
+			return fmt.Errorf("%w: manifest record of %d bytes: %w", ErrDamaged, n, errors.Join(err))
 		}
 		if n == 0 {
 			return nil
 		}
 		var b bytes.Buffer // grows as bytes arrive, so that a corrupt length cannot exhaust memory
 		if _, err := io.CopyN(&b, p.in, int64(n)); err != nil {
-			return fmt.Errorf("%w: record in a past: %w", ErrDamaged, err)
+			return fmt.Errorf("%w: reading a manifest record: %w", ErrDamaged, err)
 		}
 		rec, err := DecodePoint(b.Bytes())
 		if err == nil {
@@ -173,7 +173,7 @@ func (p *pastReader) entries(f func(volume uint32, slot, number uint64, runs []p
 		for {
 			gap, err := binary.ReadUvarint(p.in)
 			if err != nil {
-				return fmt.Errorf("%w: past of volume %d: %w", ErrDamaged, volume, err)
+				return fmt.Errorf("%w: manifest entries of volume %d: %w", ErrDamaged, volume, err)
 			}
 			if gap == 0 {
 				break
@@ -185,7 +185,7 @@ func (p *pastReader) entries(f func(volume uint32, slot, number uint64, runs []p
 				err = p.slot()
 			}
 			if err != nil {
-				return fmt.Errorf("%w: past of volume %d, slot %d: %w", ErrDamaged, volume, slot, err)
+				return fmt.Errorf("%w: manifest entry of volume %d, slot %d: %w", ErrDamaged, volume, slot, err)
 			}
 			if err := f(volume, slot, number, p.runs); err != nil {
 				return err
@@ -197,7 +197,7 @@ func (p *pastReader) entries(f func(volume uint32, slot, number uint64, runs []p
 func (p *pastReader) uint32() (uint32, error) {
 	v, err := binary.ReadUvarint(p.in)
 	if err != nil || v > 1<<32-1 {
-		return 0, fmt.Errorf("%w: number %d in a past: %w", ErrDamaged, v, errors.Join(err))
+		return 0, fmt.Errorf("%w: invalid number %d in a manifest: %w", ErrDamaged, v, errors.Join(err))
 	}
 	return uint32(v), nil
 }

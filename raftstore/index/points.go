@@ -39,7 +39,7 @@ func (t *Points) Lookup(p ident.Point) (*Point, error) {
 func (t *Points) Point(g ident.GroupID, number uint64) (*Point, error) {
 	p, err := t.anyPoint(g, number)
 	if err == nil && p.Forgetting {
-		return nil, fmt.Errorf("%w: number %d of group %s is being forgotten", ErrNoPoint, number, g)
+		return nil, fmt.Errorf("%w: number %d of group %s is being deleted", ErrNoPoint, number, g)
 	}
 	return p, err
 }

@@ -136,7 +136,7 @@ func (k *PointWriter) commit(o *pebble.WriteOptions) error {
 // group and number. The frames that the entries refer to must already be durable.
 func (k *PointWriter) Commit(p *Point) error {
 	if p.Group != k.group || p.Number != k.number {
-		return fmt.Errorf("snapshot index: point %d of group %s does not end the intake of %d of %s", p.Number, p.Group,
+		return fmt.Errorf("snapshot index: point %d of group %s is not the one being ingested, which is %d of %s", p.Number, p.Group,
 			k.number, k.group)
 	}
 	if err := k.putLists(); err != nil {

@@ -43,7 +43,7 @@ func (r *rebuild) past(p *Manifest) error {
 	var points []*Point
 	err := in.points(func(rec *Point) error {
 		if rec.Group != p.Group {
-			return fmt.Errorf("%w: past of group %s has a point of group %s", ErrDamaged, p.Group, rec.Group)
+			return fmt.Errorf("%w: the manifest of group %s has a point of group %s", ErrDamaged, p.Group, rec.Group)
 		}
 		points = append(points, rec)
 		r.newestInBucket[p.Group] = max(r.newestInBucket[p.Group], rec.Number)
@@ -59,7 +59,7 @@ func (r *rebuild) past(p *Manifest) error {
 	numbers := r.renumber(p.Group, points)
 	err = in.entries(func(volume uint32, slot, number uint64, runs []pastRun) error {
 		if numbers[volume] == 0 {
-			return fmt.Errorf("%w: past of group %s has entries of volume %d, which no point of it has", ErrDamaged, p.Group, volume)
+			return fmt.Errorf("%w: the manifest of group %s has entries of volume %d, which is in none of its points", ErrDamaged, p.Group, volume)
 		}
 		return r.entry(numbers[volume], slot, number, runs)
 	})

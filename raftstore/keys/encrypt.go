@@ -29,7 +29,7 @@ const (
 // Errors from decryption. Only ErrDamaged means that the data is corrupt.
 var (
 	ErrKey     = errors.New("data key is not available")
-	ErrDamaged = errors.New("sealed bytes are damaged")
+	ErrDamaged = errors.New("encrypted data is damaged")
 	ErrVersion = errkind.Version.Errorf("keys are of an unsupported version")
 )
 
@@ -164,7 +164,7 @@ func Owner(b []byte) (ident.GroupID, ID, error) {
 		return ident.GroupID{}, ID{}, fmt.Errorf("%w: %d bytes, at least %d", ErrDamaged, len(b), Overhead)
 	}
 	if b[0] != encryptedVersion {
-		return ident.GroupID{}, ID{}, fmt.Errorf("%w: sealed bytes of version %d, this build reads %d", ErrVersion, b[0], encryptedVersion)
+		return ident.GroupID{}, ID{}, fmt.Errorf("%w: encrypted data of version %d, this build reads %d", ErrVersion, b[0], encryptedVersion)
 	}
 	return ident.GroupID{UUID: ident.UUID(b[1:17])}, ID(b[17:encryptedFixed]), nil
 }

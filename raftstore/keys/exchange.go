@@ -39,7 +39,7 @@ func (r *Ring) Import(ctx context.Context, b []byte) (stale bool, err error) {
 	}
 	e := l[0]
 	if r == nil {
-		return false, fmt.Errorf("%w: group %s, key %s: what is encrypted with it is here, and no encryption is configured: "+
+		return false, fmt.Errorf("%w: group %s, key %s: this node has data that is encrypted with the key, and no encryption is configured: "+
 			"give this node the encryption settings of the others", ErrKey, e.group, e.id)
 	}
 	r.addMu.Lock()

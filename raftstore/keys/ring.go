@@ -92,7 +92,7 @@ func (r *Ring) load() (stale bool, err error) {
 		r.entries = first
 		return secondErr != nil || !slices.EqualFunc(first, second, same), nil
 	case secondErr == nil:
-		r.opt.Logger.Error("key ring: read from its copy, which is written back", "folder", r.dir, "err", firstErr)
+		r.opt.Logger.Error("the key ring cannot be read; restoring it from its second copy", "folder", r.dir, "err", firstErr)
 		r.entries = second
 		return true, nil
 	}

@@ -178,7 +178,7 @@ func wrapping(ctx context.Context, w Wrapper, e entry, key []byte) (entry, error
 func unwrapping(ctx context.Context, w Wrapper, e entry) ([]byte, error) {
 	key, err := w.Unwrap(ctx, e.group, e.id, e.wrapped)
 	if err == nil && (len(key) != KeyBytes || checkValue(key) != e.check) {
-		err = errors.New("what it gives is not the key that was wrapped")
+		err = errors.New("the unwrapped key is not the key that was wrapped")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %s, key %s: unwrap by %s: %w", ErrKey, e.group, e.id, w, err)

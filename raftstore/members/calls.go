@@ -32,7 +32,7 @@ func (ms *Membership) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinRe
 		return nil, err
 	}
 	if need := consensus.View(ms.raft, (*meta.State).Level); r.GetLevel() < need { // it would count toward the majority but could not apply the log
-		return nil, fmt.Errorf("%w: node %s asks to join, and does not apply level %d of the metadata", rpc.ErrTooOld, node.Name, need)
+		return nil, fmt.Errorf("%w: node %s asks to join, but does not support metadata level %d", rpc.ErrTooOld, node.Name, need)
 	}
 	if err := ms.registrar.Replacing(ctx, node, port.Caller(ctx).Key); err != nil {
 		return nil, err

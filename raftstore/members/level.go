@@ -39,7 +39,7 @@ func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
 	l.reports.collectIfMissing(ctx)
 	for _, node := range l.raft.Nodes() {
 		if have, ok := l.reports.LevelOf(node.ID); ok && node.ID != l.raft.ID() && have < want {
-			return fmt.Errorf("%w: node %s applies level %d of the metadata, this takes level %d", rpc.ErrTooOld, node.Name, have, want)
+			return fmt.Errorf("%w: node %s supports metadata level %d, but level %d is required", rpc.ErrTooOld, node.Name, have, want)
 		}
 	}
 	return nil
@@ -83,7 +83,7 @@ func (l *Levels) upgrade(want uint32) (err error) {
 			r.level = 0
 		}
 		if r.level < want {
-			err = fmt.Errorf("%w: node %s has not said that it applies level %d of the metadata", rpc.ErrTooOld, node.Name, want)
+			err = fmt.Errorf("%w: node %s has not reported that it supports metadata level %d", rpc.ErrTooOld, node.Name, want)
 		}
 		cmd.Level, chosen = min(cmd.Level, r.level), chosen || r.keepLastSet
 	}

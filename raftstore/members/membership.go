@@ -67,7 +67,7 @@ func (ms *Membership) JoinOrAnnounce() {
 func (ms *Membership) join(targets []string) {
 	c, err := rpc.Dial(rpc.ClientOptions{Addresses: targets, TLS: ms.opt.TLS})
 	if err != nil {
-		ms.log.Error("joining", "err", err)
+		ms.log.Error("cannot join the cluster", "err", err)
 		return
 	}
 	defer func() { _ = c.Close() }() // the calls have finished
@@ -82,7 +82,7 @@ func (ms *Membership) join(targets []string) {
 			ms.log.Info("joined the cluster", "through", targets)
 			return
 		}
-		ms.log.Warn("joining", "through", targets, "err", err)
+		ms.log.Warn("cannot join the cluster; retrying", "through", targets, "err", err)
 		if backoff.Sleep(ms.ctx, time.Second) != nil {
 			return
 		}
@@ -100,7 +100,7 @@ func (ms *Membership) Admit(node meta.Node) error {
 	for _, m := range members {
 		if port.NodeName(m) == node.Name && m.ID != raft.ServerID(node.ID) {
 			if err := ms.raft.Core().RemoveServer(m.ID, 0, consensus.ProposeTimeout).Error(); err != nil {
-				return fmt.Errorf("%w: putting out %s: %w", rpc.ErrNoQuorum, m.ID, err)
+				return fmt.Errorf("%w: removing member %s: %w", rpc.ErrNoQuorum, m.ID, err)
 			}
 			continue
 		}
@@ -204,9 +204,9 @@ func (ms *Membership) InitCluster() error {
 func (ms *Membership) Maintain(ctx context.Context) {
 	ms.reports.Collect(ctx)
 	if err := errors.Join(ms.adjustVoters(), ms.registrar.maintain(ctx), ms.CleanUp()); err != nil {
-		ms.log.Info("housekeeping", "err", err)
+		ms.log.Info("cannot update the cluster's membership", "err", err)
 	}
 	if err := ms.levels.upgrade(Level); err != nil {
-		ms.log.Debug("housekeeping", "err", err)
+		ms.log.Debug("cannot raise the cluster's metadata level", "err", err)
 	}
 }

@@ -75,7 +75,7 @@ func (e *Enrolment) handleEnrollment(conn net.Conn) error {
 		Request: map[string]any{"id": meta.TokenHash(enroll.Hash(req.Secret)).String()}}
 	if err != nil {
 		e.opt.Audit.Refused(change, err)
-		e.log.Warn("newcomer refused", "peer", conn.RemoteAddr(), "role", req.Role, "name", req.Name, "err", err)
+		e.log.Warn("join request refused", "peer", conn.RemoteAddr(), "role", req.Role, "name", req.Name, "err", err)
 		return enroll.WriteMessage(conn, enroll.Reply{Error: err.Error()})
 	}
 	change.Role, change.Name = req.Role, req.Name

@@ -27,7 +27,7 @@ func (m *AddDisk) apply(s *State, _ uint64) Result {
 			return Result{}
 		}
 		if o.ID == d.ID || o.Node == d.Node && o.Kind == d.Kind && o.Place == d.Place {
-			return refuse(rpc.ErrExists, "disk %s follows %s at %s:%s", o.ID, o.VolumeName, o.Node, o.Place)
+			return refuse(rpc.ErrExists, "disk %s is already a standby disk of %s at %s:%s", o.ID, o.VolumeName, o.Node, o.Place)
 		}
 	}
 	if len(s.Disks.byID) == MaxDisks {

@@ -85,7 +85,7 @@ func (s *State) CheckMember(n Node) error {
 	}
 	if known && old.ID != n.ID {
 		if g, sole := s.soleReplica(n.Name); sole {
-			return refuse(rpc.ErrInUse, "node %s with another disk: only %s holds group %s", n.Name, old.ID, g).Err
+			return refuse(rpc.ErrInUse, "node %s cannot rejoin with another data directory: only %s holds group %s", n.Name, old.ID, g).Err
 		}
 	}
 	return nil
@@ -111,7 +111,7 @@ func (m *RemoveNode) apply(s *State, _ uint64) Result {
 		return refuse(rpc.ErrInUse, "%s is the last node", m.Name)
 	}
 	if g, sole := s.soleReplica(m.Name); sole {
-		return refuse(rpc.ErrInUse, "only %s holds group %s; a node that joins takes it over in time", m.Name, g)
+		return refuse(rpc.ErrInUse, "only %s holds group %s; add a node, and wait until it has copied the group", m.Name, g)
 	}
 	delete(s.Members.nodes, m.Name)
 	return Result{Changed: s.adjustPlacement()}

@@ -128,13 +128,13 @@ func (m *AddObject) apply(s *State, _ uint64) Result {
 	case x.Newest > g.numbers:
 		return refuse(rpc.ErrBadRequest, "object %s holds point %d of group %s, which has %d", x.ID, x.Newest, x.Group, g.numbers)
 	case o.last == MaxObjectNumber:
-		return refuse(rpc.ErrFull, "all %d numbers of objects were given", MaxObjectNumber)
+		return refuse(rpc.ErrFull, "all %d object numbers are used up", MaxObjectNumber)
 	}
 	o.bucket = m.Bucket
 	o.last++
 	x.Number = o.last
 	if !o.known.add(x) {
-		return refuse(rpc.ErrBadRequest, "object %s gets number %d, which others are above", x.ID, x.Number)
+		return refuse(rpc.ErrBadRequest, "object %s would get number %d, but higher numbers are already in use", x.ID, x.Number)
 	}
 	return Result{Object: x}
 }

@@ -122,7 +122,7 @@ func (m *SetOwners) apply(s *State, _ uint64) Result {
 	case g.term != m.Term:
 		return refuse(rpc.ErrInUse, "group %s got another session meanwhile; try again", m.Group)
 	case len(m.Former) > MaxFormer:
-		return refuse(rpc.ErrInUse, "a group is open to at most %d gateways beside its holder; withdraw it from one", MaxFormer)
+		return refuse(rpc.ErrInUse, "a group can be granted to at most %d gateways besides its owner; revoke one grant", MaxFormer)
 	}
 	g.owners = m.owners()
 	s.metadataVersion++
@@ -170,7 +170,7 @@ func (b *builder) owners(c *coder) {
 	var m SetOwners
 	m.code(c)
 	if b.g == nil || b.g.id != m.Group {
-		c.fail("holders of group %s outside of it", m.Group)
+		c.fail("the list of holders of group %s is outside that group's records", m.Group)
 		return
 	}
 	b.g.owners = m.owners()

@@ -116,7 +116,7 @@ func (m *Assign) apply(s *State, _ uint64) Result {
 		return Result{Err: fmt.Errorf("placement has changed: %w: group %s is on %v, not on %v", rpc.ErrInUse, m.Group, g.replicas, m.Before)}
 	}
 	if !slices.ContainsFunc(m.After, func(n string) bool { return slices.Contains(m.Before, n) }) && g.tree.Len() > 0 {
-		return refuse(errBadAssignment, "group %s on %v: none of %v stays", m.Group, m.After, m.Before)
+		return refuse(errBadAssignment, "group %s cannot move to %v: at least one of %v must remain", m.Group, m.After, m.Before)
 	}
 	for i, n := range m.After {
 		if _, ok := s.Members.nodes[n]; !ok || slices.Contains(m.After[:i], n) {

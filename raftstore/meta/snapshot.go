@@ -394,7 +394,7 @@ func (b *builder) take(typ byte, c *coder) error {
 		var o Object
 		o.code(c)
 		if c.err == nil && !b.s.Objects.known.add(o) {
-			c.fail("object %d, %s, behind others or twice", o.Number, o.ID)
+			c.fail("object %d, %s, is out of order or listed twice", o.Number, o.ID)
 		}
 	case recordQuota:
 		var q SetQuota
@@ -447,7 +447,7 @@ func (b *builder) point(p point, delta bool) error {
 	if last, ok := b.g.tree.Max(); !delta {
 		_, err = chain.DecodeCommit([]byte(p.commit))
 	} else if !chain.IsDelta(p.commit) || !ok || !packedLess(last, packedPoint{timeline: p.timeline, end: p.end}) {
-		err = errors.New("no delta, or one against nothing")
+		err = errors.New("the commit is not a delta, or its base is missing")
 	}
 	if err != nil {
 		return fmt.Errorf("%w: point %d: %w", ErrBadEncoding, p.number, err)

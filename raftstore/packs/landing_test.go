@@ -143,7 +143,7 @@ func TestLandingDamage(t *testing.T) {
 	}{
 		{"the head of a record", 0, 1, "segment of the landing log is damaged"},
 		{"the bytes of a pack", recordHeadBytes + 20, 1, "damaged pack"},
-		{"the head of the segment", -1, 3, "the packs of a segment are lost"},
+		{"the head of the segment", -1, 3, "this node has lost its packs"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fs := vfs.NewMem()

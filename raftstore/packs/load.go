@@ -97,7 +97,7 @@ func (s *Store) loadLanding() error {
 		l.next = max(l.next, no+1)
 		g, err := l.read(no)
 		if errors.Is(err, errSegment) {
-			s.opt.Logger.Error("pack store: the packs of a segment are lost here", "file", l.path(no, segmentSuffix), "err", err)
+			s.opt.Logger.Error("pack store: a segment is damaged, and this node has lost its packs", "file", l.path(no, segmentSuffix), "err", err)
 			continue
 		}
 		if err != nil {

@@ -93,7 +93,7 @@ func (l *landing) retire(dead []*segment) {
 			err = durable.Remove(l.fs, name)
 		}
 		if err != nil {
-			l.log.Warn("pack store: a segment of the landing log is not freed", "segment", s.no, "err", err)
+			l.log.Warn("pack store: cannot free a segment of the landing log", "segment", s.no, "err", err)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func (s *Store) condense() {
 	s.mu.Unlock()
 	for _, id := range ids {
 		if err := s.move(id, no); err != nil {
-			s.opt.Logger.Warn("pack store: move a pack within the landing log", "pack", id, "err", err)
+			s.opt.Logger.Warn("pack store: cannot move a pack within the landing log", "pack", id, "err", err)
 			break
 		}
 	}

@@ -257,7 +257,7 @@ func (s *Store) enter(id pack.ID, e entry) {
 
 func (s *Store) removeFile(id pack.ID, encrypted bool) {
 	if err := durable.Remove(s.opt.FS, s.file(id, encrypted)); err != nil {
-		s.opt.Logger.Warn("pack store: remove a file that is not needed", "pack", id, "err", err)
+		s.opt.Logger.Warn("pack store: cannot remove an unused file", "pack", id, "err", err)
 	}
 }
 

@@ -87,7 +87,7 @@ func (p *Port) accept() {
 			if errors.Is(err, net.ErrClosed) || p.ctx.Err() != nil {
 				return
 			}
-			p.log.Warn("accept", "err", err)
+			p.log.Warn("cannot accept a connection", "err", err)
 			if backoff.Sleep(p.ctx, acceptRetryDelay) != nil { // out of file descriptors, most likely
 				return
 			}

@@ -31,7 +31,7 @@ func (a *serverID) checkTarget(protocols []string) error {
 		}
 		id := a.id.Load()
 		if id == nil || targetProtocols(*id)[0] != p {
-			return fmt.Errorf("another server was meant: %s", strings.TrimPrefix(p, targetPrefix))
+			return fmt.Errorf("the connection is intended for another server: %s", strings.TrimPrefix(p, targetPrefix))
 		}
 	}
 	return nil

@@ -196,11 +196,11 @@ func (s *Store) DeleteRange(from, to uint64) error {
 	}
 	if from > first {
 		if err := s.spare.Hold(); err != nil {
-			return fmt.Errorf("raft log: entries from %d on are not taken off: %w", from, err)
+			return fmt.Errorf("raft log: cannot remove the entries from %d on: %w", from, err)
 		}
 	}
 	if err := s.lowerMark(from, to); err != nil {
-		return fmt.Errorf("raft log: entries from %d on are not taken off: %w", from, err)
+		return fmt.Errorf("raft log: cannot remove the entries from %d on: %w", from, err)
 	}
 	return s.WAL.DeleteRange(from, to)
 }

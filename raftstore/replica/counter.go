@@ -74,7 +74,7 @@ func (c *counter) run() {
 				continue
 			}
 			if err := c.count(id); err != nil && c.s.Ctx.Err() == nil && !errors.Is(err, ErrClosed) {
-				c.s.Opt.Logger.Error("replica: count what a group stores", "group", id, "err", err)
+				c.s.Opt.Logger.Error("replica: cannot compute the space that a group uses", "group", id, "err", err)
 			}
 		}
 	}

@@ -165,7 +165,7 @@ func (s *Set) Empty() bool {
 func (s *Set) Advance(e Entry) {
 	g, err := s.groups.Get(e.Commit.Group)
 	if err != nil {
-		s.store.Opt.Logger.Error("replica: commit not ingested", "group", e.Commit.Group, "number", e.Number, "err", err)
+		s.store.Opt.Logger.Error("replica: cannot ingest a commit", "group", e.Commit.Group, "number", e.Number, "err", err)
 		return
 	}
 	g.Enqueue(e)
@@ -232,7 +232,7 @@ func (s *Set) Usage() Usage {
 func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
 	g, err := s.groups.Get(id)
 	if err != nil {
-		s.store.Opt.Logger.Error("replica: reconcile", "group", id, "err", err)
+		s.store.Opt.Logger.Error("replica: cannot open a group to reconcile its points", "group", id, "err", err)
 		return
 	}
 	g.Reconcile(kept)
@@ -252,7 +252,7 @@ func (s *Set) Groups() []ident.GroupID {
 func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
 	g, err := s.groups.Get(id)
 	if err != nil {
-		s.store.Opt.Logger.Error("replica: forget", "group", id, "err", err)
+		s.store.Opt.Logger.Error("replica: cannot open a group to remove deleted points", "group", id, "err", err)
 		return
 	}
 	g.Forget(numbers)

@@ -13,7 +13,7 @@ import (
 
 // ErrNoObject means that a call refers to something that is not in the State. If the State is up to date, the call is
 // harmless and its handler can answer it. Otherwise the object's owner cannot be determined.
-var ErrNoObject = errors.New("the object of the call is not known here")
+var ErrNoObject = errors.New("the call refers to an object that this node does not know")
 
 // Call describes an RPC call to be authorized.
 type Call struct {

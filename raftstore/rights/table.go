@@ -150,7 +150,7 @@ func (r Roles) Allow(who meta.Subject) error {
 	case slices.Contains(r, who.Role):
 		return nil
 	case len(r) == 0:
-		return fmt.Errorf("%w: the table of rights has no entry for this", rpc.ErrDenied)
+		return fmt.Errorf("%w: no permission is defined for this call", rpc.ErrDenied)
 	case slices.Equal(r, nodes):
 		return fmt.Errorf("%w: this is for nodes, the caller is %s %s", rpc.ErrDenied, who.Role, who.Name)
 	}

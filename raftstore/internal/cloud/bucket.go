@@ -391,7 +391,7 @@ func (p *Bucket) Add(ctx context.Context, g ident.GroupID, o storepack.Object) (
 		err = p.fault(fault.ObjectRegistered)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("have object %s agreed on: %w", o.ID, err)
+		return 0, fmt.Errorf("registering object %s with the cluster: %w", o.ID, err)
 	}
 	return r.GetNumber() | storepack.Shared, nil
 }

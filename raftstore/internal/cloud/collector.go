@@ -162,7 +162,7 @@ func (k *Collector) Start(ctx context.Context) (wait func()) {
 				looked, cleared = time.Now(), 0 // a lagging node may have uploaded a deleted group's manifest again
 			}
 			if err != nil && ctx.Err() == nil {
-				k.log.Warn("deleting from the bucket", "err", err)
+				k.log.Warn("cannot delete unreferenced objects from the bucket", "err", err)
 			}
 		}
 	})

@@ -84,7 +84,7 @@ func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.En
 // still be in flight. It could be applied instead of the new one, and the group's history would diverge from the gateway's.
 func (s *SessionService) findCommitted(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
 	if err := s.raft.Barrier(); err != nil {
-		s.log.Info("a commit that lacks packs may be under way", "point", c.Point(), "err", err)
+		s.log.Info("a commit lacks packs, and it is not known whether an earlier attempt has committed it", "point", c.Point(), "err", err)
 		return meta.Entry{}, s.raft.NotLeader()
 	}
 	made, repeat, err := s.CheckCommit(term, c)

@@ -184,7 +184,7 @@ func (s *Service) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequest) (*
 		return nil, err
 	}
 	if pack.Sum(b) != id {
-		return nil, fmt.Errorf("%w: what pack %s borrows is not what its gateway has", rpc.ErrMissing, id)
+		return nil, fmt.Errorf("%w: the deduplicated blocks of pack %s do not match the gateway's data", rpc.ErrMissing, id)
 	}
 	reply, err := s.packs.PutPack(ctx, &rpc.PutPackRequest{Group: group, Term: r.GetTerm(), ID: id, Data: b})
 	return &rpc.PutBorrowedReply{Nodes: reply.GetNodes()}, err
@@ -199,7 +199,7 @@ func (s *Service) assemble(ctx context.Context, group ident.GroupID, r *rpc.PutB
 	}
 	lender := s.lenders.of(name, s.copies)
 	if name == "" || lender == nil || !hmac.Equal(r.GetChallenge(), s.lenders.challenge(group, r.GetTerm())) {
-		return nil, fmt.Errorf("%w: node %s lends nothing that was found by another run or node", rpc.ErrMissing, s.raft.Name())
+		return nil, fmt.Errorf("%w: node %s cannot use deduplication matches from another node, or from before its restart", rpc.ErrMissing, s.raft.Name())
 	}
 	proof := blockref.Proof(s.raft.Cluster(), group, r.GetChallenge())
 	b, err := blockref.Join(int(r.GetSize()), r.GetLiterals(), r.GetParts(), proof, func(from pack.Location, b []byte) error {
@@ -212,7 +212,7 @@ func (s *Service) assemble(ctx context.Context, group ident.GroupID, r *rpc.PutB
 		return nil, err
 	}
 	if !hmac.Equal(proof.Sum(nil), r.GetProof()) {
-		return nil, fmt.Errorf("%w: what is borrowed is not what the gateway has", rpc.ErrMissing)
+		return nil, fmt.Errorf("%w: the deduplicated blocks do not match the gateway's data", rpc.ErrMissing)
 	}
 	return b, nil
 }

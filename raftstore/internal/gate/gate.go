@@ -88,7 +88,7 @@ func (g *Gate) allow(ctx context.Context, method string, c *rights.Call) (err er
 		}
 	}
 	if port.Forwarded(ctx) && who.Role != rights.Node {
-		return fmt.Errorf("%w: only nodes pass calls on", rpc.ErrDenied)
+		return fmt.Errorf("%w: only nodes may forward calls", rpc.ErrDenied)
 	}
 	if err := m.Who.Allow(c.Caller); err != nil || who.Role != rights.Gateway {
 		return err

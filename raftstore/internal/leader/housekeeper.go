@@ -68,7 +68,7 @@ func (h *Housekeeper) Run(ctx context.Context) {
 	for backoff.Sleep(ctx, RoundInterval) == nil {
 		h.membership.Maintain(ctx)
 		if err := h.prune(ctx, walks); err != nil {
-			h.log.Info("housekeeping", "err", err)
+			h.log.Info("cannot apply the retention rules", "err", err)
 		}
 		cmds := consensus.View(h.raft, func(s *meta.State) []meta.Command {
 			return append(locks.tick(s, time.Now(), h.reports.Stored), defaultRuleUpgrades(s, h.reports.Last)...)
@@ -83,7 +83,7 @@ func (h *Housekeeper) Run(ctx context.Context) {
 				return
 			}
 			if _, err := h.raft.Propose(cmd); err != nil {
-				h.log.Info("housekeeping", "kind", cmd.Kind(), "err", err)
+				h.log.Info("cannot commit a maintenance command", "kind", cmd.Kind(), "err", err)
 				break
 			}
 		}

@@ -43,7 +43,7 @@ func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 			return nil, err
 		}
 	} else if r.GetBefore() != 0 || r.GetCalled() != "" {
-		return nil, fmt.Errorf("%w: points before a number, or by name or end, are those of a group", rpc.ErrBadRequest)
+		return nil, fmt.Errorf("%w: a group is required to list points before a number, or by name or end", rpc.ErrBadRequest)
 	}
 	if len(r.GetCalled()) > chain.MaxNameSize {
 		return nil, fmt.Errorf("%w: name of %d bytes, at most %d", rpc.ErrBadRequest, len(r.GetCalled()), chain.MaxNameSize)

@@ -142,7 +142,7 @@ func (p *manifests) catalogue(ctx context.Context, o meta.Object) (*storepack.Ca
 		c, err = storepack.ParseCatalogue(b, o.Catalogue, p.ring)
 	}
 	if errors.Is(err, bucket.ErrNotFound) || errors.Is(err, bucket.ErrDamaged) || errors.Is(err, storepack.ErrDamaged) {
-		p.log.Warn("an object of the bucket is skipped", "object", o.ID, "err", err)
+		p.log.Warn("skipping a missing or damaged object in the bucket", "object", o.ID, "err", err)
 		return nil, nil
 	}
 	if err != nil {

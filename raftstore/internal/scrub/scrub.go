@@ -263,7 +263,7 @@ func (s *Service) checkOwner(ctx context.Context, id ident.GroupID) error {
 		return err
 	}
 	if who.Role != rights.Gateway || who.Name != g.GatewayName {
-		return fmt.Errorf("%w: group %s is of gateway %s, the caller is %s %s", rpc.ErrBadRequest, id, g.GatewayName, who.Role, who.Name)
+		return fmt.Errorf("%w: group %s belongs to gateway %s, but the caller is %s %s", rpc.ErrBadRequest, id, g.GatewayName, who.Role, who.Name)
 	}
 	return nil
 }

@@ -157,7 +157,7 @@ func (rp *Reporter) reportObjects(r *peer.ReportReply) {
 	}
 	u, err := rp.store.Copies.ObjectUse(func(g ident.GroupID) bool { return follows[g] }, members.ObjectsPerReport)
 	if err != nil {
-		rp.log.Error("use of objects of the bucket", "err", err)
+		rp.log.Error("cannot determine which objects in the bucket are in use", "err", err)
 		return
 	}
 	r.DeadObjects, r.ConfirmedObjects, r.NeededObjects = numbers(u.Dead), numbers(u.Confirmed), numbers(u.Needed)

@@ -149,7 +149,7 @@ func (r *PackDeleter) execute(queue []deletion) bool {
 	}
 	if mustRecord {
 		if err := r.record(last); err != nil {
-			r.log.Warn("deletions are not recorded as done", "index", last, "err", err)
+			r.log.Warn("cannot record the completed deletions of packs", "index", last, "err", err)
 			return false
 		}
 	}
@@ -204,7 +204,7 @@ func (r *PackDeleter) deleteSome(ids []pack.ID) {
 	defer r.packsMu.Unlock()
 	for _, id := range ids {
 		if err := r.store.Delete(id); err != nil {
-			r.log.Warn("delete pack", "pack", id, "err", err)
+			r.log.Warn("cannot delete a pack", "pack", id, "err", err)
 		}
 	}
 }

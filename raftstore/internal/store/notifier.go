@@ -113,7 +113,7 @@ func (l *ApplyNotifier) decode(entries []meta.Entry) []replica.Entry {
 	for _, e := range entries {
 		c, err := e.Commit()
 		if err != nil {
-			l.log.Error("commit of a point does not decode", "point", e.Point, "err", err)
+			l.log.Error("cannot decode the commit of a point", "point", e.Point, "err", err)
 			continue
 		}
 		out = append(out, replica.Entry{Number: e.Number, Commit: c})

@@ -117,7 +117,7 @@ func (t Batch) Release() {
 		return
 	}
 	if err := t.a.release(); err != nil {
-		t.s.opt.Logger.Error("store packs: close", "pack", t.a.no, "err", err)
+		t.s.opt.Logger.Error("store packs: cannot close a pack", "pack", t.a.no, "err", err)
 	}
 }
 
@@ -228,7 +228,7 @@ func (s *Store) abandon(a *active) {
 		return
 	}
 	if err := s.finishLocked(); err != nil {
-		s.opt.Logger.Error("store packs: close", "pack", a.no, "err", err)
+		s.opt.Logger.Error("store packs: cannot close a pack", "pack", a.no, "err", err)
 	}
 }
 

@@ -55,7 +55,7 @@ type endError struct {
 }
 
 func (e *endError) Error() string {
-	return fmt.Sprintf("pack %d at %d: a frame of %d bytes where %d are left: what is there and after it was damaged, or a crash has cut it off",
+	return fmt.Sprintf("pack %d at %d: a frame of %d bytes where %d are left: the rest of the pack is damaged, or was truncated by a crash",
 		e.ref.Pack, e.ref.At, e.length, e.left)
 }
 

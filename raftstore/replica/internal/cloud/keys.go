@@ -24,7 +24,7 @@ func (h *Objects) syncKeys(ctx context.Context) error {
 		return fmt.Errorf("data keys of the bucket: %w", err)
 	}
 	if len(all) > 0 && h.s.Opt.Keys == nil { // a node without keys must not add objects to an encrypted bucket
-		return fmt.Errorf("%w: what is in the bucket is encrypted, and no encryption is configured here: give this node the "+
+		return fmt.Errorf("%w: the data in the bucket is encrypted, and no encryption is configured here: give this node the "+
 			"encryption settings of the others (with new_packs: off if new packs are to be in the clear)", keys.ErrKey)
 	}
 	for _, id := range all {
@@ -41,7 +41,7 @@ func (h *Objects) importKey(ctx context.Context, id keys.ID) error {
 	ring := h.s.Opt.Keys
 	b, err := h.bucket.Key(ctx, id)
 	if errors.Is(err, bucket.ErrNotFound) {
-		return fmt.Errorf("%w: key %s is not in the bucket any more, and what is encrypted with it cannot be read: bring CLUSTER/keys/%s back",
+		return fmt.Errorf("%w: key %s is not in the bucket any more, so the data encrypted with it cannot be read: restore CLUSTER/keys/%s",
 			keys.ErrKey, id, id)
 	}
 	if err != nil {
@@ -60,7 +60,7 @@ func (h *Objects) importKey(ctx context.Context, id keys.ID) error {
 	if err != nil {
 		return fmt.Errorf("key %s of the bucket: wrap again: %w", id, err)
 	}
-	h.s.Opt.Logger.Info("replica: a data key of the bucket is wrapped again", "key", id)
+	h.s.Opt.Logger.Info("replica: a data key in the bucket was rewrapped", "key", id)
 	return nil
 }
 

@@ -35,7 +35,7 @@ func (h *Objects) OpenLocator(ctx context.Context, id ident.GroupID) (*Locator, 
 	for _, o := range objects {
 		c, err := h.catalogue(ctx, o)
 		if store.IsDamage(err) {
-			h.s.Opt.Logger.Warn("replica: an object of the bucket is skipped", "object", o.ID, "err", err)
+			h.s.Opt.Logger.Warn("replica: skipping a damaged object in the bucket", "object", o.ID, "err", err)
 			continue
 		}
 		if err == nil {
@@ -43,7 +43,7 @@ func (h *Objects) OpenLocator(ctx context.Context, id ident.GroupID) (*Locator, 
 			err = book.Add(o.Pack, c)
 		}
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("find out what the bucket has of the group: %w", err), book.Close())
+			return nil, errors.Join(fmt.Errorf("indexing the group's objects in the bucket: %w", err), book.Close())
 		}
 	}
 	h.s.Opt.Logger.Info("replica: a group is ingested from the bucket's catalogues", "group", id, "objects", len(objects))

@@ -212,7 +212,7 @@ func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 	for _, no := range gone {
 		h.s.PackStore.Forget(no)
 		if err := h.s.Index.ForgetObject(no); err != nil {
-			h.s.Opt.Logger.Error("replica: forget an object of the bucket", "object", no&^storepack.Shared, "err", err)
+			h.s.Opt.Logger.Error("replica: cannot remove a bucket object from the index", "object", no&^storepack.Shared, "err", err)
 		}
 	}
 	h.signal()
@@ -342,7 +342,7 @@ func (h *Objects) setError(what string, err error) {
 		return
 	}
 	if h.err[what] == nil {
-		h.s.Opt.Logger.Error("replica: "+what, "err", err)
+		h.s.Opt.Logger.Error("replica: error while "+what, "err", err)
 	}
 	h.err[what] = err
 }
@@ -363,7 +363,7 @@ func (h *Objects) catalogue(ctx context.Context, o BucketObject) (*storepack.Cat
 		return nil, objectError(o, err)
 	}
 	if c.Group != o.Group {
-		return nil, fmt.Errorf("%w: object %s is of group %s, agreed on is %s", storepack.ErrDamaged, o.ID, c.Group, o.Group)
+		return nil, fmt.Errorf("%w: object %s belongs to group %s, but is registered for %s", storepack.ErrDamaged, o.ID, c.Group, o.Group)
 	}
 	return c, nil
 }

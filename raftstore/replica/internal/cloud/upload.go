@@ -345,7 +345,7 @@ func (b *objectBuilder) put(f *store.Frame, c storepack.SlotChange, first uint8,
 // check decodes the object again before anything depends on it.
 func (o *newObject) check(ring *keys.Ring) error {
 	if err := storepack.CheckObject(o.content, o.Catalogue, ring); err != nil {
-		return fmt.Errorf("an object for the bucket does not read back: %w", err)
+		return fmt.Errorf("an object failed verification before its upload to the bucket: %w", err)
 	}
 	return nil
 }

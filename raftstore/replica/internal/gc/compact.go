@@ -61,7 +61,7 @@ func (c *Compactor) Run() {
 			again = time.After(wait)
 		}
 		if err = errors.Join(err, repackErr); err != nil && c.s.Ctx.Err() == nil {
-			c.s.Opt.Logger.Error("replica: compact store packs", "err", err)
+			c.s.Opt.Logger.Error("replica: cannot compact store packs", "err", err)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (d *Deleter) deleteIfDead(no uint32) error {
 		if stays, err := d.s.SaveNotes(no); stays {
 			return nil
 		} else if err != nil {
-			d.s.Opt.Logger.Warn("replica: notes of a store pack are not kept; the index cannot be rebuilt for all points", "pack", no, "err", err)
+			d.s.Opt.Logger.Warn("replica: cannot preserve the metadata of a store pack; the index cannot be rebuilt for all points", "pack", no, "err", err)
 		}
 	}
 	return d.delete(no)
@@ -107,7 +107,7 @@ func (d *Deleter) Run() {
 	d.s.LowerPriority()
 	for wait := time.Minute; backoff.Sleep(d.s.Ctx, wait) == nil; wait = notesEvery {
 		if err := d.DeleteNotes(); err != nil && d.s.Ctx.Err() == nil {
-			d.s.Opt.Logger.Error("replica: delete store packs without content", "err", err)
+			d.s.Opt.Logger.Error("replica: cannot delete store packs that have no content", "err", err)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func (d *Deleter) EndLingering(before time.Time) {
 	d.mu.Unlock()
 	for _, no := range out {
 		if err := d.delete(no); err != nil {
-			d.s.Opt.Logger.Warn("replica: a store pack that nothing needs is not deleted yet", "err", err)
+			d.s.Opt.Logger.Warn("replica: cannot delete an unused store pack yet", "err", err)
 		}
 	}
 }

@@ -366,7 +366,7 @@ func (a *assembly) abort() error {
 		err = errors.Join(err, a.reader.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("undo the intake of point %v: %w", a.point, err)
+		return fmt.Errorf("rolling back the ingestion of point %v: %w", a.point, err)
 	}
 	return nil
 }

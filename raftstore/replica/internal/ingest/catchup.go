@@ -32,7 +32,7 @@ func (in *ingester) catchUp(ctx context.Context, g *group.Group, t *turn, newest
 	in.s.Opt.Logger.Info("replica: copying a point from a peer", "point", e.Commit.Point(), "because", reason)
 	p, err := in.copyPoint(ctx, g, t, e, newest, errors.Is(reason, ErrUndecodable))
 	if err == nil && i > 0 {
-		in.s.Opt.Logger.Error("replica: kept points are stored by no replica", "group", g.ID(), "points", i, "from", wanted[0].Number)
+		in.s.Opt.Logger.Error("replica: some retained points are not stored by any replica", "group", g.ID(), "points", i, "from", wanted[0].Number)
 	}
 	return p, err
 }
@@ -53,7 +53,7 @@ func (in *ingester) firstStored(ctx context.Context, entries []group.Entry) (int
 			oldest = err
 		}
 	}
-	return 0, errors.Join(errors.New("no point that waits can be copied"), oldest)
+	return 0, errors.Join(errors.New("none of the pending points can be copied"), oldest)
 }
 
 // locators holds the open locator of each group that is being copied from a peer. The mutex guards only the map. A locator is used

@@ -72,7 +72,7 @@ func (w *Workers) step(g *group.Group, t *turn) (more bool, next group.Lane) {
 		return false, group.Small
 	}
 	if err := w.hooks.Forget(g); err != nil {
-		w.s.Opt.Logger.Error("replica: forget points", "group", g.ID(), "err", err)
+		w.s.Opt.Logger.Error("replica: cannot remove deleted points", "group", g.ID(), "err", err)
 	}
 	e, base, state := g.Next()
 	if state != group.QueueReady {

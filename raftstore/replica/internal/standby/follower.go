@@ -139,7 +139,7 @@ func (f *follower) detach(final bool) {
 	}
 	err := end()
 	if err != nil {
-		f.s.Opt.Logger.Error("replica: detaching a disk", "disk", f.d.Spec().ID, "place", f.d.Spec().Place, "err", err)
+		f.s.Opt.Logger.Error("replica: cannot detach a standby disk", "disk", f.d.Spec().ID, "place", f.d.Spec().Place, "err", err)
 	}
 	f.g.Unpin(f.d.Spec().ID)
 	f.g.Schedule() // if the node has left the group, nothing else would forget the unpinned points

@@ -78,7 +78,7 @@ func (m *Manager) change(specs []disk.Spec) {
 			spec.Policy = disk.Refuse
 		}
 		if err := spec.Valid(); err != nil {
-			m.s.Opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
+			m.s.Opt.Logger.Error("replica: ignoring a standby disk with invalid settings", "disk", spec.ID, "place", spec.Place, "err", err)
 			continue
 		}
 		wanted[spec.ID] = spec
@@ -86,7 +86,7 @@ func (m *Manager) change(specs []disk.Spec) {
 	m.detachUnwanted(wanted)
 	for _, spec := range wanted {
 		if err := m.add(spec); err != nil {
-			m.s.Opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
+			m.s.Opt.Logger.Error("replica: cannot add a standby disk", "disk", spec.ID, "place", spec.Place, "err", err)
 		}
 	}
 }

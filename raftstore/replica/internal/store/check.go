@@ -91,7 +91,7 @@ func (s *Store) MarkIndexUsed() {
 			err = errors.Join(f.Sync(), f.Close(), durable.SyncDir(s.Opt.FS, s.Opt.Dir))
 		}
 		if err != nil {
-			s.Opt.Logger.Warn("replica: that the index is in use is not noted", "err", err)
+			s.Opt.Logger.Warn("replica: cannot create the file that marks the snapshot index as used", "err", err)
 		}
 	})
 }

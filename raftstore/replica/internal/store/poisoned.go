@@ -114,7 +114,7 @@ func (p *Poisoned) Load(s *Store, groups []ident.GroupID) error {
 		left.Leaves = known.Leaves
 	}
 	if err := p.store(left); err != nil {
-		s.Opt.Logger.Warn("the list of lost blocks is not updated", "err", err)
+		s.Opt.Logger.Warn("cannot update the list of lost blocks", "err", err)
 	}
 	return nil
 }

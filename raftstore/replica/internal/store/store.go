@@ -159,7 +159,7 @@ func (s *Store) LowerPriority() {
 		return
 	}
 	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), s.Opt.Nice); err != nil {
-		s.Opt.Logger.Warn("replica: lower the priority of a worker", "err", err)
+		s.Opt.Logger.Warn("replica: cannot lower the priority of a worker", "err", err)
 	}
 }
 
