@@ -348,7 +348,7 @@ func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
 			return fmt.Errorf("base at %d: %w", off, damage)
 		}
 		d.bad = append(d.bad, block)
-		d.logger.Error("damaged block of the base is partly overwritten; it stays unreadable until all of it is", "volume", b.id, "offset", off, "reason", damage)
+		d.logger.Error("a damaged block of the base was partly overwritten; it stays unreadable until it is completely overwritten", "volume", b.id, "offset", off, "reason", damage)
 	}
 	return nil
 }

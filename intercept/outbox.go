@@ -72,7 +72,7 @@ func (o *outbox) beginTaking() error {
 	defer o.handed.Unlock()
 	switch {
 	case o.handed.epoch != nil || o.handed.taking:
-		return errkind.Conflict.Errorf("an epoch is handed out already")
+		return errkind.Conflict.Errorf("another epoch is already being replicated")
 	case ledger.Sent != nil:
 		return errkind.Unavailable.Errorf("it is not known whether the interval that was sent is committed: %s", ledger.Sent)
 	}
@@ -103,7 +103,7 @@ func (o *outbox) checkHanded(e *Epoch) error {
 	o.handed.Lock()
 	defer o.handed.Unlock()
 	if o.handed.epoch != e || e == nil {
-		return fmt.Errorf("epoch is not the one that is handed out: %w", ErrArgument)
+		return fmt.Errorf("epoch is not the one that is being replicated: %w", ErrArgument)
 	}
 	return nil
 }

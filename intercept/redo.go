@@ -197,7 +197,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	}
 	after := leaf.Of(p)
 	if after != x.leaf {
-		d.logger.Error("a block of the base that was being written is neither old nor new; it stays unreadable until all of it is written", "volume", b.id, "offset", off)
+		d.logger.Error("a block of the base was only partly written; it stays unreadable until it is completely overwritten", "volume", b.id, "offset", off)
 		after = leaf.Bad
 	} else if err := b.redoWrite(p[:end-off], off); err != nil {
 		return false, err

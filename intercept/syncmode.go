@@ -156,7 +156,7 @@ func (w *commitWaits) degrade(on bool, why string) {
 	if !changed {
 		return
 	}
-	w.logger.Warn("mode sync", "degraded", on, "reason", why)
+	w.logger.Warn("sync mode has entered or left the degraded state", "degraded", on, "reason", why)
 	if w.onDegraded != nil {
 		w.onDegraded(on, why)
 	}

@@ -50,7 +50,7 @@ func Reread[F Cached](fsys DirFS[F], dir string, which func(name string) bool) e
 		err = fsys.SyncDir(dir)
 	}
 	if err != nil {
-		return fmt.Errorf("what an earlier process wrote in %s: %w", dir, err)
+		return fmt.Errorf("syncing the files of an earlier process in %s: %w", dir, err)
 	}
 	errs := make([]error, len(names))
 	var all errgroup.Group

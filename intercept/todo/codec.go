@@ -26,7 +26,7 @@ const (
 )
 
 // ErrCorrupt is returned for a damaged file. A newer format yields errkind.Version instead.
-var ErrCorrupt = errors.New("map of what is to do does not check")
+var ErrCorrupt = errors.New("the first-sync map is damaged")
 
 // Encode returns the file content for m. end is the last sequence number of the recovery point that m describes.
 func (m *Map) Encode(end ident.Seq) []byte {
@@ -56,7 +56,7 @@ func Decode(b []byte) (*Map, ident.Seq, error) {
 		return nil, 0, fmt.Errorf("%w: %d bytes, it begins with %q", ErrCorrupt, len(b), b[:min(len(b), len(magic))])
 	}
 	if v := le.Uint32(b[offVersion:]); v != Version {
-		return nil, 0, errkind.Version.Errorf("map of what is to do written by a newer version of weir: format %d, this one knows %d", v, Version)
+		return nil, 0, errkind.Version.Errorf("first-sync map written by a newer version of weir: format %d, this one knows %d", v, Version)
 	}
 	if want, got := le.Uint32(b[offCRC:]), checksum(b); want != got {
 		return nil, 0, fmt.Errorf("%w: checksum %08x, want %08x", ErrCorrupt, got, want)
@@ -71,10 +71,10 @@ func Decode(b []byte) (*Map, ident.Seq, error) {
 		m.left += int64(bits.OnesCount64(w))
 	}
 	if m.total < m.Bytes() {
-		return nil, 0, fmt.Errorf("%w: %d bytes to do of %d", ErrCorrupt, m.Bytes(), m.total)
+		return nil, 0, fmt.Errorf("%w: %d bytes are pending, but the total is %d", ErrCorrupt, m.Bytes(), m.total)
 	}
 	if rest := m.units() % wordBits; rest != 0 && m.words[len(m.words)-1]>>rest != 0 {
-		return nil, 0, fmt.Errorf("%w: a unit beyond the end of the volume is to do", ErrCorrupt)
+		return nil, 0, fmt.Errorf("%w: a unit beyond the end of the volume is marked as pending", ErrCorrupt)
 	}
 	return m, ident.Seq(le.Uint64(b[offEnd:])), nil
 }

@@ -270,7 +270,7 @@ func (r *recovery) replaySegment(s *segment) (*Record, error) {
 			continue
 		}
 		if (err == nil || errors.Is(err, errPayload)) && rec.Seq != r.seq {
-			err = fmt.Errorf("%w: record %d stands here", errNoRecord, rec.Seq)
+			err = fmt.Errorf("%w: found record %d instead", errNoRecord, rec.Seq)
 		}
 		copied := false
 		if err != nil {
@@ -344,7 +344,7 @@ func (r *recovery) resume() error {
 			return err
 		}
 		if err := s.file.Datasync(); err != nil {
-			return fmt.Errorf("syncing what was recovered: %w", err)
+			return fmt.Errorf("syncing the recovered log: %w", err)
 		}
 	}
 	// A file that the previous process created may be reused now, and its directory entry may not be durable yet.
