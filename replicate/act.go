@@ -112,7 +112,7 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 	}
 	// While a round is open, the epoch of the next sealed round replaces the head.
 	if _, err := group.Seal(ctx, "overwrite"); err != nil && !errors.Is(err, intercept.ErrRoundOpen) {
-		return fmt.Errorf("sealing what replaces %s: %w", session.Head, err)
+		return fmt.Errorf("sealing the epoch that replaces %s: %w", session.Head, err)
 	}
 	s.opt.Logger.Warn("this gateway's content replaces the cluster's head", "group", s.opt.GroupName, "head", session.Head)
 	return nil

@@ -88,7 +88,7 @@ func (p *packager) encode(ctx context.Context, changes []codec.VolumeChange, tra
 		return err
 	})
 	if err != nil {
-		return sum, fmt.Errorf("pricing for a trace: %w", err)
+		return sum, fmt.Errorf("computing encoding sizes for a trace: %w", err)
 	}
 	for _, r := range sum.Packs {
 		e.Wire += int64(r.Size)

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrBad means that a protocol message is malformed.
-var ErrBad = errkind.Invalid.Errorf("bad message about content to lend")
+var ErrBad = errkind.Invalid.Errorf("malformed deduplication message")
 
 // Limits and sizes of the protocol.
 const (

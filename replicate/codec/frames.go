@@ -23,7 +23,7 @@ func (j *job) closeFrame() error {
 	j.frame.closeSegment()
 	j.verify.known = j.frame.known
 	if err := j.verify.plainFrame(context.Background(), &j.frame.frameContent); err != nil {
-		return fmt.Errorf("what was encoded does not decode to what was read: %w", err)
+		return fmt.Errorf("the encoded data does not decode to the original: %w", err)
 	}
 	if len(j.open) == 0 {
 		j.open = pack.AppendHeader(j.open, pack.Wire)
@@ -33,7 +33,7 @@ func (j *job) closeFrame() error {
 	j.open, j.scratch, size = j.frame.appendTo(pack.BeginFrame(j.open), j.scratch, j.enc.frameType, how)
 	pack.EndFrame(j.open, at, j.enc.frameType)
 	if err := j.check.readsAs(j.open[at+pack.FrameHeadBytes:], j.enc.frameType, &j.frame.frameContent); err != nil {
-		return fmt.Errorf("what was compressed does not expand to what was encoded: %w", err)
+		return fmt.Errorf("the compressed data does not decompress to the original: %w", err)
 	}
 	j.recordFrameCost(size, len(j.open)-at)
 	if len(j.open) > pack.MaxBytes {

@@ -80,7 +80,7 @@ func (d *decoder) chunk(n uint64) (used uint64, err error) {
 	c := Chunk{Volume: d.table[d.volume], Off: off, Len: length, Class: classify.Class(t.class)}
 	if c.Class == classify.ZeroBlock {
 		if t.op != opZero || t.lit != 0 || int64(t.copy) != length {
-			return 0, corrupt("zero chunk of something else")
+			return 0, corrupt("zero chunk with a token that does not zero the whole chunk")
 		}
 		return 1, d.zeroChunk(c)
 	}

@@ -149,7 +149,7 @@ func (j *job) closeShort() (done bool, err error) {
 	j.open = b
 	j.verify.known = j.frame.known
 	if err := j.verify.shortFrame(context.Background(), b[pack.ShortHeadBytes:]); err != nil {
-		return false, fmt.Errorf("what was encoded does not decode to what was read: %w", err)
+		return false, fmt.Errorf("the encoded data does not decode to the original: %w", err)
 	}
 	j.recordFrameCost(size, len(b))
 	j.packs = []pack.Pack{{Ref: refOf(b), Bytes: bytes.Clone(b)}}
