@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs what the tests, or the programs of another list, need and is missing here: the Debian packages of tests/packages.txt, then the two npm packages
-# of tests/browser/package-lock.json, and the clients of tests/nextclients.sh. Does nothing when all are present.
+# Installs missing dependencies: the Debian packages of tests/packages.txt or of another list, then the two npm packages of
+# tests/browser/package-lock.json, and the clients of tests/nextclients.sh. Does nothing when all are present.
 set -eu
 list=${1:-$(dirname "$0")/packages.txt} # another list: its packages, and nothing else
 
@@ -23,7 +23,7 @@ others() {
 	fi
 }
 
-# A program of the package's name that came by another way counts: npm is part of other builds of node.
+# A package counts as installed if a program of that name exists. For example, other builds of node include npm.
 missing=
 for p in $(grep -v '^#' "$list"); do
 	dpkg-query -W -f '${db:Status-Status}' "$p" 2>/dev/null | grep -qx installed || command -v "$p" >/dev/null ||

@@ -35,15 +35,15 @@ type options struct {
 
 func main() {
 	o := options{export: exportBytes}
-	flag.IntVar(&o.seconds, "seconds", 10, "seconds that each cell runs on each server in each round")
-	flag.IntVar(&o.rounds, "rounds", 3, "rounds; the median of their ratios is printed")
-	flag.StringVar(&o.cells, "cell", "", "run only the cells whose name contains this")
+	flag.IntVar(&o.seconds, "seconds", 10, "duration of each benchmark case in seconds, per server and round")
+	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; the median of their ratios is printed")
+	flag.StringVar(&o.cells, "cell", "", "run only the benchmark cases whose name contains this text")
 	flag.StringVar(&o.out, "out", "", "write the tables into this file too")
 	flag.IntVar(&o.scale, "scale", 50, "scale factor of the job pgbench; each unit is 15 MB of tables")
-	flag.Int64Var(&o.logBytes, "log-bytes", 4<<30, "bytes of log that a group is opened with")
+	flag.Int64Var(&o.logBytes, "log-bytes", 4<<30, "size in bytes of the write log with which a group is opened")
 	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync, and of the volume of scattered-load")
-	flag.StringVar(&o.images, "images", "", "folder that keeps those images for the next run")
-	flag.DurationVar(&o.idle, "idle", 35*time.Second, "how long the daemons must be idle before first-sync and scattered-load read their costs")
+	flag.StringVar(&o.images, "images", "", "directory in which the images of first-sync are kept for the next run")
+	flag.DurationVar(&o.idle, "idle", 35*time.Second, "how long the daemons must be idle before first-sync and scattered-load measure their resource use")
 	flag.StringVar(&o.writes, "writes", "stable", "write mode of the jobs sustained and pgbench: stable or cached")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

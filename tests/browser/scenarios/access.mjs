@@ -1,4 +1,4 @@
-// Who may come in: tokens of programs at the admin port, rules of a volume at both frontends.
+// Access control: API tokens at the admin port, and a volume's access rules for NBD and iSCSI.
 import { createServer } from "node:http";
 import { scenario, open, step, sees, accessible, firstLogin, run, facts } from "./lib.mjs";
 

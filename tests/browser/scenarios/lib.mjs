@@ -8,7 +8,7 @@ const require = createRequire(import.meta.url);
 const axe = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
 
 export const facts = JSON.parse(process.env.WEIR_SCENARIO);
-export const patience = 120_000; // ms that a page may take to show what it has to, on a busy machine
+export const patience = 120_000; // timeout in ms for a page to show the expected content on a busy machine
 
 const say = (x) => console.log(JSON.stringify(x));
 export const note = (text) => say({ note: text });
@@ -35,7 +35,7 @@ async function end(status) {
   process.exit(status);
 }
 
-// open makes a context of its own, as for another person, with one page. What the page complains of fails its step.
+// open creates a separate browser context with one page. An error on the page fails the current step.
 export async function open(options = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, baseURL: facts.base, acceptDownloads: true, ...options });
   context.setDefaultTimeout(patience);
@@ -58,7 +58,7 @@ export async function firstLogin(page) {
   await sees(page, ".who", "admin");
 }
 
-// login enters as somebody who is known.
+// login logs in as an existing user.
 export async function login(page, name) {
   await page.goto("/login");
   await page.getByLabel("Name").fill(name);
@@ -67,7 +67,7 @@ export async function login(page, name) {
   await sees(page, ".who", name);
 }
 
-// step is one thing that a person does and sees. The steps after one that failed are left out.
+// step runs one user action and its checks. After a failure, the remaining steps are skipped.
 export async function step(name, page, body) {
   const began = Date.now();
   let error;
@@ -77,7 +77,7 @@ export async function step(name, page, body) {
   } catch (e) {
     error = String(e.message || e);
   }
-  await page?.evaluate(() => scrollTo({ top: 0, behavior: "instant" })).catch(() => {}); // the header stays where the screen is
+  await page?.evaluate(() => scrollTo({ top: 0, behavior: "instant" })).catch(() => {}); // the header is sticky
   const file = `${facts.shots}/${name.replaceAll(/[^a-z0-9]+/gi, "-")}.png`;
   await page?.screenshot({ path: file, fullPage: true }).catch(() => {});
   say({ step: name, seconds: (Date.now() - began) / 1000, ...(error && { error }) });
@@ -87,7 +87,7 @@ export async function step(name, page, body) {
   }
 }
 
-// accessible lets axe look at the page as it is, in both colour schemes, and finds text that is cut off sideways.
+// accessible checks the page with axe in both colour schemes, and looks for horizontally clipped text.
 export async function accessible(page, what) {
   await page.evaluate(() => scrollTo({ top: 0, behavior: "instant" }));
   for (const colorScheme of ["light", "dark"]) {
@@ -112,7 +112,7 @@ export async function accessible(page, what) {
   if (over > 0) throw new Error(`${what}: wider than a phone by ${over} pixels`);
 }
 
-// sees waits until a place shows a text.
+// sees waits until an element shows a text.
 export async function sees(page, place, text) {
   const l = page.locator(place).filter({ hasText: text }).first();
   await l.waitFor({ timeout: patience }).catch(async () => {
@@ -122,7 +122,7 @@ export async function sees(page, place, text) {
   return l;
 }
 
-// run starts a program that ends with the scenario; its promise is for its exit status.
+// run starts a program that ends with the scenario. Its promise resolves to the exit status.
 export function run(program, ...args) {
   const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"] });
   let out = "";

@@ -1,4 +1,4 @@
-// Roles and what they may do, the whole way by keyboard, and every page looked at for accessibility.
+// Roles and their permissions, keyboard navigation, and the accessibility of every page.
 import { scenario, open, step, sees, accessible, firstLogin, login, password } from "./lib.mjs";
 
 // tabTo presses Tab until the focus is on the element with the given text or label, as a keyboard user would.

@@ -1,4 +1,4 @@
-// Points of a volume with a file system: made, compared, looked into, cloned, deleted.
+// Creates, compares, browses, clones and deletes points of a volume with a file system.
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { scenario, open, step, sees, accessible, firstLogin, run, facts } from "./lib.mjs";
