@@ -139,7 +139,7 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 			err = c.ReadAt(p, off)
 		}
 		if err != nil {
-			log.Warn("content of a point", "file", file, "offset", off, "err", err)
+			log.Warn("cannot read the content of a recovery point", "file", file, "offset", off, "err", err)
 			panic(http.ErrAbortHandler) // the response has started, so aborting it is the only way to signal the error
 		}
 		if _, err := w.Write(p); err != nil {

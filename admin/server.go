@@ -116,7 +116,9 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	}
 	s.site, err = web.New(ctx, web.Options{
 		Source: pageSource{b, s.status, opt.Journal, board, opt.Gate, s.audit}, Viewer: viewerOf,
-		Fail: func(r *http.Request, err error) { s.log.Warn("page", "path", r.URL.Path, "error", err) },
+		Fail: func(r *http.Request, err error) {
+			s.log.Warn("cannot serve a web page", "path", r.URL.Path, "error", err)
+		},
 	})
 	if err != nil {
 		return nil, err

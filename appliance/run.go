@@ -73,7 +73,7 @@ func watchdog(log *slog.Logger) (end func()) {
 	joined := make(chan struct{})
 	go func() {
 		defer close(joined)
-		systemd.Watch(ctx, systemd.WatchdogInterval(), func(err error) { log.Warn("watchdog", "error", err) })
+		systemd.Watch(ctx, systemd.WatchdogInterval(), func(err error) { log.Warn("cannot notify the systemd watchdog", "error", err) })
 	}()
 	return func() {
 		cancel()

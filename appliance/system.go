@@ -146,7 +146,7 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	warnAboutSettings(p)
 	if l.ownsProcess {
 		p.Memory.LimitRuntime()
-		log.Info("memory is bounded", "memory", config.Size(p.Memory.Total))
+		log.Info("memory limit set", "memory", config.Size(p.Memory.Total))
 	}
 
 	s := newSystem(p, l)

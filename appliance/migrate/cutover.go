@@ -61,7 +61,7 @@ func Cutover(ctx context.Context, sys System, store Store, m *Migration, report 
 		}
 		if m.Clone != nil {
 			if uerr := sys.Unserve(m.Clone); uerr != nil {
-				err = errors.Join(err, fmt.Errorf("removing what was served: %w", uerr))
+				err = errors.Join(err, fmt.Errorf("removing the clone: %w", uerr))
 			}
 		}
 	}

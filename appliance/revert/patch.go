@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	errDamaged = errors.New("what was fetched for the revert is damaged")
+	errDamaged = errors.New("the data that was fetched for the revert is damaged")
 )
 
 // write is one entry of a patch.

@@ -64,7 +64,7 @@ func (c *Clock) offset(now time.Time) time.Duration {
 	c.read = now
 	off, err := readOffset(c.file)
 	if err != nil {
-		c.log.Warn("the clock stays as it is", "err", err)
+		c.log.Warn("cannot read the test clock's offset; the clock is unchanged", "err", err)
 		return c.off
 	}
 	if off != c.off {

@@ -143,7 +143,7 @@ func (s *Server) disconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.sessions {
-		c.fail(errors.New("client did not take its last replies"))
+		c.fail(errors.New("client did not read its last replies"))
 	}
 }
 

@@ -137,7 +137,7 @@ func (t *fdTransport) writeError(err error, since int64) error {
 		if time.Duration(now()-since) < t.stall {
 			return nil
 		}
-		return fmt.Errorf("client does not take its replies: %w", os.ErrDeadlineExceeded)
+		return fmt.Errorf("client does not read its replies: %w", os.ErrDeadlineExceeded)
 	case nil:
 		return io.ErrShortWrite
 	}

@@ -67,7 +67,7 @@ func (s *Pinner) Pin(ctx context.Context, what string, points ...*rpc.Point) (re
 	release = func() {
 		for _, id := range pinned {
 			if err := pins.Unpin(context.WithoutCancel(ctx), id); err != nil {
-				s.proc.Log.Warn("a pin is left until the next start", "pin", id, "for", what, "err", err)
+				s.proc.Log.Warn("cannot release a pin; it remains until the next start", "pin", id, "for", what, "err", err)
 			}
 			s.readers.set(id, false)
 		}

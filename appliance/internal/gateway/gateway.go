@@ -78,7 +78,7 @@ func (gw *Gateway) Start(ctx context.Context) error {
 	gw.proc.Closers.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
 	gw.proc.Closers.Every("detaching the disks of deleted volumes", cluster.PollInterval, gw.groups.SweepOrphanedDisks)
 	if err := gw.shared.ForgetUnconfigured(); err != nil {
-		gw.proc.Log.Warn("the list of deleted volumes is not updated", "error", err)
+		gw.proc.Log.Warn("cannot update the list of deleted volumes", "error", err)
 	}
 	return gw.checkConfiguredDisks()
 }

@@ -47,7 +47,7 @@ func (g *Group) awaitReadable(ctx context.Context, p *rpc.PointInfo) error {
 		return apierr.FromCluster(err)
 	}
 	if _, err := g.Cluster.Calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint()}); err != nil {
-		g.Proc.Log.Warn("a lost snapshot keeps its name", "group", g.Name, "name", p.GetName(), "err", err)
+		g.Proc.Log.Warn("cannot remove the name of a lost snapshot", "group", g.Name, "name", p.GetName(), "err", err)
 	}
 	return api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, errSnapshotLost), "the gateway has resent the affected blocks; create the snapshot again")
 }

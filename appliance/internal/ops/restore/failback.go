@@ -307,7 +307,7 @@ func (f *failback) run(ctx context.Context) {
 			return
 		case err != nil && isPermanent(err) && !errors.Is(err, chain.ErrPartial):
 		case err != nil:
-			g.Proc.Log.Warn("failback", "error", err)
+			g.Proc.Log.Warn("a failback round has failed; retrying", "error", err)
 			f.change(func(st *api.Failback) { st.Error = err.Error() })
 			err = nil
 		}

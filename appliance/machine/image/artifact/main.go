@@ -29,7 +29,7 @@ func run(args []string) error {
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&in.binary, "binary", "", "the static binary")
 	f.StringVar(&in.packages, "packages", "", "Debian packages: name, version, architecture and source, separated by tabs")
-	f.StringVar(&in.version, "version", "", "of what is made")
+	f.StringVar(&in.version, "version", "", "version of the artifact")
 	f.StringVar(&in.out, "out", "", "file to write")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
