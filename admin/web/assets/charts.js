@@ -54,11 +54,11 @@
   // make draws a chart once there is something to draw.
   function make(box) {
     const kind = box.dataset.chart, k = kinds[kind];
-    if (k.data()[0].length < 2) return; // one moment has no extent in time
+    if (k.data()[0].length < 2) return; // a chart needs at least two samples
     let opt = options(kind, box), data = k.data();
     if (k.stack) opt.series = [opt.series[0], ...opt.series.slice(1).reverse()]; // the highest area is drawn first
     const plot = new uPlot(opt, arrange(k, data), box);
-    plot.root.setAttribute("aria-hidden", "true"); // the figures stand beside it as text
+    plot.root.setAttribute("aria-hidden", "true"); // the same figures are shown as text
     charts.push({ plot, k, box });
   }
 
@@ -71,7 +71,7 @@
     for (const c of charts) showLast(c);
   }
 
-  // showLast has the legend tell the newest figures while nobody points at others.
+  // showLast shows the newest values in the legend unless the pointer selects others.
   function showLast(c) {
     const n = c.k.data()[0].length;
     if (!c.k.stack && c.plot.cursor.left < 0) c.plot.setLegend({ idx: n - 1 }, false);
@@ -85,7 +85,7 @@
 
   Weir.onSamples = (s) => {
     const fresh = s.rate.length && rate[0].length && s.rate[0][0] <= rate[0][rate[0].length - 1];
-    if (fresh) { // a new stream tells everything again
+    if (fresh) { // a new stream resends all samples
       rate = rate.map(() => []);
       mix = mix.map(() => []);
     }

@@ -1,9 +1,8 @@
-// Makes calls of the REST API from forms. A form says which in data-call ("POST /api/v1/volumes"); its fields become the
-// body, by name, converted as data-as says (number, bytes, time, list, entries, ticked), or go into the query (data-in="query") or the
-// path ("{name}"). Those within an element with data-row are one object of the list of that name; a row without text is
-// none. data-long shows progress; data-job lets the work go on by itself. Afterwards: data-then goes to a page, data-done
-// says so, data-into names the place in a dialog that shows the answer's field data-field, once. What is wrong is told
-// below the field that the problem names.
+// Submits forms to the REST API. data-call names the call ("POST /api/v1/volumes"). Fields go into the body by name, converted
+// according to data-as (number, bytes, time, list, entries, ticked), or into the query (data-in="query") or the path ("{name}"). The
+// fields within a data-row element form one object in the list of that name; empty rows are skipped. data-long shows progress, and
+// data-job runs the call as a background job. On success, data-then opens a page, data-done shows a message, and data-into names the
+// dialog element that shows the response field data-field once. An error appears below the field that it names.
 "use strict";
 
 (() => {
@@ -13,7 +12,7 @@
     const m = /^\s*([0-9]+(?:\.[0-9]+)?)\s*(?:([kmgtp])(i?b?)|b)?\s*$/.exec(text.toLowerCase());
     if (!m) throw wrong(`“${text}” is not a size. Write it like 512 MiB or 10 GiB`, field);
     const n = Math.round(Number(m[1]) * (m[3] === "b" ? 1000 : 1024) ** (m[2] ? "kmgtp".indexOf(m[2]) + 1 : 0));
-    return n % 512 === 0 ? n : Math.ceil(n / 4096) * 4096; // what is no whole number of sectors is rounded up
+    return n % 512 === 0 ? n : Math.ceil(n / 4096) * 4096; // round up a size that is not a whole number of sectors
   }
 
   function valueOf(field) {
@@ -58,7 +57,7 @@
     return { body, query: query.size ? "?" + query : "" };
   }
 
-  // wrong is an error of a field: the element, or its name.
+  // wrong creates an error for a field, given as an element or by name.
   function wrong(text, field) {
     return Object.assign(new Error(text), { field });
   }
@@ -69,7 +68,7 @@
     object[last] = value;
   }
 
-  // fill puts values of fields into "{name}" of an address.
+  // fill replaces each "{name}" in a URL with the value of that field.
   function fill(address, form, answer) {
     return address.replace(/\{([a-z_]+)\}/g, (_, name) => encodeURIComponent(form.elements[name]?.value ?? answer?.[name] ?? ""));
   }
@@ -130,7 +129,7 @@
     }
   }
 
-  // outcome is where a form says what became of it: at its end, or in another place of it.
+  // outcome returns the element that shows a form's result, by default at the end of the form.
   function outcome(form, role, place = form) {
     for (const e of form.querySelectorAll(".outcome")) e.remove();
     for (const e of form.querySelectorAll("[aria-invalid]")) e.removeAttribute("aria-invalid");
@@ -147,7 +146,7 @@
     p.textContent = text;
   }
 
-  // refuse says what is wrong, below the field that it is about if there is one.
+  // refuse shows an error, below the field that it concerns if there is one.
   function refuse(form, e) {
     const field = typeof e.field === "string" ? form.elements.namedItem(e.field) : e.field;
     const p = outcome(form, "alert", field instanceof Element ? field.closest("p, fieldset") ?? form : form);
@@ -195,7 +194,7 @@
     if (form.dataset.then) {
       const to = new URL(fill(form.dataset.then, form, answer), location.href);
       location.assign(to);
-      if (to.hash && to.pathname === location.pathname) location.reload(); // to a place on the same page is no load
+      if (to.hash && to.pathname === location.pathname) location.reload(); // changing only the fragment does not reload the page
       return;
     }
     tell(form, form.dataset.done || "Done.");
@@ -203,7 +202,7 @@
     if (form.dataset.into) reveal(document.getElementById(form.dataset.into), answer[form.dataset.field]);
   }
 
-  // reveal shows a text in the dialog that has a place for it; it is gone when the dialog is closed.
+  // reveal shows a text in a dialog, and erases it when the dialog is closed.
   function reveal(place, text) {
     const dialog = place.closest("dialog");
     place.textContent = text;
@@ -211,7 +210,7 @@
     dialog.showModal();
   }
 
-  // show runs what takes long and only reads (data-show), and puts the HTML that the server made of it into data-place.
+  // show runs a long read-only call (data-show), and puts the HTML response into data-place.
   async function show(form) {
     form.dataset.running = "";
     try {
@@ -242,7 +241,7 @@
     throw new Error("The connection was lost before the operation had finished. The page Jobs shows whether it continues.");
   }
 
-  // The browser's own bubble for a pattern says nothing, and covers the hint that does.
+  // The browser's own tooltip for a pattern mismatch is unhelpful, and covers the field's hint.
   document.addEventListener("invalid", (e) => {
     const field = e.target;
     if (!field.validity.patternMismatch) return;

@@ -13,7 +13,7 @@ const Weir = { onSamples: null };
     link.className = "link " + mark;
   }
 
-  // replace puts new content into a part and keeps what the reader is at: focus, and which details are open.
+  // replace updates the content of a part, and preserves the focus and the open details elements.
   function replace(id, html) {
     const part = document.getElementById(id);
     if (!part || busy(part)) return false;
@@ -26,13 +26,13 @@ const Weir = { onSamples: null };
     return true;
   }
 
-  // busy tells that the reader selects text within a part, or has the focus on something that could not be found again.
+  // busy reports whether replacing a part would lose the user's text selection or focus.
   function busy(part) {
     const s = getSelection();
     return s && !s.isCollapsed && part.contains(s.anchorNode);
   }
 
-  // fetchPage takes over the content of the page as it is now, for other parts than before.
+  // fetchPage reloads the page's content when its set of parts has changed.
   async function fetchPage() {
     const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
@@ -63,7 +63,7 @@ const Weir = { onSamples: null };
     source.addEventListener("page", () => { stop(); fetchPage().then(start, () => setTimeout(start, 3000)); });
   }
 
-  // refused looks why the server wants no reader: one whose session has ended is sent to where one logs in.
+  // refused checks why the server rejected the stream, and opens the login page if the session has ended.
   async function refused() {
     stop();
     const answer = await fetch(location.href, { headers: { Accept: "text/html" }, redirect: "manual" }).catch(() => null);
@@ -76,7 +76,7 @@ const Weir = { onSamples: null };
     source = null;
   }
 
-  // On a phone the pages stand in a row that is longer than the screen: the present one is brought into sight.
+  // On a phone the navigation bar is wider than the screen, so scroll the current page's link into view.
   const showPage = () => document.querySelector(".top [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center", behavior: "instant" });
   showPage();
   addEventListener("resize", showPage);
