@@ -1,4 +1,4 @@
-# Weir: how to build, test and measure it. `make help` lists what there is.
+# Builds, tests and benchmarks Weir. `make help` lists the targets.
 
 GO       ?= go
 STATICCHECK = honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -10,19 +10,19 @@ export GOFLAGS += -trimpath
 # The compiler and the linters are faster with fewer garbage collections. The runner builds with the same settings.
 TOOL_GC = GOGC=600 GOMEMLIMIT=2GiB
 
-# Losses of power that make test-vm tries; 0 is one at each flush.
+# Number of power failures that test-vm simulates; 0 means one at each flush.
 POWER_ROUNDS  ?= 100
-# Losses of power of a gateway whose hosts go on, and its orderly restarts under load, that test-vm tries.
+# Numbers of gateway power failures and of clean restarts that test-vm runs while hosts keep writing.
 HOST_ROUNDS   ?= 100
 RESTARTS      ?= 50
 SOAK_ROUNDS   ?= 1000
-# Seconds that each cell of `make bench` runs.
+# Duration of each case of `make bench`, in seconds.
 BENCH_SECONDS ?= 10
 
 # Where the image is built.
 IMAGE         ?= build/image
 
-# What images and packages are called, and the time that they name.
+# The version and timestamp of images and packages.
 VERSION       ?= 0.3.0
 export SOURCE_DATE_EPOCH ?= 1767225600
 
@@ -35,7 +35,7 @@ help: ## list the targets
 build: ## build the static binary bin/weir
 	$(GO) build -o bin/weir ./cmd/weir
 
-image: build ## the appliance: raw, qcow2, OVA, an OCI image and the list of what is in them, in build/image (as root)
+image: build ## build the appliance (raw, qcow2, OVA, OCI) and its bill of materials in build/image; needs root
 	tests/install.sh appliance/machine/image/packages.txt
 	appliance/machine/image/build.sh bin/weir $(IMAGE) $(VERSION)
 	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/machine/image/artifact sbom -binary bin/weir -packages $(IMAGE)/packages.tsv \
@@ -47,10 +47,10 @@ image-check: image ## build the appliance a second time, and compare the two par
 	appliance/machine/image/compare.sh $(IMAGE) build/image-again
 	rm -r build/image-again
 
-deb: build ## the Debian package, in build/deb
+deb: build ## build the Debian package in build/deb
 	appliance/package/build.sh bin/weir build/deb $(VERSION)
 
-demo: build ## show the main job: a volume, its writes, a disk that follows, compared byte by byte
+demo: build ## replicate a volume to a standby disk, and compare them byte by byte
 	bin/weir demo
 
 packages: ## install the Debian packages that the tests need
@@ -63,7 +63,7 @@ vet: ## run go vet and staticcheck on all code, tests included
 lint: vet ## also check formatting, imports and docs
 	$(GO) test -count=1 ./tests/lint
 
-unit: ## the quick tier of the tests that stand beside the code
+unit: ## run the quick tier of the unit tests
 	$(RUNNER) $$($(GO) list ./... | grep -v -e /tests/system -e /tests/lint -e /tests/browser)
 
 system: ## the quick tier of the system tests: real clients, a Linux guest, crashes, a cluster
@@ -80,22 +80,22 @@ test-full: packages ## the same with every test at full length and a new seed, a
 	$(MAKE) vet
 	$(RUNNER) -full
 
-test-vm: build packages image ## dm-multipath over two portals, loss of power, the appliance in guests, and its package in a bare Debian
+test-vm: build packages image ## test dm-multipath, power failures, the appliance in VMs, and the package on a minimal Debian
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 240m ./tests/system \
 		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI' \
 		-vm -each-scsi-test -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
 
-bench: build ## measure beside nbdkit and qemu-nbd, and count the bytes on the wire
+bench: build ## compare performance with nbdkit and qemu-nbd, and count the bytes on the wire
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
 		cells writes neighbours paused sustained cpu latency cutover start extents first-sync nbd-alone iscsi-alone wire
 
-model: build ## learn the shipped model of packaging from its recipe again, and judge it
+model: build ## retrain the built-in packaging model, and evaluate it
 	bin/weir train --out classify/engine/model.json
 
-learned: ## make what short packs know beforehand anew from its recipe; the bytes are the same each time
+learned: ## regenerate the initial compression model for short packs; the output is reproducible
 	$(GO) run ./tests/learned
 
-truth: build ## hold the five classes to workloads that know what they did; needs root
+truth: build ## check the five change classes against workloads whose changes are known; needs root
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -out docs/benchmarks.md truth
 
 wire: build ## only count the bytes on the wire, step by step

@@ -1,15 +1,15 @@
 #!/bin/bash
-# Builds the appliance: a disk image that boots by BIOS and UEFI as raw, qcow2 and OVA, an OCI image of the binary, and a list
-# of what is in them. Run as root. Two builds from one state of the mirror, with the same SOURCE_DATE_EPOCH, are identical.
+# Builds the appliance: a disk image for BIOS and UEFI (raw, qcow2 and OVA), an OCI image of the binary, and a bill of materials. Run
+# as root. Two builds from the same state of the mirror, with the same SOURCE_DATE_EPOCH, are identical.
 #
 #   build.sh BINARY OUT VERSION
 #
-# With UPDATE_KEY, a private key that `weir appliance key` has made, the update file is signed, and the appliance takes updates
-# signed so; UPDATE_KEYS is a file of further public keys that it takes, one a line.
+# UPDATE_KEY is a private key from `weir appliance key`. If it is set, the update file is signed with it, and the appliance trusts it.
+# UPDATE_KEYS is a file with more trusted public keys, one per line.
 #
-# One FAT partition holds the kernel, the initramfs and the root file system of each installed version, and what GRUB reads to
-# choose between them. The root file system is a squashfs under a tmpfs: it forgets everything at power-off. What lasts is on
-# the data disk. The parts of a version alone make the update file, for appliances that run already.
+# One FAT partition holds the kernel, initramfs and root file system of each installed version, and the GRUB files that select one.
+# The root file system is a squashfs with a tmpfs overlay, so changes are lost at power-off. Persistent state is on the data disk. The
+# update file for existing appliances contains only the files of one version.
 set -euo pipefail
 export LC_ALL=C TZ=UTC SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-1767225600} MTOOLS_SKIP_CHECK=1
 export PATH=$PATH:/usr/sbin:/sbin
@@ -18,14 +18,14 @@ here=$(dirname "$(realpath "$0")")
 mirror=${MIRROR:-http://deb.debian.org/debian} security=${SECURITY_MIRROR:-http://deb.debian.org/debian-security} suite=bookworm
 options="console=tty0 console=ttyS0 quiet loglevel=4 panic=10 systemd.show_status=no net.ifnames=0 audit=0 apparmor=0 selinux=0 no5lvl random.trust_cpu=on"
 packages=systemd-sysv,systemd-timesyncd,systemd-resolved,udev,dbus,kmod,iproute2,e2fsprogs,ca-certificates,tzdata
-# dpkg syncs each file: in memory, where there is space, that costs nothing
+# dpkg syncs each file, so build in memory if there is enough space.
 fast=$(df --output=avail -m /dev/shm 2>/dev/null | tail -n 1) || true
 [ "${fast:-0}" -lt 4096 ] || export TMPDIR=${TMPDIR:-/dev/shm}
 work=$(mktemp -d "${TMPDIR:-/tmp}/weir-image.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$out"
 
-# What is laid over Debian: the binary, the units of the package, and what makes it an appliance.
+# The overlay on top of Debian: the binary, the package's units, and the appliance's own files.
 overlay() {
 	mkdir -p "$work/overlay"
 	cp -a "$here/overlay/." "$work/overlay/"
@@ -54,7 +54,7 @@ root() {
 		--dpkgopt='path-exclude=/usr/share/info/*' \
 		--customize-hook="sync-in $work/overlay /" --customize-hook="$here/customize.sh \"\$1\" $work" \
 		"$suite" "$work/root.tar" "deb $mirror $suite main" "deb $mirror $suite-updates main" "deb $security $suite-security main"
-	# Data is not compressed here but by the formats around it, which the host unpacks: in a guest it would be a quarter of the start.
+	# Only the outer image formats compress the data, so the host decompresses it. In the guest, that would take a quarter of the boot time.
 	mksquashfs - "$work/root.squashfs" -tar -quiet -no-progress -noappend -b 64K -noD -noF -comp zstd -Xcompression-level 19 <"$work/root.tar"
 }
 
@@ -77,7 +77,7 @@ put() {
 	mcopy -m -i "$disk@@1M" "$1" "::$2"
 }
 
-# little NUMBER BYTES prints a number, its lowest byte first.
+# little NUMBER BYTES prints a number in little-endian byte order.
 little() {
 	local i n=$1
 	for ((i = 0; i < $2; i++)); do
@@ -101,7 +101,7 @@ grub() {
 	little 35 8 | dd of="$work/core.img" bs=1 seek=$((0x1f4)) conv=notrunc status=none
 }
 
-# parts is what a version consists of, in $work/version.
+# parts collects the files of a version in $work/version.
 parts() {
 	mkdir -p "$work/version"
 	mv "$work/vmlinuz" "$work/initrd" "$work/root.squashfs" "$work/version/"
@@ -128,7 +128,7 @@ update() {
 disk() {
 	disk=$out/weir.raw
 	local folder mib file
-	# room for two versions, the second one may be larger
+	# Leave space for two versions; the second may be larger.
 	mib=$(($(du -cm "$work/version" | tail -1 | cut -f1) * 2 + 128))
 	rm -f "$disk"
 	truncate -s "$((mib + 2))M" "$disk"
@@ -150,12 +150,12 @@ disk() {
 	done
 	dd if="$work/boot.img" of="$disk" bs=440 count=1 conv=notrunc status=none
 	dd if="$work/core.img" of="$disk" bs=512 seek=34 conv=notrunc status=none
-	# Small clusters: QEMU unpacks a whole one at each read of a part of it. With 64 KiB the start would be as slow as from a compressed root.
+	# Use small clusters, because QEMU decompresses a whole cluster for each read. With 64 KiB, booting is as slow as from a compressed root.
 	qemu-img convert -c -O qcow2 -o cluster_size=16k "$disk" "$out/weir.qcow2"
 }
 
-# identify gives a VMDK the content ID that it has in each build; QEMU's is random, and one digit shorter now and then. It stands in
-# the descriptor, text with zeroes behind it in the 20 sectors after the first one (VMDK specification 5.0).
+# identify gives a VMDK a reproducible content ID. QEMU's ID is random, and sometimes one digit shorter. The ID is in the descriptor,
+# which is zero-padded text in the 20 sectors after the first (VMDK specification 5.0).
 identify() {
 	dd if="$1" bs=512 skip=1 count=20 status=none | tr -d '\0' | sed 's/^CID=.*/CID=57454952/' >"$work/descriptor"
 	truncate -s $((20 * 512)) "$work/descriptor"

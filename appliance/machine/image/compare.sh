@@ -17,7 +17,7 @@ same() {
 	fi
 }
 
-# inside ARCHIVE compares what an archive holds, so that it can be seen which part differs.
+# inside ARCHIVE compares the members of an archive, to show which one differs.
 inside() {
 	local part
 	[ -e "$one/$1" ] && [ -e "$other/$1" ] || return 0

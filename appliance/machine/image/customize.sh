@@ -1,12 +1,12 @@
 #!/bin/bash
-# Called by mmdebstrap with the root file system, before it is packed, and the work folder of build.sh.
+# Called by mmdebstrap before it packs the root file system. The arguments are that root and the work directory of build.sh.
 set -euo pipefail
 root=$1 work=$2
 here=$(dirname "$(realpath "$0")")
-# Not the kernel for clouds: it has no driver for SATA, nor for the network cards that VirtualBox and QEMU give by default.
+# The cloud kernel is unsuitable: it lacks drivers for SATA, and for the default network cards of VirtualBox and QEMU.
 kernel=$(APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: \(linux-image-[^ ]*\)$/\1/p' | head -n 1)
 mkdir -p "$work/debs" "$work/kernel"
-# The kernel's package would bring the tools that make an initramfs; only its files are wanted.
+# Installing the kernel package would pull in the initramfs tools, so only its files are extracted.
 (cd "$work/debs" && APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get download -q "$kernel")
 dpkg-deb -x "$work"/debs/linux-image-*.deb "$work/kernel"
 cp "$work"/kernel/boot/vmlinuz-* "$work/vmlinuz"
@@ -17,7 +17,7 @@ chroot "$root" systemd-sysusers
 : >"$root/etc/machine-id"
 echo weir >"$root/etc/hostname"
 ln -sf /run/systemd/resolve/stub-resolv.conf "$root/etc/resolv.conf"
-# What the roles do not wait for does not hold up the start: name resolution, time and the power button come beside them.
+# Name resolution, time synchronization and the power button start in parallel with the roles, so they do not delay the boot.
 for unit in systemd-resolved systemd-timesyncd; do
 	sed -i -e '/^Before=/s/sysinit.target\|network.target//g' -e 's/^WantedBy=.*/WantedBy=multi-user.target/' \
 		-e 's/^\[Unit\]$/&\nAfter=network-online.target/' "$root/usr/lib/systemd/system/$unit.service"

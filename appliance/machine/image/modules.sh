@@ -1,6 +1,6 @@
 #!/bin/bash
-# Copies the kernel modules that lists name, and those that they need, from one tree to another. A name that the kernel does not
-# have ends the build: the image would lack a driver without a word.
+# Copies the listed kernel modules and their dependencies from one tree to another. An unknown name fails the build, because the image
+# would otherwise silently lack a driver.
 #
 #   modules.sh FROM TO LIST...
 set -euo pipefail
