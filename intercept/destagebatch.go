@@ -20,8 +20,12 @@ func (d *destager) batchDelay() time.Duration {
 		return 0
 	}
 	d.merger.mergeOldestIf(func(pair []*layer) bool { return d.batchable(pair[0]) && d.batchable(pair[1]) })
-	l := d.stacks.current.Load().layers[0]
-	if !d.batchable(l) || l.end < d.ledger.committedEnd() || l.end == d.log.Watermark() { // no later layer can join it
+	layers := d.stacks.current.Load().layers
+	if l := layers[0]; !d.batchable(l) || l.end == d.log.Watermark() {
+		return 0
+	}
+	// A batchable successor is not merged yet if its epoch has been committed, but not released.
+	if layers[0].end < d.ledger.committedEnd() && !d.batchable(layers[1]) {
 		return 0
 	}
 	return max(0, d.batchTime-time.Since(d.began))

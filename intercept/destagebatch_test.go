@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"sync/atomic"
@@ -52,7 +53,12 @@ func (h *steadyHost) run(t *testing.T, epochs int) {
 		h.write(t)
 		e := next(t, h.g)
 		h.write(t)
-		commit(t, h.g, e)
+		p := ident.Point{Group: h.g.ID(), Timeline: h.g.Timeline(), End: e.End()}
+		if err := errors.Join(h.g.MarkSent(e, p), h.g.Committed(e, p, nil)); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait() // the destager sees the commit while the epoch can still be read
+		e.Release()
 		synctest.Wait()
 	}
 }
