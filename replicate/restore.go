@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -73,13 +76,7 @@ func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
 // volume names to the images, which opt.Images must describe. A Shipper with Act Overwrite then sends the differences between the
 // images and the newest point, and continues from there.
 func Continue(ctx context.Context, opt RestoreOptions, paths map[string]string) (ident.Point, error) {
-	session, origin, err := takeForRestore(ctx, opt, ident.UUID{})
-	if err == nil {
-		err = opt.matchImages(session.Volumes) // an older node has not checked them
-	}
-	if err == nil && !opt.TrustImages { // the provider may hide the content until the group is taken
-		err = CheckSwapped(ctx, opt.Content, session.Head, session.Volumes, opt.Images, paths)
-	}
+	session, origin, err := takeForImages(ctx, opt, paths)
 	if err != nil {
 		return ident.Point{}, err
 	}
@@ -88,6 +85,29 @@ func Continue(ctx context.Context, opt RestoreOptions, paths map[string]string) 
 		byID[v.ID] = paths[v.Name]
 	}
 	return session.Head, intercept.RestoreOn(opt.Dir, opt.Intercept, origin, byID)
+}
+
+// takeForImages is takeForRestore with the checks of the images. It keeps the images locked meanwhile, so that another gateway that is
+// given the same ones is refused before it takes the group.
+func takeForImages(ctx context.Context, opt RestoreOptions, paths map[string]string) (Session, intercept.Origin, error) {
+	for _, path := range slices.Sorted(maps.Values(paths)) {
+		image, err := vfs.OS{}.Claim(path)
+		if errors.Is(err, vfs.ErrLocked) {
+			err = fmt.Errorf("%w: %w", intercept.ErrInUse, err)
+		}
+		if err != nil {
+			return Session{}, intercept.Origin{}, err
+		}
+		defer image.Close()
+	}
+	session, origin, err := takeForRestore(ctx, opt, ident.UUID{})
+	if err == nil {
+		err = opt.matchImages(session.Volumes) // an older node has not checked them
+	}
+	if err == nil && !opt.TrustImages { // the provider may hide the content until the group is taken
+		err = CheckSwapped(ctx, opt.Content, session.Head, session.Volumes, opt.Images, paths)
+	}
+	return session, origin, err
 }
 
 // matchImages returns intercept.ErrImage if opt has images that do not fit the volumes.

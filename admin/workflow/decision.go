@@ -65,6 +65,8 @@ func (d *Decision) Wait(ctx context.Context, report func(Stage)) (api.Group, err
 	g, err := awaitDecision(ctx, d.gateway, d.before, d.accepted, report)
 	if (err == nil || errors.Is(err, api.ErrConflict)) && d.leftUnchanged(g) {
 		err = restoreError(ctx, d.gateway, g.Name, g.Opened)
+	} else if errors.Is(err, api.ErrConflict) && d.restored(g) {
+		err = fmt.Errorf("the restore is done, but the group cannot be used: %w", err)
 	}
 	if d.created && errors.Is(err, api.ErrConflict) && g.ID != d.accepted.Group && len(g.Volumes) == 0 {
 		_ = d.gateway.DeleteGroup(ctx, d.before.group) // at worst, an empty group remains
@@ -77,6 +79,11 @@ func (d *Decision) Wait(ctx context.Context, report func(Stage)) (api.Group, err
 func (d *Decision) leftUnchanged(g api.Group) bool {
 	return d.accepted.Act == api.ActRestore && g.ID == d.accepted.Group && g.ID == d.was.ID && !g.Opened.IsZero() &&
 		d.was.Health.State != api.HealthFailed && len(g.Branches) <= len(d.was.Branches)
+}
+
+// restored reports whether a restore has replaced the group. Another gateway or a failover may have taken it since.
+func (d *Decision) restored(g api.Group) bool {
+	return d.accepted.Act == api.ActRestore && g.ID == d.accepted.Group && (g.ID != d.was.ID || len(g.Branches) > len(d.was.Branches))
 }
 
 // RestoreTarget returns the default local group for a restore from GATEWAY/NAME, which is NAME. It returns "" if a local group of

@@ -47,7 +47,7 @@ type result struct {
 type promise func(m *model, after *state) error
 
 // partlyDone matches the errors which say that the command has passed its point of no return.
-var partlyDone = regexp.MustCompile(`the revert is done|is in group \w+, (but|and) |is (already )?fenced`)
+var partlyDone = regexp.MustCompile(`the (revert|restore) is done|is in group \w+, (but|and) |is (already )?fenced`)
 
 // refused reports whether the daemon has rejected the command, as opposed to failing in the middle of it.
 func (r result) refused() bool {
