@@ -60,7 +60,7 @@ func (g *Group) CheckReplicating() error {
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
 	}
 	if err := g.Diverged.Get(); err != nil {
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "%s", divergenceAdvice(g.Name, err))
+		return g.readOnlyError(err)
 	}
 	return g.CheckCommitting()
 }

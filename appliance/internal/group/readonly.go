@@ -120,8 +120,12 @@ func (g *Group) RecordReadOnly(reason error) error {
 
 // readOnlyHealth explains why a group with a diverged history is read-only. The chain of errors stays in the group's Error.
 func (g *Group) readOnlyHealth(err error) api.Health {
-	h := api.Health{State: api.HealthDegraded, Rule: api.RuleReadOnly, Action: divergenceAdvice(g.Name, err)}
-	why := err.Error()
+	why, action := g.explainReadOnly(err)
+	return api.Health{State: api.HealthDegraded, Rule: api.RuleReadOnly, Reason: "the group is read-only: " + why, Action: action}
+}
+
+func (g *Group) explainReadOnly(err error) (why, action string) {
+	why, action = err.Error(), divergenceAdvice(g.Name, err)
 	for _, kind := range []error{rpc.ErrHistory, rpc.ErrFork, rpc.ErrOtherGroup, rpc.ErrForeign} {
 		if errors.Is(err, kind) {
 			why = kind.Error()
@@ -129,7 +133,7 @@ func (g *Group) readOnlyHealth(err error) api.Health {
 	}
 	switch e := g.DescribeRelocation(); {
 	case e != nil:
-		why, h.Action = "it was failed over, and nothing protects its machines", e.Action()
+		why, action = "it was failed over, and nothing protects its machines", e.Action()
 	case errors.Is(err, ErrMoved):
 		why = "its cutover is not finished"
 	case errors.Is(err, rpc.ErrStaleTerm), errors.Is(err, rpc.ErrOwned):
@@ -138,8 +142,16 @@ func (g *Group) readOnlyHealth(err error) api.Health {
 			why = "gateway " + seen.GetGatewayName() + " has taken over the group"
 		}
 	}
-	h.Reason = "the group is read-only: " + why
-	return h
+	return why, action
+}
+
+// readOnlyError refuses an operation on a group whose history has diverged. After a takeover, it gives the same reason as the status.
+func (g *Group) readOnlyError(err error) error {
+	if errors.Is(err, rpc.ErrStaleTerm) || errors.Is(err, rpc.ErrOwned) {
+		why, action := g.explainReadOnly(err)
+		return api.Advise(fmt.Errorf("%w: group %s is read-only: %s", api.ErrConflict, g.Name, why), "%s", action)
+	}
+	return api.Advise(fmt.Errorf("%w: group %s is read-only: %w", api.ErrConflict, g.Name, err), "%s", divergenceAdvice(g.Name, err))
 }
 
 // divergenceAdvice lists the operator's options for a group whose history has diverged.

@@ -97,7 +97,7 @@ func (g *Group) UnlessRefused(ctx context.Context, work func(context.Context) er
 // CheckWritable returns api.ErrConflict if the group is read-only until an operator decides.
 func (g *Group) CheckWritable() error {
 	if err := g.Diverged.Get(); err != nil {
-		return api.Advise(fmt.Errorf("%w: group %s is read-only: %w", api.ErrConflict, g.Name, err), "%s", divergenceAdvice(g.Name, err))
+		return g.readOnlyError(err)
 	}
 	return nil
 }
