@@ -116,6 +116,18 @@ func overQuota(g api.Group) bool {
 	return g.Quota != nil && g.Quota.Bytes > 0 && g.Quota.Bytes < lockQuota
 }
 
+// providerGroups returns the groups that can be failed over, and all others with a small quota. The list of failovers omits a group
+// without volumes, and a quota can delay the commit that creates the first volume or deletes the last one until any later step.
+func (s *state) providerGroups() []api.Failover {
+	groups := slices.Clone(s.failovers)
+	for _, g := range s.status[node].Groups {
+		if overQuota(g) && !slices.ContainsFunc(groups, func(f api.Failover) bool { return f.ID == g.ID }) {
+			groups = append(groups, api.Failover{ID: g.ID, Name: g.FullName()})
+		}
+	}
+	return groups
+}
+
 // facts lists what a refused command must leave as it is, apart from the content of volumes. It leaves out what changes in the
 // background: unnamed points, empty groups that the provider lists or takes away, and the disks of deleted volumes.
 func (s *state) facts() (facts []string) {
@@ -131,7 +143,7 @@ func (s *state) facts() (facts []string) {
 		add("volume %s is %s in group %s, with %d bytes and %s writes", v.key(), v.ID, v.Group, v.Size, v.Writes)
 		exists[v.GroupID+v.ID] = exists[v.GroupID+v.ID] || !readOnly(s.group(v.gateway, v.GroupID))
 	}
-	for _, f := range s.failovers {
+	for _, f := range s.providerGroups() {
 		add("the provider has %s as %s, failed over: %v, with a small quota: %v, locked for %d days", f.ID, f.Name, failedOver(f),
 			overQuota(s.group(node, f.ID)), lockDays(s.group(node, f.ID)))
 		for key, point := range s.snapshots {
