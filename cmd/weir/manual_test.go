@@ -25,7 +25,7 @@ var (
 func TestCommandsInTheManual(t *testing.T) {
 	manual, checked := os.DirFS("../../docs"), map[string]bool{}
 	err := fs.WalkDir(manual, ".", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".md") {
+		if err != nil || !strings.HasSuffix(path, ".md") || strings.HasPrefix(path, "format") { // formats quote labels that begin with weir
 			return err
 		}
 		page, err := fs.ReadFile(manual, path)
@@ -59,6 +59,7 @@ func parsePartial(line string) error {
 	if c.HasSubCommands() && len(args) > 0 {
 		return errors.New("no such command")
 	}
+	c.Flags().VisitAll(func(f *pflag.Flag) { f.Annotations = nil }) // no flag is required
 	for missing := range 4 {
 		if c.ValidateArgs(append(args, slices.Repeat([]string{"x"}, missing)...)) == nil {
 			return nil

@@ -31,6 +31,9 @@ func TestPairPage(t *testing.T) {
 	if _, err := harness.Run(ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1"); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.Link(filepath.Join(certs, "ca", "ca.key"), filepath.Join(certs, "p1", "ca.key")); err != nil { // lets the node admit the gateway
+		t.Fatal(err)
+	}
 	p1 := start(t, ctx, "p1", "provider", "--listen", harness.HubAddress+":8481", "--certs", filepath.Join(certs, "p1"), "--admin", "127.0.0.1:0", "--bootstrap")
 	token, err := p1.Client.CreateJoinToken(ctx, api.JoinTokenCreate{Role: "gateway", Name: "gw", Seconds: 3600})
 	if err != nil {
