@@ -106,6 +106,8 @@ func TestHostileRequests(t *testing.T) {
 }
 
 // Clients that send their bodies slowly do not block other requests.
+//
+//weir:race
 func TestSlowBodies(t *testing.T) {
 	addr := serveItself(t)
 	h := &httptest.Server{URL: "http://" + addr}

@@ -71,6 +71,7 @@ func TestETags(t *testing.T) {
 	}
 }
 
+//weir:race
 func TestIdempotencyKeys(t *testing.T) {
 	f := newFake()
 	_, h := start(t, f, true)

@@ -57,6 +57,8 @@ func (c *openConn) Close() error {
 }
 
 // An unauthenticated flood of connections neither exhausts the process's file descriptors nor disconnects users' pages.
+//
+//weir:race
 func TestFloodOfConnections(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -144,6 +146,8 @@ func (a *addressed) RemoteAddr() net.Addr { return a.from }
 func (a *addressed) Close() error         { a.closed = true; return nil }
 
 // A user who exceeds the limit of concurrent requests gets an error that says so.
+//
+//weir:race
 func TestTooManyCalls(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: "ci", Role: "viewer"})
@@ -171,6 +175,8 @@ func TestTooManyCalls(t *testing.T) {
 }
 
 // A connection that never sent a request does not delay Close.
+//
+//weir:race
 func TestCloseWithSilentConnection(t *testing.T) {
 	s, err := New(Options{Backend: backendOf(newFake()), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: t.TempDir(), Loopback: true})
 	if err != nil {

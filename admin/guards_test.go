@@ -129,6 +129,7 @@ func FuzzEntries(f *testing.F) {
 	})
 }
 
+//weir:race
 func TestLargeBodiesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBodyLimiter(calls.All())

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+//weir:race
 func TestJobs(t *testing.T) {
 	f := newFake()
 	s, h := start(t, f, true)
@@ -49,6 +50,8 @@ func TestJobs(t *testing.T) {
 }
 
 // A background job outlives its request and can be cancelled.
+//
+//weir:race
 func TestCancelledJob(t *testing.T) {
 	f := newFake()
 	f.block = make(chan struct{})

@@ -1,3 +1,4 @@
+//weir:race-full-only
 package admin
 
 import (
@@ -208,6 +209,7 @@ func TestSnapshotsDisksCluster(t *testing.T) {
 	}
 }
 
+//weir:race
 func TestPanicInLongCallEndsOnlyTheCall(t *testing.T) {
 	_, h := start(t, newFake(), true)
 	c := connect(t, h, testToken)
@@ -219,6 +221,7 @@ func TestPanicInLongCallEndsOnlyTheCall(t *testing.T) {
 	}
 }
 
+//weir:race
 func TestWait(t *testing.T) {
 	f := newFake()
 	_, h := start(t, f, true)

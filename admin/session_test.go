@@ -176,6 +176,8 @@ func TestForgedCookies(t *testing.T) {
 }
 
 // An open page receives no more events once its user loses the role.
+//
+//weir:race
 func TestStreamEndsWithItsSession(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -217,6 +219,8 @@ func TestCallerOfAPage(t *testing.T) {
 }
 
 // Of many concurrent requests with the setup token, exactly one succeeds, however the others fail.
+//
+//weir:race
 func TestManySetUpAtOnce(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	token := s.guard.gate.SetupToken()

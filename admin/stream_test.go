@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+//weir:race
 func TestEvents(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	c := connect(t, h, testToken)
@@ -41,6 +42,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
+//weir:race
 func TestPageStream(t *testing.T) {
 	f := newFake()
 	f.volumes["v"] = api.Volume{Name: "v", ID: "1", Group: "main"}
@@ -70,6 +72,7 @@ func TestPageStream(t *testing.T) {
 	t.Fatalf("no event: %v", sc.Err())
 }
 
+//weir:race
 func TestJournal(t *testing.T) {
 	j := NewJournal()
 	_, slow, stop := j.Follow(0)

@@ -57,6 +57,8 @@ func TestDamageIsNotBlessedByRestart(t *testing.T) {
 
 // Power is lost at each operation while partial block writes are destaged. If a byte that the writes do not cover is corrupted, every read
 // of the block reports damage. Otherwise the block has the written data.
+//
+//weir:race-full-only
 func TestPowerLossWhileDestaging(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -85,6 +85,8 @@ func (f *killableFile) Datasync() error {
 }
 
 // TestKill kills the process at each operation of a history, and again during recovery. All acknowledged writes survive.
+//
+//weir:race-full-only
 func TestKill(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {

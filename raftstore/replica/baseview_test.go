@@ -71,8 +71,6 @@ func (f coldPack) Prefetch(_, _ int64) error {
 }
 
 // Once a node has waited for one block that a point patches, it prefetches the others.
-//
-//weir:race-full-only
 func TestNodeAnnouncesWhatItPatches(t *testing.T) {
 	const blocks, apart = 100, 16 * leaf.BlockSize
 	disk, src := coldPacks{vfs.NewMem(), new(atomic.Int64)}, newSource(t, 93)

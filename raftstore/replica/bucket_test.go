@@ -148,8 +148,6 @@ func (n *node) local() (blocks int64) {
 }
 
 // In TestLift one of two nodes uploads the content that both have ingested. Both then read it from the bucket and delete their local packs.
-//
-//weir:race-full-only
 func TestLift(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 51)
@@ -204,8 +202,6 @@ func TestLift(t *testing.T) {
 
 // TestLiftCrash fails each bucket call in turn, with and without a lost response, and the object's registration, and reopens the node each
 // time. Nothing is lost, and in the end everything is in the bucket.
-//
-//weir:race-full-only
 func TestLiftCrash(t *testing.T) {
 	t.Run("in the clear", func(t *testing.T) { liftCrash(t, func(*Options) {}) })
 	t.Run("sealed", func(t *testing.T) { liftCrash(t, func(o *Options) { o.Keys = keystest.Ring(t, o.FS, "node/keys") }) })
@@ -385,6 +381,8 @@ func TestLostObject(t *testing.T) {
 }
 
 // While the bucket is unavailable, cached data stays readable. Other reads report the outage, not damage.
+//
+//weir:race
 func TestAway(t *testing.T) {
 	p := newPool(t)
 	src, v, n, _ := lifted(t, p, 55, nil)

@@ -62,6 +62,8 @@ func (n *node) linkedPack() string {
 }
 
 // The content of a bulk pack is written to the node's disk once. It outlives the wire pack, and reaches the standby disk.
+//
+//weir:race
 func TestBulkPackIsLinked(t *testing.T) {
 	src, v := bulkSource(t, 1)
 	var appended atomic.Int64
@@ -156,8 +158,6 @@ func TestBulkPackIsCopied(t *testing.T) {
 
 // TestBulkRandom mixes bulk packs with small changes, several volumes, growth, branches, forgotten points, compaction, recompression and
 // rebuilds of the index. Every retained point reads as the source's, and the counts match the entries.
-//
-//weir:race-full-only
 func TestBulkRandom(t *testing.T) {
 	seed := testenv.Seed(t)
 	src, _ := bulkSource(t, seed)
@@ -215,8 +215,6 @@ func TestBulkOverGrownTail(t *testing.T) {
 
 // TestBulkCrash loses power before each operation, or every fourth in the quick tier, while bulk packs are stored, linked, replaced and
 // recompressed.
-//
-//weir:race-full-only
 func TestBulkCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	src, v := bulkSource(t, seed)

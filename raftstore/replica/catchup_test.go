@@ -229,8 +229,6 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 
 // TestCopyOfAnyHistory copies some points of random histories, from peers that list few changes at a time or no longer have the node's
 // newest point.
-//
-//weir:race-full-only
 func TestCopyOfAnyHistory(t *testing.T) {
 	for seed := range uint64(24) {
 		src := newSource(t, 100+seed)
@@ -264,8 +262,6 @@ func TestCopyOfAnyHistory(t *testing.T) {
 }
 
 // Copying a later point compares only the ranges that changed.
-//
-//weir:race-full-only
 func TestCopyCostsWhatChanged(t *testing.T) {
 	src := newSource(t, 7)
 	v := src.addVolume(32 << 20)
@@ -287,6 +283,8 @@ func TestCopyCostsWhatChanged(t *testing.T) {
 }
 
 // TestScatteredBlocksAreReadSideBySide uses a peer that responds only once ingest.CopyCalls reads are in flight.
+//
+//weir:race
 func TestScatteredBlocksAreReadSideBySide(t *testing.T) {
 	src := newSource(t, 8)
 	v := src.addVolume(1 << 20)

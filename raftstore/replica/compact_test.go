@@ -85,8 +85,6 @@ func (n *node) countsDiffer(volumes uint32) string {
 
 // TestCompactRandom compacts between random epochs, with branches and volumes that reappear. Every retained point reads as before, counts
 // match the entries, and no mostly dead pack remains.
-//
-//weir:race-full-only
 func TestCompactRandom(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run("", func(t *testing.T) {
@@ -131,8 +129,6 @@ func TestCompactRandom(t *testing.T) {
 
 // TestCompactFreesSpace repeatedly overwrites all but a sixteenth of a volume. Without compaction, that remainder would keep each old pack
 // alive.
-//
-//weir:race-full-only
 func TestCompactFreesSpace(t *testing.T) {
 	src := newSource(t, 21)
 	v := src.addVolume(1 << 20)
@@ -156,6 +152,8 @@ func TestCompactFreesSpace(t *testing.T) {
 }
 
 // TestCompactUnderReaders reads points while their packs are compacted.
+//
+//weir:race
 func TestCompactUnderReaders(t *testing.T) {
 	src := newSource(t, 22)
 	v := src.addVolume(1 << 20)

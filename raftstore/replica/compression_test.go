@@ -27,8 +27,6 @@ func (r roomy) GetDiskUsage(string) (vfs.DiskUsage, error) {
 }
 
 // A large point keeps its light compression while there is enough space. It is recompressed if space is short or a group has a quota.
-//
-//weir:race-full-only
 func TestRepackOnlyForSpace(t *testing.T) {
 	for _, c := range []struct {
 		what            string
@@ -68,8 +66,6 @@ func (n *node) repackNow() {
 }
 
 // Repeated attempts to store a large point on a full disk must not postpone the recompression of earlier data, which is what frees space.
-//
-//weir:race-full-only
 func TestFullDiskIsNoHurry(t *testing.T) {
 	src := newSource(t, 1)
 	v := src.addVolume(5 << 20)

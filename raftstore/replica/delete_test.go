@@ -18,6 +18,8 @@ import (
 
 // All of a group's data in a store pack is forgotten while another group's point, last appended to the same pack, is being synced. That
 // point is complete before the pack is considered for deletion, and must survive.
+//
+//weir:race
 func TestDeleteBesideAnIntake(t *testing.T) {
 	a, b := newSource(t, 900), newSource(t, 901)
 	ours, theirs := a.addVolume(64<<10), b.addVolume(64<<10)

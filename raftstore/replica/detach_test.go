@@ -36,6 +36,8 @@ func (h *hangs) Close() error {
 }
 
 // A disk whose server never responds does not block adding or detaching other disks, its own detachment, or the node's shutdown.
+//
+//weir:race
 func TestHungDiskKeepsNobody(t *testing.T) {
 	asked := make(chan struct{}, 16)
 	src := newSource(t, 31)

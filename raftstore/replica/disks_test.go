@@ -38,6 +38,7 @@ func (n *node) shows(spec DiskSpec, p *sourcePoint) {
 	}
 }
 
+//weir:race
 func TestDiskFollows(t *testing.T) {
 	src := newSource(t, 3)
 	v := src.addVolume(3<<20 + 512)

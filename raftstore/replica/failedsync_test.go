@@ -19,8 +19,6 @@ type failedSync struct {
 
 // TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, assembly log and descriptions, and ends the process. The next
 // process ingests more points, and then power is lost. Every point that either process ingested must be intact.
-//
-//weir:race-full-only
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -90,6 +90,8 @@ func (s *source) seals(k int) []*sourcePoint {
 }
 
 // TestCatchUp gives a node only the newest entries, after the wire packs of the others are gone.
+//
+//weir:race
 func TestCatchUp(t *testing.T) {
 	src := newSource(t, 31)
 	v := src.addVolume(3<<20 + 512)

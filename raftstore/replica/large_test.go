@@ -52,8 +52,6 @@ func (n *node) framesOfType(want uint8) (count int) {
 
 // TestHurry stores a large point with fast compression. It reads the same before and after recompression, which a restart and an index
 // rebuild still know to be pending. Afterwards it is smaller, also in its group's accounting.
-//
-//weir:race-full-only
 func TestHurry(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(6<<20+512).write(700, src.words(5<<20))
@@ -105,6 +103,8 @@ func TestHurry(t *testing.T) {
 
 // TestFloodStarvesNobody stalls more groups in large points than there are workers. Memory stays within the budget, and another group's
 // small points are still ingested.
+//
+//weir:race
 func TestFloodStarvesNobody(t *testing.T) {
 	quiet := newSource(t, 1)
 	quiet.addVolume(1 << 20)
@@ -170,8 +170,6 @@ func TestVolumeComesBack(t *testing.T) {
 }
 
 // TestHurryCrash loses power while a large point is stored in parallel, and while it is recompressed.
-//
-//weir:race-full-only
 func TestHurryCrash(t *testing.T) {
 	src := newSource(t, 2)
 	var content []byte

@@ -81,8 +81,6 @@ func (n *node) offer(src *source) {
 
 // TestJoinFromBucket adds a group to an empty node. For content in the bucket it reads only the catalogues, and it fetches the rest from a
 // peer. It then ingests, uploads and scrubs like the others, and its locator is removed.
-//
-//weir:race-full-only
 func TestJoinFromBucket(t *testing.T) {
 	for _, assembly := range []int64{0, 100 << 10} {
 		p := newPool(t)
@@ -162,8 +160,6 @@ func TestJoinBesideCondemned(t *testing.T) {
 }
 
 // TestJoinCrash crashes the process and the machine while a node joins. After reopening, it gets all points.
-//
-//weir:race-full-only
 func TestJoinCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -84,8 +84,6 @@ func (p *pool) remake(n *node, src *source, packsToo bool) index.Rebuilt {
 // TestPastOfNode makes a node with a bucket lose its index, or all its data, between random epochs, with branches, volumes that reappear,
 // forgotten points, and objects that are rewritten and deleted. Points in the manifest read as before, the latest one in every case. With
 // the node's packs, nothing is missing. The node then continues.
-//
-//weir:race-full-only
 func TestPastOfNode(t *testing.T) {
 	for seed := range uint64(*rebuildSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -189,8 +189,6 @@ func TestDeletedBeforeTakenIn(t *testing.T) {
 }
 
 // TestSpaceComesBack keeps only the newest of many points that overwrite the same blocks.
-//
-//weir:race-full-only
 func TestSpaceComesBack(t *testing.T) {
 	src := newSource(t, 9)
 	v := src.addVolume(1 << 20)
@@ -209,6 +207,7 @@ func TestSpaceComesBack(t *testing.T) {
 	n.check(src.points[len(src.points)-1])
 }
 
+//weir:race
 func TestLeftGroupIsDropped(t *testing.T) {
 	src := newSource(t, 10)
 	src.addVolume(1 << 20)

@@ -38,8 +38,6 @@ func (n *node) rebuild(lose func(dir string)) index.Rebuilt {
 
 // TestRebuildIndex loses the index between random epochs, with branches, volumes that reappear, forgotten points and compaction. Every
 // retained point reads as before, counts match the entries, and the node continues.
-//
-//weir:race-full-only
 func TestRebuildIndex(t *testing.T) {
 	for seed := range uint64(*rebuildSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -104,6 +104,8 @@ func TestScrubNamesPointsAndRanges(t *testing.T) {
 }
 
 // A scrub repairs damage from a peer. Every point reads correctly again, and a second scrub finds nothing.
+//
+//weir:race
 func TestScrubRepairs(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 37)

@@ -1,3 +1,4 @@
+//weir:race-full-only
 package replica
 
 import (

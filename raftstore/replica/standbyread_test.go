@@ -150,6 +150,8 @@ func (c *standbyCase) detachAll(t *testing.T) {
 }
 
 // A detached disk belongs to its new user, and is not read any more, even by a reader that has used it.
+//
+//weir:race
 func TestDetachedDiskIsNotRead(t *testing.T) {
 	c := newStandbyCase(t)
 	local, got := c.LocalReader(c.first.point, c.v.id), make([]byte, 2<<16)
@@ -252,6 +254,8 @@ func TestLocalReaderFollowsItsPoint(t *testing.T) {
 }
 
 // Points read correctly while the disk is being updated, lags behind, or holds another timeline.
+//
+//weir:race
 func TestRandomEpochsBesideStandbyDisk(t *testing.T) {
 	src := newSource(t, testenv.Seed(t))
 	src.addVolume(600<<10 + 512)

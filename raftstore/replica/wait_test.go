@@ -8,6 +8,8 @@ import (
 
 // A point in the index counts as reached only once it is the newest point for disks. The previous point may have a partial volume, which no
 // disk receives, so a waiter would wrongly conclude that the disks are up to date.
+//
+//weir:race
 func TestPointBeingTakenIn(t *testing.T) {
 	src := newSource(t, 3)
 	src.addVolume(1 << 20)

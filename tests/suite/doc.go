@@ -12,5 +12,5 @@
 //	//weir:race            Both tiers run the test with the race detector.
 //
 // Above the package clause of a test file, //weir:race-full-only applies to the whole package. Packages whose tests start
-// whole clusters use it, and mark the tests that exercise concurrency with //weir:race.
+// whole clusters or servers use it, and mark the tests that exercise concurrency with //weir:race.
 package suite

@@ -20,6 +20,8 @@ import (
 // TestCutoverIsKilled kills the gateway, and the provider with the standby disk, at each step of a cutover. Before the fence, the source
 // resumes with all its data; after it, repeating the command finishes the cutover. The disk holds all acknowledged writes, and at most one
 // side accepts writes.
+//
+//weir:full-only
 func TestCutoverIsKilled(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
 	k := &killed{site: startSite(t, ctx, "--volume", "v:64M"), top: t, ctx: ctx, content: make([]byte, 8<<20)}

@@ -141,6 +141,8 @@ func (m *machinePark) nothingLost(disk string) {
 }
 
 // TestGuideNodeFailures follows node-failures.md: one cluster goes through every failure on the page while a host writes.
+//
+//weir:full-only
 func TestGuideNodeFailures(t *testing.T) {
 	s3 := buckettest.StartServer(t)
 	ctx := testContext(t, 6*time.Minute)
@@ -243,6 +245,8 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 }
 
 // TestGuideGrowing follows cluster.md from weir up to a gateway with three nodes.
+//
+//weir:full-only
 func TestGuideGrowing(t *testing.T) {
 	m := newMachinePark(t, testContext(t, 4*time.Minute), "cluster.md", "Grow a cluster from `weir up`")
 	m.boot("gw", "up", "--volume", "web:8M", "--disk", "web:raw:"+filepath.Join(m.Dir, "web.img"))

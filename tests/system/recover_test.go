@@ -17,6 +17,8 @@ import (
 // TestRecoverFromBucket loses all data of the only provider node except its certificates, which are stored elsewhere. Recovery from the
 // bucket is killed repeatedly at random times and then allowed to finish. The gateway must resume, a snapshot must read back correctly, and
 // new writes must commit. Then the index is rebuilt while the daemon runs.
+//
+//weir:full-only
 func TestRecoverFromBucket(t *testing.T) {
 	s := buckettest.StartServer(t)
 	ctx := testContext(t, 6*time.Minute)

@@ -10,6 +10,8 @@ import (
 )
 
 // TestTruth requires at least 95 % of the changed bytes to get the right class, overall and for each workload.
+//
+//weir:full-only
 func TestTruth(t *testing.T) {
 	for kind, fs := range kinds {
 		t.Run(kind, func(t *testing.T) {
