@@ -28,7 +28,7 @@ type page struct {
 	// samples returns the new chart data since the last call. It is nil for a page without charts.
 	samples func(v *visit) any
 
-	tmpl *template.Template
+	tmpl templates
 }
 
 // part is a piece of a page that is replaced when it changes.
@@ -169,7 +169,7 @@ func (v *visit) render(ctx context.Context) ([]rendered, error) {
 }
 
 // write sends a page, or a fragment.
-func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Template, sh layoutData, status int, fragment bool) {
+func (s *Site) write(w http.ResponseWriter, r *http.Request, t templates, sh layoutData, status int, fragment bool) {
 	name := "layout"
 	if fragment {
 		name = "content"

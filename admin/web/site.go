@@ -16,8 +16,8 @@ type Site struct {
 	assets  *assets
 	history *history
 	pages   []*page
-	problem *template.Template // the error page
-	ctx     context.Context    // ends the streams and the sampler
+	problem templates       // the error page
+	ctx     context.Context // ends the streams and the sampler
 	work    sync.WaitGroup
 }
 
@@ -27,7 +27,7 @@ type Route struct {
 	Handler http.Handler
 }
 
-// New parses the templates and starts the sampler, which runs until ctx is done.
+// New starts the sampler, which runs until ctx is done.
 func New(ctx context.Context, opt Options) (*Site, error) {
 	s := &Site{opt: opt, history: newHistory(), ctx: ctx}
 	var err error
@@ -36,13 +36,9 @@ func New(ctx context.Context, opt Options) (*Site, error) {
 	}
 	s.pages = s.allPages()
 	for _, p := range s.pages {
-		if p.tmpl, err = s.parse(p.file); err != nil {
-			return nil, fmt.Errorf("web: %w", err)
-		}
+		p.tmpl = s.parseOnce(p.file)
 	}
-	if s.problem, err = s.parse("problem.html"); err != nil {
-		return nil, fmt.Errorf("web: %w", err)
-	}
+	s.problem = s.parseOnce("problem.html")
 	s.work.Add(1)
 	go func() {
 		defer s.work.Done()
@@ -63,15 +59,25 @@ func (s *Site) Routes() []Route {
 	return routes
 }
 
-// parse reads the templates of a page: the layout, what pages share, and its own.
-func (s *Site) parse(file string) (*template.Template, error) {
-	return template.New(file).Funcs(s.functions()).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/groupparts.html", "templates/machines.html",
-		path.Join("templates", file))
+// templates returns the templates of a page: the layout, what pages share, and its own.
+type templates func() (*template.Template, error)
+
+// parseOnce parses a page's templates when they are first needed. Parsing all pages would be most of the work of a daemon's start, for
+// which hosts wait during a takeover.
+func (s *Site) parseOnce(file string) templates {
+	return sync.OnceValues(func() (*template.Template, error) {
+		return template.New(file).Funcs(s.functions()).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/groupparts.html",
+			"templates/machines.html", path.Join("templates", file))
+	})
 }
 
 // execute renders a template of a page.
-func execute(t *template.Template, name string, data any) (template.HTML, error) {
+func execute(parsed templates, name string, data any) (template.HTML, error) {
+	t, err := parsed()
+	if err != nil {
+		return "", err
+	}
 	var b bytes.Buffer
-	err := t.ExecuteTemplate(&b, name, data)
+	err = t.ExecuteTemplate(&b, name, data)
 	return template.HTML(b.String()), err //nolint:gosec // escaped by the template
 }

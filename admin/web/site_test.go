@@ -164,3 +164,13 @@ func TestAssets(t *testing.T) {
 		t.Error("compressed although it was refused")
 	}
 }
+
+// Templates are parsed on first use, so a daemon starts even if one is broken.
+func TestAllTemplatesParse(t *testing.T) {
+	s := &Site{}
+	for _, p := range append(s.allPages(), &page{file: "problem.html"}) {
+		if _, err := s.parseOnce(p.file)(); err != nil {
+			t.Error(err)
+		}
+	}
+}
