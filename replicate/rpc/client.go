@@ -43,6 +43,8 @@ type Client struct {
 	trouble trouble
 
 	probeAfter time.Duration // time without a reply after which a node is probed; probeAfter
+	dial       dialer
+	sockets    sync.Map // the newest net.Conn to each address
 
 	mu struct {
 		sync.Mutex
@@ -70,7 +72,7 @@ func Dial(opt ClientOptions) (*Client, error) {
 	if opt.TLS == nil {
 		return nil, errors.New("no TLS configuration: providers are reached over mutual TLS only")
 	}
-	c := &Client{opt: opt, probeAfter: probeAfter}
+	c := &Client{opt: opt, probeAfter: probeAfter, dial: dial.TCP}
 	c.mu.conns = make(map[string]*grpc.ClientConn)
 	c.mu.watches = make(map[string]*prober)
 	c.opt.Addresses = slices.Clone(opt.Addresses)
@@ -79,8 +81,30 @@ func Dial(opt ClientOptions) (*Client, error) {
 	return c, nil
 }
 
+// dialer opens a connection to HOST:PORT.
+type dialer func(ctx context.Context, addr string) (net.Conn, error)
+
+// openSocket is c.dial, and records the socket for Close.
+func (c *Client) openSocket(ctx context.Context, addr string) (net.Conn, error) {
+	socket, err := c.dial(ctx, addr)
+	if err == nil {
+		c.sockets.Store(addr, socket)
+	}
+	return socket, err
+}
+
+// closeGrace is how long Close waits for an orderly end of the connections. gRPC would wait five seconds for each socket whose buffer
+// is full, and the hosts of a gateway that restarts or hands over would wait too.
+const closeGrace = 100 * time.Millisecond
+
 // Close closes all connections. Calls in flight fail.
 func (c *Client) Close() error {
+	abort := time.AfterFunc(closeGrace, func() {
+		for _, socket := range c.sockets.Range {
+			_ = socket.(net.Conn).Close() // gRPC may have closed it
+		}
+	})
+	defer abort.Stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.closed = true
@@ -217,7 +241,7 @@ func (c *Client) conn(addr string) (*grpc.ClientConn, error) {
 	if cc := c.mu.conns[addr]; cc != nil {
 		return cc, nil
 	}
-	cc, err := DialNode(addr, c.opt.TLS, c.opt.Traffic)
+	cc, err := dialNode(addr, c.opt.TLS, c.opt.Traffic, c.openSocket)
 	if err != nil {
 		return nil, err
 	}
@@ -228,12 +252,16 @@ func (c *Client) conn(addr string) (*grpc.ClientConn, error) {
 // DialNode returns a connection to the single node at addr, with the codec, limits and keep-alive settings that all
 // connections between gateways and providers use. The connection is dropped if the peer is unresponsive for 20 s.
 func DialNode(addr string, conf *tls.Config, traffic *Traffic) (*grpc.ClientConn, error) {
+	return dialNode(addr, conf, traffic, dial.TCP)
+}
+
+func dialNode(addr string, conf *tls.Config, traffic *Traffic, open dialer) (*grpc.ClientConn, error) {
 	var creds credentials.TransportCredentials = explained{credentials.NewTLS(conf), addr}
 	if traffic != nil {
 		creds = counted{creds, traffic}
 	}
 	return grpc.NewClient("passthrough:///"+addr,
-		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(dial.TCP), grpc.WithNoProxy(),
+		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(open), grpc.WithNoProxy(),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(Codec()),
 			grpc.MaxCallRecvMsgSize(MaxMessageBytes),
