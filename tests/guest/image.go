@@ -54,7 +54,15 @@ func (r Recipe) Prepare(ctx context.Context, cache string) (*Image, error) {
 		return nil, err
 	}
 	defer closeAPT()
+	if err := os.MkdirAll(cache, 0o755); err != nil {
+		return nil, err
+	}
+	unlockLists, err := lock(filepath.Join(cache, "apt.lock")) // the look-up may update the package lists, which apt refuses to do twice at once
+	if err != nil {
+		return nil, err
+	}
 	kernel, version, err := apt.kernelPackage(ctx, r.Kernel)
+	unlockLists()
 	if err != nil {
 		return nil, err
 	}
@@ -65,9 +73,6 @@ func (r Recipe) Prepare(ctx context.Context, cache string) (*Image, error) {
 	sum := sha256.Sum256([]byte(fmt.Sprint(key, kernel, version, string(initScript), r)))
 	dir := filepath.Join(cache, fmt.Sprintf("%x", sum[:8]))
 	image := &Image{Kernel: filepath.Join(dir, "vmlinuz"), Initrd: filepath.Join(dir, "initrd")}
-	if err := os.MkdirAll(cache, 0o755); err != nil {
-		return nil, err
-	}
 	unlock, err := lock(dir + ".lock")
 	if err != nil {
 		return nil, err
