@@ -31,8 +31,8 @@ var systemWrites = []string{"Creat", "Link", "Linkat", "Mkdir", "Mkdirat", "Open
 var directWriters = map[string][]string{
 	"implement the file system, or choose the default one": {
 		"intercept/vfs", "intercept/durable", "intercept/mirror", "intercept/options.go", "raftstore/clone/set.go"},
-	"only read": {
-		"intercept/imagesize.go", "intercept/restore.go", "appliance/internal/volumes/writers.go"},
+	"only read or lock": {
+		"intercept/imagesize.go", "intercept/restore.go", "appliance/internal/volumes/writers.go", "replicate/restore.go"},
 	"write the files that daemon.IsLocal names, or files outside the data directory": {
 		"admin/runfile", "appliance/doctor", "appliance/importer", "appliance/pair", "appliance/protect/vm",
 		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go"},
