@@ -113,7 +113,9 @@ func (s *Supervisor) probeWitness() {
 		call, cancel := context.WithTimeout(s.ctx, voteTimeout)
 		_, err := s.witness.latest(call)
 		cancel()
-		s.noteWitness(err)
+		if !s.seen.Load().view.Serving { // for a member that has become the primary meanwhile, only an answer to its vote counts
+			s.noteWitness(err)
+		}
 		pause := vote.TickInterval
 		if err != nil {
 			pause = probeRetry
