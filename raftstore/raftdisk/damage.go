@@ -38,8 +38,8 @@ func guarded(f func() error) (err error) {
 	return f()
 }
 
-// checkTable refuses a segment table that is missing although there are segments. It also refuses one that is still locked by
-// an attempt that panicked, because opening it would wait for ever.
+// checkTable refuses a segment table that is missing although there are segments, or whose list of free pages is damaged. It also
+// refuses one that is still locked by an attempt that panicked, because opening it would wait for ever.
 func checkTable(dir string) error {
 	path := filepath.Join(dir, metadb.FileName)
 	f, err := os.Open(path)
@@ -57,7 +57,13 @@ func checkTable(dir string) error {
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return fmt.Errorf("raft log: %s is still open: %w", path, err)
 	}
-	return unix.Flock(int(f.Fd()), unix.LOCK_UN) // a child process that is being started may share the descriptor
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_UN); err != nil { // a child process that is being started may share the descriptor
+		return err
+	}
+	if err := guarded(func() error { return checkFreelist(path) }); err != nil {
+		return damaged(path, err)
+	}
+	return nil
 }
 
 // openWAL opens the segments and their table.
