@@ -241,8 +241,9 @@ func TestBulkCrash(t *testing.T) {
 		n.awaitIdle()
 	}
 	n.repackNow()
-	for _, c := range rec.Stop() {
+	for i, c := range rec.Stop() {
 		after(t, src, c)
+		testenv.Progress(t, "crash %d", i)
 	}
 }
 
