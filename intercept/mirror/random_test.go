@@ -323,6 +323,7 @@ func TestResyncCutOffAtEveryOperation(t *testing.T) {
 	for _, useMap := range []bool{false, true} {
 		k := 1 + int(seed%uint64(stride))
 		for cutResync(t, seed, k, useMap) {
+			testenv.Progress(t, "operation %d", k)
 			k += stride
 		}
 		if t.Logf("with the map %v: %d operations", useMap, k); k < 10 {
