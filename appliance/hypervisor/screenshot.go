@@ -17,8 +17,22 @@ import (
 // maxPixels limits the size of a screenshot, which the guest chooses.
 const maxPixels = 4096 * 2160
 
+const screenshotAttempts = 3
+
+var errNoImage = errors.New("the screenshot is neither a PNG nor a PPM file")
+
 // Screenshot returns the screen of a running machine as a PNG file.
-func (d Domain) Screenshot(ctx context.Context) ([]byte, error) {
+func (d Domain) Screenshot(ctx context.Context) (file []byte, err error) {
+	// The client takes the first packet for the reply. If the stream overtakes the reply, the call succeeds without the file's start.
+	for range screenshotAttempts {
+		if file, err = d.screenshot(ctx); !errors.Is(err, errNoImage) {
+			break
+		}
+	}
+	return file, err
+}
+
+func (d Domain) screenshot(ctx context.Context) ([]byte, error) {
 	// The client does not close streams, so this connection is not reused.
 	conn, err := virt.Connect(ctx, d.h.uri)
 	if err != nil {
@@ -49,7 +63,7 @@ func toPNG(data []byte) ([]byte, error) {
 	r := bytes.NewReader(data)
 	var width, height int
 	if _, err := fmt.Fscanf(r, "P6\n%d %d\n255\n", &width, &height); err != nil {
-		return nil, errors.New("the screenshot is neither a PNG nor a PPM file")
+		return nil, errNoImage
 	}
 	pixels := data[len(data)-r.Len():]
 	if width <= 0 || height <= 0 || width > maxPixels/height || len(pixels) != 3*width*height {
