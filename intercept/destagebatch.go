@@ -21,7 +21,7 @@ func (d *destager) batchDelay() time.Duration {
 	}
 	d.merger.mergeOldestIf(func(pair []*layer) bool { return d.batchable(pair[0]) && d.batchable(pair[1]) })
 	layers := d.stacks.current.Load().layers
-	if l := layers[0]; !d.batchable(l) || l.end == d.log.Watermark() {
+	if l := layers[0]; len(layers) < 2 || !d.batchable(l) || l.end == d.log.Watermark() {
 		return 0
 	}
 	// A batchable successor is not merged yet if its epoch has been committed, but not released.
