@@ -40,6 +40,17 @@ func (p Protection) Failing() bool {
 	return p.State == ProtectionFailing || p.State == ProtectionOffline || p.State == ProtectionWaiting
 }
 
+// Unprotected reports whether a machine that should be protected is overdue for a recovery point, or has none and is not getting one.
+func (p Protection) Unprotected() bool {
+	switch {
+	case p.Ended():
+		return false
+	case p.Point == nil:
+		return p.Failing()
+	}
+	return p.Overdue
+}
+
 // Problems returns the texts that need an operator's attention.
 func (p Protection) Problems() (texts []string) {
 	if p.Reason != "" && (p.Failing() || p.Overdue && !p.Ended()) {

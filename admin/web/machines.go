@@ -28,7 +28,7 @@ func machineLabel(p api.Protection) stateLabel {
 		return stateLabel{"warn", "Not protected: stopped"}
 	case p.Point == nil && !p.Failing():
 		return stateLabel{"busy", "Not protected yet: " + p.StateText()}
-	case p.Point == nil, p.Overdue:
+	case p.Unprotected():
 		return stateLabel{"bad", "Not protected: " + p.StateText()}
 	case p.Failing():
 		return stateLabel{"warn", "No new recovery points: " + p.StateText()}

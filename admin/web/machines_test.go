@@ -16,7 +16,7 @@ func TestProtectedMachines(t *testing.T) {
 	st.Groups[1].Protection.Reason, st.Groups[1].Recovery.State = "the first copy is running", api.RecoveryFirstSync
 	site := newSite(t, &fake{status: st})
 	for path, inOrder := range map[string][]string{
-		"/":          {"Not protected yet: first copy, 25 %", "none yet", "Not protected: offline", "no &lt;answer&gt;", "<span>Protected<", "12s old", "ready"},
+		"/":          {"Not protected: offline", "no &lt;answer&gt;", "Not protected yet: first copy, 25 %", "none yet", "<span>Protected<", "12s old", "ready"},
 		"/groups/g1": {"Machine mail", "1.0 MiB of 4.0 MiB", "weir protect stop mail"},
 	} {
 		page := get(t, site, path).Body.String()
@@ -27,6 +27,19 @@ func TestProtectedMachines(t *testing.T) {
 				break
 			}
 		}
+	}
+}
+
+// An enrolled server has no volumes until its agent connects, but must not count as an empty group.
+func TestWaitingServerNeedsAttention(t *testing.T) {
+	st := manyGroups(3)
+	st.Groups[2].Volumes, st.Groups[2].Protection = nil, &api.Protection{Machine: "db", State: api.ProtectionWaiting}
+	f := fleetOf(st, overviewRow(len(st.Groups)))
+	if got := f.Rows[0].Word.Text; got != "Not protected: waiting" {
+		t.Errorf("the first row says %q, want the waiting server", got)
+	}
+	if got := f.Counts[0]; got.Standing != api.NeedsPerson || got.Count != 1 {
+		t.Errorf("the first count is %+v, want one group that needs attention", got)
 	}
 }
 
