@@ -230,8 +230,8 @@ func (s *CloneManager) CreateClone(ctx context.Context, in api.CloneCreate) (api
 	if err != nil {
 		return api.Clone{}, apierr.FromCluster(err)
 	}
-	s.proc.Event("info", "clone.created", fmt.Sprintf("clone %s of point %s at %d is served after %d ms", c.Spec().Name, in.Point,
-		info.GetPoint().GetEnd(), time.Since(started).Milliseconds()))
+	s.proc.Event("info", "clone.created", fmt.Sprintf("clone %s of %s was created in %d ms", c.Spec().Name,
+		cluster.PointLabel(info), time.Since(started).Milliseconds()))
 	if !s.proc.HasGateway() {
 		s.hosts.WarnExposed()
 	}

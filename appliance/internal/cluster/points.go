@@ -21,6 +21,14 @@ func FindPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, poin
 	return p, err
 }
 
+// PointLabel names p in an event: "point 4", or "snapshot nightly (point 4)".
+func PointLabel(p *rpc.PointInfo) string {
+	if p.GetName() == "" {
+		return fmt.Sprintf("point %d", p.GetPoint().GetEnd())
+	}
+	return fmt.Sprintf("snapshot %s (point %d)", p.GetName(), p.GetPoint().GetEnd())
+}
+
 // NewestAt turns an end sequence number into the form that selects the newest point with that end, even if an earlier timeline has a
 // locked point with the same end. A name is returned unchanged.
 func NewestAt(point string) string {

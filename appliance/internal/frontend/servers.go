@@ -13,6 +13,8 @@ import (
 	"time"
 	"weak"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/certs"
@@ -300,6 +302,6 @@ func (s *Servers) WarnExposed() {
 		}
 	}
 	if open > exposedWarningsMax {
-		s.proc.Event("warning", "access.open", fmt.Sprintf("%d more volumes are open to all hosts; weir doctor lists them", open-exposedWarningsMax))
+		s.proc.Event("warning", "access.open", english.Plural(open-exposedWarningsMax, "more volume is", "more volumes are")+" open to all hosts; for the list, run: weir doctor")
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -88,7 +90,8 @@ func (s *Node) rebuildWanted(ctx context.Context) error {
 	if err != nil {
 		s.proc.Event("error", "index.rebuild", "the snapshot index is unchanged: "+err.Error())
 	} else {
-		s.proc.Event("info", "index.rebuilt", fmt.Sprintf("the snapshot index was rebuilt: %d points from %d store packs, %d left out", r.Points, r.Packs, len(r.Left)))
+		s.proc.Event("info", "index.rebuilt", fmt.Sprintf("the snapshot index was rebuilt: %s from %s, %d left out",
+			english.Plural(r.Points, "point", ""), english.Plural(r.Packs, "store pack", ""), len(r.Left)))
 	}
 	return os.Remove(file)
 }

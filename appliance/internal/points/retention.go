@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -53,7 +55,8 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule}); err != nil {
 			return plan, apierr.FromCluster(err)
 		}
-		s.proc.EventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %+v; %d points are deleted", name, r, len(plan.Drops)+plan.Unlisted))
+		s.proc.EventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %+v; %s deleted", name, r,
+			english.Plural(len(plan.Drops)+plan.Unlisted, "point is", "points are")))
 		return plan, nil
 	})
 }

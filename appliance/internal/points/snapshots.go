@@ -218,7 +218,7 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint, point string) error {
 	if g, err := s.groups.Find(p.group); err == nil {
 		_ = g.SetLifetime(p.GetName(), 0, group.Lifetime{}) // an expiry without a snapshot has no effect, and is removed when it is due
 	}
-	s.proc.Publish(api.Event{Level: "info", Kind: "snapshot.deleted", Group: p.group, Text: fmt.Sprintf("point %s at %d was deleted", point, p.GetPoint().GetEnd())})
+	s.proc.Publish(api.Event{Level: "info", Kind: "snapshot.deleted", Group: p.group, Text: cluster.PointLabel(p.PointInfo) + " was deleted"})
 	return nil
 }
 

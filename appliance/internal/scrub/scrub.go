@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -142,7 +144,8 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 		s.proc.Event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes of standby disks were damaged, and were written again", n.Node, n.DisksRepaired))
 	}
 	if n.DisksFailed > 0 {
-		s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s: %d standby disks cannot be read or differ from their points; see weir disk list", n.Node, n.DisksFailed))
+		s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s: %s; for details, run: weir disk list", n.Node,
+			english.Plural(int(n.DisksFailed), "standby disk cannot be read or differs from its point", "standby disks cannot be read or differ from their points")))
 	}
 	if n.Mended > 0 {
 		s.proc.Event("warning", "scrub.mended", fmt.Sprintf("node %s: %d bytes were damaged, no other replica had them, and they were repaired from the gateway", n.Node, n.Mended))
@@ -150,18 +153,20 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 	if n.Error == "" && len(n.Damages) == 0 {
 		s.alerts.SetMismatch("node "+n.Node, "")
 	} else if len(n.Damages) > 0 {
-		s.alerts.SetMismatch("node "+n.Node, fmt.Sprintf("a scrub found %d damaged ranges at node %s that neither another replica nor the gateway could repair", len(n.Damages), n.Node))
+		s.alerts.SetMismatch("node "+n.Node, fmt.Sprintf("a scrub found %s at node %s that neither another replica nor the gateway could repair",
+			english.Plural(len(n.Damages), "damaged range", ""), n.Node))
 	}
 	for i, d := range n.Damages {
 		if i == scrubEventsMax {
-			s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s: %d more ranges are damaged", n.Node, len(n.Damages)-i+int(n.Omitted)))
+			s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s: %s damaged", n.Node,
+				english.Plural(len(n.Damages)-i+int(n.Omitted), "more range is", "more ranges are")))
 			return
 		}
-		s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s cannot read %d bytes at %d of volume %s at %d points: %s", n.Node, d.Range.Len,
-			d.Range.Off, d.Volume, len(d.Points), d.Error))
+		s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s cannot read %d bytes at %d of volume %s at %s: %s", n.Node, d.Range.Len,
+			d.Range.Off, d.Volume, english.Plural(len(d.Points), "point", ""), d.Error))
 	}
 	if n.Error == "" && len(n.Damages) == 0 {
-		s.proc.Event("info", "scrub.sound", fmt.Sprintf("node %s: %d packs of %d bytes are intact", n.Node, n.Packs, n.Bytes))
+		s.proc.Event("info", "scrub.sound", fmt.Sprintf("node %s: %s intact (%d bytes)", n.Node, english.Plural(int(n.Packs), "pack is", "packs are"), n.Bytes))
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
@@ -223,8 +225,8 @@ func (s *DiskManager) repairDisk(ctx context.Context, d api.Disk, report func(ap
 		out.After = &after
 	}
 	if n := len(out.Found.Differ); n > 0 {
-		s.proc.Event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %d ranges, which were written again; their old content is in %s on node %s",
-			d.Place, n, out.Saved, d.Node))
+		s.proc.Event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %s, and was repaired; the old content is in %s on node %s",
+			d.Place, english.Plural(n, "range", ""), out.Saved, d.Node))
 	}
 	return out, nil
 }

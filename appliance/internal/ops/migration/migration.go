@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -222,7 +224,7 @@ func (s *Migrator) StartMigration(ctx context.Context, group string, in api.Migr
 		err = fmt.Errorf("%w: a node and paths can be given only for an instant cutover", api.ErrInvalid)
 	default:
 		m.Disks, err = x.check(ctx)
-		to = fmt.Sprintf("%d disks", len(m.Disks))
+		to = english.Plural(len(m.Disks), "disk", "")
 	}
 	if err != nil {
 		return api.Migration{}, err

@@ -82,7 +82,7 @@ func (w *worker) Save(ctx context.Context, run api.Run) error {
 		if run.Result == api.ResultFailed {
 			level = "error"
 		}
-		w.proc.Event(level, run.Kind+"."+run.Result, fmt.Sprintf("%s %s of plan %s has the result %q after %s", run.Kind, run.ID, run.Plan, run.Text(), api.Age(run.Duration().Seconds())))
+		w.proc.Event(level, run.Kind+"."+run.Result, fmt.Sprintf("%s %s of plan %s: %s after %s", run.Kind, run.ID, run.Plan, run.Text(), api.Age(run.Duration().Seconds())))
 	}
 	w.record = &next
 	return nil
