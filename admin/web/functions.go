@@ -2,14 +2,17 @@ package web
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html/template"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/shell"
@@ -23,6 +26,7 @@ func (s *Site) functions() template.FuncMap {
 		"asset":         s.assets.url,
 		"bytes":         func(n any) string { return humanize.IBytes(toUint(n)) },
 		"count":         func(n any) string { return humanize.Comma(int64(min(toUint(n), 1<<62))) },
+		"plural":        func(n int, noun string) string { return english.Plural(n, noun, "") },
 		"rate":          func(n any) string { return rateText(toFloat(n)) },
 		"span":          spanText,
 		"lag":           lagText,
@@ -129,12 +133,19 @@ func lagText(s float64) string {
 	return spanText(s)
 }
 
+// bareSubject matches a detail that only names its subject, such as `volume "a"` or `volume "a" in point 4`.
+var bareSubject = regexp.MustCompile(`^[a-z]+ "(\\.|[^"\\])*"($|;| in | with )`)
+
 // detailText returns a problem's detail without the prefix that names its kind.
 func detailText(p *api.Problem) string {
 	if p.Detail == "" {
 		return p.Title
 	}
-	return strings.TrimPrefix(p.Detail, p.Title+": ")
+	detail := strings.TrimPrefix(p.Detail, p.Title+": ")
+	if errors.Is(p, api.ErrNotFound) && bareSubject.MatchString(detail) {
+		return "There is no " + detail + "."
+	}
+	return detail
 }
 
 // classText says what a class of changes is.

@@ -1,19 +1,16 @@
 package web
 
-// sensitivity is an encoding setting with its measured cost. The figures are for the wire workload on ext4: 216 MB in 14 steps, of
-// which 13 are compressible (docs/benchmarks.md, "Packaging at each sensitivity").
+// sensitivity describes an encoding setting. Its measured cost is in docs/benchmarks.md, "Packaging at each sensitivity".
 type sensitivity struct {
-	Name    string
-	For     string
-	KiB     int     // sent for the 13 compressible steps
-	Seconds float64 // of processor time for all 14
+	Name  string
+	About string
 }
 
 // sensitivities lists the settings, the cheapest in processor time first.
 func sensitivities() []sensitivity {
 	return []sensitivity{
-		{"fast", "about 100 MB/s", 15319, 1.5},
-		{"balanced", "about 10 MB/s", 2809, 3.7},
-		{"thorough", "about 1 MB/s or less", 2718, 4.1},
+		{"fast", "Uses the least processor time, and sends the most data. Suits a fast link."},
+		{"balanced", "The default. Works harder when the link is the bottleneck, and less hard when the processor is."},
+		{"thorough", "Uses the most processor time to send as little data as possible. Suits a slow link."},
 	}
 }

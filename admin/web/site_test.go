@@ -80,7 +80,7 @@ func TestProblemPages(t *testing.T) {
 	f := &fake{status: manyGroups(1)}
 	site := newSite(t, f)
 	w := get(t, site, "/volumes/%3Cb%3E")
-	if body := w.Body.String(); w.Code != http.StatusNotFound || !strings.Contains(body, "&lt;b&gt;") || strings.Contains(body, "<b>&lt;") {
+	if body := w.Body.String(); w.Code != http.StatusNotFound || !strings.Contains(body, "There is no volume &#34;&lt;b&gt;") || strings.Contains(body, "<b>&lt;") {
 		t.Errorf("unknown volume: %d: %s", w.Code, body)
 	}
 	if w := get(t, site, "/assets/nothing.js"); w.Code != http.StatusNotFound {

@@ -81,9 +81,13 @@
     return h;
   }
 
+  // problemText words a problem as detailText in functions.go does, and adds its advice. Commands are indented or start with "weir",
+  // and are not capitalized.
   function problemText(p) {
-    const detail = p.detail?.startsWith(p.title + ": ") ? p.detail.slice(p.title.length + 2) : p.detail;
-    return [detail || p.title || "The request failed.", p.action].filter(Boolean).join("\n");
+    let detail = p.detail?.startsWith(p.title + ": ") ? p.detail.slice(p.title.length + 2) : p.detail;
+    if (p.status === 404 && /^[a-z]+ "(\\.|[^"\\])*"($|;| in | with )/.test(detail)) detail = `There is no ${detail}.`;
+    const advice = p.action?.replace(/^(?!weir )[a-z](?=[a-z]*[ ,:;])/gm, (letter) => letter.toUpperCase());
+    return [detail || p.title || "The request failed.", advice].filter(Boolean).join("\n");
   }
 
   // call makes a call and returns the answer; long calls report progress on the way.

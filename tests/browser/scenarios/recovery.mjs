@@ -40,7 +40,7 @@ await scenario(async () => {
 
   await step("the report has a screenshot", page, async () => {
     await page.locator("#runs").getByRole("link", { name: /drill/ }).click();
-    await sees(page, "#report", "The objective is 15");
+    await sees(page, "#report", "The recovery time objective is 15");
     await page.getByText("Screenshots").click();
     const image = page.getByAltText("The screen of gw/db");
     await image.scrollIntoViewIfNeeded();
