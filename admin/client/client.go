@@ -235,7 +235,7 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	}
 	err = fmt.Errorf("%w: no answer from %s: %w", api.ErrUnavailable, c.base, rootCause(err))
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, os.ErrDeadlineExceeded) {
-		return api.Advise(err, "is the daemon running? start it with weir up, or name it with --admin or --data")
+		return api.Advise(err, "is the daemon running? name it with --admin or --data; or, to start it, run: weir up")
 	}
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
 		return api.Advise(err, "the daemon's certificate is not trusted here; give the --fingerprint that it prints at its start, or --ca, and a --token-file")

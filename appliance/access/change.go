@@ -79,7 +79,7 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 		}
 		first := writers[p.Name]
 		if first != nil && first.Client.identity() != p.Client.identity() {
-			return fmt.Errorf("%w: %s and %s both write to %s: end one of them with weir session drop %d or %d",
+			return fmt.Errorf("%w: %s and %s both write to %s; to end the first session, run: weir session drop %d; or, to end the second, run: weir session drop %d",
 				ErrConflict, first.Client, p.Client, p.Name, first.ID, p.ID)
 		}
 		writers[p.Name] = p

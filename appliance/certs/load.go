@@ -78,7 +78,8 @@ func Open(dir string) (*Loaded, error) {
 
 func missing(dir string, err error) error {
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("certificates in %s: %w (create them with weir cluster init or weir cert issue, or get them with weir cluster join)", dir, err)
+		return fmt.Errorf("certificates in %s: %w; for a new cluster, run: weir cluster init; to join one, run: weir cluster join TOKEN; "+
+			"or, to issue them on a cluster node, run: weir cert issue", dir, err)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return err

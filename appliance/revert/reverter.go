@@ -122,7 +122,7 @@ func (r *Reverter) claim() error {
 	case r.life.Err() != nil:
 		return fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
 	case r.mu.running:
-		return api.Advise(fmt.Errorf("%w: another revert is running", api.ErrConflict), "wait until weir events reports its end")
+		return api.Advise(fmt.Errorf("%w: another revert is running", api.ErrConflict), "wait until it has ended; to check, run: weir events")
 	}
 	r.mu.running = true
 	r.working.Add(1)

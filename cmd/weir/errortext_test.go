@@ -17,6 +17,12 @@ func TestErrorText(t *testing.T) {
 		want string
 	}{
 		{cause, "busy"},
+		{errors.New("unavailable: weir is stopping"), "unavailable: weir is stopping"},
+		{errors.New("unavailable: weir is stopping; run: weir status"), "unavailable: weir is stopping; run:\n        weir status"},
+		{errors.New(two), "finish it with:\n        weir migrate cutover\n      or cancel it with:\n        weir migrate abort"},
+		{errors.Join(errors.New("run: weir wait 'a; b'"), cause), "run:\n        weir wait 'a; b'\nbusy"},
+		{errors.New("busy (run: weir status)"), "busy (run: weir status)"},
+		{api.ProblemOf(api.Advise(errors.New("run: weir status"), "try again")), "run:\n        weir status\n      try again"},
 		{api.Advise(cause, "try again"), "busy\n      try again"},
 		{api.ProblemOf(api.Advise(cause, "try again")), "busy (try again)"},
 		{api.Advise(cause, two), split},

@@ -81,7 +81,7 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 	}
 	ms.reports.Collect(ctx) // ask now, as the cluster's status does: the node may have died since its last report
 	if !r.GetForce() && (node.ID == ms.raft.ID() || ms.reports.IsReachable(node.ID)) {
-		return nil, fmt.Errorf("%w: node %s is online; stop it first, or remove it with weir cluster remove", rpc.ErrInUse, node.Name)
+		return nil, fmt.Errorf("%w: node %s is online; stop it first; or, to remove it, run: weir cluster remove NAME", rpc.ErrInUse, node.Name)
 	}
 	if !r.GetForce() {
 		if err := ms.awaitRemovable(ctx, node.Name); err != nil {

@@ -42,7 +42,7 @@ func Admit(r meta.Roster, p Peer) (listed bool, err error) {
 	case outside:
 		return refuse(errors.New("is not a member of the cluster"), "")
 	case !listed && r.Closed(p.Authority) && (r.Has(k.Subject) || !p.Known()): // exempts a known peer that has been offline since before keys were listed
-		return refuse(ErrUnlisted, "; join with a token, or run weir cert issue on a cluster node")
+		return refuse(ErrUnlisted, "; join with a token; or, on a cluster node, run: weir cert issue")
 	}
 	return listed, nil
 }

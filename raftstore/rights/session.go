@@ -89,7 +89,7 @@ func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 	if restores(r) {
 		kind = rpc.ErrDenied
 	}
-	return fmt.Errorf("%w: %s cannot take over group %s: %s; or allow it at a provider: weir group grant %s --to %s",
+	return fmt.Errorf("%w: %s cannot take over group %s: %s; or allow it at a provider with: weir group grant %s --to %s",
 		kind, r.GetGatewayName(), Title(g), why, shell.Word(Title(g)), shell.Word(r.GetGatewayName()))
 }
 

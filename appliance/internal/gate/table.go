@@ -49,7 +49,7 @@ type row struct {
 const (
 	retrySoon    = "try again in a moment"
 	interrupt    = "wait for it to finish, or cancel it by interrupting the command that started it"
-	cancelJob    = interrupt + "; if it runs as a job, find it with weir job list and run: weir job cancel JOB"
+	cancelJob    = interrupt + "; if it runs as a job, find it with: weir job list; then run: weir job cancel JOB"
 	waitForMove  = "the move finishes once both groups can commit, and weir status shows a group that cannot; wait for it with: weir wait {subject}"
 	moveInFlight = "volume {subject} is moving between groups"
 )

@@ -80,7 +80,7 @@ func (gw *Gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group
 		return api.Group{}, err
 	}
 	if err := gw.open(gw.life, entry); err != nil {
-		return api.Group{}, api.Advise(err, "remove the cause; then run weir group delete %s, and create the group again", shell.Word(in.Name))
+		return api.Group{}, api.Advise(err, "remove the cause; to delete the incomplete group, run: weir group delete %s; then create the group again", shell.Word(in.Name))
 	}
 	out, _ := entry.Describe()
 	return out, nil

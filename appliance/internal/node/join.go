@@ -22,7 +22,7 @@ import (
 func InitCluster(dir, name string) (certs.Identity, error) {
 	id, err := certs.InitCluster(dir, name, time.Now())
 	if errors.Is(err, os.ErrExist) {
-		return id, api.Advise(fmt.Errorf("%w: %s holds certificates already", api.ErrConflict, dir), "start it with weir provider --bootstrap, or give another directory")
+		return id, api.Advise(fmt.Errorf("%w: %s holds certificates already", api.ErrConflict, dir), "give another directory; or, to start the node, run: weir provider --bootstrap")
 	}
 	return id, err
 }

@@ -139,7 +139,7 @@ func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) err
 	name := diskName(c, id)
 	r, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: force})
 	if errors.Is(err, rpc.ErrInUse) {
-		return api.Advise(apierr.FromCluster(err), "see weir disk list; weir disk detach %s --force detaches it with its current content", shell.Word(id))
+		return api.Advise(apierr.FromCluster(err), "to see its state, run: weir disk list; to detach it with its current content, run: weir disk detach %s --force", shell.Word(id))
 	}
 	return s.cluster.DetachResult(name, r, err)
 }

@@ -205,7 +205,7 @@ func (p *Bucket) refreshIdentity(ctx context.Context) (ident.UUID, error) {
 
 // errUnknownGroups means that the bucket holds groups that this cluster does not know. Their objects would be mistaken for
 // orphans.
-var errUnknownGroups = fmt.Errorf("%w: it lists groups of this cluster that the cluster no longer knows: weir provider recover restores them", bucket.ErrRefused)
+var errUnknownGroups = fmt.Errorf("%w: it lists groups of this cluster that the cluster no longer knows; to restore them, run: weir provider recover", bucket.ErrRefused)
 
 // How often and for how long a node checks whether the leader has assigned the bucket's identity.
 const (

@@ -161,7 +161,7 @@ type nodeDisks struct {
 // is failed.
 func (n nodeDisks) status(d meta.Disk) *rpc.DiskStatus {
 	if errors.Is(n.err, errNoMember) {
-		n.err = fmt.Errorf("its node %s was removed; weir disk detach %s, then add a disk at another node", d.Node, shell.Word(d.ID.String()))
+		n.err = fmt.Errorf("its node %s was removed; to detach the disk, run: weir disk detach %s; then add a disk at another node", d.Node, shell.Word(d.ID.String()))
 	}
 	if n.err != nil {
 		return &rpc.DiskStatus{Disk: fromDisk(d), State: string(disk.Failed), Error: n.err.Error()}

@@ -215,7 +215,8 @@ func explainTimeout(ctx context.Context, err error) error {
 	if err == nil || !errors.Is(cause, errHeld) && !errors.Is(cause, errDrained) {
 		return err
 	}
-	return api.Advise(fmt.Errorf("%w: %w", cause, err), "weir group lag shows what slows it down; cut over when weir migrate status estimates a shorter pause")
+	return api.Advise(fmt.Errorf("%w: %w", cause, err),
+		"to see what slows it down, run: weir group lag; cut over when the estimated pause is shorter; to see the estimate, run: weir migrate status")
 }
 
 // holdMax is how long writes are held for the last point. Hosts give up on disks that do not answer.

@@ -108,7 +108,7 @@ func (s *Service) failoverRequest(ctx context.Context, r *runRecord, groups grou
 		}
 		var err error
 		if m.Point.Digest == "" { // it was skipped at first
-			err = api.Advise(fmt.Errorf("%w: no point was chosen for it", api.ErrConflict), "add --skip %s, and fail it over with weir failover %[1]s --at TIME", shell.Word(m.Group))
+			err = api.Advise(fmt.Errorf("%w: no point was chosen for it", api.ErrConflict), "add --skip %s; then, to fail it over, run: weir failover %[1]s --at TIME", shell.Word(m.Group))
 		} else if groups[m.GroupID] == nil {
 			err = missingGroup(m.Group)
 		} else {

@@ -92,7 +92,7 @@ func (s *Service) prepareMove(ctx context.Context, p *plan, groups groupSet, dis
 		return nil, err
 	}
 	if p.Readiness = found; !found.Ready() {
-		return nil, fmt.Errorf("%w: plan %s is %s; to see why, run on node %s: weir recovery check %s", api.ErrConflict, p.name(), found.Text(), s.node(), shell.Word(p.name()))
+		return nil, fmt.Errorf("%w: plan %s is %s; to see why, on node %s, run: weir recovery check %s", api.ErrConflict, p.name(), found.Text(), s.node(), shell.Word(p.name()))
 	}
 	disks, err := s.cluster.Disks(ctx, nil)
 	if err != nil {

@@ -155,7 +155,7 @@ func (x revertRun) choose(ctx context.Context, in api.RevertRequest) (*rpc.Point
 	case !errors.Is(err, api.ErrNotFound):
 		return p, err
 	case in.Time.IsZero():
-		return nil, api.Advise(err, "give a name or a number from weir snapshot list, or a time: %s", pointtime.Forms)
+		return nil, api.Advise(err, "give a name, a number or a time: %s; to see the points, run: weir snapshot list", pointtime.Forms)
 	}
 	return x.newestBy(ctx, in.Time)
 }

@@ -34,7 +34,7 @@ func groupLock(r *cli.Remote) *cobra.Command {
 			"--dry-run shows how large that must be. Only root on a provider node can shorten or remove a lock, with --shorten.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (l api.Lock, err error) {
 			if len(args) == 1 && (quota != "" || in != api.LockSet{}) {
-				return l, fmt.Errorf("%w: give the number of days, such as: weir group lock %s 30", exit.ErrUsage, shell.Word(args[0]))
+				return l, fmt.Errorf("%w: give the number of days; for example, run: weir group lock %s 30", exit.ErrUsage, shell.Word(args[0]))
 			}
 			lookup.WarnOfLockedNamesakes(c, d, args[0], args[0])
 			if len(args) == 1 {

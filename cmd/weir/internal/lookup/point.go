@@ -100,7 +100,7 @@ func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool)
 		case f.Group == "": // the volume was not found
 			err = notFound
 		default:
-			err = api.Advise(notFound, "give a name or an END from weir snapshot list, or a time: %s", pointtime.Forms)
+			err = api.Advise(notFound, "give a name, an END or a time: %s; to see the points, run: weir snapshot list", pointtime.Forms)
 		}
 	}
 	if err == nil && (formerGroups || !f.Asked.IsZero()) {

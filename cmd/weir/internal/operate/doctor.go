@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/doctor"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
@@ -67,8 +68,14 @@ func showFindings(p *output.Printer, all []doctor.Finding) {
 			level = strings.ToUpper(level)
 		}
 		p.Row(level, f.Check, f.Text)
-		if f.Action != "" {
-			p.Row("", "", "do: "+f.Action)
+		for i, l := range api.AdviceLines(f.Action) {
+			prefix := "    "
+			if i == 0 {
+				prefix = "do: "
+			} else if l.Command {
+				prefix += "  "
+			}
+			p.Row("", "", prefix+l.Text)
 		}
 	}
 }

@@ -123,7 +123,8 @@ func (i *importFlags) wait(c *cobra.Command, r *cli.Remote, d *client.Client, j 
 		}
 	})
 	if errors.Is(c.Context().Err(), context.Canceled) {
-		return api.Advise(fmt.Errorf("interrupted: %w", err), "the import continues: weir job wait %s, or weir job cancel %s", shell.Word(id), shell.Word(id))
+		return api.Advise(fmt.Errorf("interrupted: %w", err), "the import continues; to wait for it, run: weir job wait %s; to cancel it, run: weir job cancel %s",
+			shell.Word(id), shell.Word(id))
 	}
 	return err
 }

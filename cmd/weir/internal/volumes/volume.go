@@ -105,9 +105,9 @@ func volumeCreate(args []string, image string, blockSize int) (api.VolumeCreate,
 	case len(args) == 2:
 		in.Size, err = cli.ParseSize(args[1])
 	case image == "" && strings.Contains(args[0], ":"): // NAME:SIZE is the syntax of weir up
-		err = fmt.Errorf("%w: name and size are two arguments here: weir volume create %s", exit.ErrUsage, shell.Join(strings.Split(args[0], ":")...))
+		err = fmt.Errorf("%w: name and size are two arguments here; run: weir volume create %s", exit.ErrUsage, shell.Join(strings.Split(args[0], ":")...))
 	case image == "":
-		err = fmt.Errorf("%w: the size is missing; usage: weir volume create NAME SIZE, or weir volume create NAME --adopt PATH", exit.ErrUsage)
+		err = fmt.Errorf("%w: the size is missing; run: weir volume create NAME SIZE; or, to adopt an image, run: weir volume create NAME --adopt PATH", exit.ErrUsage)
 	}
 	if err == nil && image != "" {
 		in.Adopt, err = filepath.Abs(image)
