@@ -78,8 +78,8 @@ func Open(dir string) (*Loaded, error) {
 
 func missing(dir string, err error) error {
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("certificates in %s: %w; for a new cluster, run: weir cluster init; to join one, run: weir cluster join TOKEN; "+
-			"or, to issue them on a cluster node, run: weir cert issue", dir, err)
+		return fmt.Errorf("certificates in %s: %w; for a new cluster, run: weir cluster init --data DIR --name NAME; to join one, run: weir cluster join TOKEN --data DIR; "+
+			"or, to issue them on a cluster node, run: weir cert issue --ca DIR --out DIR --role ROLE --name NAME", dir, err)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return err

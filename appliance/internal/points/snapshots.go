@@ -192,7 +192,7 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 	if err := cmp.Or(s.checkDeletable(ctx, groupPoint{name, p}, point), s.checkNotInMoment(ctx, name, p)); err != nil {
 		return err
 	}
-	return s.drop(ctx, groupPoint{name, p}, point)
+	return s.drop(ctx, groupPoint{name, p})
 }
 
 // checkDeletable refuses to delete a point that is locked or pinned. point is the name under which the user asked for p.
@@ -210,7 +210,7 @@ func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string
 	return nil
 }
 
-func (s *Catalog) drop(ctx context.Context, p groupPoint, point string) error {
+func (s *Catalog) drop(ctx context.Context, p groupPoint) error {
 	if err := dropPoint(ctx, s.cluster.Calls, p.PointInfo); err != nil {
 		return apierr.FromCluster(err)
 	}

@@ -118,7 +118,7 @@ func (inv inventory) find(s selection) ([]host.Disk, error) {
 	for _, ref := range s.Disks {
 		i := slices.IndexFunc(inv.disks, ref.is)
 		if i < 0 {
-			return nil, fmt.Errorf("disk %s (%s) is missing from the server; attach it; or, to continue without it, on the server run: weir protect server",
+			return nil, fmt.Errorf("disk %s (%s) is missing from the server; attach it; or, to continue without it, on the server run: weir protect server NAME",
 				ref.Name, cmp.Or(ref.ID, "/dev/"+ref.Device))
 		}
 		if inv.disks[i].Refusal != "" {
