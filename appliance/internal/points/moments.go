@@ -204,11 +204,14 @@ func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
 
 // dropTogether deletes the points in order, unless one of them is locked or pinned. label names them in messages.
 func (s *Catalog) dropTogether(ctx context.Context, all []groupPoint, label string) error {
-	for _, step := range []func(context.Context, groupPoint, string) error{s.checkDeletable, s.drop} {
-		for _, p := range all {
-			if err := step(ctx, p, label); err != nil {
-				return fmt.Errorf("group %s: %w", p.group, err)
-			}
+	for _, p := range all {
+		if err := s.checkDeletable(ctx, p, label); err != nil {
+			return fmt.Errorf("group %s: %w", p.group, err)
+		}
+	}
+	for _, p := range all {
+		if err := s.drop(ctx, p); err != nil {
+			return fmt.Errorf("group %s: %w", p.group, err)
 		}
 	}
 	return nil
