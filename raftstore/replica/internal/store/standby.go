@@ -77,6 +77,9 @@ func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written ui
 			return nil, span{}
 		}
 	}
+	if want == (span{0, index.SlotBlocks}) && needsOnlyFrame(s, held) {
+		return nil, span{}
+	}
 	useless := func(i int) bool { return s[i].IsZero() || s[i].Leaf != held[i].Leaf }
 	for want.first < want.end && useless(want.first) {
 		want.first++
@@ -88,6 +91,18 @@ func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written ui
 		return nil, span{}
 	}
 	return d, want
+}
+
+// needsOnlyFrame reports whether all blocks of the slot s are in one frame, and a disk with the content held lacks one of them. The
+// frame then has to be read anyway, and a read of the whole slot can decode it straight into the caller's buffer.
+func needsOnlyFrame(s, held *index.Slot) (lacks bool) {
+	for i := range s {
+		if s[i].IsZero() || s[i].Loc.Ref != s[0].Loc.Ref {
+			return false
+		}
+		lacks = lacks || s[i].Leaf != held[i].Leaf
+	}
+	return lacks
 }
 
 var slotBuffers = sync.Pool{New: func() any { return new([index.SlotBytes]byte) }}
