@@ -25,18 +25,24 @@ type floodThrottle struct {
 
 // flood is the state that a floodThrottle keeps for each volume.
 type flood struct {
-	until atomic.Int64 // Unix time in nanoseconds until which the volume counts as flooded
+	until atomic.Pointer[time.Time] // the volume counts as flooded until then; nil before its first large write
 
 	mu      sync.Mutex
 	pending time.Duration // the pause that the next large write begins
 	resume  time.Time     // the end of the current pause
 }
 
-func (f *flood) active(now time.Time) bool { return f != nil && now.UnixNano() < f.until.Load() }
+func (f *flood) active(now time.Time) bool {
+	if f == nil {
+		return false
+	}
+	until := f.until.Load()
+	return until != nil && now.Before(*until)
+}
 
 // wroteLarge records a large write to the volume of f.
 func (t *floodThrottle) wroteLarge(f *flood) {
-	f.until.Store(time.Now().Add(floodWindow).UnixNano())
+	f.until.Store(new(time.Now().Add(floodWindow)))
 	t.latest.Store(f)
 }
 
