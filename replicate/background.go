@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backgroundNice is the nice value of packaging threads, which keeps them from taking a core from host requests. A 4 KiB
-// echo falls from 27k/s to 2k/s next to busy goroutines, but keeps its rate next to niced threads.
-const backgroundNice = 15
+// backgroundNice is the nice value of packaging threads, which gives them half the share of a thread that serves hosts. A much
+// smaller share would stop replication for as long as the hosts keep all cores busy.
+const backgroundNice = 3
 
 // workers is initialised before a daemon raises GOMAXPROCS, so it reflects the CPU limit of the cgroup.
 var workers = min(runtime.GOMAXPROCS(0), runtime.NumCPU())

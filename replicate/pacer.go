@@ -20,9 +20,13 @@ const (
 	// slow to package says little about the next.
 	hurryRate = 50e6
 
-	// An epoch is scattered if it has at least scatteredExtents extents, of at most scatteredBytes on average.
-	scatteredExtents = 256
-	scatteredBytes   = 64 << 10
+	// An epoch is scattered if it has at least scatteredWrites writes, of less than scatteredBytes on average. Writes are counted
+	// instead of extents, because the appends to a database's journal form one extent.
+	scatteredWrites = 128
+	scatteredBytes  = 64 << 10
+
+	// catchUpGain is how many times as long as codec.PaceCatchUp the balanced pace can take for the same epoch.
+	catchUpGain = 10
 )
 
 // pacer chooses the packaging effort during a burst, from the bottleneck of the last large epoch, and for scattered epochs that
@@ -35,7 +39,7 @@ type pacer struct {
 	took  time.Duration // duration of the last large epoch; 0: there was none
 	burst int64         // bytes of the burst so far; 0: there is none
 
-	behind   bool      // packaging made the last epoch take so long that the next one had to wait
+	behind   bool      // packaging at the balanced pace does not keep up with the hosts
 	lastBulk time.Time // when the last epoch was sealed, if it could use bulk packs
 }
 
@@ -83,21 +87,20 @@ func (p *pacer) chooseSealed(sealed time.Time, bytes, backlog int64, slow bool) 
 
 // catchUp raises the pace of a scattered epoch while packaging is behind. Such epochs are slow to package long before they are
 // large enough for a burst.
-func (p *pacer) catchUp(e effort, volumes []intercept.EpochVolume) effort {
-	var extents int64
-	for i := range volumes {
-		extents += int64(len(volumes[i].Extents))
-	}
-	if p.behind && e.pace == codec.PaceBalanced && extents >= scatteredExtents && e.bytes <= extents*scatteredBytes {
-		e.pace = codec.PaceCPUBound
+func (p *pacer) catchUp(e effort, writes int64) effort {
+	behind := e.pace == codec.PaceCPUBound || e.pace == codec.PaceBalanced && p.behind
+	if behind && writes >= scatteredWrites && e.bytes < writes*scatteredBytes {
+		e.pace = codec.PaceCatchUp
 	}
 	return e
 }
 
-// noteDelay records the stage times of a committed epoch, and whether the next epoch was already sealed by then.
-func (p *pacer) noteDelay(t stages.Times, nextWaits bool) {
+// noteDelay records the stage times of a committed epoch, and whether the next epoch was already sealed by then. Catching up
+// continues until the balanced pace would keep up too. Otherwise every other epoch would fall behind again.
+func (p *pacer) noteDelay(e effort, t stages.Times, nextWaits bool) {
 	packaging := t[stages.Packaging]
-	p.behind = nextWaits && packaging > 2*t[stages.Link] && packaging > t.Busy()/3
+	late := nextWaits && packaging > t.Busy()/3 || e.pace == codec.PaceCatchUp && packaging*catchUpGain > t.Total()
+	p.behind = late && packaging > 2*t[stages.Link]
 }
 
 // overlaps reports whether it is worth starting the next epoch before this one is committed.
@@ -116,7 +119,7 @@ func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
 	switch link, packaging := t[stages.Link], t[stages.Packaging]; {
 	case link < packaging/4 && p.sent >= hurryRate*p.waited:
 		p.pace = codec.PaceCPUBound
-	case link > 2*packaging, link > packaging/2 && e.pace != codec.PaceCPUBound:
+	case link > 2*packaging, link > packaging/2 && e.pace != codec.PaceCPUBound && e.pace != codec.PaceCatchUp:
 		p.pace = codec.PaceLinkBound
 	}
 }

@@ -3,31 +3,35 @@ package replicate
 import (
 	"testing"
 
-	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// A scattered epoch is packaged in a hurry only if it had to wait, and only if packaging was the cause.
+// A scattered epoch uses the catch-up pace if packaging has made it wait, and for as long as the balanced pace would fall behind again.
 func TestPacerCatchesUp(t *testing.T) {
+	const balanced, catchUp = codec.PaceBalanced, codec.PaceCatchUp
 	slowPackaging := stages.Times{stages.Packaging: 100, stages.Link: 10}
 	for name, c := range map[string]struct {
-		last           stages.Times
-		waits          bool
-		extents, bytes int64 // of the next epoch, and of each extent
-		want           codec.Pace
+		lastPace      codec.Pace
+		last          stages.Times
+		waits         bool
+		writes, bytes int64 // of the next epoch, and of each write
+		want          codec.Pace
 	}{
-		"behind":        {slowPackaging, true, 1000, 8 << 10, codec.PaceCPUBound},
-		"in time":       {slowPackaging, false, 1000, 8 << 10, codec.PaceBalanced},
-		"few extents":   {slowPackaging, true, 10, 8 << 10, codec.PaceBalanced},
-		"long extents":  {slowPackaging, true, 1000, 1 << 20, codec.PaceBalanced},
-		"slow link":     {stages.Times{stages.Packaging: 100, stages.Link: 100}, true, 1000, 8 << 10, codec.PaceBalanced},
-		"slow provider": {stages.Times{stages.Packaging: 100, stages.Quorum: 1000}, true, 1000, 8 << 10, codec.PaceBalanced},
+		"behind":              {balanced, slowPackaging, true, 1000, 8 << 10, catchUp},
+		"a journal is behind": {balanced, slowPackaging, true, 300, 40 << 10, catchUp},
+		"in time":             {balanced, slowPackaging, false, 1000, 8 << 10, balanced},
+		"few writes":          {balanced, slowPackaging, true, 10, 8 << 10, balanced},
+		"large writes":        {balanced, slowPackaging, true, 1000, 1 << 20, balanced},
+		"slow link":           {balanced, stages.Times{stages.Packaging: 100, stages.Link: 100}, true, 1000, 8 << 10, balanced},
+		"slow provider":       {balanced, stages.Times{stages.Packaging: 100, stages.Quorum: 1000}, true, 1000, 8 << 10, balanced},
+		"just caught up":      {catchUp, stages.Times{stages.Idle: 700, stages.Packaging: 300}, false, 1000, 8 << 10, catchUp},
+		"the load has fallen": {catchUp, stages.Times{stages.Idle: 950, stages.Packaging: 50}, false, 1000, 8 << 10, balanced},
+		"the link is full":    {catchUp, stages.Times{stages.Packaging: 300, stages.Link: 700}, true, 1000, 8 << 10, balanced},
 	} {
 		p := pacer{least: burstMin}
-		p.noteDelay(c.last, c.waits)
-		volumes := []intercept.EpochVolume{{Extents: make([]intercept.Extent, c.extents)}}
-		if got := p.catchUp(p.choose(c.extents*c.bytes, 0, false), volumes).pace; got != c.want {
+		p.noteDelay(effort{pace: c.lastPace}, c.last, c.waits)
+		if got := p.catchUp(p.choose(c.writes*c.bytes, 0, false), c.writes).pace; got != c.want {
 			t.Errorf("%s: pace %d, want %d", name, got, c.want)
 		}
 	}

@@ -75,7 +75,7 @@ func (s *Shipper) begin(e *intercept.Epoch) {
 func (s *Shipper) effortOf(epochs ...*intercept.Epoch) effort {
 	e := epochs[len(epochs)-1]
 	chosen := s.pacer.chooseSealed(e.SealedAt(), dataBytes(e.Volumes()), backlog(s.opt.Group, epochs...), s.stages.LimitedBy(stages.Packaging))
-	return s.pacer.catchUp(chosen, e.Volumes())
+	return s.pacer.catchUp(chosen, int64(e.End()-e.First()))
 }
 
 func (s *Shipper) release() {
@@ -224,7 +224,7 @@ func (s *Shipper) committed(number uint64) error {
 	}
 	times := end(hostBytes(h.epoch), h.commit.PackBytes())
 	s.pacer.committed(h.effort, h.commit.PackBytes(), times)
-	s.pacer.noteDelay(times, s.opt.Group.Pending().Epochs > 0)
+	s.pacer.noteDelay(h.effort, times, s.opt.Group.Pending().Epochs > 0)
 	if h.commit.IsResync() {
 		s.resynced(h.commit, number)
 	}

@@ -230,11 +230,12 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	if inodes {
 		a, b = widen(w, a, b, int(min(int64(to*blockSize), j.changes[i].Size-w.off)))
 	}
-	scattered := j.isScattered(pass, b-a)
-	level := j.chooseSearch(i, pass, w, from, to, a, b, more, scattered && j.pageBudget.exhausted())
+	scattered := j.mayLimitReads(pass) && b-a <= pageChunkMax
+	noReads := scattered && j.pageBudget.exhausted() || j.mayLimitReads(pass) && j.enc.pace == PaceCatchUp
+	level := j.chooseSearch(i, pass, w, from, to, a, b, more, noReads)
 	matches, whole := j.matcher.cover(w, a, b), false
 	if scattered {
-		j.pageBudget.charge(to-from, j.matcher, matches, j.enc.pace == PaceCPUBound)
+		j.pageBudget.charge(to-from, j.matcher, matches)
 	}
 	if pass == passData && level == engine.SearchInner {
 		u, end := j.unpacker, j.dataUpTo(to)

@@ -120,7 +120,7 @@ func (t *tracer) turn(bytes int64) {
 // looksDeep reports whether there is time for the searches beyond the model's answer: those for slices and moved rows.
 func (ep *epoch) looksDeep(c *VolumeChange) bool {
 	s := ep.sensitivityOf(c)
-	return c.Old != nil && (s == Thorough || s == Balanced && ep.enc.pace != PaceCPUBound)
+	return c.Old != nil && (s == Thorough || s == Balanced && !ep.enc.pace.cpuBound())
 }
 
 // source implements sources.

@@ -9,11 +9,14 @@ const (
 	PaceBalanced  Pace = iota // no bottleneck: the model decides
 	PaceCPUBound              // the link waits for packaging
 	PaceLinkBound             // packaging waits for the link
+	PaceCatchUp               // like PaceCPUBound, and data is not searched for copies from other addresses of the old content
 
 	// rushed replaces PaceCPUBound for a piece that consists mostly of large writes, and compresses even less. Large writes
 	// make up a burst and end with it. Small writes may continue all day, so they keep most of their compression.
 	rushed
 )
+
+func (p Pace) cpuBound() bool { return p == PaceCPUBound || p == PaceCatchUp }
 
 // pacedMin is the minimum length in bytes of a column whose compression the pace affects.
 const pacedMin = 64 << 10
@@ -27,7 +30,7 @@ func (j *job) pace() Pace {
 	if j.sensitivity != Balanced {
 		return PaceBalanced
 	}
-	if j.enc.pace == PaceCPUBound && j.piece.bulk() {
+	if j.enc.pace.cpuBound() && j.piece.bulk() {
 		return rushed
 	}
 	return j.enc.pace
@@ -38,7 +41,7 @@ func (p Pace) squeeze(s engine.Squeeze, n int) engine.Squeeze {
 	switch {
 	case n < pacedMin || p == PaceBalanced:
 		return s
-	case p == PaceCPUBound:
+	case p.cpuBound():
 		return min(s, engine.SqueezeSplit)
 	case p == rushed:
 		return min(s, engine.SqueezeS2)

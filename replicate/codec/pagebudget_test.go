@@ -71,9 +71,14 @@ func TestScatteredMovedRowsAreFound(t *testing.T) {
 	}
 }
 
-func TestScatteredRowsInAHurry(t *testing.T) {
-	reads, wire := encodeScattered(t, PaceCPUBound, func(block, _ []byte, rnd *rand.Rand) { fillRows(block, rnd) })
-	if t.Logf("for each block: %d reads and %d bytes", reads, wire); reads > 2 {
-		t.Error("want at most 2 reads, of which one is of the block itself")
+// Long matches earn reads from the page budget, so the pages in a database's journal would never exhaust it.
+func TestCatchUpReadsOnlyTheChangedBlocks(t *testing.T) {
+	for name, change := range map[string]func(block, old []byte, rnd *rand.Rand){
+		"new rows":   func(block, _ []byte, rnd *rand.Rand) { fillRows(block, rnd) },
+		"moved rows": func(block, old []byte, rnd *rand.Rand) { copy(block, old[rnd.IntN(len(old)-blockSize):]) },
+	} {
+		if reads, wire := encodeScattered(t, PaceCatchUp, change); reads > 1 || wire > blockSize/3 {
+			t.Errorf("%s: %d reads and %d bytes for each block, want 1 read and at most a third of its size", name, reads, wire)
+		}
 	}
 }

@@ -217,9 +217,7 @@ func (m *Meter) Reading() Reading {
 // LimitedBy reports whether stage s is the bottleneck, meaning that it took at least three quarters of the last minute.
 // It returns false until half a minute has been measured.
 func (m *Meter) LimitedBy(s Stage) bool {
-	times, all := m.Reading().Recent.Times, time.Duration(0)
-	for _, t := range times {
-		all += t
-	}
+	times := m.Reading().Recent.Times
+	all := times.Total()
 	return all >= Window/2 && times[s] >= all/4*3
 }
