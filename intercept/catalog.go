@@ -107,7 +107,7 @@ func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	}
 	t := c.stacks.table.Load()
 	if len(t.volumes) >= checkpoint.VolumesMax {
-		return nil, fmt.Errorf("a group has at most %d volumes; create another group with weir group create: %w", checkpoint.VolumesMax, ErrArgument)
+		return nil, fmt.Errorf("a group has at most %d volumes, so further volumes need another group: %w", checkpoint.VolumesMax, ErrArgument)
 	}
 	info := checkpoint.Volume{Number: t.next, ID: cmp.Or(spec.ID, ident.NewVolumeID()), Name: spec.Name,
 		Size: spec.Size, BlockSize: spec.BlockSize}

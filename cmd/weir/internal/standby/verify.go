@@ -221,7 +221,7 @@ func showScrub(p *output.Printer, r api.ScrubResult) {
 			p.Line("  %s", n.Error)
 		}
 		for _, d := range n.Damages {
-			p.Line("  volume %s: %d bytes at %d, at %d points that end at %v: %s", d.Volume, d.Range.Len, d.Range.Off, len(d.Points), d.Points, d.Error)
+			p.Line("  volume %s: %d bytes at %d, in the points %v: %s", d.Volume, d.Range.Len, d.Range.Off, d.Points, d.Error)
 		}
 		if n.Omitted > 0 {
 			p.Line("  and %d more", n.Omitted)
