@@ -16,15 +16,16 @@ import (
 )
 
 const (
-	pgClients    = 8
-	pgBuffers    = "128MB"  // pgbench's tables take 15 MB for each unit of -scale
-	pgScaleBytes = 32 << 20 // size of the volume for each unit of -scale
-	pgLogBytes   = 2 << 30  // and for PostgreSQL's write-ahead log, which has a soft limit of 1 GiB
-	lagPeriods   = 10       // rows of the table of the lag
+	pgClients     = 8
+	pgBuffers     = "128MB"  // pgbench's tables take 15 MB for each unit of -scale
+	pgScaleBytes  = 32 << 20 // size of the volume for each unit of -scale
+	pgLogBytes    = 2 << 30  // and for PostgreSQL's write-ahead log, which has a soft limit of 1 GiB
+	pgComparedMax = 90       // seconds; a longer run shows how the lag develops, which needs no peer
+	lagPeriods    = 10       // rows of the table of the lag
 )
 
 // measurePgbench runs PostgreSQL on a file system on nbdkit, and then on a volume of Weir with a standby disk. pgbench runs as fast as
-// it can for -seconds on each. The job needs root.
+// it can for -seconds. The job needs root.
 func measurePgbench(ctx context.Context, o options) (table string, err error) {
 	o.export = int64(o.scale)*pgScaleBytes + pgLogBytes
 	theirs, err := pgbenchOnPeer(ctx, o)
@@ -41,7 +42,7 @@ func measurePgbench(ctx context.Context, o options) (table string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, d.Kill()) }()
-	var tps float64
+	var tps []float64
 	var list []sample
 	err = withPostgres(ctx, o, uriOf(d), func(db postgres) (err error) {
 		if err := waitFor(ctx, d)(); err != nil {
@@ -58,28 +59,30 @@ func measurePgbench(ctx context.Context, o options) (table string, err error) {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -scale %d -writes %s pgbench`, %s\n\n", o.seconds, o.scale, o.writes, machine())
-	row(&b, []string{"transactions a second", "weir", peerFor(o.writes), "ratio"})
+	row(&b, []string{fmt.Sprintf("transactions a second, %d clients", pgClients), "weir", peerFor(o.writes), "ratio"})
 	b.WriteString("|---|---:|---:|---:|\n")
-	row(&b, []string{fmt.Sprintf("%d clients", pgClients), fmt.Sprintf("%.0f", tps), fmt.Sprintf("%.0f", theirs), fmt.Sprintf("%.2f", tps/theirs)})
+	first, peerRate := meanRate(tps[:min(len(tps), len(theirs))]), meanRate(theirs)
+	row(&b, []string{fmt.Sprintf("first %d s", min(o.seconds, pgComparedMax)), fmt.Sprintf("%.0f", first), fmt.Sprintf("%.0f", peerRate), fmt.Sprintf("%.2f", first/peerRate)})
+	row(&b, []string{"whole run", fmt.Sprintf("%.0f", meanRate(tps)), "–", "–"})
 	b.WriteString("\n" + lagTable(list))
 	fmt.Print(b.String())
 	return b.String(), nil
 }
 
 // pgbenchOnPeer returns the transactions per second on nbdkit.
-func pgbenchOnPeer(ctx context.Context, o options) (tps float64, err error) {
+func pgbenchOnPeer(ctx context.Context, o options) (tps []float64, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	p, err := peer(ctx, o, dir, peerFor(o.writes))
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, p.stop()) }()
 	err = withPostgres(ctx, o, p.uri, func(db postgres) (err error) {
-		tps, err = db.bench(ctx, o.seconds)
+		tps, err = db.bench(ctx, min(o.seconds, pgComparedMax))
 		return err
 	})
 	return tps, err
@@ -178,17 +181,30 @@ func (db postgres) run(ctx context.Context, program string, args ...string) (str
 		"env", "--chdir=/", "HOME=" + db.socket, "PGHOST=" + db.socket, filepath.Join(db.bin, program)}, args...)...)
 }
 
-var tpsLine = regexp.MustCompile(`(?m)^tps = ([0-9.]+)`)
+var progressLine = regexp.MustCompile(`(?m)^progress: [0-9.]+ s, ([0-9.]+) tps`)
 
-// bench runs pgbench's default transactions, and returns their number per second.
-func (db postgres) bench(ctx context.Context, seconds int) (float64, error) {
-	out, err := db.run(ctx, "pgbench", "-n", "-M", "prepared", "-c", strconv.Itoa(pgClients), "-T", strconv.Itoa(seconds), "postgres")
+// bench runs pgbench's default transactions, and returns their number in each second.
+func (db postgres) bench(ctx context.Context, seconds int) (tps []float64, err error) {
+	out, err := db.run(ctx, "pgbench", "-n", "-M", "prepared", "-P", "1", "-c", strconv.Itoa(pgClients), "-T", strconv.Itoa(seconds), "postgres")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	found := tpsLine.FindStringSubmatch(out)
-	if found == nil {
-		return 0, fmt.Errorf("pgbench printed no rate:\n%s", out)
+	for _, found := range progressLine.FindAllStringSubmatch(out, -1) {
+		rate, err := strconv.ParseFloat(found[1], 64)
+		if err != nil {
+			return nil, err
+		}
+		tps = append(tps, rate)
 	}
-	return strconv.ParseFloat(found[1], 64)
+	if tps == nil {
+		return nil, fmt.Errorf("pgbench printed no rate:\n%s", out)
+	}
+	return tps, nil
+}
+
+func meanRate(rates []float64) (mean float64) {
+	for _, r := range rates {
+		mean += r / float64(len(rates))
+	}
+	return mean
 }
