@@ -134,8 +134,9 @@ func (o Options) forLog(dir string, s *checkpoint.State, disk *fair.User) wal.Op
 
 // PoolOptions sets the resources that the groups of a gateway share.
 type PoolOptions struct {
-	LogBudget   int64 // disk space for all logs; 0: 4 GiB
-	MemoryBytes int64 // memory for the indexes of the logs; 0: 256 MiB
+	LogBudget   int64      // disk space for all logs; 0: 4 GiB
+	MemoryBytes int64      // memory for the indexes of the logs; 0: 256 MiB
+	Disk        *fair.Disk // I/O time; nil: a new one
 }
 
 const (
@@ -161,7 +162,7 @@ type Pool struct {
 func NewPool(opt PoolOptions) *Pool {
 	budget := cmp.Or(opt.LogBudget, defaultLogBudget)
 	records := max(1, cmp.Or(opt.MemoryBytes, defaultMemoryBytes)/recordMemory)
-	return &Pool{budget: budget, recordCost: budget / records, space: fair.NewSpace(budget), disk: fair.NewDisk()}
+	return &Pool{budget: budget, recordCost: budget / records, space: fair.NewSpace(budget), disk: cmp.Or(opt.Disk, fair.NewDisk())}
 }
 
 // Used returns the bytes that the logs use, as of their last epoch or segment, and their budget.

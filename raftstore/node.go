@@ -77,8 +77,8 @@ func (n *Node) open() error {
 	n.keepContacts()
 	n.remote = store.NewRemoteReplicas(n.raft, n.peers)
 	n.store = store.New(n.raft, n.folder, n.remote, store.Options{
-		PackBytesMax: o.PackBytesMax, ReserveBytes: o.ReserveBytes, MemoryBytes: o.MemoryBytes, WithGateway: o.WithGateway, Encryption: o.Encryption,
-		DiskPlace: o.DiskPlace, DiskPlaces: o.DiskPlaces, Logger: o.Logger, RebuildIndex: n.rebuildIndex,
+		PackBytesMax: o.PackBytesMax, ReserveBytes: o.ReserveBytes, MemoryBytes: o.MemoryBytes, Encryption: o.Encryption,
+		DiskPlace: o.DiskPlace, DiskPlaces: o.DiskPlaces, Logger: o.Logger, RebuildIndex: n.rebuildIndex, Writeback: o.Writeback,
 	})
 	report := status.NewReporter(n.raft, n.store, n.contacts, status.ReporterOptions{
 		DataDir: o.DataDir, ReserveBytes: o.ReserveBytes, OrphanAge: o.orphanAge, KeepLastSet: o.keepLastSet,

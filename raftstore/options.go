@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/writeback"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -62,7 +63,9 @@ type Options struct {
 	KeepLast          int   // unnamed points kept by new groups of a cluster created here; default: DefaultRule; -1: all
 	PackBytesMax      int64 // limit of the wire packs kept here; 0: none
 	ReserveBytes      int64 // free space that packs leave, at most an eighth of the file system; 0: no reserve at all
-	WithGateway       bool  // a gateway runs in the same process, and its hosts have priority over ingestion
+
+	// Writeback paces the writes of packs and standby disks that share a disk with a gateway in the same process. It may be nil.
+	Writeback *writeback.Pacer
 
 	MemoryBytes int64 // two thirds of this limit the caches, the index and the points being ingested; default 384 MiB
 

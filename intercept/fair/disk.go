@@ -24,7 +24,8 @@ const (
 	// latency.
 	LargeBytes = 256 << 10
 
-	flushWindow = 2 * time.Second // how long after a flush hosts count as flushing
+	flushWindow = 2 * time.Second       // how long after a flush hosts count as flushing
+	flushGapMax = 50 * time.Millisecond // the same for FlushingNow
 
 	// pauseRatio is the ratio of a group's pause to the time for which it delayed a small sync of a group with the same
 	// weight. A ratio of 1 would be fair for the disk alone, but the synced data is also packaged and stored, using
@@ -38,6 +39,11 @@ const (
 func NewDisk() *Disk { return &Disk{zero: time.Now()} }
 
 func (d *Disk) clock() time.Duration { return time.Since(d.zero) }
+
+// FlushingNow reports whether a host has flushed just now. Unlike User.Flushing, it turns false early in the pause of a cutover.
+func (d *Disk) FlushingNow() bool {
+	return int64(d.clock()+flushWindow-flushGapMax) < d.flushing.Load()
+}
 
 // User is one group on a Disk.
 type User struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
 	intercept "github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/raftstore/writeback"
 	"github.com/weirstor/weir/target"
 )
 
@@ -30,10 +31,18 @@ func OpenBacking(ctx context.Context, s Spec, isNew bool) (Backing, bool, error)
 	return nil, false, fmt.Errorf("%w: kind %q is not known", ErrSpec, s.Kind)
 }
 
+// Pace has p pace the buffered writes to b, if OpenBacking returned b for a file. Call it before b is used.
+func Pace(b Backing, p *writeback.Pacer) {
+	if f, ok := b.(*file); ok {
+		f.buffered = p.Writer(f.f)
+	}
+}
+
 // file is a raw file or a block device.
 type file struct {
-	waiting int64 // bytes written since writeback was last started
-	direct  direct
+	waiting  int64 // bytes written since writeback was last started
+	direct   direct
+	buffered io.WriterAt // writes to f through the page cache
 
 	f     *os.File
 	fd    int // of f
@@ -42,7 +51,7 @@ type file struct {
 }
 
 func newFile(f *os.File, path string, block bool) *file {
-	return &file{f: f, fd: int(f.Fd()), path: path, block: block, direct: direct{f: f, on: suitsDirect(f, block)}}
+	return &file{f: f, buffered: f, fd: int(f.Fd()), path: path, block: block, direct: direct{f: f, on: suitsDirect(f, block)}}
 }
 
 func openRaw(path string, isNew bool) (Backing, bool, error) {
@@ -50,7 +59,7 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 	created := errors.Is(err, fs.ErrNotExist)
 	switch {
 	case created && !isNew:
-		return nil, false, fmt.Errorf("%w: %s; is its file system mounted? If the file is lost permanently: weir disk detach --force, and add the disk again", ErrNoFile, path)
+		return nil, false, fmt.Errorf("%w: %s; is its file system mounted? If the file is lost permanently, run: weir disk detach --force DISK; then add the disk again", ErrNoFile, path)
 	case err == nil && info.Mode().IsRegular():
 		if err := (intercept.OS{}).CheckNoWriter(path); errors.Is(err, intercept.ErrLocked) {
 			return nil, false, fmt.Errorf("%w: %w", ErrBusy, err)
@@ -149,7 +158,7 @@ func (b *file) WriteAt(p []byte, off int64) error {
 	case started:
 		return nil
 	}
-	if _, err := b.f.WriteAt(p, off); err != nil {
+	if _, err := b.buffered.WriteAt(p, off); err != nil {
 		return fmt.Errorf("write disk at %d+%d: %w", off, len(p), err)
 	}
 	if b.waiting += int64(len(p)); b.waiting >= writebackBytes {

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -30,6 +31,7 @@ type Process struct {
 	Config   config.Config
 	Files    durable.Files // makes all changes in the data directory, except to the files that IsLocal names
 	Memory   Memory
+	Disk     *fair.Disk // shares the I/O time of the data directory's disk
 	Log      *slog.Logger
 	Journal  *admin.Journal
 	Started  time.Time
@@ -63,7 +65,7 @@ func NewProcess(role api.Role, cfg config.Config, log *slog.Logger, clock *wallc
 	if err != nil {
 		return nil, err
 	}
-	p := &Process{Role: role, Config: cfg, Memory: budget, Log: log, Clock: clock, Journal: journal, Started: time.Now(), failed: make(chan error, 4)}
+	p := &Process{Role: role, Config: cfg, Memory: budget, Disk: fair.NewDisk(), Log: log, Clock: clock, Journal: journal, Started: time.Now(), failed: make(chan error, 4)}
 	p.mu.phase = api.HealthStarting
 	return p, nil
 }

@@ -75,7 +75,7 @@ func (g *Shared) Open() (err error) {
 	if g.codec, err = g.codecOptions(); err != nil && g.Proc.Config.Replication {
 		return err
 	}
-	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.Proc.Config.LogBudget), MemoryBytes: g.Proc.Memory.WritePath})
+	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.Proc.Config.LogBudget), MemoryBytes: g.Proc.Memory.WritePath, Disk: g.Proc.Disk})
 	g.ApplyLogBudget()
 	g.shippers = replicate.NewPool(replicate.PoolOptions{MemoryBytes: g.Proc.Memory.Packaging})
 	return nil

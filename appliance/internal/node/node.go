@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/writeback"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -60,7 +61,9 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		opt.Join = []string{s.proc.Config.Join}
 	}
 	if s.proc.Role == api.RoleAll {
-		opt.WithGateway = true
+		if opt.Writeback, err = writeback.NewPacer(s.proc.Config.Data, s.proc.Disk.FlushingNow); err != nil {
+			return err
+		}
 		if err := ownNodeOptions(&opt, s.proc.Config); err != nil {
 			return err
 		}

@@ -18,13 +18,9 @@ import (
 
 var _ packStore = (*packs.Store)(nil)
 
-// The niceness of the threads that ingest points. Next to a gateway, they leave the processors to the hosts' requests. On a
-// busy machine that gives them about 3 % of a normal thread's time, and everything that waits for a group's work lock waits
-// as long as they do. A dedicated node exists to ingest points, so it yields only a little, to Raft and to clones.
-const (
-	niceWithGateway = 15
-	niceDedicated   = 3
-)
+// workerNice is the niceness of the threads that ingest points. They yield only a little to Raft, clones and a gateway's hosts,
+// because on a busy machine everything that waits for a group's work lock waits as long as they do.
+const workerNice = 3
 
 // lingerDivisor limits the packs that are kept only because their points are not in the bucket's manifest yet. They may take
 // Config.LocalMax divided by this number.
@@ -45,11 +41,8 @@ type RebuildHooks struct {
 func (s *Store) OpenCopies(ctx context.Context, hooks RebuildHooks) (Copies, error) {
 	opt := replica.Options{
 		Dir: s.folder.Path("replica"), Packs: s.Packs, Keys: s.Keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.FetchPack, Peer: s.remote,
-		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: niceDedicated, OpenBacking: s.openDisk,
-		HasQuota: s.hasQuota,
-	}
-	if s.opt.WithGateway {
-		opt.Nice = niceWithGateway
+		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: workerNice, OpenBacking: s.openDisk,
+		HasQuota: s.hasQuota, FS: s.opt.Writeback.FS(),
 	}
 	if s.bucket != nil {
 		opt.Bucket, opt.LiftAfter, opt.LingerBytes = s.bucket, s.bucket.Config().LiftAfter, s.bucket.Config().LocalMax/lingerDivisor
@@ -119,6 +112,7 @@ func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.
 	if err := s.Claims.Record(st); err != nil {
 		return nil, false, errors.Join(err, b.Close())
 	}
+	disk.Pace(b, s.opt.Writeback)
 	return b, created, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/raftstore/writeback"
 )
 
 // Options configure a Store. The fields are those of raftstore.Options with the same names.
@@ -24,7 +25,7 @@ type Options struct {
 	PackBytesMax int64
 	ReserveBytes int64
 	MemoryBytes  int64
-	WithGateway  bool
+	Writeback    *writeback.Pacer
 	Encryption   Encryption
 	DiskPlace    func(path string) error
 	DiskPlaces   disk.Allowlist
@@ -91,7 +92,7 @@ func (s *Store) Open(ctx context.Context, b *cloud.Bucket, openCopies func() (Co
 		return err
 	}
 	s.Packs, err = packs.Open(s.folder.Path("packs"), packs.Options{
-		BytesMax: s.opt.PackBytesMax, ReserveBytes: s.opt.ReserveBytes, Keys: s.Keys, Logger: log,
+		BytesMax: s.opt.PackBytesMax, ReserveBytes: s.opt.ReserveBytes, Keys: s.Keys, FS: s.opt.Writeback.FS(), Logger: log,
 	})
 	if err != nil {
 		return err
