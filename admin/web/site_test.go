@@ -55,7 +55,7 @@ func TestPages(t *testing.T) {
 		{"/groups/g1/migration", []string{"Cut over", "Cancel migration", "The destination is in sync", "Write pause of a cutover now", "0.2 to 0.5 s", "hook quiesce: not known yet"}},
 		{"/groups/g2/migration", []string{"Finish the cutover", "the hook failed"}},
 		{"/settings", []string{"how far a group lags", "eve"}},
-		{"/groups/g1/settings", []string{"2,718 KiB", `name="weight"`, `name="retention.keep_daily"`, `name="quota_bytes"`}},
+		{"/groups/g1/settings", []string{"Suits a slow link", `name="weight"`, `name="retention.keep_daily"`, `name="quota_bytes"`}},
 		{"/audit", []string{"createVolume", "not allowed", "before=5"}},
 		{"/audit/older?before=5", []string{"/before/5"}},
 		{"/events", []string{"first", "warning"}},

@@ -43,7 +43,7 @@ func TestPagesInAnOutage(t *testing.T) {
 		"/volumes/vm0":         {"Not known: the provider cluster"},
 		"/cluster":             {"Not known: the provider cluster"},
 		"/groups/g0/migration": nil,
-	}, "No point yet", "has no standby disk", "First add a standby", "Resync", "In sync", "rpc error")
+	}, "No point yet", "has no standby disk", "First add a standby", "Resync", "In sync", "rpc error", `<div class="health bad" role="alert">`)
 }
 
 func TestPagesOfAProvider(t *testing.T) {
