@@ -37,6 +37,14 @@ type Alert struct {
 // Firing reports whether the alert has fired and is not yet resolved.
 func (a *Alert) Firing() bool { return !a.Fired.IsZero() && a.Ended.IsZero() }
 
+// CurrentText returns Text, with a note if the alert is only waiting for ClearFor to pass.
+func (a *Alert) CurrentText() string {
+	if a.Firing() && !a.fine.IsZero() {
+		return a.Text + " (no longer observed; the alert resolves within a minute)"
+	}
+	return a.Text
+}
+
 // Change is the transition of an alert to firing or to resolved.
 type Change struct {
 	Alert  Alert

@@ -215,3 +215,16 @@ func TestRiseFromNothing(t *testing.T) {
 		t.Error("a small share of what changes counts")
 	}
 }
+
+func TestAlertSaysThatItsCauseHasEnded(t *testing.T) {
+	e := NewEngine([]Rule{{Name: "r"}})
+	for i, step := range []struct {
+		value float64
+		noted bool
+	}{{1, false}, {0, true}, {1, false}, {0, true}, {0, false}} {
+		e.Step(start.Add(time.Duration(i)*ClearFor), []Observation{{Rule: "r", Subject: "s", Value: step.value, Text: "the link is down"}})
+		if got := e.Alerts()[0].CurrentText(); strings.Contains(got, "no longer observed") != step.noted {
+			t.Errorf("step %d: %q", i, got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -16,7 +17,8 @@ func observePlans(st *api.Status) (out []Observation) {
 	for _, p := range st.Plans {
 		quotedName := shell.Word(p.Name)
 		if problems := p.Readiness.Problems; len(problems) > 0 {
-			out = append(out, Observation{api.RulePlanNotReady, p.Name, 1, fmt.Sprintf("recovery plan %s is %s: %s", p.Name, p.Readiness.Text(), problems[0]),
+			cause, _, _ := strings.Cut(problems[0], ". ") // further sentences are advice, which the check prints
+			out = append(out, Observation{api.RulePlanNotReady, p.Name, 1, fmt.Sprintf("recovery plan %s is %s: %s", p.Name, p.Readiness.Text(), cause),
 				api.Step("remove the cause, then run on node "+p.Node, "weir recovery check "+quotedName)})
 		}
 		if d := p.LastDrill; d != nil && (d.Result == api.ResultFailed || d.Late()) {

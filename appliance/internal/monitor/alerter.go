@@ -267,7 +267,7 @@ func (a *Alerter) list() (out api.Alerts) {
 			state = alerts.StatusFiring
 		}
 		out.Items = append(out.Items, api.Alert{Rule: x.Rule.Name, Level: x.Rule.Level, Subject: x.Subject, State: state, Since: x.Since,
-			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.Text, Action: x.Action,
+			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.CurrentText(), Action: x.Action,
 			Runbook: api.RunbookOf(x.Rule.Name), Alias: x.Rule.Alias, Group: a.mu.groupOf(&x), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
 	}
 	for _, x := range a.mu.engine.Silences(now) {
