@@ -10,7 +10,7 @@ programs="qemu-img qemu-io nbdinfo nbdcopy iscsi-test-cu iscsi-ls virsh"
 [ "$(cat "$dir/release" 2>/dev/null)" != "$release $programs" ] || exit 0
 fail() {
 	echo "tests/nextclients.sh: $*" >&2
-	echo "The clients of Debian $release are not there: what tests them is skipped. Run tests/nextclients.sh again when that is mended." >&2
+	echo "The clients of Debian $release are missing, so their tests are skipped. Fix the cause, and run tests/nextclients.sh again." >&2
 	exit 1
 }
 mkdir -p "$dir"

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"regexp"
 	"strings"
 
 	"github.com/weirstor/weir/admin/shell"
@@ -24,16 +25,19 @@ type AdviceLine struct {
 	Command bool
 }
 
-// AdviceLines splits advice into its sentences and commands. Besides the lines that Step makes, it finds each weir command that follows
+var inlineCommand = regexp.MustCompile(`: (weir|virsh) `)
+
+// AdviceLines splits advice into its sentences and commands. Besides the lines that Step makes, it finds each command that follows
 // a colon in a sentence, as in "finish it with: weir migrate cutover; or cancel it".
 func AdviceLines(advice string) (lines []AdviceLine) {
 	for line := range strings.Lines(advice) {
 		text, command := strings.CutPrefix(strings.TrimSuffix(line, "\n"), commandIndent)
 		for !command {
-			colon := strings.Index(text, ": weir ")
-			if colon < 0 {
+			found := inlineCommand.FindStringIndex(text)
+			if found == nil {
 				break
 			}
+			colon := found[0]
 			inline, rest := cutCommand(text[colon+len(": "):])
 			lines, text = append(lines, AdviceLine{text[:colon+1], false}, AdviceLine{inline, true}), rest
 		}

@@ -55,7 +55,8 @@ func New(opt Options) (*Client, error) {
 	if opt.Data != "" && opt.Address == "" {
 		d, err := runfile.InDir(opt.Data)
 		if err != nil {
-			return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "start it with: weir up --data %s", shell.Word(opt.Data))
+			return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err),
+				"start the gateway or node that uses this directory; to start both in one process, run: weir up --data %s", shell.Word(opt.Data))
 		}
 		opt.Address = d.Addresses.Admin
 		opt.adopt(d)

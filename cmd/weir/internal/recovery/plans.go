@@ -111,10 +111,10 @@ func checkPlanCommand(r *cli.Remote) *cobra.Command {
 func showReadiness(p *output.Printer, s api.PlanStatus) {
 	p.Line("plan %s is %s", s.Name, s.Readiness.Text())
 	for _, text := range s.Readiness.Problems {
-		p.Line("  problem: %s", text)
+		render.Advice(p, "  problem: ", text)
 	}
 	for _, text := range s.Readiness.Warnings {
-		p.Line("  warning: %s", text)
+		render.Advice(p, "  warning: ", text)
 	}
 }
 
