@@ -50,7 +50,7 @@ func newSweepCase(t *testing.T, nodes int, policy string, seed uint64) *sweepCas
 		disk: filepath.Join(t.TempDir(), "standby"), points: map[ident.Point][]byte{}, rng: rand.New(rand.NewPCG(seed, 0))}
 	s.g.Write(noise(1, 192<<10), 0)
 	s.g.Write(noise(5, sweepVolumeBytes-sweepBulkAt), sweepBulkAt)
-	s.snapshot("first")
+	first := s.snapshot("first")
 	if linked, err := filepath.Glob(filepath.Join(s.dir, "replica", "store", "*-*.pack")); len(linked) == 0 {
 		t.Fatalf("the node has no linked pack: %v", err)
 	}
@@ -60,23 +60,36 @@ func newSweepCase(t *testing.T, nodes int, policy string, seed uint64) *sweepCas
 	if err := errors.Join(err, c.nodes["n1"].raft.Core().Snapshot().Error()); err != nil {
 		t.Fatal(err)
 	}
+	s.awaitDisk(first) // after an interrupted change, the node could not rule out a foreign write
 	c.stop("n1")
 	s.older = s.files()
 	c.start("n1")
 	s.g.Write(noise(2, 32<<10), 16<<10)
-	s.snapshot("second")
-	testenv.Eventually(t, "the standby disk is up to date", s.checkDisk)
+	s.awaitDisk(s.snapshot("second"))
+	if err := s.checkDisk(); err != nil {
+		t.Fatal(err)
+	}
 	c.stop("n1")
 	return s
 }
 
-func (s *sweepCase) snapshot(name string) {
+// awaitDisk waits until the standby disk holds p. It does not read the file, because the node would have to assume that a program
+// which has it open also writes to it.
+func (s *sweepCase) awaitDisk(p ident.Point) {
+	testenv.Eventually(s.t, "the standby disk is up to date", func() error {
+		_, err := rpc.NewProviderClient(s.client).WaitPoint(s.t.Context(), &rpc.WaitPointRequest{Point: rpc.FromPoint(p), Disks: true})
+		return err
+	})
+}
+
+func (s *sweepCase) snapshot(name string) ident.Point {
 	p := s.g.Commit()
 	s.points[p] = s.g.Content()
 	s.g.shows(s.c, s.points[p])
 	if _, err := rpc.NewProviderClient(s.client).NamePoint(s.t.Context(), &rpc.NamePointRequest{Point: rpc.FromPoint(p), Name: name}); err != nil {
 		s.t.Fatal(err)
 	}
+	return p
 }
 
 func (s *sweepCase) files() damagetest.Files { return damagetest.Read(s.t, s.dir, 2*sweepVolumeBytes) }
@@ -339,9 +352,7 @@ func TestScrubRepairsStandbyDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := s.c.start("n1")
-	if _, err := rpc.NewProviderClient(s.client).WaitPoint(t.Context(), &rpc.WaitPointRequest{Point: rpc.FromPoint(s.g.Commit()), Disks: true}); err != nil {
-		t.Fatal(err)
-	}
+	s.awaitDisk(s.g.Commit())
 	r, err := n.store.Copies.ScrubLocal(t.Context(), 0)
 	if err := errors.Join(err, s.checkDisk()); err != nil || r.DisksRepaired != 4096 || r.DisksFailed != 0 {
 		t.Errorf("scrub: %+v, %v; want one repaired block", r, err)
