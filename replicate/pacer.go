@@ -25,7 +25,7 @@ const (
 	scatteredWrites = 128
 	scatteredBytes  = 64 << 10
 
-	// catchUpGain is how many times as long as codec.PaceCatchUp the balanced pace can take for the same epoch.
+	// catchUpGain is the factor by which codec.PaceCatchUp can be faster than the balanced pace.
 	catchUpGain = 10
 )
 
@@ -99,7 +99,7 @@ func (p *pacer) catchUp(e effort, writes int64) effort {
 // continues until the balanced pace would keep up too. Otherwise every other epoch would fall behind again.
 func (p *pacer) noteDelay(e effort, t stages.Times, nextWaits bool) {
 	packaging := t[stages.Packaging]
-	late := nextWaits && packaging > t.Busy()/3 || e.pace == codec.PaceCatchUp && packaging*catchUpGain > t.Total()
+	late := nextWaits && packaging > t.Busy()/3 || e.pace == codec.PaceCatchUp && packaging*catchUpGain > t.Sum()
 	p.behind = late && packaging > 2*t[stages.Link]
 }
 

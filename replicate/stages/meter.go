@@ -218,6 +218,6 @@ func (m *Meter) Reading() Reading {
 // It returns false until half a minute has been measured.
 func (m *Meter) LimitedBy(s Stage) bool {
 	times := m.Reading().Recent.Times
-	all := times.Total()
+	all := times.Sum()
 	return all >= Window/2 && times[s] >= all/4*3
 }

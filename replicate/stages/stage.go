@@ -50,14 +50,6 @@ func (t *Times) Sum() time.Duration {
 	return n
 }
 
-// Total returns the time in all stages.
-func (t Times) Total() (all time.Duration) {
-	for _, d := range t {
-		all += d
-	}
-	return all
-}
-
 // Busy returns the time of all stages except Connecting and Idle.
 func (t *Times) Busy() time.Duration { return t.Sum() - t[Connecting] - t[Idle] }
 
