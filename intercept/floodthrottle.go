@@ -25,9 +25,8 @@ type floodThrottle struct {
 
 // flood is the state that a floodThrottle keeps for each volume.
 type flood struct {
-	until atomic.Pointer[time.Time] // the volume counts as flooded until then; nil before its first large write
-
 	mu      sync.Mutex
+	until   time.Time     // the volume counts as flooded until then
 	pending time.Duration // the pause that the next large write begins
 	resume  time.Time     // the end of the current pause
 }
@@ -36,13 +35,16 @@ func (f *flood) active(now time.Time) bool {
 	if f == nil {
 		return false
 	}
-	until := f.until.Load()
-	return until != nil && now.Before(*until)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return now.Before(f.until)
 }
 
 // wroteLarge records a large write to the volume of f.
 func (t *floodThrottle) wroteLarge(f *flood) {
-	f.until.Store(new(time.Now().Add(floodWindow)))
+	f.mu.Lock()
+	f.until = time.Now().Add(floodWindow)
+	f.mu.Unlock()
 	t.latest.Store(f)
 }
 
