@@ -40,7 +40,8 @@ func NewDisk() *Disk { return &Disk{zero: time.Now()} }
 
 func (d *Disk) clock() time.Duration { return time.Since(d.zero) }
 
-// FlushingNow reports whether a host has flushed just now. Unlike User.Flushing, it turns false early in the pause of a cutover.
+// FlushingNow reports whether a host has flushed within flushGapMax. The period is short, so that a node does not pace its writes
+// while a cutover holds the hosts.
 func (d *Disk) FlushingNow() bool {
 	return int64(d.clock()+flushWindow-flushGapMax) < d.flushing.Load()
 }

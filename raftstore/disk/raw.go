@@ -31,7 +31,7 @@ func OpenBacking(ctx context.Context, s Spec, isNew bool) (Backing, bool, error)
 	return nil, false, fmt.Errorf("%w: kind %q is not known", ErrSpec, s.Kind)
 }
 
-// Pace has p pace the buffered writes to b, if OpenBacking returned b for a file. Call it before b is used.
+// Pace routes the buffered writes of b through p. It has no effect on an NBD export. Call it before b is used.
 func Pace(b Backing, p *writeback.Pacer) {
 	if f, ok := b.(*file); ok {
 		f.buffered = p.Writer(f.f)

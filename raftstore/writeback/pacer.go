@@ -15,7 +15,7 @@ const (
 	writeBytesMin = 16 << 10               // a shorter write counts as this much, because each request has a fixed cost
 	stepPause     = 200 * time.Microsecond // about the time that an SSD needs for one step
 
-	// A node that needs more steps would spend over half its time in pauses, and fall behind. Pacing is then suspended.
+	// A node that needs more steps would spend about half its time in pauses, and fall behind. Pacing is then suspended.
 	stepsPerSecondMax = 2000
 	suspension        = 10 * time.Second
 )
