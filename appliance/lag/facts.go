@@ -63,7 +63,7 @@ func (f *Facts) faults(kind string) []api.ClusterFault {
 	return slices.DeleteFunc(slices.Clone(f.Faults), func(x api.ClusterFault) bool { return x.Kind != kind })
 }
 
-// unreachable reports whether no provider node can be reached.
+// unreachable reports whether the provider nodes, or their leader, cannot be reached.
 func (f *Facts) unreachable() bool {
 	return !f.quorumLost() && (f.Trouble.Err != nil || f.State == replicate.Connecting)
 }

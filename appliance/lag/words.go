@@ -70,6 +70,9 @@ func (f *Facts) packaging(t stages.Times) (reason, action string) {
 }
 
 func (f *Facts) link(t stages.Times) (reason, action string) {
+	if f.Trouble.LeaderUnreachable() {
+		return f.Trouble.Err.Error(), api.ReachLeaderAction
+	}
 	if f.unreachable() {
 		reason = "no provider is reachable"
 		if err := f.Trouble.Err; err != nil {

@@ -157,21 +157,21 @@ func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Ca
 // round tries each known address once. The target of a NotLeader redirect is tried next.
 func (c *Client) round(ctx context.Context, method string, args, reply any, opts []grpc.CallOption, trailer *metadata.MD) error {
 	queue := c.Addresses()
-	tried := make(map[string]bool)
+	tried := make(map[string]error)
 	var last error
 	for len(queue) > 0 {
 		addr := queue[0]
 		queue = queue[1:]
-		if tried[addr] {
+		if tried[addr] != nil {
 			continue
 		}
-		tried[addr] = true
 		cc, err := c.conn(addr)
 		if err != nil {
 			return err
 		}
 		*trailer = nil
 		err = c.callNode(ctx, addr, cc, method, args, reply, opts)
+		tried[addr] = err
 		c.updateAddressBook(*trailer)
 		if !waitsForQuorum(last) || waitsForQuorum(err) {
 			last = err // prefer a node's actual answer over another node being unreachable
@@ -190,7 +190,22 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 			return err
 		}
 	}
-	return last
+	return explainRedirect(last, tried)
+}
+
+// explainRedirect returns an UnreachableLeader if last is a redirect to an unreachable node, and last otherwise. tried has the error
+// of each address in the round.
+func explainRedirect(last error, tried map[string]error) error {
+	var redirect *NotLeader
+	if !errors.As(last, &redirect) || !IsUnreachable(tried[redirect.Address]) {
+		return last
+	}
+	for _, err := range tried {
+		if waitsForQuorum(err) && !errors.Is(err, ErrNotLeader) {
+			return last // behind forwarded ports, this may be the leader's answer under another address
+		}
+	}
+	return &UnreachableLeader{Address: redirect.Address, Cause: Cause(tried[redirect.Address])}
 }
 
 // retryable reports whether another node, or the same one later, may answer.

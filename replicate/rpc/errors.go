@@ -85,6 +85,19 @@ func (e *NotLeader) Error() string { return fmt.Sprintf("%v; leader is %q", ErrN
 
 func (e *NotLeader) Unwrap() error { return ErrNotLeader }
 
+// UnreachableLeader is a NotLeader whose target the client could not connect to. If it lasts longer than an election, the leader
+// still has its majority, and the fault is between the client and the leader.
+type UnreachableLeader struct {
+	Address string
+	Cause   string // why the connection failed
+}
+
+func (e *UnreachableLeader) Error() string {
+	return fmt.Sprintf("the cluster's leader at %s cannot be reached from here, although other nodes can (%s)", e.Address, e.Cause)
+}
+
+func (e *UnreachableLeader) Unwrap() error { return &NotLeader{Address: e.Address} }
+
 // ToStatus converts err to a gRPC status error. An error with neither a sentinel nor a status becomes codes.Internal with
 // its text.
 func ToStatus(err error) error {

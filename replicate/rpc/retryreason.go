@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"sync"
 	"time"
 )
@@ -9,8 +10,11 @@ import (
 type RetryReason struct {
 	Err    error     // error of the latest attempt; nil: no call is being retried
 	Since  time.Time // time of the first failed attempt
-	Quorum bool      // a node reported too few replicas or no leader; false: no node was reachable
+	Quorum bool      // a node reported too few replicas or no leader; false: no node, or not the leader, was reachable
 }
+
+// LeaderUnreachable reports whether nodes answer, but the one that they name as their leader does not.
+func (r RetryReason) LeaderUnreachable() bool { return errors.As(r.Err, new(*UnreachableLeader)) }
 
 // trouble holds a Client's current RetryReason.
 type trouble struct {
@@ -34,7 +38,8 @@ func (t *trouble) note(err error, began time.Time) {
 	if t.now.Err == nil {
 		t.now.Since = began
 	}
-	t.now.Err, t.now.Quorum, t.failed = err, waitsForQuorum(err), time.Now()
+	t.now.Err, t.failed = err, time.Now()
+	t.now.Quorum = waitsForQuorum(err) && !t.now.LeaderUnreachable()
 }
 
 func (t *trouble) current() RetryReason {

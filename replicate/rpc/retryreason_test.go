@@ -4,6 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // A failure is no longer reported once the next attempt has run for longer than a failing one would.
@@ -39,4 +42,22 @@ func TestThrottled(t *testing.T) {
 			t.Error("still throttled")
 		}
 	})
+}
+
+func TestRetryReasonOfAnUnreachableLeader(t *testing.T) {
+	refused, redirect := status.Error(codes.Unavailable, "connection refused"), &NotLeader{Address: "p1"}
+	for name, c := range map[string]struct {
+		tried map[string]error
+		want  bool
+	}{
+		"the leader refuses connections":           {map[string]error{"p1": refused, "p2": redirect}, true},
+		"the leader has stepped down":              {map[string]error{"p1": &NotLeader{}, "p2": redirect, "p3": refused}, false},
+		"the leader answers under another address": {map[string]error{"p1": refused, "p2": redirect, "outside": ErrNoQuorum}, false},
+	} {
+		var retries trouble
+		retries.note(explainRedirect(redirect, c.tried), time.Now())
+		if got := retries.current(); got.LeaderUnreachable() != c.want || got.Quorum == c.want {
+			t.Errorf("%s: the reason is %+v", name, got)
+		}
+	}
 }

@@ -81,13 +81,15 @@ func (n *nemesis) delays() harness.Trouble {
 }
 
 // trouble disturbs a node's incoming (to) and outgoing (from) connections until the others make progress. An empty name selects the
-// gateway; unless its traffic is only delayed, nothing is committed until the fault ends.
+// gateway. If the fault separates the gateway from a leader that keeps its majority, nothing is committed until the fault ends.
 func (n *nemesis) trouble(t *testing.T, ctx context.Context, name string, to, from harness.Trouble) {
 	t.Helper()
 	source := harness.HubAddress
 	if name != "" && n.net != nil {
 		source = n.net.Address(name)
 	}
+	// On a single machine the leader's own connections to its followers are not disturbed, so it remains the leader.
+	stopsCommits := from.Delay+from.Jitter+to.Delay+to.Jitter == 0 && (name == "" || n.net == nil && name == n.leader(t, ctx))
 	before := n.suffered()
 	for other, p := range n.proxies {
 		switch {
@@ -101,7 +103,7 @@ func (n *nemesis) trouble(t *testing.T, ctx context.Context, name string, to, fr
 			p.Set(from)
 		}
 	}
-	if name == "" && from.Delay+from.Jitter == 0 {
+	if stopsCommits {
 		n.untilBehind(t, ctx)
 	} else {
 		n.advance(t, ctx, 100)

@@ -120,6 +120,8 @@ func stalled(t rpc.RetryReason) error {
 	switch {
 	case t.Err == nil || time.Since(t.Since) < cluster.ElectionGrace:
 		return nil
+	case t.LeaderUnreachable():
+		return t.Err
 	case t.Quorum:
 		return fmt.Errorf("%w: %w", rpc.ErrNoQuorum, t.Err)
 	}
@@ -136,6 +138,8 @@ func refusedHealth(group string, refused error) api.Health {
 		h.Rule, h.Action = api.FaultNodeFull, "free space on the provider nodes, delete snapshots, or shorten retention; replication resumes automatically"
 	case errors.Is(refused, rpc.ErrNoQuorum):
 		h.Rule, h.Action = api.FaultMajority, api.Step("start the provider nodes that are unreachable; to list them", "weir cluster status")
+	case errors.As(refused, new(*rpc.UnreachableLeader)):
+		h.Rule, h.Action = api.RuleProviders, api.ReachLeaderAction
 	case errors.Is(refused, errUnreached):
 		h.Rule, h.Action = api.RuleProviders, api.ReconnectAction
 	default:
