@@ -17,7 +17,7 @@ import (
 
 // DamageAdvice tells an operator how to respond to Status.Damage.
 const DamageAdvice = "check that the gateway's disk and any adopted disks are online. Replication continues when the range can be read again, " +
-	"or a host has overwritten or discarded it. To list all such ranges, run weir scrub"
+	"or a host has overwritten or discarded it. To list all such ranges, run: weir scrub"
 
 // damaged reports whether err means that the gateway's copy of some content is damaged.
 func damaged(err error) bool { return errors.As(err, new(*target.MediumError)) }

@@ -27,6 +27,9 @@ func (e Elsewhere) Text() string {
 	return "moved: nothing protects its machines"
 }
 
+// ProtectorAdvice follows the result of ProtectCommand, which suits only machines that attach their volumes.
+const ProtectorAdvice = "for a machine that keeps running on those disks, omit --disk, and then protect it with --reuse"
+
 // Action tells the operator how to protect the machines and how to bring them back.
 func (e Elsewhere) Action() string {
 	_, name, _ := strings.Cut(e.From, "/")
@@ -34,7 +37,7 @@ func (e Elsewhere) Action() string {
 	if e.Holder != "" {
 		return Step("to bring the machines back, run this with the address of "+e.Holder, "weir migrate failback"+group+" --from ADDRESS")
 	}
-	return Steps(Step("to protect the machines again, run this on a gateway that can reach their disks", e.Command()),
+	return Steps(Step("to protect the machines again, run this on a gateway that can reach their disks", e.Command()), ProtectorAdvice,
 		Step("to undo the move and discard what they have written since, stop them and run this on the old gateway", "weir group takeover"+group))
 }
 

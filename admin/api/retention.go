@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -20,6 +21,23 @@ type Retention struct {
 	Yearly  uint32 `json:"keep_yearly"`
 
 	Minutely uint32 `json:"keep_minutely,omitempty"`
+}
+
+// Text lists what the rule keeps, for example "10 last, 7 daily".
+func (r Retention) Text() string {
+	var parts []string
+	for _, x := range []struct {
+		n    uint32
+		what string
+	}{{r.Last, "last"}, {r.Minutely, "minutely"}, {r.Hourly, "hourly"}, {r.Daily, "daily"}, {r.Weekly, "weekly"}, {r.Monthly, "monthly"}, {r.Yearly, "yearly"}} {
+		if x.n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.what))
+		}
+	}
+	if len(parts) == 0 {
+		return "every point"
+	}
+	return strings.Join(parts, ", ")
 }
 
 // DeletedVolumeLifetime returns how long a group must have had no new point until the unnamed points that contain a deleted

@@ -160,7 +160,7 @@ func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 		return api.Advise(fmt.Errorf("%w: gateway %s has taken the group that %s handed over", api.ErrConflict, f.Holder, fb.handoverFrom),
 			"this gateway now replicates from it; repeat the command with the address of %s", f.Holder)
 	case fb.source == nil:
-		fb.reportText(fmt.Sprintf("up to date with gateway %s; when the machine may stop, run there: weir migrate start%s --handover, weir migrate cutover%[2]s",
+		fb.reportText(fmt.Sprintf("up to date with gateway %s; when the machine may stop, run there: weir migrate start%s --handover; then run: weir migrate cutover%[2]s",
 			f.Holder, api.GroupArgument(fb.before.group)))
 	case fb.handoverBegan.IsZero() && f.Rounds > 0:
 		fb.reportText("gateway " + f.Holder + " hands the group over")
@@ -193,7 +193,7 @@ func checkSource(ctx context.Context, source Source, group string) error {
 		}
 	}
 	return api.Advise(fmt.Errorf("%w: gateway %s does not have group %s", api.ErrConflict, st.Node, group),
-		"give --from the gateway that serves the group now; weir status at a provider node shows which one that is")
+		"give --from the gateway that serves the group now; to see which one that is, run this on a provider node: weir status")
 }
 
 // handOver cuts over the group with this UUID without a destination, so that another gateway can take it. It resumes a handover that

@@ -87,8 +87,8 @@ func missing(dir string, err error) error {
 	return fmt.Errorf("%w; %s", err, replaceAdvice)
 }
 
-const replaceAdvice = "the stored data is not affected; restore the file from a backup, or replace the certificates with weir cert issue " +
-	"where the authority's key is"
+const replaceAdvice = "the stored data is not affected; restore the file from a backup, or replace the certificates " +
+	"where the authority's key is, with: weir cert issue --ca DIR --out DIR --role ROLE --name NAME"
 
 // Valid returns an error with advice if the certificate is not yet valid at now, or if it or the CA has expired.
 func (l *Loaded) Valid(now time.Time) error {
@@ -100,7 +100,7 @@ func (l *Loaded) Valid(now time.Time) error {
 	case now.After(l.ca.NotAfter):
 		cert, file, advice = l.ca, caFile, "it has expired: if the clock is right, the cluster needs a new authority"
 	case now.After(cert.NotAfter):
-		advice = "it has expired: if the clock is right, run weir cert renew or weir cert issue where the authority's key is"
+		advice = "it has expired: if the clock is right, renew it where the authority's key is, with: weir cert renew"
 	default:
 		return nil
 	}

@@ -19,7 +19,7 @@ func (s *CloneManager) Health() api.Health {
 		switch {
 		case c.Err() != nil:
 			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("clone %s is not served: %v", c.Spec().Name, err),
-				Action: "its data is kept; make the file available again and restart, or delete the clone with weir clone delete"}
+				Action: "its data is kept; make the file available again and restart, or delete the clone with: weir clone delete CLONE"}
 		case err != nil:
 			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("clone %s: %v", c.Spec().Name, err),
 				Action: "check the disk that holds the clone; a damaged block can be read again once a host has overwritten it"}

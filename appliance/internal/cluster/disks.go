@@ -156,7 +156,7 @@ func StalledDisk(disks []api.Disk, failing *time.Time, now time.Time) error {
 	case now.Sub(*failing) > diskGrace:
 		d := disks[failed]
 		return api.Advise(fmt.Errorf("%w: the write is committed, but standby disk %s at node %s is not being updated: %s", api.ErrUnavailable, d.Place, d.Node, d.Error),
-			"bring the node or the disk back, or weir disk detach %s", shell.Word(d.ID))
+			"bring the node or the disk back, or detach the disk with: weir disk detach %s", shell.Word(d.ID))
 	}
 	return nil
 }

@@ -36,5 +36,5 @@ func PointAt(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID, t,
 		return nil, fmt.Errorf("%w: the group has no point yet", api.ErrNotFound)
 	}
 	return nil, api.Advise(fmt.Errorf("%w: no point is as old as %s: the oldest is from %s", api.ErrNotFound, text(t), text(time.Unix(0, oldest.GetTime()))),
-		"choose one from weir snapshot list; weir snapshot retention keeps more from now on")
+		"to see the points that exist, run: weir snapshot list; to keep more from now on, see: weir snapshot retention --help")
 }

@@ -189,7 +189,7 @@ func (gw *Gateway) checkDisksUnused(volume string) error {
 			return api.Advise(fmt.Errorf("%w: volume %s does not exist in %s, but its standby disk %s holds an earlier volume, so no empty one is created",
 				api.ErrConflict, volume, gw.proc.Config.Data, d.Place),
 				"mount or put back the data directory, and start again. If it is lost, the disk has your data: start without this volume and disk in the "+
-					"configuration, and run weir volume import %s %s. To start with an empty volume, configure another disk", shell.Word(volume), shell.Word(d.Place))
+					"configuration, and run: weir volume import %s %s; to start with an empty volume, configure another disk", shell.Word(volume), shell.Word(d.Place))
 		}
 	}
 	return nil

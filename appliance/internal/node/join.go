@@ -43,7 +43,7 @@ func Join(ctx context.Context, dir, token, name string, via []string) (certs.Ide
 	key, err := certs.PrepareKey(dir)
 	if errors.Is(err, os.ErrExist) {
 		return certs.Identity{}, nil, api.Advise(fmt.Errorf("%w: %s holds a certificate already", api.ErrConflict, dir),
-			"this computer has already joined; weir cert show %s names the cluster. To join another cluster, give another directory", shell.Word(dir))
+			"this computer has already joined; to see which cluster, run: weir cert show %s; to join another cluster, give another directory", shell.Word(dir))
 	}
 	if err != nil {
 		return certs.Identity{}, nil, err

@@ -55,7 +55,7 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule}); err != nil {
 			return plan, apierr.FromCluster(err)
 		}
-		s.proc.EventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %+v; %s deleted", name, r,
+		s.proc.EventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %s; %s deleted", name, r.Text(),
 			english.Plural(len(plan.Drops)+plan.Unlisted, "point is", "points are")))
 		return plan, nil
 	})

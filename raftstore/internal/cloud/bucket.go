@@ -430,7 +430,7 @@ func Advice(err error) string {
 	case errors.Is(err, errNoIdentity), errors.Is(err, keys.ErrKey):
 		return "give all nodes the same s3 and encryption settings, and restart them one after the other"
 	case errors.Is(err, bucket.ErrRefused):
-		return "give the node keys that may read, write, list and delete in the bucket, and restart it; weir doctor --config FILE tries them"
+		return "give the node keys that may read, write, list and delete in the bucket, and restart it; to test them, run: weir doctor --config FILE"
 	}
 	return "check the S3 server and the network" + meanwhile
 }

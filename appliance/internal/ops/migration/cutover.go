@@ -120,7 +120,7 @@ func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (
 		}
 		if !covered {
 			return api.Advise(fmt.Errorf("%w: volume %s %w", api.ErrConflict, v.Name(), errUncovered),
-				"run weir migrate abort, give the volume a standby disk or a path, and run weir migrate start again")
+				"cancel the migration with: weir migrate abort; then give the volume a standby disk or a path, and start it again")
 		}
 	}
 	return nil

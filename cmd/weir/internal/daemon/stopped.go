@@ -255,7 +255,9 @@ func showRecovered(p *output.Printer, r appliance.Recovered) {
 	}
 	for _, g := range r.Groups {
 		if g.KeepsAll {
-			p.Line("a group whose retention rule was lost keeps every point; set one with weir snapshot retention, and check its lock with weir group lock")
+			p.Line("a group whose retention rule was lost keeps every point; to set a rule and to check the group's lock, see:")
+			p.Line("  weir snapshot retention --help")
+			p.Line("  weir group lock --help")
 			break
 		}
 	}
@@ -263,6 +265,7 @@ func showRecovered(p *output.Printer, r appliance.Recovered) {
 		p.Line("no point is left")
 	}
 	showMissing(p, r.IndexRebuilt)
-	p.Line("other nodes of the old cluster can still join: once this one runs, weir cluster revoke NAME --role node for each that is lost")
+	p.Line("other nodes of the old cluster can still join; once this node is running, revoke each one that is lost:")
+	p.Line("  weir cluster revoke NAME --role node")
 	p.Line("start the node, and add the standby disks again; a gateway that has newer points reports what it needs")
 }

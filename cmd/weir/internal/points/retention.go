@@ -2,7 +2,6 @@ package points
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -63,20 +62,7 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 }
 
 func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {
-	k := plan.Retention
-	var parts []string
-	for _, x := range []struct {
-		n    uint32
-		what string
-	}{{k.Last, "last"}, {k.Minutely, "minutely"}, {k.Hourly, "hourly"}, {k.Daily, "daily"}, {k.Weekly, "weekly"}, {k.Monthly, "monthly"}, {k.Yearly, "yearly"}} {
-		if x.n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.what))
-		}
-	}
-	if len(parts) == 0 {
-		parts = []string{"every point"}
-	}
-	p.Line("group %s keeps %s, and named points", plan.Group, strings.Join(parts, ", "))
+	p.Line("group %s keeps %s, and named points", plan.Group, plan.Retention.Text())
 	if len(plan.Drops)+plan.Unlisted == 0 {
 		return
 	}

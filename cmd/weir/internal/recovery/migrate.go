@@ -126,7 +126,11 @@ func showMigration(p *output.Printer, m api.Migration) {
 	if m.Protect != "" {
 		p.Line("  nothing protects it there; to protect it again, run this on a gateway that can reach the disks:")
 		p.Line("    %s", m.Protect)
-		p.Line("  to bring it back, run: weir migrate failback%s; or, to discard what it writes there: weir group takeover%[1]s", group)
+		p.Line("  %s", api.ProtectorAdvice)
+		p.Line("  to bring it back, run:")
+		p.Line("    weir migrate failback%s", group)
+		p.Line("  or, to discard what it writes there:")
+		p.Line("    weir group takeover%s", group)
 	}
 }
 
@@ -138,8 +142,9 @@ func showTrial(p *output.Printer, m api.Migration) {
 		}
 		p.Line("  test the machines on a clone first, which node %s serves if it has the setting serve_nbd:", node)
 		p.Line("    weir snapshot create %s@trial", shell.Word(volume))
-		p.Line("    at the node: weir snapshot serve %s@trial --all-volumes --writable --name %s", shell.Word(volume), shell.Word(clone))
-		p.Line("    at the node: weir migrate domain --clone %s", shell.Word(clone))
+		p.Line("  then run this on that node:")
+		p.Line("    weir snapshot serve %s@trial --all-volumes --writable --name %s", shell.Word(volume), shell.Word(clone))
+		p.Line("    weir migrate domain --clone %s", shell.Word(clone))
 	}
 }
 

@@ -20,7 +20,7 @@ func IsIndexDamage(err error) bool {
 
 // indexDamage returns an index.ErrDamaged that names the directory and tells the operator what to do.
 func (s *Store) indexDamage(cause error) error {
-	return fmt.Errorf("%w: %s: %w; the store packs still hold the recovery points, and weir provider index rebuild restores the index from them",
+	return fmt.Errorf("%w: %s: %w; the store packs still hold the recovery points; to restore the index from them, run: weir provider index rebuild",
 		index.ErrDamaged, s.Path("index"), cause)
 }
 
