@@ -125,3 +125,26 @@ func TestHosts(t *testing.T) {
 		t.Errorf("discovery tells %+v, %v", list, err)
 	}
 }
+
+// Another host may take the volume over as soon as the logout is confirmed, so the response must wait for the end of the session.
+func TestLogoutIsAnsweredAfterDetach(t *testing.T) {
+	p := &place{detached: make(chan struct{})} // Detach blocks until p.gone is called
+	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512), func(*iscsi.TargetInfo) {}), iscsi.Options{Attach: p.attach})
+	s, err := initiator.Dial(t.Context(), addr, iscsi.IQN("v"), initiator.Options{Name: "iqn.2026-11.io.weir.test:one"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	answered := make(chan error, 1)
+	go func() { answered <- s.Logout() }()
+	select {
+	case err = <-answered:
+		t.Error("the logout was answered while the session still had its attachment")
+		p.gone(t)
+	case <-time.After(200 * time.Millisecond):
+		p.gone(t)
+		err = <-answered
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}

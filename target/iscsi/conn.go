@@ -58,7 +58,8 @@ type conn struct {
 	lastSeen atomic.Int64 // Server.clock when the last PDU arrived
 	pinged   atomic.Bool
 	loggedIn atomic.Bool
-	logout   atomic.Bool // the initiator has logged out
+
+	logoutResponse *wire.Header // set by the reader; sent once the session has ended
 
 	mu    sync.Mutex
 	tasks map[uint32]*task
@@ -105,6 +106,9 @@ func (c *conn) serve() {
 	c.srv.leave(c)
 	c.detach()
 	_ = c.nc.SetWriteDeadline(time.Now().Add(closeTimeout))
+	if c.logoutResponse != nil {
+		c.send.reply(c.logoutResponse, nil)
+	}
 	c.out.drain()
 	_ = c.nc.Close()
 	c.srv.opt.Logger.Info("iscsi connection ends", "initiator", c.id.initiator, "target", c.info.IQN,

@@ -153,7 +153,8 @@ func (c *conn) abortUnit(a *abort, cleared bool) {
 }
 
 // onLogout ends the session. It aborts all commands and waits for those that the device is executing (RFC 7143, section
-// 11.14).
+// 11.14). The response waits until the session's reservation and attachment are released, because another host may ask for them
+// as soon as it arrives.
 func (c *conn) onLogout(h *wire.Header) error {
 	verdict, err := c.window.accept(h)
 	if err != nil {
@@ -183,9 +184,7 @@ func (c *conn) onLogout(h *wire.Header) error {
 	a.end()
 	c.out.flush()
 	<-ended
-	c.logout.Store(true)
-	c.send.reply(&r, nil)
-	c.out.drain()
+	c.logoutResponse = &r
 	return errLoggedOut
 }
 
