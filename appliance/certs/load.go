@@ -79,7 +79,7 @@ func Open(dir string) (*Loaded, error) {
 func missing(dir string, err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("certificates in %s: %w; for a new cluster, run: weir cluster init --data DIR --name NAME; to join one, run: weir cluster join TOKEN --data DIR; "+
-			"or, to issue them on a cluster node, run: weir cert issue --ca DIR --out DIR --role ROLE --name NAME", dir, err)
+			"or, to issue them on a cluster node, run: %s", dir, err, issueCommand)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return err
@@ -87,8 +87,10 @@ func missing(dir string, err error) error {
 	return fmt.Errorf("%w; %s", err, replaceAdvice)
 }
 
+const issueCommand = "weir cert issue --ca DIR --out DIR --role ROLE --name NAME"
+
 const replaceAdvice = "the stored data is not affected; restore the file from a backup, or replace the certificates " +
-	"where the authority's key is, with: weir cert issue --ca DIR --out DIR --role ROLE --name NAME"
+	"where the authority's key is, with: " + issueCommand
 
 // Valid returns an error with advice if the certificate is not yet valid at now, or if it or the CA has expired.
 func (l *Loaded) Valid(now time.Time) error {
@@ -100,7 +102,8 @@ func (l *Loaded) Valid(now time.Time) error {
 	case now.After(l.ca.NotAfter):
 		cert, file, advice = l.ca, caFile, "it has expired: if the clock is right, the cluster needs a new authority"
 	case now.After(cert.NotAfter):
-		advice = "it has expired: if the clock is right, renew it where the authority's key is, with: weir cert renew"
+		advice = "it has expired: if the clock is right, renew it where the authority's key is, with: weir cert renew; " +
+			"or replace it with: " + issueCommand
 	default:
 		return nil
 	}

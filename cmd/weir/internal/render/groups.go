@@ -233,7 +233,7 @@ func QuotaText(q api.Quota) string {
 	case q.Held == 0 && q.Bytes == 0:
 		return "space used is not known yet, no quota"
 	case q.Held == 0 && !q.Full:
-		return fmt.Sprintf("space used is not known yet, %s allowed on each provider node", output.Size(q.Bytes))
+		return fmt.Sprintf("its points take an unknown part of %s allowed on each provider node", output.Size(q.Bytes))
 	case q.Bytes == 0:
 		return taken + " on each provider node, no quota"
 	case q.Full:
