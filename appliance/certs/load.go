@@ -102,7 +102,7 @@ func (l *Loaded) Valid(now time.Time) error {
 	case now.After(l.ca.NotAfter):
 		cert, file, advice = l.ca, caFile, "it has expired: if the clock is right, the cluster needs a new authority"
 	case now.After(cert.NotAfter):
-		advice = "it has expired: if the clock is right, renew it where the authority's key is, with: weir cert renew; " +
+		advice = "it has expired: if the clock is right, renew it where the authority's key is, with: weir cert renew DIR --ca DIR; " +
 			"or replace it with: " + issueCommand
 	default:
 		return nil

@@ -169,9 +169,9 @@ func (r *report) certificate(i certs.Info, now time.Time) {
 	case now.Before(i.NotBefore):
 		r.add("certificates", Error, "set the clock, or wait", "%s is not valid before %s", i.File, i.NotBefore.Local().Format(time.DateTime))
 	case left <= 0:
-		r.add("certificates", Error, "to renew it, run: weir cert renew", "%s expired at %s", i.File, end)
+		r.add("certificates", Error, "to renew it, run: weir cert renew DIR --ca DIR", "%s expired at %s", i.File, end)
 	case left < certExpiryWarning:
-		r.add("certificates", Warning, "to renew it, run: weir cert renew", "%s expires at %s", i.File, end)
+		r.add("certificates", Warning, "to renew it, run: weir cert renew DIR --ca DIR", "%s expires at %s", i.File, end)
 	default:
 		r.add("certificates", OK, "", "%s is valid until %s", i.File, end)
 	}
