@@ -128,7 +128,7 @@ func (j *job) command() (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Weir runs packaging and ingestion at nice 15. On a busy machine, a test's own workload at normal priority would starve them.
+	// Weir lowers the priority of packaging and ingestion. At a still lower one, the tests' own workloads cannot crowd them out.
 	args := []string{"-n", "15", binary, "-test.v", "-test.paniconexit0", "-test.run=^" + j.name + "$"}
 	if j.tier == suite.Quick {
 		args = append(args, "-test.short")

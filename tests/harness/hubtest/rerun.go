@@ -37,6 +37,7 @@ func Rerun(t *testing.T, ctx context.Context, weirBinary string, machines ...str
 	})
 	cmd := exec.CommandContext(ctx, "ip", args...)
 	cmd.Env = append(os.Environ(), harness.HubVariable+"="+net.Prefix(), "WEIR_BINARY="+weirBinary)
+	cmd.Env = append(cmd.Env, ownCache(t, ctx)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -58,6 +59,17 @@ func Rerun(t *testing.T, ctx context.Context, weirBinary string, machines ...str
 	if err := errors.Join(lines.Err(), cmd.Wait()); err != nil {
 		t.Fatalf("%v; it said last:\n%s", err, strings.Join(said[max(0, len(said)-12):], "\n"))
 	}
+}
+
+// ownCache returns the variables that give the network its own cache directory, but keep Go's build cache. Commands find a daemon's
+// token through a file there that is named after its address, and a daemon in another network can have the same address.
+func ownCache(t *testing.T, ctx context.Context) []string {
+	t.Helper()
+	builds, err := harness.Run(ctx, "go", "env", "GOCACHE")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return []string{"XDG_CACHE_HOME=" + t.TempDir(), "GOCACHE=" + strings.TrimSpace(builds)}
 }
 
 // message matches a test's log messages, except the headings of log dumps, which would bury the reason for a failure.
