@@ -38,7 +38,14 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 				t.Fatal(err)
 			}
 			testenv.Until(t, "both nodes vote", func() bool { return len(n.raft.Voters()) == 2 })
-			passLead := func() { c.nodes[c.leader()].members.Membership.TryTransferLeadership() }
+			passLead := func() { // does not wait for a leader, because none can be elected once n2 cannot store a term
+				for _, node := range c.nodes {
+					if node.Leading() {
+						node.members.Membership.TryTransferLeadership()
+						return
+					}
+				}
+			}
 			testenv.Until(t, "n2 leads, or n1 does and can call it to stand", func() bool {
 				if (c.leader() == "n2") == (role == "leader") {
 					return true
