@@ -27,7 +27,7 @@ func (e Elsewhere) Text() string {
 	return "moved: nothing protects its machines"
 }
 
-// ProtectorAdvice follows the result of ProtectCommand, which suits only machines that attach their volumes.
+// ProtectorAdvice says how to adapt the command from ProtectCommand for a machine that does not attach Weir volumes.
 const ProtectorAdvice = "for a machine that keeps running on those disks, omit --disk, and then protect it with --reuse"
 
 // Action tells the operator how to protect the machines and how to bring them back.

@@ -10,7 +10,7 @@ import (
 type RetryReason struct {
 	Err    error     // error of the latest attempt; nil: no call is being retried
 	Since  time.Time // time of the first failed attempt
-	Quorum bool      // a node reported too few replicas or no leader; false: no node, or not the leader, was reachable
+	Quorum bool      // a node reported too few replicas or no leader; false: the leader or all nodes were unreachable
 }
 
 // LeaderUnreachable reports whether nodes answer, but the one that they name as their leader does not.

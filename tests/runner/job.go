@@ -128,7 +128,7 @@ func (j *job) command() (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Weir lowers the priority of packaging and ingestion. At a still lower one, the tests' own workloads cannot crowd them out.
+	// At this niceness, Weir does not lower its background threads further, so a test's workload has no priority over them.
 	args := []string{"-n", "15", binary, "-test.v", "-test.paniconexit0", "-test.run=^" + j.name + "$"}
 	if j.tier == suite.Quick {
 		args = append(args, "-test.short")
