@@ -43,8 +43,8 @@ func (t *Trace) add(n int, b []byte) error {
 	if (n == 1) != (l.Header != nil) {
 		return fmt.Errorf("%w: the header is the first line, and no other", ErrCorrupt)
 	}
-	if t.Complete {
-		return fmt.Errorf("%w: a line after the last one", ErrCorrupt)
+	if t.Complete && l.End != nil { // other lines may follow the end line in a trace of release 0.1.0 or 0.2.0
+		return fmt.Errorf("%w: a second end line", ErrCorrupt)
 	}
 	switch {
 	case l.Header != nil:

@@ -56,6 +56,35 @@ func TestBound(t *testing.T) {
 	}
 }
 
+// An epoch that is being packaged when a recording ends keeps using the Writer.
+func TestNothingIsWrittenAfterClose(t *testing.T) {
+	var b bytes.Buffer
+	w := NewWriter(&b, 0)
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	text, counts := b.String(), w.Counts()
+	w.RunSample(&engine.Run{}, &[engine.NumSearch]engine.Outcome{})
+	w.ColumnSample(&engine.Column{}, &[engine.NumSqueeze]engine.Outcome{})
+	w.Epoch(Epoch{})
+	if err := w.Close(); err != nil || b.String() != text || w.Counts() != counts {
+		t.Errorf("error %v, counts %+v, trace:\n%s", err, w.Counts(), &b)
+	}
+}
+
+// Releases 0.1.0 and 0.2.0 could write the lines of the last epoch after the end line.
+func TestReadAcceptsLinesAfterTheEnd(t *testing.T) {
+	lines := strings.SplitAfter(string(fill(t, 1, 0)), "\n")
+	header, records, end := lines[0], strings.Join(lines[1:4], ""), lines[4]
+	got, err := Read(strings.NewReader(header + end + records))
+	if err != nil || !got.Complete || len(got.Runs) != 1 || len(got.Columns) != 1 || len(got.Epochs) != 1 {
+		t.Errorf("trace %+v, error %v", got, err)
+	}
+	if _, err := Read(strings.NewReader(header + end + end)); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("two end lines: %v", err)
+	}
+}
+
 func TestReadRefuses(t *testing.T) {
 	good := string(fill(t, 2, 0))
 	for _, c := range []struct {
@@ -68,7 +97,7 @@ func TestReadRefuses(t *testing.T) {
 		{"an unknown key", `{"epoch"`, `{"content"`, ErrCorrupt},
 		{"too few features", `{"x":[0,`, `{"x":[`, ErrCorrupt},
 		{"a negative cost", `"out":[[0,7]`, `"out":[[-1,7]`, ErrCorrupt},
-		{"a line behind the end", `"dropped":0}}`, "\"dropped\":0}}\n{}", ErrCorrupt},
+		{"an empty object after the end", `"dropped":0}}`, "\"dropped\":0}}\n{}", ErrCorrupt},
 	} {
 		s := strings.Replace(good, c.from, c.to, 1)
 		if s == good {

@@ -23,6 +23,7 @@ type Writer struct {
 	kept    int64 // the part of left that decisions must not use
 	dropped int64
 	counts  Counts
+	closed  bool
 	err     error
 }
 
@@ -45,7 +46,7 @@ func NewWriter(out io.Writer, limit int64) *Writer {
 
 // write appends a line if at least kept bytes of the limit remain afterwards, and reports whether it did.
 func (w *Writer) write(l line, kept int64) bool {
-	if w.err != nil {
+	if w.closed || w.err != nil {
 		return false
 	}
 	b, err := json.Marshal(l)
@@ -108,11 +109,13 @@ func (w *Writer) Counts() Counts {
 	return c
 }
 
-// Close writes the end line. It does not close the underlying io.Writer.
+// Close writes the end line. Later records, which come from an epoch that is still being packaged, are ignored. Close does not close the
+// underlying io.Writer.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.write(line{End: &endOfFile{Dropped: w.dropped}}, 0)
+	w.closed = true
 	if w.err != nil {
 		return fmt.Errorf("trace: %w", w.err)
 	}
