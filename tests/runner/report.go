@@ -48,12 +48,7 @@ func (r *report) add(res result) {
 
 func (r *report) printFailure(res result) {
 	r.printf("\nFAIL %s with seed %d: %v\n", res.job, res.seed, res.err)
-	text, err := os.ReadFile(res.logPath())
-	if err != nil {
-		r.printf("%v\n", err)
-		return
-	}
-	lines := slices.Collect(strings.Lines(string(text)))
+	lines := res.logLines()
 	if errors.Is(res.err, errHung) {
 		lines = condenseStacks(lines)
 	} else if omitted := len(lines) - failureLines; omitted > 0 {
@@ -61,6 +56,15 @@ func (r *report) printFailure(res result) {
 		lines = slices.Replace(lines, failureLines/2, failureLines/2+omitted, note)
 	}
 	r.printf("%s\n", strings.Join(lines, ""))
+}
+
+// logLines returns the output of a test, or the reason why it cannot be read.
+func (r result) logLines() []string {
+	text, err := os.ReadFile(r.logPath())
+	if err != nil {
+		return []string{err.Error() + "\n"}
+	}
+	return slices.Collect(strings.Lines(string(text)))
 }
 
 func (r *report) printPackage(path string) {
@@ -91,6 +95,11 @@ func (r *report) summarize() {
 	}
 	r.printf("\nBuilding took %v and testing took %v.\n", r.buildTime.Round(time.Second), r.testTime.Round(time.Second))
 	failed := r.failed()
+	for _, res := range failed {
+		if lines := excerpt(res.logLines()); len(lines) > 0 {
+			r.printf("\nFrom the output of %s:\n  %s\n\n", res.job, strings.Join(lines, "\n  "))
+		}
+	}
 	r.printf("%d passed, %d failed, %d skipped\n", len(r.results)-len(failed)-skipped, len(failed), skipped)
 	for _, res := range failed {
 		r.printf("\nFAIL %s: %v\n  output: %s\n  repeat: %s\n", res.job, res.err, res.logPath(), res.repeatCommand())

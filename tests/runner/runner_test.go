@@ -125,7 +125,7 @@ func printed(t *testing.T, j *job) string {
 
 func TestReport(t *testing.T) {
 	for role, want := range map[string]string{
-		"fail": `(?s)wrong content with seed 7.*Slowest tests.*0 passed, 1 failed, 0 skipped\n\nFAIL \. TestSubject.*` +
+		"fail": `(?s)wrong content with seed 7.*Slowest tests.*wrong content with seed 7.*0 passed, 1 failed, 0 skipped\n\nFAIL \. TestSubject.*` +
 			`repeat: go run ./tests/runner -seed 7 -run '\^TestSubject\$' \./\.\n$`,
 		"skip": `(?s)Skipped: needs root to mount\n  \. TestSubject/mount\n.*1 passed, 0 failed, 0 skipped\n$`,
 		"exit": `0 passed, 1 failed`,
@@ -135,6 +135,21 @@ func TestReport(t *testing.T) {
 				t.Errorf("the report does not match %s:\n%s", want, got)
 			}
 		})
+	}
+}
+
+func TestExcerptHasTheCause(t *testing.T) {
+	daemonLog := strings.Repeat("        level=INFO msg=ready\n", 500)
+	for cause, output := range map[string]string{
+		"weir: conflict":      daemonLog + "        weir: conflict\n        FAIL: testdata/a.txtar:7: exit code 5\n" + daemonLog,
+		"panic: out of range": "    a_test.go:1: started\npanic: out of range\n" + daemonLog,
+		"a_test.go:2: wrong": "=== RUN   TestA/bad\n    a_test.go:2: wrong\n" + daemonLog + strings.Repeat("    a_test.go:3: progress: next\n", 20) +
+			"=== RUN   TestA/good\n" + strings.Repeat("    a_test.go:4: right\n", 20) +
+			"--- FAIL: TestA (1s)\n    --- FAIL: TestA/bad (1s)\n    --- PASS: TestA/good (1s)\n",
+	} {
+		if got := excerpt(slices.Collect(strings.Lines(output))); !slices.Contains(got, cause) || len(got) > excerptLines {
+			t.Errorf("want a short excerpt with %q, got %q", cause, got)
+		}
 	}
 }
 
