@@ -206,7 +206,7 @@ func handOver(ctx context.Context, source Source, group string) error {
 		_, err = source.StartMigration(ctx, group, api.MigrationStart{Handover: true})
 		started = true
 	case err == nil && !m.Handover:
-		return api.Advise(fmt.Errorf("%w: another migration is active there", api.ErrConflict), "end it there first: weir migrate abort")
+		return api.Advise(fmt.Errorf("%w: another migration is active there", api.ErrConflict), "end it there first: weir migrate abort%s", api.GroupArgument(m.Group))
 	}
 	if err != nil {
 		return err

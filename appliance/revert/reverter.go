@@ -30,6 +30,7 @@ const beingReverted = "is being reverted to a recovery point"
 
 // Options configure a Reverter.
 type Options struct {
+	Name   string // of the group, for messages
 	Dir    string // the group's directory
 	Files  durable.Files
 	Group  *intercept.Group

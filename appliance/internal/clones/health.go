@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -19,7 +20,7 @@ func (s *CloneManager) Health() api.Health {
 		switch {
 		case c.Err() != nil:
 			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("clone %s is not served: %v", c.Spec().Name, err),
-				Action: "its data is kept; make the file available again and restart, or delete the clone with: weir clone delete CLONE"}
+				Action: "its data is kept; make the file available again and restart, or delete the clone with: weir clone delete " + shell.Word(c.Spec().Name)}
 		case err != nil:
 			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("clone %s: %v", c.Spec().Name, err),
 				Action: "check the disk that holds the clone; a damaged block can be read again once a host has overwritten it"}

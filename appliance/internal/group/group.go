@@ -106,7 +106,7 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	if err := startLimiter(g); err != nil {
 		return err
 	}
-	if g.Reverter, err = revert.Open(revert.Options{Files: g.Proc.Files, Dir: g.Home.Dir(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
+	if g.Reverter, err = revert.Open(revert.Options{Name: g.Name, Files: g.Proc.Files, Dir: g.Home.Dir(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
 		return err
 	}
 	g.closing.Add("revert", g.Reverter.Close)

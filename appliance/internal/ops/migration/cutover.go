@@ -72,7 +72,7 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	for last := time.Duration(math.MaxInt64); ; {
 		began := time.Now()
 		if err := c.g.UnlessRefused(ctx, func(ctx context.Context) error { return c.drainRound(ctx, disks) }); err != nil {
-			return explainTimeout(ctx, err)
+			return explainTimeout(ctx, c.g.Name, err)
 		}
 		took := time.Since(began)
 		c.g.Proc.Log.Info("the backlog was sent", "took", took)
@@ -100,7 +100,7 @@ func (c *cutover) covers(ctx context.Context, disks []migrate.Disk) error {
 func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (err error) {
 	volumes := c.g.Path.Volumes()
 	if len(volumes) == 0 {
-		return api.Advise(fmt.Errorf("%w: the group has no volume", api.ErrConflict), "end the migration with: weir migrate abort")
+		return api.Advise(fmt.Errorf("%w: the group has no volume", api.ErrConflict), "end the migration with: weir migrate abort%s", api.GroupArgument(c.g.Name))
 	}
 	var have []api.Disk
 	if len(disks) > 0 {
@@ -120,7 +120,7 @@ func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (
 		}
 		if !covered {
 			return api.Advise(fmt.Errorf("%w: volume %s %w", api.ErrConflict, v.Name(), errUncovered),
-				"cancel the migration with: weir migrate abort; then give the volume a standby disk or a path, and start it again")
+				"cancel the migration with: weir migrate abort%s; then give the volume a standby disk or a path, and start it again", api.GroupArgument(c.g.Name))
 		}
 	}
 	return nil
@@ -206,17 +206,18 @@ func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, err
 		point, err = c.commit(ctx, disks)
 		return err
 	})
-	return point, explainTimeout(ctx, err)
+	return point, explainTimeout(ctx, c.g.Name, err)
 }
 
 // explainTimeout adds the cause and advice to err if ctx ended because of drainMax or holdMax.
-func explainTimeout(ctx context.Context, err error) error {
+func explainTimeout(ctx context.Context, group string, err error) error {
 	cause := context.Cause(ctx)
 	if err == nil || !errors.Is(cause, errHeld) && !errors.Is(cause, errDrained) {
 		return err
 	}
 	return api.Advise(fmt.Errorf("%w: %w", cause, err),
-		"to see what slows it down, run: weir group lag; cut over when the estimated pause is shorter; to see the estimate, run: weir migrate status")
+		"to see what slows it down, run: weir group lag%s; cut over when the estimated pause is shorter; to see the estimate, run: weir migrate status%[1]s",
+		api.GroupArgument(group))
 }
 
 // holdMax is how long writes are held for the last point. Hosts give up on disks that do not answer.

@@ -88,7 +88,7 @@ func (x *migration) Stop() error {
 
 // begin starts a cutover. It returns a copy of the migration for the cutover to modify, and end, which publishes that copy.
 func (x *migration) begin(ctx context.Context) (_ context.Context, _ *migrate.Migration, end func(), err error) {
-	inactive := api.Advise(fmt.Errorf("%w: no migration is active", api.ErrConflict), "start one with: weir migrate start")
+	inactive := api.Advise(fmt.Errorf("%w: no migration is active", api.ErrConflict), "start one with: weir migrate start%s", api.GroupArgument(x.g.Name))
 	if !x.current().Active() {
 		return nil, nil, nil, inactive
 	}
@@ -158,7 +158,7 @@ func openMigration(g *group.Group, dir string) (*migration, error) {
 		err := fmt.Errorf("%w: migration %s is past its point of no return, and is not finished", group.ErrMoved, x.m.ID)
 		g.Diverged.Set(err)
 		g.Path.Fence(err)
-		g.Event("error", "migration.fenced", fmt.Sprintf("group %s is read-only: %v; continue with: weir migrate cutover", x.g.Name, err))
+		g.Event("error", "migration.fenced", fmt.Sprintf("group %s is read-only: %v; continue with: weir migrate cutover%s", g.Name, err, api.GroupArgument(g.Name)))
 	}
 	return x, nil
 }
@@ -365,20 +365,20 @@ func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migra
 	}()
 	if err != nil {
 		x.g.Event("error", "migration.cutover", fmt.Sprintf("cutover of group %s: %v", x.g.Name, err))
-		return cutoverError(m, err)
+		return cutoverError(x.g.Name, m, err)
 	}
 	x.g.Event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes were first held", x.g.Name, m.Point, m.Downtime))
 	return nil
 }
 
 // cutoverError adds to the error of a cutover the state in which it left the group.
-func cutoverError(m *migrate.Migration, err error) error {
+func cutoverError(group string, m *migrate.Migration, err error) error {
 	next := cmp.Or(api.ProblemOf(err).Action, "remove the cause and try again")
 	err = fmt.Errorf("cutover: %w", err)
 	switch {
 	case m.State == migrate.Fenced:
-		return api.Advise(err, "the source is fenced; remove the cause and finish with: weir migrate cutover; or, if no machine has started at the destination, "+
-			"take the group back with: weir group takeover")
+		return api.Advise(err, "the source is fenced; remove the cause and finish with: weir migrate cutover%s; or, if no machine has started at the destination, "+
+			"take the group back with: weir group takeover%[1]s", api.GroupArgument(group))
 	case errors.Is(err, migrate.ErrResume):
 		return api.Advise(err, "the cutover was rolled back, but applications on the source may still be stopped; start them, then %s", next)
 	}
@@ -389,7 +389,7 @@ func cutoverError(m *migrate.Migration, err error) error {
 func (x *migration) show(ctx context.Context) (api.Migration, error) {
 	running, m := x.g.CutoverRunning(), x.current()
 	if m == nil {
-		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "start one with: weir migrate start")
+		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "start one with: weir migrate start%s", api.GroupArgument(x.g.Name))
 	}
 	out := api.Migration{ID: m.ID, Group: x.g.Name, State: string(m.State), Started: m.Started, Ended: m.Ended, Point: m.Point, Handover: m.Handover,
 		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting()}

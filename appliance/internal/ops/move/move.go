@@ -172,7 +172,7 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 func (m *volumeMove) checkQuota(n int64) error {
 	if q := m.to.Quota(); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
 		return api.Advise(fmt.Errorf("%w: the quota of group %s, %s, may have no space for it", api.ErrConflict, m.to.Name, config.Size(q.Bytes)),
-			"raise it above %d MiB with: weir group quota GROUP SIZE", (q.Held+n)>>20+1)
+			"raise it above %d MiB with: weir group quota %s SIZE", (q.Held+n)>>20+1, shell.Word(m.to.Name))
 	}
 	return nil
 }

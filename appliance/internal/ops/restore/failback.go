@@ -43,12 +43,14 @@ const (
 	failbackRound = 2 * time.Second        // minimum time between the starts of two rounds
 )
 
-// The message and advice for a group whose servers write to disks that no gateway replicates.
-const (
-	nobodyHolds = "no gateway has had the group since its cutover or failover, so the cluster does not have what the machine writes to its disks"
-	nobodyNext  = "first restore the group from those disks, on any gateway that can reach them: weir group restore --from GATEWAY/NAME --disk VOLUME=PATH; " +
-		"or return to the state at the cutover: weir group takeover"
-)
+// nobodyHolds describes a group whose servers write to disks that no gateway replicates.
+const nobodyHolds = "no gateway has had the group since its cutover or failover, so the cluster does not have what the machine writes to its disks"
+
+// nobodyHoldsAction returns the advice that goes with nobodyHolds.
+func nobodyHoldsAction(group string) string {
+	return "first restore the group from those disks, on any gateway that can reach them: weir group restore --from GATEWAY/NAME --disk VOLUME=PATH; " +
+		"or return to the state at the cutover: weir group takeover" + api.GroupArgument(group)
+}
 
 // failback brings a group back while another gateway still runs it. It fills the restore directory, keeps it up to date, and reopens
 // the group from it once the group is handed over. It is safe for concurrent use.
@@ -186,7 +188,7 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	if h, err := g.Remote.Head(asking, from); err != nil {
 		return api.Failback{}, apierr.FromCluster(err)
 	} else if heldByNobody(g, h) && !in.Lost {
-		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyNext)
+		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyHoldsAction(g.Name))
 	}
 	if err := g.Record.Change(func(f *group.Record) { f.Failback = &from }); err != nil {
 		return api.Failback{}, err
@@ -256,7 +258,7 @@ func (s *FailbackService) failbackOf(group string) (*failback, error) {
 	}
 	f := failbacksOf(g).get()
 	if f == nil {
-		return nil, api.Advise(fmt.Errorf("%w: no failback is running", api.ErrNotFound), "start one with: weir migrate failback")
+		return nil, api.Advise(fmt.Errorf("%w: no failback is running", api.ErrNotFound), "start one with: weir migrate failback%s", api.GroupArgument(g.Name))
 	}
 	return f, nil
 }
@@ -355,7 +357,7 @@ func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	f.mu.Lock()
 	f.st.Holder, f.st.HandedOver, f.st.Head, f.st.Error = h.Name, h.HandedOver(), describe.Point(h.Point), ""
 	if heldByNobody(f.g, h) {
-		f.st.Error = nobodyHolds + "; " + nobodyNext
+		f.st.Error = nobodyHolds + "; " + nobodyHoldsAction(f.g.Name)
 	}
 	if !f.holder.IsZero() && f.holder != h.Gateway { // the operator's declaration was about the previous gateway
 		f.lost = false
