@@ -90,6 +90,7 @@ func (s *drillSites) addMachine(t *testing.T, name, image string, hardware api.M
 	if _, err := s.gateway.Client.SetMachine(s.ctx, name, hardware); err != nil {
 		t.Fatal(err)
 	}
+	weir(t, s.ctx, s.gateway, "wait", name) // a snapshot is refused during the first sync
 }
 
 // addBlankMachines adds machines without an operating system or a NIC, and returns their groups as a plan names them.
