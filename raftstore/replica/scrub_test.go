@@ -3,9 +3,12 @@ package replica
 import (
 	"errors"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -148,4 +151,69 @@ func TestScrubRepairs(t *testing.T) {
 	for _, p := range points {
 		n.check(p)
 	}
+}
+
+// nodeWithoutPacks returns a node that has ingested the points and then lost its store packs. Its peer is intact.
+func nodeWithoutPacks(t *testing.T, fs vfs.FS, src *source, points ...*sourcePoint) *node {
+	t.Helper()
+	good := newNode(t, vfs.NewMem(), src, nil)
+	n := newNode(t, fs, src, func(o *Options) { o.frameCacheBytes, o.Peer = 1, &peer{good} })
+	for _, p := range points {
+		for _, x := range []*node{good, n} {
+			x.Advance(p.entry)
+			x.wait(p, false)
+		}
+	}
+	n.close()
+	if err := fs.RemoveAll("node/replica/store"); err != nil {
+		t.Fatal(err)
+	}
+	n.open()
+	return n
+}
+
+// Two points share the first block of a damaged range. Repairing it for one point must not hide the rest of the other's range.
+func TestScrubRepairsRangesThatShareABlock(t *testing.T) {
+	src := newSource(t, 38)
+	v := src.addVolume(1 << 20)
+	v.write(0, src.random(2*4096))
+	first := src.seal()
+	v.write(4096, src.random(4096))
+	second := src.seal()
+	n := nodeWithoutPacks(t, vfs.NewMem(), src, first, second)
+	for _, want := range []int64{3 * 4096, 0} {
+		if r := mustScrub(t, n); len(r.Damages) != 0 || r.Repaired != want {
+			t.Errorf("%d bytes are repaired, want %d; left: %+v", r.Repaired, want, r.Damages)
+		}
+	}
+	n.check(first)
+	n.check(second)
+}
+
+// Each write of a repair waits for the point that is being ingested. With one write per range, a scrub of a busy node takes minutes.
+func TestScrubRepairsScatteredBlocksInBatches(t *testing.T) {
+	const blocks = 600
+	src := newSource(t, 39)
+	v := src.addVolume(blocks * 3 * 4096)
+	for i := range int64(blocks) {
+		v.write(i*3*4096, src.random(4096))
+	}
+	point := src.seal()
+	var writes atomic.Int64
+	n := nodeWithoutPacks(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileWriteAt && strings.Contains(op.Path, "/store/") {
+			writes.Add(1)
+		}
+		return nil
+	})), src, point)
+	writes.Store(0)
+	if r := mustScrub(t, n); len(r.Damages) != 0 || r.Repaired != blocks*4096 || writes.Load() > blocks/20 {
+		t.Errorf("%d bytes are repaired with %d writes; left: %+v", r.Repaired, writes.Load(), r.Damages)
+	}
+	n.close()
+	n.open()
+	if r := mustScrub(t, n); len(r.Damages) != 0 || r.Repaired != 0 {
+		t.Errorf("a second scrub repairs %d bytes, and leaves %+v", r.Repaired, r.Damages)
+	}
+	n.check(point)
 }

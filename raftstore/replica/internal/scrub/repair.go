@@ -1,6 +1,7 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +11,6 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/target"
 )
@@ -35,102 +34,43 @@ func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, conten
 	if off < 0 || off%leaf.BlockSize != 0 || len(content) > repairBytesMax {
 		return 0, fmt.Errorf("%w: %d bytes at %d", target.ErrOutOfRange, len(content), off)
 	}
-	g, err := k.groups.Get(id)
+	b, err := k.newBatch(id, v)
 	if err != nil {
 		return 0, err
 	}
-	_, all, err := k.s.VolumesOf(id)
-	if err != nil {
-		return 0, err
-	}
-	numbers := all[v]
-	if len(numbers) == 0 {
-		return 0, fmt.Errorf("%w: %s", store.ErrNoVolume, v)
-	}
-	slices.Sort(numbers)
 	total := int64(0)
-	for at := off; len(content) > 0 && k.ctx.Err() == nil; {
-		n := min(int64(len(content)), index.SlotBytes-at%index.SlotBytes)
-		repaired, err := k.repairSlot(g, numbers, at, content[:n])
-		total += repaired
-		if err != nil {
-			return total, err
+	err = k.eachSlot(off, content, func(slot uint64, first int, part []byte) error {
+		if err := k.collect(b, slot, first, part); err != nil || !b.full() {
+			return err
 		}
-		at, content = at+n, content[n:]
-	}
-	return total, k.ctx.Err()
-}
-
-// fix is an unreadable block together with its correct content.
-type fix struct {
-	volume uint32
-	number uint64 // the oldest point that refers to this location
-	at     index.Loc
-	block  storepack.Block
-}
-
-// repairSlot repairs a range within one slot. It holds the group's work lock only to store the fixes, so that reading blocks,
-// possibly from the bucket, does not delay new points.
-func (k *pass) repairSlot(g *group.Group, numbers []uint32, off int64, content []byte) (int64, error) {
-	slot, first := uint64(off/index.SlotBytes), int(off%index.SlotBytes/leaf.BlockSize)
-	var fixes map[index.Loc]fix
-	err := k.withMover(func(m *index.Mover) (err error) {
-		fixes, err = k.fixes(m, numbers, slot, first, content)
+		n, err := k.commit(b)
+		total += n
 		return err
 	})
-	if err == nil && len(fixes) > 0 {
-		g.Exclusive(func() {
-			err = k.withMover(func(m *index.Mover) error { return k.storeFixes(m, g.ID(), numbers, slot, fixes) })
-		})
-	}
-	if err == nil {
-		err = k.withMover(func(m *index.Mover) error {
-			return k.suspects(m, numbers, slot, first, (len(content)+leaf.BlockSize-1)/leaf.BlockSize)
-		})
-	}
 	if err != nil {
-		return 0, err
+		return total, err
 	}
-	n := int64(0)
-	for _, f := range fixes {
-		n += int64(len(f.block.Data))
+	n, err := k.commit(b)
+	if err != nil {
+		return total, err
 	}
-	return n, nil
+	return total + n, k.eachSlot(off, content, func(slot uint64, first int, part []byte) error {
+		return k.withMover(func(m *index.Mover) error {
+			return k.suspects(m, b.numbers, slot, first, (len(part)+leaf.BlockSize-1)/leaf.BlockSize)
+		})
+	})
 }
 
-// withMover calls f with a Mover that sees the current state of the index.
-func (k *pass) withMover(f func(*index.Mover) error) error {
-	m, err := k.s.Index.NewMover()
-	if err != nil {
-		return err
-	}
-	return errors.Join(f(m), m.Close())
-}
-
-// fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block first.
-func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte) (map[index.Loc]fix, error) {
-	fixes := map[index.Loc]fix{}
-	for _, volume := range numbers {
-		entries, err := m.Entries(volume, slot)
-		if err != nil {
-			return nil, err
+// eachSlot splits content, which starts at off, into slots. first is the block of the slot at which part starts.
+func (k *pass) eachSlot(off int64, content []byte, f func(slot uint64, first int, part []byte) error) error {
+	for len(content) > 0 && k.ctx.Err() == nil {
+		n := min(int64(len(content)), index.SlotBytes-off%index.SlotBytes)
+		if err := f(uint64(off/index.SlotBytes), int(off%index.SlotBytes/leaf.BlockSize), content[:n]); err != nil {
+			return err
 		}
-		for e := range entries {
-			for i := first; i < index.SlotBlocks && (i-first)*leaf.BlockSize < len(content); i++ {
-				b := &entries[e].Slot[i]
-				data := content[(i-first)*leaf.BlockSize : min((i-first+1)*leaf.BlockSize, len(content))]
-				if b.IsZero() || leaf.Of(data) != b.Leaf {
-					continue
-				}
-				if _, err := k.read(b); !store.IsDamage(err) {
-					continue
-				}
-				fixes[b.Loc] = fix{volume: volume, number: entries[e].Number, at: b.Loc,
-					block: storepack.Block{Index: uint8(i), Class: b.Class, Leaf: b.Leaf, Data: data}}
-			}
-		}
+		off, content = off+n, content[n:]
 	}
-	return fixes, nil
+	return k.ctx.Err()
 }
 
 // suspects records which of count blocks of a slot, starting at first, are unreadable.
@@ -159,79 +99,91 @@ func (k *pass) suspects(m *index.Mover, numbers []uint32, slot uint64, first, co
 	return nil
 }
 
-// storeFixes stores the blocks durably, and redirects the entries of all points to them.
-func (k *pass) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, slot uint64, fixes map[index.Loc]fix) error {
-	encrypter, err := k.s.Opt.Keys.Encrypter(k.ctx, g)
-	if err != nil {
-		return err
+// queuedMax limits the suspects that wait for one batch. Those that share blocks, or cannot be repaired, do not fill it.
+const queuedMax = 1024
+
+// repairQueue holds the suspects of one volume whose fixes are collected, but not stored yet.
+type repairQueue struct {
+	volume  *scrubVolume
+	batch   *fixBatch
+	waiting []queuedRepair
+}
+
+type queuedRepair struct {
+	suspect suspect
+	damage  Damage // is reported if the suspect remains unreadable
+	err     error  // why its fixes could not be collected
+}
+
+// queueRepair collects the fixes for a suspect that the point p contains. unreadable has the locations of its unreadable blocks.
+func (k *pass) queueRepair(x suspect, unreadable []index.Loc, d Damage, v *scrubVolume, p *index.Point) {
+	q := &k.repairs
+	var err error
+	if q.volume != v {
+		k.finishRepairs()
+		if q.batch, err = k.newBatch(v.group, v.id); err != nil {
+			k.addUnrepaired(d, err)
+			return
+		}
+		q.volume = v
 	}
-	build := storepack.Builder{Encrypter: encrypter, Frees: true}
-	position := map[index.Loc]storepack.Position{}
-	for _, f := range fixes {
-		build.Start(f.volume, f.number)
-		position[f.at] = build.Add(slot, []storepack.Block{f.block})
-	}
-	refs, batch, err := k.s.PackStore.Append(&build)
-	if err != nil {
-		return err
-	}
-	defer batch.Release()
-	if err := batch.Sync(); err != nil {
-		return err
-	}
-	to := map[index.Loc]index.Loc{}
-	for at, p := range position {
-		to[at] = index.Loc{Ref: refs[p.Frame], Block: p.First}
-	}
-	for _, volume := range numbers {
-		if err := m.Move(volume, slot, to); err != nil {
-			return err
+	if slices.ContainsFunc(unreadable, func(at index.Loc) bool { return !q.batch.has(x.Slot, at) }) {
+		var content []byte
+		if content, err = k.fetch(x, v, p); err == nil {
+			err = k.collect(q.batch, x.Slot, x.first, content)
 		}
 	}
-	if err := m.Commit(); err != nil {
-		return err
+	if q.waiting = append(q.waiting, queuedRepair{x, d, err}); q.batch.full() || len(q.waiting) == queuedMax {
+		k.finishRepairs()
 	}
-	return k.s.Index.Sync()
+}
+
+// finishRepairs stores the queued fixes durably, reads the suspects again, and reports those that are still unreadable.
+func (k *pass) finishRepairs() {
+	q := k.repairs
+	if k.repairs = (repairQueue{}); q.batch == nil {
+		return
+	}
+	n, storeErr := k.commit(q.batch)
+	k.report.Repaired += n
+	for _, r := range q.waiting {
+		if left, err := k.unreadable(r.suspect); err != nil || len(left) > 0 {
+			mismatch := fmt.Errorf("%w: the peer has other content for %d bytes at %d", store.ErrMismatch, r.damage.Len, r.damage.Off)
+			k.addUnrepaired(r.damage, cmp.Or(r.err, storeErr, err, mismatch))
+		}
+	}
+}
+
+func (k *pass) addUnrepaired(d Damage, why error) {
+	d.Err = fmt.Errorf("%w; not repaired: %w", d.Err, why)
+	k.add(d)
 }
 
 // repairTimeout limits the time for reading one range from a peer.
 const repairTimeout = time.Minute
 
-// repair fetches the suspect's blocks from the cache, or from a peer at the point p, and stores them again if they match the
-// leaves in the index. All points that contain the blocks then read the new copy, which is durable on return.
-func (k *pass) repair(x suspect, v *scrubVolume, p *index.Point) error {
+// fetch reads the suspect's blocks from the cache, or from a peer at the point p.
+func (k *pass) fetch(x suspect, v *scrubVolume, p *index.Point) ([]byte, error) {
 	off := int64(x.Slot)*index.SlotBytes + int64(x.first)*leaf.BlockSize
 	if cached := k.cached(x); cached != nil {
-		return k.restore(x, v, off, cached)
+		return cached, nil
 	}
 	if k.peer == nil {
-		return errors.New("no other replica to repair from")
+		return nil, errors.New("no other replica to repair from")
 	}
 	rec := p.Find(v.id)
 	if rec == nil {
-		return fmt.Errorf("%w: %s", store.ErrNoVolume, v.id)
+		return nil, fmt.Errorf("%w: %s", store.ErrNoVolume, v.id)
 	}
 	n := min(int64(x.count)*leaf.BlockSize, rec.Size-off)
 	ctx, cancel := context.WithTimeout(k.ctx, repairTimeout)
 	defer cancel()
 	b, err := k.peer.ReadPoint(ctx, p.Point, v.id, off, int(n))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if int64(len(b)) != n {
-		return fmt.Errorf("%w: peer sent %d bytes at %d, asked for %d", target.ErrOutOfRange, len(b), off, n)
+		return nil, fmt.Errorf("%w: peer sent %d bytes at %d, asked for %d", target.ErrOutOfRange, len(b), off, n)
 	}
-	return k.restore(x, v, off, b)
-}
-
-// restore repairs the suspect from content, which starts at off, and checks that the blocks are readable afterwards.
-func (k *pass) restore(x suspect, v *scrubVolume, off int64, content []byte) error {
-	apart := pass{s: k.s, groups: k.groups, ctx: k.ctx} // a separate pass, so that the damage is not reported twice
-	if _, err := apart.repairRange(v.group, v.id, off, content); err != nil {
-		return err
-	}
-	if still, err := k.stillDamaged(x); err != nil || !still {
-		return err
-	}
-	return fmt.Errorf("%w: the peer has other content for %d bytes at %d", store.ErrMismatch, len(content), off)
+	return b, nil
 }

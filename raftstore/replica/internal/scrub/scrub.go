@@ -96,6 +96,7 @@ type pass struct {
 	bad     map[uint32]bool         // for each pack that was read, whether any part is damaged, referenced or not
 	known   map[storepack.Ref]error // results of reading single frames of damaged packs
 	found   []suspect
+	repairs repairQueue
 	report  Report
 }
 
@@ -231,12 +232,12 @@ func (k *pass) resolve(repair bool) error {
 		return err
 	}
 	for _, x := range k.found {
-		still, err := k.stillDamaged(x)
+		unreadable, err := k.unreadable(x)
 		if err != nil {
 			return err
 		}
 		v := volumes[x.Volume]
-		if !still || v == nil {
+		if len(unreadable) == 0 || v == nil {
 			continue
 		}
 		d := Damage{Group: v.group, Volume: v.id, Off: int64(x.Slot)*index.SlotBytes + int64(x.first)*leaf.BlockSize,
@@ -258,18 +259,13 @@ func (k *pass) resolve(repair bool) error {
 			k.add(d)
 			continue
 		}
-		err = k.repair(x, v, shows)
-		switch {
-		case k.ctx.Err() != nil:
-			return fmt.Errorf("scrub: %w", k.ctx.Err())
-		case err == nil:
-			k.report.Repaired += d.Len
-		default:
-			d.Err = fmt.Errorf("%w; not repaired: %w", d.Err, err)
-			k.add(d)
+		k.queueRepair(x, unreadable, d, v, shows)
+		if err := k.ctx.Err(); err != nil {
+			return fmt.Errorf("scrub: %w", err)
 		}
 	}
-	return nil
+	k.finishRepairs()
+	return k.ctx.Err()
 }
 
 func (k *pass) add(d Damage) {
@@ -287,22 +283,31 @@ func (k *pass) add(d Damage) {
 	k.report.Damages = append(k.report.Damages, d)
 }
 
-// stillDamaged reports whether the suspect's entry is still in the index and its first block is still unreadable.
-func (k *pass) stillDamaged(x suspect) (bool, error) {
+// unreadable returns the locations of the suspect's blocks that are still in the index and still unreadable. Each block must be
+// checked, because the repair of another entry may have covered only some of them.
+func (k *pass) unreadable(x suspect) (at []index.Loc, err error) {
 	r, err := k.s.Index.NewReader()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	var s index.Slot
 	number, err := r.Lookup(x.Volume, x.Slot, x.Number, &s)
 	if err = errors.Join(err, r.Close()); err != nil || number != x.Number {
-		return false, err
+		return nil, err
 	}
-	if s[x.first].IsZero() {
-		return false, nil
+	frames := map[storepack.Ref]error{} // each is read once
+	for _, b := range s[x.first : x.first+x.count] {
+		if b.IsZero() {
+			continue
+		}
+		if _, read := frames[b.Loc.Ref]; !read {
+			_, frames[b.Loc.Ref] = k.read(&b)
+		}
+		if frames[b.Loc.Ref] != nil {
+			at = append(at, b.Loc)
+		}
 	}
-	_, err = k.read(&s[x.first])
-	return err != nil, nil
+	return at, nil
 }
 
 // scrubVolume describes the volume that has a given number in the index.

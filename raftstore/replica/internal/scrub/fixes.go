@@ -1,0 +1,167 @@
+package scrub
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
+
+// fix is an unreadable block together with its correct content.
+type fix struct {
+	volume uint32
+	number uint64 // the oldest point that refers to this location
+	at     index.Loc
+	block  storepack.Block
+}
+
+// fixBatch collects fixes for one volume, so that they are stored together. Storing needs the group's work lock, and on a busy node
+// each acquisition waits for the ingestion of a whole point.
+type fixBatch struct {
+	group   ident.GroupID
+	numbers []uint32                     // of the volume in the index, ascending
+	slots   map[uint64]map[index.Loc]fix // by slot and damaged location
+	bytes   int64                        // of content in slots
+}
+
+func (k *pass) newBatch(g ident.GroupID, v ident.VolumeID) (*fixBatch, error) {
+	if _, err := k.groups.Get(g); err != nil {
+		return nil, err
+	}
+	_, all, err := k.s.VolumesOf(g)
+	if err != nil {
+		return nil, err
+	}
+	if len(all[v]) == 0 {
+		return nil, fmt.Errorf("%w: %s", store.ErrNoVolume, v)
+	}
+	slices.Sort(all[v])
+	return &fixBatch{group: g, numbers: all[v], slots: map[uint64]map[index.Loc]fix{}}, nil
+}
+
+func (b *fixBatch) has(slot uint64, at index.Loc) bool {
+	_, ok := b.slots[slot][at]
+	return ok
+}
+
+func (b *fixBatch) full() bool { return b.bytes >= store.BatchBytes }
+
+// collect adds the unreadable blocks of a slot whose leaves match content, which starts at block first. It does not hold the work lock,
+// so reading blocks, possibly from the bucket, does not delay new points.
+func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte) error {
+	return k.withMover(func(m *index.Mover) error {
+		fixes, err := k.fixes(m, b.numbers, slot, first, content)
+		if err != nil || len(fixes) == 0 {
+			return err
+		}
+		for at, f := range fixes {
+			if !b.has(slot, at) {
+				b.bytes += int64(len(f.block.Data))
+			}
+		}
+		maps.Copy(fixes, b.slots[slot])
+		b.slots[slot] = fixes
+		return nil
+	})
+}
+
+// withMover calls f with a Mover that sees the current state of the index.
+func (k *pass) withMover(f func(*index.Mover) error) error {
+	m, err := k.s.Index.NewMover()
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(m), m.Close())
+}
+
+// fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block first.
+func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte) (map[index.Loc]fix, error) {
+	fixes := map[index.Loc]fix{}
+	for _, volume := range numbers {
+		entries, err := m.Entries(volume, slot)
+		if err != nil {
+			return nil, err
+		}
+		for e := range entries {
+			for i := first; i < index.SlotBlocks && (i-first)*leaf.BlockSize < len(content); i++ {
+				b := &entries[e].Slot[i]
+				data := content[(i-first)*leaf.BlockSize : min((i-first+1)*leaf.BlockSize, len(content))]
+				if b.IsZero() || leaf.Of(data) != b.Leaf {
+					continue
+				}
+				if _, err := k.read(b); !store.IsDamage(err) {
+					continue
+				}
+				fixes[b.Loc] = fix{volume: volume, number: entries[e].Number, at: b.Loc,
+					block: storepack.Block{Index: uint8(i), Class: b.Class, Leaf: b.Leaf, Data: data}}
+			}
+		}
+	}
+	return fixes, nil
+}
+
+// commit stores the fixes of b, and returns the number of bytes repaired. It leaves b empty, also if it fails.
+func (k *pass) commit(b *fixBatch) (int64, error) {
+	if len(b.slots) == 0 {
+		return 0, nil
+	}
+	defer func() {
+		clear(b.slots)
+		b.bytes = 0
+	}()
+	g, err := k.groups.Get(b.group)
+	if err != nil {
+		return 0, err
+	}
+	g.Exclusive(func() { err = k.withMover(func(m *index.Mover) error { return k.storeFixes(m, b) }) })
+	if err != nil {
+		return 0, err
+	}
+	return b.bytes, nil
+}
+
+// storeFixes stores the blocks durably, and redirects the entries of all points to them.
+func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
+	encrypter, err := k.s.Opt.Keys.Encrypter(k.ctx, b.group)
+	if err != nil {
+		return err
+	}
+	build := storepack.Builder{Encrypter: encrypter, Frees: true}
+	positions := map[uint64]map[index.Loc]storepack.Position{}
+	for _, slot := range slices.Sorted(maps.Keys(b.slots)) {
+		positions[slot] = map[index.Loc]storepack.Position{}
+		for _, f := range b.slots[slot] {
+			build.Start(f.volume, f.number)
+			positions[slot][f.at] = build.Add(slot, []storepack.Block{f.block})
+		}
+	}
+	refs, appended, err := k.s.PackStore.Append(&build)
+	if err != nil {
+		return err
+	}
+	defer appended.Release()
+	if err := appended.Sync(); err != nil {
+		return err
+	}
+	for slot, blocks := range positions {
+		to := map[index.Loc]index.Loc{}
+		for at, p := range blocks {
+			to[at] = index.Loc{Ref: refs[p.Frame], Block: p.First}
+		}
+		for _, volume := range b.numbers {
+			if err := m.Move(volume, slot, to); err != nil {
+				return err
+			}
+		}
+	}
+	if err := m.Commit(); err != nil {
+		return err
+	}
+	return k.s.Index.Sync()
+}
