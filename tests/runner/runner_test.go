@@ -69,6 +69,7 @@ func startChildren(t *testing.T) {
 	toFile.Stderr, toPipe.Stderr = log, new(strings.Builder)
 	for _, child := range []*exec.Cmd{toFile, toPipe} {
 		child.Env = append(os.Environ(), roleVariable+"=child")
+		child.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		out, err := child.StdoutPipe()
 		if err := errors.Join(err, child.Start()); err != nil {
 			t.Fatal(err)

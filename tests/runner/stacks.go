@@ -30,6 +30,14 @@ func (p process) stat() (state string, parent process) {
 	return state, parent
 }
 
+// depth returns the number of the process's ancestors.
+func (p process) depth() int {
+	if _, parent := p.stat(); parent != 0 {
+		return parent.depth() + 1
+	}
+	return 0
+}
+
 // hasVariable reports whether the process was started with an entry NAME=VALUE in its environment.
 func (p process) hasVariable(entry string) bool {
 	text, _ := os.ReadFile(p.path("environ"))
@@ -81,9 +89,14 @@ func dumpAndKill(processes []process) string {
 	for _, d := range dumps {
 		d.attach(testOutput)
 	}
+	// Children come first, because the kernel kills some of them when their parent exits.
+	slices.SortStableFunc(dumps, func(a, b *dump) int { return b.depth() - a.depth() })
 	deadline := time.Now().Add(dumpTime)
 	var all strings.Builder
 	for _, d := range dumps {
+		if d.process == processes[0] { // The test gets its own time, however slow the others were.
+			deadline = time.Now().Add(dumpTime)
+		}
 		d.collect(deadline)
 		all.WriteString(d.text)
 	}
