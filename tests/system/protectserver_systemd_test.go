@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/guest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // Scripts for the guest. systemd runs as the first process of a PID namespace, with empty targets and without a journal.
@@ -40,10 +41,12 @@ func TestProtectServerUnderSystemd(t *testing.T) {
 	wants(t, r.underSystemd(r.enroll+" --max-pause 1m"), "The agent is running as weir-protect.service")
 	r.await("the first copy is a recovery point", func(p api.Protection) bool { return p.Point != nil })
 
-	r.throttle(20, 0)
+	r.throttle(5, 0) // The agent freezes only if the writer overtakes its reads, and the writer is slow on a busy machine.
 	r.startWriter()
-	r.sh(findAgent + stopInFreeze + "kill -9 $(cat /proc/$agent/task/*/children) $agent\n" + awaitThaw)
+	r.sh(findAgent + stopInFreeze + "kill -9 $(cat /proc/$agent/task/*/children) $agent")
+	testenv.Progress(t, "the agent was killed during a freeze")
 	r.throttle(0, serverWrites)
+	r.sh(awaitThaw)
 	r.awaitPoint("the agent and its freezer were killed")
 
 	r.sh(`kill -9 $(cat /run/init); while pidof systemd weir-protect; do sleep 0.1; done
