@@ -37,7 +37,8 @@ async function end(status) {
 
 // open creates a separate browser context with one page. An error on the page fails the current step.
 export async function open(options = {}) {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, baseURL: facts.base, acceptDownloads: true, ...options });
+  // Reduced motion turns smooth scrolling off, which can move a button away between the press and the release of a click.
+  const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, baseURL: facts.base, acceptDownloads: true, reducedMotion: "reduce", ...options });
   context.setDefaultTimeout(patience);
   const page = await context.newPage();
   page.complaints = [];
