@@ -1,10 +1,10 @@
 package web
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 )
 
@@ -14,26 +14,26 @@ const (
 )
 
 // follow streams a page's changes as server-sent events (WHATWG HTML, section 9.2) until the client disconnects or the site stops. A
-// "parts" event carries the parts that changed, "page" tells the browser to reload because the set of parts changed, and "samples"
-// carries data for the charts.
+// "parts" event carries the parts that changed, "page" tells the browser to reload because the layout changed, and "samples"
+// carries data for the charts. The browser names the layout that it shows, which may be outdated before the stream opens.
 func (v *visit) follow(w http.ResponseWriter) {
 	out := openStream(w, v.http)
 	defer out.close()
 	tick := time.NewTicker(liveEvery)
 	defer tick.Stop()
-	seen, ids, quiet := map[string]string{}, []string(nil), time.Now()
+	seen, shown, quiet := map[string]string{}, v.http.URL.Query().Get("layout"), time.Now()
 	for {
 		parts, err := v.render(v.http.Context())
 		if err != nil {
 			v.site.opt.Fail(v.http, err)
 			return
 		}
-		now := idsOf(parts)
-		if ids != nil && !slices.Equal(ids, now) {
+		now := v.layout(parts)
+		if shown != "" && shown != now {
 			_ = out.send("page", nil)
 			return
 		}
-		ids = now
+		shown = now
 		sent, err := v.sendChanges(out, parts, seen)
 		if err == nil && !sent && time.Since(quiet) > livePing {
 			sent, err = true, out.ping()
@@ -73,6 +73,15 @@ func (v *visit) sendChanges(out *stream, parts []rendered, seen map[string]strin
 		return true, out.send("samples", v.page.samples(v))
 	}
 	return len(changed) > 0, nil
+}
+
+// layout returns a hash of what a stream cannot update in place: the set of parts, and the page's variant.
+func (v *visit) layout(parts []rendered) string {
+	names := idsOf(parts)
+	if v.page.variant != nil {
+		names = append(names, v.page.variant(v))
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", names)))
 }
 
 func idsOf(parts []rendered) []string {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -112,6 +113,31 @@ func TestStreamOfSettings(t *testing.T) {
 	f.change(func(st *api.Status) { st.Groups = manyGroups(2).Groups })
 	if next := <-events; next[0] != "page" {
 		t.Errorf("after a group was added: %q, want page", next)
+	}
+}
+
+// A page is reloaded if its parts or its forms changed while it had no stream, for example in a hidden tab or during a takeover.
+func TestStreamOfOutdatedPage(t *testing.T) {
+	for path, change := range map[string]func(*api.Status){
+		"/":     func(st *api.Status) { st.Groups = manyGroups(3).Groups },
+		"/pair": func(st *api.Status) { st.Pair = &api.Pair{State: api.PairAlone, Role: api.PairPrimary} },
+	} {
+		f := &fake{status: manyGroups(2)}
+		f.status.Role = api.RoleGateway
+		site, page := newSite(t, f), httptest.NewRecorder()
+		h := httptest.NewServer(site)
+		t.Cleanup(h.Close)
+		site.ServeHTTP(page, httptest.NewRequest(http.MethodGet, path, nil))
+		layout := regexp.MustCompile(`data-layout="(\w+)"`).FindStringSubmatch(page.Body.String())
+		if layout == nil {
+			t.Fatalf("%s has no layout: %s", path, page.Body)
+		}
+		for _, want := range []string{"parts", "page"} {
+			if first := <-openEvents(t, h.URL, path+"?layout="+layout[1]); first[0] != want {
+				t.Errorf("%s: the first event is %q, want %s", path, first, want)
+			}
+			f.change(change)
+		}
 	}
 }
 

@@ -23,6 +23,8 @@ type page struct {
 	open func(ctx context.Context, v *visit) error
 	// parts returns the live parts. It is called once a second, and is nil for a static page.
 	parts func(ctx context.Context, v *visit) ([]part, error)
+	// variant, if not nil, names the state on which the content outside the parts depends. The browser reloads the page when it changes.
+	variant func(v *visit) string
 	// long replaces parts for a slow operation. It reports progress and returns the data for "content".
 	long func(ctx context.Context, v *visit, report func(api.Progress)) (any, error)
 	// samples returns the new chart data since the last call. It is nil for a page without charts.
@@ -84,6 +86,7 @@ type layoutData struct {
 	Nav    string
 	Model  any
 	Parts  []rendered
+	Layout string // see visit.layout
 }
 
 // Part returns a part by its ID, for a frame that positions its parts individually.
@@ -147,7 +150,7 @@ func (v *visit) show(ctx context.Context) (layoutData, error) {
 		return sh, nil
 	}
 	parts, err := v.render(ctx)
-	sh.Parts = parts
+	sh.Parts, sh.Layout = parts, v.layout(parts)
 	return sh, err
 }
 

@@ -19,6 +19,13 @@ func (s *Site) pairPage() *page {
 			v.title, v.model = "Pair", pairOf(v.status)
 			return nil
 		},
+		variant: func(v *visit) string {
+			p := pairOf(v.status)
+			if p.State == api.PairResyncing { // it has the same forms
+				p.State = api.PairPaired
+			}
+			return p.Role + " " + p.State + " " + p.Address
+		},
 		parts: func(_ context.Context, v *visit) ([]part, error) {
 			return []part{{"pair", "pair", pairOf(v.status)}}, nil
 		}}

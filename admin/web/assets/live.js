@@ -32,7 +32,7 @@ const Weir = { onSamples: null };
     return s && !s.isCollapsed && part.contains(s.anchorNode);
   }
 
-  // fetchPage reloads the page's content when its set of parts has changed.
+  // fetchPage reloads the page's content when its layout has changed.
   async function fetchPage() {
     const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
@@ -52,7 +52,9 @@ const Weir = { onSamples: null };
 
   function start() {
     if (source || document.hidden) return;
-    source = new EventSource(location.href);
+    const address = new URL(location.href);
+    address.searchParams.set("layout", document.getElementById("main").dataset.layout ?? "");
+    source = new EventSource(address);
     source.onopen = () => say("live", "live");
     source.onerror = () => {
       say("connection lost, trying again", "lost");

@@ -31,7 +31,7 @@ await scenario(async () => {
     second = run(...facts.second, "gateway", "--config", facts.config);
     await page.getByRole("button", { name: "Close" }).click();
     await sees(page, "#pair", "Takeover is possible");
-    await page.reload();
+    await sees(page, "main", "Switch roles"); // without a reload
     await accessible(page, "primary");
   });
 
@@ -42,7 +42,7 @@ await scenario(async () => {
 
   await step("a switch makes it the secondary", page, async () => {
     await page.getByRole("button", { name: "Switch roles" }).click();
-    await sees(page, "body", "The switch has begun");
+    await sees(page, "body", /The switch has begun|This gateway is the secondary/);
     await awaitRole(page, "secondary");
     await sees(page, "#pair", "Takeover is possible");
     await accessible(page, "secondary");
