@@ -17,15 +17,20 @@ import (
 // maxPixels limits the size of a screenshot, which the guest chooses.
 const maxPixels = 4096 * 2160
 
-const screenshotAttempts = 3
+const screenshotAttempts = 5
 
 var errNoImage = errors.New("the screenshot is neither a PNG nor a PPM file")
 
 // Screenshot returns the screen of a running machine as a PNG file.
-func (d Domain) Screenshot(ctx context.Context) (file []byte, err error) {
-	// The client takes the first packet for the reply. If the stream overtakes the reply, the call succeeds without the file's start.
+func (d Domain) Screenshot(ctx context.Context) ([]byte, error) {
+	return retryScreenshot(ctx, d.screenshot)
+}
+
+// retryScreenshot calls take until it succeeds, or libvirt refuses. The client takes the first packet for the reply, so it loses data
+// if the stream overtakes the reply. Which error follows depends on how much of the stream came first.
+func retryScreenshot(ctx context.Context, take func(context.Context) ([]byte, error)) (file []byte, err error) {
 	for range screenshotAttempts {
-		if file, err = d.screenshot(ctx); !errors.Is(err, errNoImage) {
+		if file, err = take(ctx); err == nil || errors.As(err, new(libvirt.Error)) || ctx.Err() != nil {
 			break
 		}
 	}

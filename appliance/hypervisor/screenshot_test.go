@@ -2,9 +2,13 @@ package hypervisor
 
 import (
 	"bytes"
+	"context"
 	"image/color"
 	"image/png"
+	"io"
 	"testing"
+
+	"github.com/digitalocean/go-libvirt"
 )
 
 const twoPixels = "P6\n2 1\n255\n\n \t\x01\x02\x03" // the first pixel's bytes are white space
@@ -27,6 +31,21 @@ func TestToPNG(t *testing.T) {
 	for _, truncated := range [][]byte{nil, file[:len(file)-1], []byte(twoPixels[:len(twoPixels)-1])} {
 		if _, err := toPNG(truncated); err == nil {
 			t.Errorf("%q was accepted", truncated)
+		}
+	}
+}
+
+func TestScreenshotIsRetriedUnlessLibvirtRefuses(t *testing.T) {
+	for first, retried := range map[error]bool{errNoImage: true, io.EOF: true, libvirt.Error{Message: "no screen"}: false} {
+		calls := 0
+		_, err := retryScreenshot(t.Context(), func(context.Context) ([]byte, error) {
+			if calls++; calls == 1 {
+				return nil, first
+			}
+			return []byte("image"), nil
+		})
+		if (err == nil) != retried || calls > 2 {
+			t.Errorf("after %q: %d calls, error %v", first, calls, err)
 		}
 	}
 }
