@@ -157,6 +157,9 @@ func (s *scenario) run() (err error) {
 			if s.group, err = Open(scenarioDir+s.name, s.options(s.fs)); err != nil {
 				return err
 			}
+			if s.pool != nil {
+				defer s.endWaitsAfterFault(s.group)()
+			}
 			s.group.SetReplication(!s.local)
 			if a, err = s.group.Volume("a"); err != nil {
 				return err
