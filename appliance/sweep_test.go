@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept/durable/damagetest"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -223,7 +224,11 @@ func (s *sweepSite) startDamaged(victim string, good []byte) {
 	case !strings.Contains(refusal, filepath.Dir(path)):
 		s.t.Fatal("the message does not say where the damage is")
 	case strings.Contains(refusal, "accept-loss"):
-		s.ok(nil, os.WriteFile(filepath.Join(filepath.Dir(path), "accept-loss"), nil, 0o600))
+		marker := filepath.Join(filepath.Dir(path), "accept-loss")
+		if !strings.HasSuffix(refusal, "\n  touch "+shell.Word(marker)) {
+			s.t.Fatal("the command is not on a line of its own")
+		}
+		s.ok(nil, os.WriteFile(marker, nil, 0o600))
 	case strings.Contains(refusal, "backup") && sameInEveryState.MatchString(damagetest.KindOf(victim)):
 		s.ok(nil, os.WriteFile(path, good, 0o600))
 	default:

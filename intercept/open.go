@@ -126,7 +126,7 @@ func (g *Group) open() error {
 		f.damage.repaired(name, "its records were identified by the second copy of their headers")
 	}
 	if found.Truncated != "" {
-		f.damage.repaired(found.Truncated, "the writes after the damage were given up, as the operator has confirmed")
+		f.damage.repaired(found.Truncated, "the writes after the damage were discarded, as the operator has confirmed")
 	}
 	g.assemble(store, state)
 	if err := g.resume(&state, r, found.Cuts); err != nil {

@@ -58,7 +58,7 @@ func identityFromRaft(dir string, lost error, log *slog.Logger) (f DirIdentity, 
 	}
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: filepath.Join(path, "log"), Logger: raftLogger(log)})
 	if err != nil {
-		return f, fmt.Errorf("%w: %w", ErrNoIdentity, errors.Join(lost, err))
+		return f, fmt.Errorf("%w: %w", errors.Join(lost, err), ErrNoIdentity)
 	}
 	defer func() { err = errors.Join(err, wal.Close()) }()
 	b, err := wal.Get(identityKey)
@@ -74,7 +74,7 @@ func identityFromRaft(dir string, lost error, log *slog.Logger) (f DirIdentity, 
 	}
 	there, err := hasRaftState(wal, snaps)
 	if err == nil && (there || errors.Is(lost, errIdentityDamaged)) {
-		err = fmt.Errorf("%w: %w", ErrNoIdentity, lost)
+		err = fmt.Errorf("%w: %w", lost, ErrNoIdentity)
 	}
 	return f, err
 }
@@ -83,7 +83,7 @@ func identityFromRaft(dir string, lost error, log *slog.Logger) (f DirIdentity, 
 // another ID. This happens if an older build gave the directory a new identity after the identity file was lost.
 func (s *Server) checkOwnID() error {
 	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.opt.Bootstrap {
-		return fmt.Errorf("%w: the only member of its cluster is %s, but %s says %s", ErrNoIdentity, all[0].ID, s.dataDir.Path(IdentityFile), s.ID())
+		return fmt.Errorf("the only member of this node's cluster is %s, but %s says %s: %w", all[0].ID, s.dataDir.Path(IdentityFile), s.ID(), ErrNoIdentity)
 	}
 	return nil
 }

@@ -139,9 +139,9 @@ func storedTerm(index uint64, log *raftdisk.Store) uint64 {
 
 // ErrDiverged means that the logs have diverged: the other nodes have lost entries that this node knows to be committed.
 // Raft rules this out, unless a node was restored to an earlier state and then voted.
-var ErrDiverged = errors.New("the cluster has lost entries that this node had committed: another node was restored to an earlier state. Nothing is changed here. " +
-	"To continue with what this node has: stop the others, weir provider recover --force here, empty the others and let them join. " +
-	"To continue with what the others have: weir cluster remove this node, empty its directory, let it join again")
+var ErrDiverged = errors.New("the cluster has lost entries that this node had committed, because another node was restored to an earlier state; nothing is changed here. " +
+	"To continue with this node's data, stop the other nodes, and here run: weir provider recover --force; then empty their data directories and let them join. " +
+	"To continue with their data, on one of them run: weir cluster remove NAME; then empty this node's data directory and let it join again")
 
 // checkDiverged returns ErrDiverged if the leader's log conflicts with committed entries of this node, which Raft would
 // otherwise truncate. Once it has done so, it returns ErrDiverged for all later requests.
@@ -153,7 +153,7 @@ func (s *Server) checkDiverged(m *raft.AppendEntriesRequest) error {
 	for i := m.PrevLogEntry; i > 0 && i <= min(agreed, m.PrevLogEntry+uint64(len(m.Entries))); i++ {
 		theirs, ours := termAt(i, m, s.wal), storedTerm(i, s.wal)
 		if ours != 0 && theirs != ours {
-			err := fmt.Errorf("%w (entry %d was committed in term %d, but node %s has one of term %d)", ErrDiverged, i, ours, port.NodeName(raft.Server{ID: raft.ServerID(m.ID)}), theirs)
+			err := fmt.Errorf("entry %d was committed in term %d, but node %s has one of term %d: %w", i, ours, port.NodeName(raft.Server{ID: raft.ServerID(m.ID)}), theirs, ErrDiverged)
 			s.log.Error("this node has stopped following the leader", "err", err)
 			s.fsm.fail(err)
 			return err

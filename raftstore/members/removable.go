@@ -68,8 +68,8 @@ func (ms *Membership) checkNotSoleHolder(s *meta.State, g meta.Group, name strin
 	if n == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: without node %s, no online node has %d of the points of group %s; first replace a node that "+
-		"lacks them, as weir cluster status says, or force it: they cannot be read then", rpc.ErrInUse, name, n, g.Name)
+	return fmt.Errorf("%w: without node %s, no online node has %d of the points of group %s; first replace a node that lacks them, "+
+		"or force the removal, after which they cannot be read; to see which nodes lack them, run: weir cluster status", rpc.ErrInUse, name, n, g.Name)
 }
 
 func (ms *Membership) lackingOf(g meta.Group, name string, number uint64, nodes map[string]string) error {
@@ -91,5 +91,5 @@ func (ms *Membership) lackingOf(g meta.Group, name string, number uint64, nodes 
 		return nil
 	}
 	return fmt.Errorf("%w: without node %s, point %d of group %s is complete on %d nodes, but must be on %d (%s); wait until they have it, "+
-		"or force it: the loss of one more node can lose committed points then", rpc.ErrInUse, name, number, g.Name, have, need, strings.Join(others, ", "))
+		"or force the removal, after which the loss of one more node can lose committed points", rpc.ErrInUse, name, number, g.Name, have, need, strings.Join(others, ", "))
 }

@@ -33,11 +33,11 @@ func (g *Home) OpenPath() (path *intercept.Group, err error) {
 			return nil, errors.Join(err, path.Close())
 		}
 	case intercept.NeedsAcceptLoss(err):
-		err = api.Advise(err, "put back the file if you can. Otherwise, to open the group with all other data and give up the lost writes, "+
-			"run this command and restart the gateway: touch %s", shell.Word(marker))
+		err = api.Advise(err, "%s", api.Step("put back the file if you can. Otherwise, to accept the loss of those writes and open the group with all other data, "+
+			"run this command and restart the gateway", "touch "+shell.Word(marker)))
 	case errors.As(err, new(*intercept.DamageError)):
-		err = api.Advise(err, "put back the file that is missing or damaged. Otherwise, move the directory %s away and start again: "+
-			"weir group restore then fetches the newest recovery point, and the writes after it remain only in that directory", dir)
+		err = api.Advise(err, "put back the file that is missing or damaged. Otherwise, move the directory %s away and restart the gateway. "+
+			"The writes after the newest recovery point then remain only in that directory. To fetch that point, run: weir group restore%s", dir, api.GroupArgument(g.Name))
 	}
 	return path, err
 }
@@ -49,7 +49,7 @@ func (g *Shared) reportRepair(text string) { g.Proc.Event("warning", "gateway.re
 
 // openFile opens DATA/gateway.json, and says what to do if it is damaged or lost.
 func (g *Shared) openFile() (*Stored[GatewayFile], error) {
-	const takeOver = "run weir group takeover for each group, and set the settings of group main and of the volumes again"
+	const takeOver = "enter the settings of group main and of the volumes again, and for each group run: weir group takeover GROUP"
 	path := filepath.Join(g.Proc.Config.Data, "gateway.json")
 	_, readErr := recordfile.File(path).Read()
 	missing := errors.Is(readErr, os.ErrNotExist)
