@@ -76,7 +76,7 @@ type GroupCreate struct {
 // Branch is the directory with the local history that a restore has set aside. It is never replayed.
 type Branch struct {
 	Name   string    `json:"name"`
-	Path   string    `json:"path" doc:"folder on the gateway"`
+	Path   string    `json:"path" doc:"directory on the gateway"`
 	Group  string    `json:"group" doc:"UUID"`
 	At     time.Time `json:"at" doc:"when it was put aside"`
 	Reason string    `json:"reason,omitempty" doc:"why the group was read-only then"`

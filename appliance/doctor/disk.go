@@ -29,9 +29,9 @@ const (
 var fileSystems = map[int64]struct{ name, level, why string }{
 	unix.EXT4_SUPER_MAGIC:      {"ext4", OK, ""},
 	unix.XFS_SUPER_MAGIC:       {"XFS", OK, ""},
-	unix.BTRFS_SUPER_MAGIC:     {"Btrfs", Note, "copy on write makes the log slower: chattr +C on an empty data directory"},
+	unix.BTRFS_SUPER_MAGIC:     {"Btrfs", Note, "copy on write makes the log slower; turn it off with chattr +C while the data directory is still empty"},
 	unix.TMPFS_MAGIC:           {"tmpfs", Error, "it is in memory: everything is lost when the computer restarts"},
-	unix.NFS_SUPER_MAGIC:       {"NFS", Warning, "a flush is only as good as the server's; put the data directory on a local disk"},
+	unix.NFS_SUPER_MAGIC:       {"NFS", Warning, "a flush is durable only if the file server makes it so; put the data directory on a local disk"},
 	unix.OVERLAYFS_SUPER_MAGIC: {"overlayfs", Warning, "it is deleted with the container: mount a volume for the data directory"},
 	unix.FUSE_SUPER_MAGIC:      {"FUSE", Warning, "a flush is only as good as the program behind it"},
 }

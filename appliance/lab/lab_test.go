@@ -16,7 +16,7 @@ import (
 func few() (list []scene) {
 	for _, s := range scenes {
 		switch s.name {
-		case "touch", "log", "saved anew", "git objects":
+		case "touch", "log", "saved again", "git objects":
 			list = append(list, s)
 		}
 	}

@@ -169,7 +169,7 @@ var scenes = []scene{
 			s.write(s.allocate(n), append(file[:n:n], make([]byte, (blockBytes-n%blockBytes)%blockBytes)...))
 		}
 	}},
-	{"saved anew", func(s *stage, rnd *rand.Rand) {
+	{"saved again", func(s *stage, rnd *rand.Rand) {
 		for range 3 + rnd.IntN(30) {
 			from := textAt + rnd.IntN((pagesAt-textAt)/fileBytes)*fileBytes
 			file := s.new[from : from+1000+rnd.IntN(fileBytes/4)]

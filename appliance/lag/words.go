@@ -63,7 +63,7 @@ func (f *Facts) packaging(t stages.Times) (reason, action string) {
 	reason = fmt.Sprintf("packaging on the gateway: it took %s of the time", percentOf(t, stages.Packaging))
 	if cpu < lowUtilization {
 		return reason + fmt.Sprintf(" and got %.0f %% of a processor; otherwise it waited for the disk or for a processor", 100*cpu) + f.rates(),
-			"look for other load on the gateway and its disk, because packaging has the lowest priority"
+			"look for other load on the gateway and its disk, because packaging yields to it"
 	}
 	return reason + fmt.Sprintf(", at %.0f %% of a processor", 100*cpu) + f.rates(),
 		api.Step("a faster processor helps, and up to five cores for new data; to spend less time on packaging", "weir volume sensitivity VOLUME fast")

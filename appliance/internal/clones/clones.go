@@ -312,7 +312,7 @@ func (s *CloneManager) DeleteClone(_ context.Context, name string, force bool) e
 		}
 		if place := d.Spec().Place; place != "" && d.OwnBytes() > 0 && !d.Filled() && !force {
 			return api.Advise(fmt.Errorf("%w: %s holds what was written to %s, but not all of its content", api.ErrConflict, place, d.Name()),
-				"complete it first: weir clone fill %s; or force it, which discards what was written", shell.Word(name))
+				"complete it first: weir clone fill %s; or force the deletion, which discards what was written", shell.Word(name))
 		}
 	}
 	if err := set.Delete(name); err != nil {

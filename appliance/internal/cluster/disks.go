@@ -67,7 +67,7 @@ func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, 
 	first := r.GetDifferences()[0]
 	return api.Advise(fmt.Errorf("%w: disk %s of volume %s differs from its point in %d ranges, the first of %d bytes at %d: another program has written to it",
 		api.ErrDiffers, d.Place, d.Volume, len(r.GetDifferences()), first.GetLength(), first.GetOffset()),
-		"weir disk repair %s saves the differing blocks, and writes the point to the disk again", shell.Word(d.ID))
+		"to save the differing blocks and write the point to the disk again, run: weir disk repair %s", shell.Word(d.ID))
 }
 
 // PromoteDisk detaches a disk so that a server can use it. If an earlier attempt has already detached the disk, it checks again that

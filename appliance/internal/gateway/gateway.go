@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -218,7 +219,8 @@ func (gw *Gateway) recoverMoves(groups []*group.Group) {
 	}
 	stayed, err := intercept.RecoverMoves(paths)
 	for _, name := range stayed {
-		gw.proc.Event("warning", "volume.not_moved", fmt.Sprintf("the move of volume %s was interrupted and is undone: run weir volume move again", name))
+		gw.proc.Event("warning", "volume.not_moved", fmt.Sprintf("the move of volume %s was interrupted and is undone; to repeat it, run: weir volume move %s --group GROUP",
+			name, shell.Word(name)))
 	}
 	if err != nil {
 		gw.proc.Event("error", "volume.not_moved", fmt.Sprintf("an interrupted move continues at the next start: %v", err))

@@ -149,9 +149,6 @@ func refusedHealth(group string, refused error) api.Health {
 	return h
 }
 
-// QuotaAdvice is the advice for a group that has reached its quota.
-const QuotaAdvice = "raise it with weir group quota, delete snapshots, or shorten retention; replication resumes automatically"
-
 // grantedTerm is the newest term that the cluster has granted this gateway for a group. A cluster that does not know this term was
 // restored to an earlier state.
 type grantedTerm struct {

@@ -8,7 +8,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -107,7 +106,7 @@ func (s *Policies) QuotaWatcher() func() {
 			switch was := full[id]; {
 			case q.Full && !was:
 				event("warning", "quota.full", fmt.Sprintf("group %s is at its quota: its points hold %d bytes on a provider node, %d are allowed; %s",
-					q.Group, q.Held, q.Bytes, group.QuotaAdvice))
+					q.Group, q.Held, q.Bytes, api.QuotaAction(q.Group)))
 			case was && !q.Full:
 				event("info", "quota.free", fmt.Sprintf("group %s is below its quota again", q.Group))
 			}

@@ -153,7 +153,7 @@ func (inv inventory) writableMounts(disks []host.Disk) (paths []string) {
 func (inv inventory) gaps(s selection, disks []host.Disk) (warnings []string) {
 	for _, d := range inv.disks {
 		if _, known := refOf(slices.Concat(s.Disks, s.LeftOut), d); !known && d.Caution == "" {
-			warnings = append(warnings, fmt.Sprintf("Disk %s is new, and is not protected. Run weir protect server again on the server.", d.Device))
+			warnings = append(warnings, fmt.Sprintf("Disk %s is new, and is not protected. To add it, on the server run: weir protect server NAME", d.Device))
 		}
 	}
 	for _, m := range inv.mounts {

@@ -57,7 +57,7 @@ func Change(ctx context.Context, d *client.Client, s string) (Found, error) {
 	f, err := resolve(ctx, d, s, false)
 	if err == nil && VolumeIn(f.Snapshot, f.Volume) == nil {
 		err = api.Advise(fmt.Errorf("%w: point %s of group %s does not contain volume %s, and was not changed", api.ErrNotFound, f.Label(), f.Snapshot.Group, f.Volume),
-			"name one of the volumes that weir snapshot list shows for it")
+			"name one of the point's volumes; to see them, run: weir snapshot list")
 	}
 	return f, err
 }
@@ -100,7 +100,7 @@ func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool)
 		case f.Group == "": // the volume was not found
 			err = notFound
 		default:
-			err = api.Advise(notFound, "give a name, an END or a time: %s; to see the points, run: weir snapshot list", pointtime.Forms)
+			err = api.Advise(notFound, "give a name, a number or a time: %s; to see the points, run: weir snapshot list", pointtime.Forms)
 		}
 	}
 	if err == nil && (formerGroups || !f.Asked.IsZero()) {
@@ -165,7 +165,7 @@ func exactLabel(ctx context.Context, d *client.Client, group string, p api.Snaps
 		}
 	}
 	return "", api.Advise(fmt.Errorf("%w: the point of %s has no name, and another point also ends at %s", api.ErrConflict, output.Time(p.Time), end),
-		"choose a neighbouring point from weir snapshot list")
+		"choose a neighbouring point; to see the points, run: weir snapshot list")
 }
 
 // VolumeIn returns the volume of a point that has the given name or UUID, or nil.

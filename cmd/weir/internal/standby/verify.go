@@ -111,7 +111,7 @@ func showRightSide(p *output.Printer, r *api.RightSide) {
 		p.Line("  the provider is right for %d bytes; --repair copies them to the gateway", r.Provider)
 	}
 	if r.Neither > 0 {
-		p.Line("  %d bytes are lost on both sides, and cannot be read until they are overwritten; weir scrub lists them", r.Neither)
+		p.Line("  %d bytes are lost on both sides, and cannot be read until they are overwritten; to list them, run: weir scrub", r.Neither)
 	}
 }
 
@@ -212,7 +212,7 @@ func showScrub(p *output.Printer, r api.ScrubResult) {
 			p.Line("  %s of standby disks were damaged, and were written again", output.USize(n.DisksRepaired))
 		}
 		if n.DisksFailed > 0 {
-			p.Line("  standby disks that cannot be read or differ from their points: %d; see weir disk list", n.DisksFailed)
+			p.Line("  standby disks that cannot be read or differ from their points: %d; for details, run: weir disk list", n.DisksFailed)
 		}
 		if n.Mended > 0 {
 			p.Line("  %s were damaged and are repaired from the gateway's own content", output.USize(n.Mended))
