@@ -3,6 +3,7 @@ package raftstore
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/raftdisk"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestLostIdentity starts a node whose node.json is missing, empty or foreign. The node recovers its identity from the Raft log, or says
@@ -98,14 +100,50 @@ func TestLostIdentity(t *testing.T) {
 	w.sameEverywhere(c, w.epoch(""))
 }
 
+// TestChangedIdentityInRaftLog damages the identity in Raft's log so that it is still valid JSON. A node with peers rejoins by itself.
+// A single node refuses to start until it is recovered.
+//
+//weir:no-race
+func TestChangedIdentityInRaftLog(t *testing.T) {
+	for field, change := range map[string]func(*consensus.DirIdentity){
+		"cluster": func(f *consensus.DirIdentity) { f.Cluster.UUID = ident.NewUUID() },
+		"name":    func(f *consensus.DirIdentity) { f.Name = "n9" },
+		"id":      func(f *consensus.DirIdentity) { f.ID = ident.NewUUID() },
+	} {
+		for nodes, want := range map[int]string{1: "recover", 3: ""} {
+			t.Run(fmt.Sprintf("%s/%d nodes", field, nodes), func(t *testing.T) {
+				t.Parallel()
+				s := newSweepCase(t, nodes, "refuse", 1)
+				f, err := consensus.ReadIdentity(s.dir)
+				change(&f)
+				b, jsonErr := json.Marshal(f)
+				if err := errors.Join(err, jsonErr); err != nil {
+					t.Fatal(err)
+				}
+				setIdentityInLog(t, s.c, b)
+				if step := s.start(); step != want {
+					t.Fatalf("the node needed the step %q, want %q", step, want)
+				}
+				s.g.Write(noise(3, 512), 0)
+				testenv.Eventually(t, "n1 has the newest point", func() error { return s.read(s.g.Commit(), s.g.Content()) })
+			})
+		}
+	}
+}
+
 // forget removes the identity of n1 from the Raft log.
 func forget(t *testing.T, c *testCluster) {
+	t.Helper()
+	setIdentityInLog(t, c, nil)
+}
+
+func setIdentityInLog(t *testing.T, c *testCluster, identity []byte) {
 	t.Helper()
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: filepath.Join(c.dir, "n1", "raft", "log")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(wal.Set([]byte("WeirIdentity"), nil), wal.Close()); err != nil {
+	if err := errors.Join(wal.Set([]byte("WeirIdentity"), identity), wal.Close()); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -54,8 +53,8 @@ func (s *Server) openRaftDisk() (lost bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("raft snapshots: %w", err)
 	}
-	if b, err := s.wal.Get(identityKey); err == nil && len(b) > 0 && json.Unmarshal(b, new(DirIdentity)) != nil {
-		return false, fmt.Errorf("%w: %s: the node's identity is invalid; %s", raftdisk.ErrDamaged, s.dataDir.Path(votesFile), raftdisk.Advice)
+	if err := s.checkStoredIdentity(); err != nil {
+		return false, err
 	}
 	covered, err := s.checkSnapshots(snaps)
 	if err == nil {

@@ -46,6 +46,23 @@ func storeIdentity(stable raft.StableStore, f DirIdentity) error {
 	return nil
 }
 
+// checkStoredIdentity returns raftdisk.ErrDamaged if the identity in Raft's stable store is not the directory's. Neither copy has a
+// checksum, but the directory's name and cluster have been compared with the certificate. If only the IDs differ, either copy may be
+// wrong. Rejoining under a new ID is right in both cases; a node that is alone cannot do that, and gets advice from storeIdentity.
+func (s *Server) checkStoredIdentity() error {
+	b, err := s.wal.Get(identityKey)
+	if err != nil || len(b) == 0 {
+		return err
+	}
+	var stored DirIdentity
+	own := s.dataDir.Identity
+	valid := json.Unmarshal(b, &stored) == nil && !stored.ID.IsZero() && stored.Name == own.Name && stored.Cluster == own.Cluster
+	if valid && (stored.ID == own.ID || s.alone()) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s: the node's identity is invalid; %s", raftdisk.ErrDamaged, s.dataDir.Path(votesFile), raftdisk.Advice)
+}
+
 // identityFromRaft recovers a directory's identity from Raft's stable store. lost is the error from reading the identity
 // file. The result is zero if the directory is new.
 func identityFromRaft(dir string, lost error, log *slog.Logger) (f DirIdentity, err error) {
@@ -80,9 +97,10 @@ func identityFromRaft(dir string, lost error, log *slog.Logger) (f DirIdentity, 
 }
 
 // checkOwnID returns ErrNoIdentity if the log belongs to a single-node cluster whose member has this node's name but
-// another ID. This happens if an older build gave the directory a new identity after the identity file was lost.
+// another ID. This happens if an older build gave the directory a new identity after the identity file was lost, or if the file
+// was restored from a damaged copy.
 func (s *Server) checkOwnID() error {
-	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.opt.Bootstrap {
+	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.alone() {
 		return fmt.Errorf("the only member of this node's cluster is %s, but %s says %s: %w", all[0].ID, s.dataDir.Path(IdentityFile), s.ID(), ErrNoIdentity)
 	}
 	return nil
