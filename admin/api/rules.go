@@ -39,7 +39,7 @@ var runbooks = map[string]string{
 	FaultNodeDown:          "guide/node-failures.md#a-node-or-its-disk-is-lost",
 	FaultMajority:          "guide/node-failures.md#the-majority-is-lost",
 	FaultNodeFull:          "runbooks/disk-full.md#a-nodes-disk-is-full",
-	FaultBucket:            "guide/node-failures.md#the-bucket-is-away-or-lost",
+	FaultBucket:            "guide/node-failures.md#the-bucket-is-unreachable-or-lost",
 	FaultNodeLacks:         "guide/node-failures.md#a-node-lacks-points",
 	RuleCapacity:           "runbooks/disk-full.md",
 	RuleQuota:              "runbooks/disk-full.md#a-group-is-at-its-quota",
