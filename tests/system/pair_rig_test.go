@@ -120,7 +120,7 @@ func (r *pairRig) paired() (primary, secondary *pairMember) {
 		if a.State != api.PairPaired || b.State != api.PairPaired || a.Generation != b.Generation || a.Role == b.Role {
 			return errors.Join(fmt.Errorf("a is %s, %s; b is %s, %s", a.Role, a.Summary(), b.Role, b.Summary()), errA, errB)
 		}
-		return nil
+		return primary.checkStarted()
 	})
 	return primary, secondary
 }
@@ -199,7 +199,10 @@ type pairMember struct {
 	exits   int             // how often the process has ended by itself
 }
 
-const pairRestartDelay = 200 * time.Millisecond
+const (
+	pairRestartDelay = 200 * time.Millisecond
+	pairCallTimeout  = 3 * time.Second // a frozen gateway never answers
+)
 
 // start starts the process, unless it is running.
 func (m *pairMember) start() {
@@ -293,12 +296,27 @@ func (m *pairMember) status() (api.Pair, error) {
 		return api.Pair{}, err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(m.rig.ctx, 3*time.Second)
+	ctx, cancel := context.WithTimeout(m.rig.ctx, pairCallTimeout)
 	defer cancel()
 	return c.Pair(ctx)
 }
 
-// await waits until the gateway reports the role and one of the states.
+// checkStarted returns an error while the gateway refuses commands because it is starting. It reports its role before that has ended.
+func (m *pairMember) checkStarted() error {
+	c, err := m.client()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(m.rig.ctx, pairCallTimeout)
+	defer cancel()
+	if h, err := c.Health(ctx); h.State == "" || h.State == api.HealthStarting {
+		return cmp.Or(err, errors.New("it is starting"))
+	}
+	return nil
+}
+
+// await waits until the gateway reports the role and one of the states. A primary must also have started.
 func (m *pairMember) await(role string, states ...string) {
 	m.rig.t.Helper()
 	testenv.Eventually(m.rig.t, fmt.Sprint(m.name, " is ", role, states), func() error {
@@ -306,6 +324,9 @@ func (m *pairMember) await(role string, states ...string) {
 		if err == nil && (p.Role != role || !slices.Contains(states, p.State)) {
 			err = fmt.Errorf("it is %s, %s", p.Role, p.Summary())
 		}
-		return err
+		if err != nil || role != api.PairPrimary {
+			return err
+		}
+		return m.checkStarted()
 	})
 }
