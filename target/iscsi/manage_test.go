@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -102,36 +101,33 @@ func TestClearTaskSetOfOthers(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", dev), iscsi.Options{})
 	busy := dialRaw(t, addr)
 	busy.login("v")
-	by := dial(t, addr, "v", initiator.Options{})
+	by := dialRaw(t, addr)
+	by.name = "iqn.2026-11.io.weir.test:by"
+	by.login("v")
 	idle := dial(t, addr, "v", initiator.Options{Name: "iqn.2026-11.io.weir.test:idle"})
 	busy.command(write10(0, 1), wire.CommandWrite, 512, make([]byte, 512))
 	<-g.came
-	cleared := make(chan error, 1)
-	go func() {
-		response, err := by.Manage(initiator.ClearTaskSet, 0)
-		if err == nil && response != 0 {
-			err = fmt.Errorf("response %d", response)
-		}
-		cleared <- err
-	}()
-	select {
-	case err := <-cleared:
-		t.Fatalf("CLEAR TASK SET was answered (%v) while a write was with the device", err)
-	case <-time.After(20 * time.Millisecond):
+	by.send(manageHeader(initiator.ClearTaskSet, 0), nil)
+	by.send(pingHeader(by.cmdSN), nil) // its answer shows that the target has read the request before it
+	by.cmdSN++
+	if h, _ := by.receive(); h.Opcode() != wire.NopIn {
+		t.Fatalf("opcode %#x while the write is with the device, want the ping's answer only", h.Opcode())
 	}
 	g.release()
-	if err := <-cleared; err != nil {
-		t.Fatal(err)
+	if h, _ := by.receive(); h.Opcode() != wire.TaskResponse || h[2] != 0 {
+		t.Fatalf("opcode %#x, response %d; want a complete task management response", h.Opcode(), h[2])
 	}
 	busy.command(read10(0, 1), wire.CommandRead, 512, nil)
 	h, data := busy.receive()
 	if h.Opcode() != wire.SCSIResponse || h[3] != 2 || len(data) < 16 || data[4]&0xf != 6 || data[14] != 0x2f {
 		t.Errorf("opcode %#x, status %#x, %x; want the attention, and no answer to the write", h.Opcode(), h[3], data)
 	}
-	for _, s := range []*initiator.Session{by, idle} {
-		if err := s.ReadAt(make([]byte, 512), 0); err != nil {
-			t.Errorf("a session that lost no command: %v", err)
-		}
+	by.command(read10(0, 1), wire.CommandRead, 512, nil)
+	if h, _ := by.receive(); h.Opcode() != wire.DataIn {
+		t.Errorf("opcode %#x, status %#x; want data for the session that sent the request", h.Opcode(), h[3])
+	}
+	if err := idle.ReadAt(make([]byte, 512), 0); err != nil {
+		t.Errorf("a session that lost no command: %v", err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 // raw is a client that sends whatever a test wants.
 type raw struct {
+	name  string // of the initiator, for login
 	t     testing.TB
 	nc    net.Conn
 	rd    *wire.Reader
@@ -28,7 +29,7 @@ func dialRaw(t testing.TB, addr string) *raw {
 	}
 	t.Cleanup(func() { _ = nc.Close() })
 	_ = nc.SetDeadline(time.Now().Add(20 * time.Second))
-	r := &raw{t: t, nc: nc, rd: wire.NewReader(nc, 4096), cmdSN: 1}
+	r := &raw{t: t, name: "iqn.2026-11.io.weir.test:raw", nc: nc, rd: wire.NewReader(nc, 4096), cmdSN: 1}
 	r.rd.MaxData = 1 << 24
 	return r
 }
@@ -96,7 +97,7 @@ func pairs(kv ...string) []byte {
 // login goes straight to full feature phase.
 func (r *raw) login(volume string, extra ...string) []wire.Pair {
 	r.t.Helper()
-	kv := append([]string{"InitiatorName", "iqn.2026-11.io.weir.test:raw", "SessionType", "Normal",
+	kv := append([]string{"InitiatorName", r.name, "SessionType", "Normal",
 		"TargetName", iscsi.IQN(volume), "MaxRecvDataSegmentLength", "65536"}, extra...)
 	r.send(loginHeader(1, 3), pairs(kv...))
 	h, data := r.receive()
