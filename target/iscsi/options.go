@@ -42,7 +42,7 @@ type Options struct {
 	Modes scsi.Store
 
 	SessionsMax  int           // sessions at a time; default 4096
-	HalfOpenMax  int           // connections that have not logged in; beyond it the oldest is closed; default 512
+	HalfOpenMax  int           // connections that have not logged in; beyond it, the host with the most loses its oldest; default 512
 	LoginTimeout time.Duration // for the whole login; default 15 s
 	PingAfter    time.Duration // idle time after which the target sends a NOP-In ping; default 15 s
 	DropAfter    time.Duration // idle time after which the connection is closed; default 45 s

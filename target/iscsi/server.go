@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/halfopen"
 )
 
 // ErrClosed is returned by Serve after Close.
@@ -103,8 +105,7 @@ func (s *Server) unlisten(l net.Listener) {
 // their own lock, and a login holds mu while it reads from the disk.
 func (s *Server) closing() bool { return s.closed.Load() }
 
-// admit starts serving a new connection. If too many connections have not logged in, it closes the oldest of them, so
-// that a connection flood locks out legitimate clients only for as long as it lasts.
+// admit starts serving a new connection. If too many connections have not logged in, it closes one of them.
 func (s *Server) admit(nc net.Conn) {
 	s.mu.Lock()
 	if s.closing() {
@@ -118,7 +119,7 @@ func (s *Server) admit(nc net.Conn) {
 	c := newConn(s, nc)
 	s.mu.conns[c] = struct{}{}
 	s.mu.order = append(s.mu.order, c)
-	var oldest *conn
+	var victim *conn
 	half := s.mu.order[:0]
 	for _, o := range s.mu.order {
 		if _, alive := s.mu.conns[o]; alive && !o.loggedIn.Load() {
@@ -128,13 +129,14 @@ func (s *Server) admit(nc net.Conn) {
 	clear(s.mu.order[len(half):])
 	s.mu.order = half
 	if len(half) > s.opt.HalfOpenMax {
-		oldest = half[0]
-		s.mu.order = half[1:]
+		i := halfopen.Victim(half, func(o *conn) net.Addr { return o.nc.RemoteAddr() })
+		victim = half[i]
+		s.mu.order = slices.Delete(half, i, i+1)
 	}
 	s.wg.Go(c.serve)
 	s.mu.Unlock()
-	if oldest != nil {
-		oldest.kill()
+	if victim != nil {
+		victim.kill()
 	}
 }
 

@@ -217,6 +217,23 @@ func TestHandshakeFlood(t *testing.T) {
 	}
 }
 
+// A slow client keeps its handshake while another host floods the server.
+func TestFloodSparesOtherHosts(t *testing.T) {
+	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{MaxHandshakes: 4})
+	slow := dial(t, addr, clientFixedNewstyle|clientNoZeroes)
+	other := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	for range 10 {
+		conn, err := other.Dial("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		greetServer(t, conn, clientFixedNewstyle) // the greeting shows that the server has admitted it
+	}
+	slow.begin("v", simple)
+	slow.mustRead(0, make([]byte, 512))
+}
+
 // A client that does not finish the handshake in time is disconnected.
 func TestHandshakeTimeout(t *testing.T) {
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{HandshakeTimeout: 50 * time.Millisecond})

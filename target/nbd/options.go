@@ -73,7 +73,7 @@ type Options struct {
 	DrainTimeout     time.Duration // how long Close waits for clients to read their last replies; default 10 s
 
 	MaxConnections int   // in the transmission phase; more are refused; default 1024
-	MaxHandshakes  int   // beyond it the oldest unfinished handshake is dropped; default 128
+	MaxHandshakes  int   // unfinished ones; beyond it, the host with the most loses its oldest; default 128
 	ConnBytes      int64 // in flight for one connection, at least 34 MiB; default 64 MiB
 	Workers        int   // goroutines of one connection that serve slow commands; default 32
 

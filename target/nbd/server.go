@@ -9,11 +9,13 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/halfopen"
 )
 
 // ErrServerClosed is returned by Serve after Close.
@@ -162,8 +164,7 @@ func (s *Server) Sessions() []SessionInfo {
 	return list
 }
 
-// admit starts the goroutine for a new connection. If too many handshakes are in progress it drops the oldest, because
-// a legitimate client finishes its handshake in milliseconds.
+// admit starts the goroutine for a new connection. If too many handshakes are in progress, it drops one of them.
 func (s *Server) admit(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,10 +173,10 @@ func (s *Server) admit(conn net.Conn) {
 		return
 	}
 	if len(s.mu.greeting) >= s.opt.MaxHandshakes {
-		oldest := s.mu.greeting[0]
-		s.opt.Logger.Warn("too many handshakes at once, dropping the oldest", "remote", oldest.RemoteAddr().String())
-		_ = oldest.Close()
-		s.mu.greeting = s.mu.greeting[1:]
+		i := halfopen.Victim(s.mu.greeting, net.Conn.RemoteAddr)
+		s.opt.Logger.Warn("too many handshakes at once, dropping the oldest of the host that has the most", "remote", s.mu.greeting[i].RemoteAddr().String())
+		_ = s.mu.greeting[i].Close()
+		s.mu.greeting = slices.Delete(s.mu.greeting, i, i+1)
 	}
 	s.mu.greeting = append(s.mu.greeting, conn)
 	s.joined.Add(1)

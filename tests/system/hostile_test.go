@@ -10,8 +10,11 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
@@ -54,15 +57,16 @@ func (s *siege) keep(act func()) {
 	})
 }
 
-// halfOpen holds n silent connections, and keeps replacing the oldest.
+// halfOpen holds n silent connections, and keeps replacing the oldest. They come from another loopback address than the good clients.
 func (s *siege) halfOpen(addr string, n int) {
+	other := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Control: bindWithoutPort}
 	held := make([]net.Conn, n)
 	i := 0
 	s.keep(func() {
 		if held[i%n] != nil {
 			_ = held[i%n].Close()
 		}
-		held[i%n], _ = net.Dial("tcp", addr)
+		held[i%n], _ = other.Dial("tcp", addr)
 		if i++; i > n {
 			s.pause(time.Millisecond)
 		}
@@ -75,6 +79,15 @@ func (s *siege) halfOpen(addr string, n int) {
 			}
 		}
 	})
+}
+
+// bindWithoutPort leaves the choice of a socket's port to connect. A port that bind chooses is lost to all other tests for a minute.
+func bindWithoutPort(_, _ string, c syscall.RawConn) error {
+	var optionErr error
+	err := c.Control(func(fd uintptr) {
+		optionErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
+	})
+	return errors.Join(err, optionErr)
 }
 
 // pause waits for d or until the siege ends.
