@@ -88,6 +88,18 @@ func (x *twoGateways) shops() (found []*rpc.GroupStatus) {
 	return found
 }
 
+// A refused restore deletes its group right after creating it, while the group may still be registering with the cluster.
+func TestGroupDeletedAtOnceIsNotListed(t *testing.T) {
+	x, ok := startTwoGateways(t), ending(t, nil)
+	for range 30 {
+		ok(x.g2.gateway.CreateGroup(t.Context(), api.GroupCreate{Name: "shop"}))
+		ok(nil, x.g2.gateway.DeleteGroup(t.Context(), "shop"))
+	}
+	if shops := x.shops(); len(shops) != 1 {
+		t.Errorf("the cluster lists %d groups called shop, want only that of g1", len(shops))
+	}
+}
+
 // A restore whose disks or volume names do not fit is refused before it takes the group, whether or not the gateway can see the group's volumes.
 func TestRefusedRestoreChangesNothing(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)

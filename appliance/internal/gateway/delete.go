@@ -38,6 +38,7 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 		if err := lastCommit(ctx, g); err != nil {
 			return err
 		}
+		g.AwaitRegistration(ctx)
 	}
 	if !gw.enter() {
 		return apierr.ErrStopping

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -60,6 +62,28 @@ func (s *Set) orphaned(g *Group, d *rpc.DiskStatus) bool {
 	return describe.UUID(seen.GetGateway()) == g.Shared.GatewayID.String() &&
 		!slices.ContainsFunc(seen.GetVolumes(), func(v *rpc.VolumeState) bool { return describe.UUID(v.GetVolume()) == volume }) &&
 		!slices.ContainsFunc(s.All(), func(e *Entry) bool { return e.Home.Has(volume) })
+}
+
+// registrationWait limits AwaitRegistration, so that a slow cluster does not hold up the deletion of a group.
+const registrationWait = 3 * time.Second
+
+// AwaitRegistration waits briefly until the cluster has answered the group's first request for a session. If the group is closed
+// earlier, the cluster can still carry out that request after PurgeIfEmpty has found nothing to remove.
+func (g *Group) AwaitRegistration(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, registrationWait)
+	defer cancel()
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for g.Shipper != nil && g.Cluster.Outage() == nil {
+		if st := g.Shipper.Status(); st.Term != 0 || st.State != replicate.Connecting {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
 }
 
 // PurgeIfEmpty removes a closed group from the cluster if it has no recovery point. Every group registers with the cluster when it
