@@ -205,7 +205,8 @@ func TestMemoryBoundsRecords(t *testing.T) {
 	g, v := join(t, "/g", pooled(vfstest.NewMem(1), NewPool(PoolOptions{MemoryBytes: records * recordMemory})))
 	for i := range int64(5 * records) {
 		mustWrite(t, v, 2*i, []byte{1})
-		if n := uint64(g.log.Watermark()) - g.ledger.baseEnd.Load(); n > records+10 { // seals are never refused
+		// The difference is negative if a seal is logged and destaged between the two reads.
+		if n := int64(g.log.Watermark()) - int64(g.ledger.baseEnd.Load()); n > records+10 { // seals are never refused
 			t.Fatalf("%d records in the log", n)
 		}
 	}
