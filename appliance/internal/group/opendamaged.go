@@ -49,7 +49,7 @@ func (g *Shared) reportRepair(text string) { g.Proc.Event("warning", "gateway.re
 
 // openFile opens DATA/gateway.json, and says what to do if it is damaged or lost.
 func (g *Shared) openFile() (*Stored[GatewayFile], error) {
-	const takeOver = "enter the settings of group main and of the volumes again, and for each group run: weir group takeover GROUP"
+	const takeOver = "for each group run: weir group takeover GROUP; then enter the settings of group main and of the volumes again"
 	path := filepath.Join(g.Proc.Config.Data, "gateway.json")
 	_, readErr := recordfile.File(path).Read()
 	missing := errors.Is(readErr, os.ErrNotExist)
