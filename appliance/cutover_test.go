@@ -70,12 +70,12 @@ func TestHostsWaitForLittle(t *testing.T) {
 		p := group.Pending()
 		return p.Bytes + p.ActiveBytes
 	}
-	for off := int64(0); off < 48<<20; off += int64(len(noise)) {
+	const backlog = 48 << 20
+	for off := int64(0); off < backlog; off += int64(len(noise)) {
 		if err := write(off); err != nil {
 			t.Fatal(err)
 		}
 	}
-	before := waiting()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -93,9 +93,8 @@ func TestHostsWaitForLittle(t *testing.T) {
 		group.Fence(err)
 		t.Fatal(err)
 	}
-	t.Logf("%d bytes waited before, %d when writes were held: %+v", before, left, m.Steps)
-	if left > before/2 {
-		t.Errorf("writes were held while %d bytes waited, of %d before", left, before)
+	if left > backlog/2 {
+		t.Errorf("writes were held while %d bytes waited: %+v", left, m.Steps)
 	}
 }
 

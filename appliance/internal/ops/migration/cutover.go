@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -42,10 +41,7 @@ func NewCutover(g *group.Group, m *migrate.Migration, report func(api.Progress))
 	return &cutover{g: g, to: m.Clone, handover: m.Handover, report: report}
 }
 
-// These values decide when the backlog is small enough to hold writes.
 const (
-	drained     = time.Second      // a round that takes no longer than this is the last
-	drainGain   = 0.75             // so is a round that takes more than this share of the previous one
 	drainMax    = 30 * time.Minute // the longest time for which hosts are throttled
 	drainPoints = 64               // number of recent points that are searched for an ingested one
 )
@@ -69,19 +65,27 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	ctx, cancel := context.WithTimeoutCause(whole, drainMax, errDrained)
 	defer cancel()
 	c.throttle(c.g.Path.Pending().Epochs > 1) // one epoch is always in flight
-	for last := time.Duration(math.MaxInt64); ; {
-		began := time.Now()
+	var rounds convergence
+	for {
+		began, before := time.Now(), c.written()
 		if err := c.g.UnlessRefused(ctx, func(ctx context.Context) error { return c.drainRound(ctx, disks) }); err != nil {
 			return explainTimeout(ctx, c.g.Name, err)
 		}
-		took := time.Since(began)
-		c.g.Proc.Log.Info("the backlog was sent", "took", took)
-		if took <= drained || float64(took) > drainGain*float64(last) {
+		took, written := time.Since(began), max(c.written(), before)-before // the sum falls if a volume is deleted
+		c.g.Proc.Log.Info("the backlog was sent", "took", took, "written", written)
+		if rounds.done(took, written) {
 			return cmp.Or(c.covers(ctx, disks), c.g.CheckHandover(whole)) // before the applications are stopped
 		}
-		last = took
 		c.throttle(true)
 	}
+}
+
+// written returns the number of bytes that hosts have written to the group's volumes since it was opened.
+func (c *cutover) written() (bytes uint64) {
+	for _, v := range c.g.Path.Volumes() {
+		bytes += v.Stats().Writes.Bytes
+	}
+	return bytes
 }
 
 // throttle slows the hosts down. It never slows the protector of a machine: the machine would write as fast as before, and its last
