@@ -361,6 +361,19 @@ func TestResidual(t *testing.T) {
 	}
 }
 
+// A slow initiator can still log in after another host has flooded the target.
+func TestFloodSparesOtherHosts(t *testing.T) {
+	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512)), iscsi.Options{HalfOpenMax: 4})
+	slow := dialRaw(t, addr)
+	other := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	first := dialRawWith(t, other, addr)
+	for range 10 {
+		dialRawWith(t, other, addr)
+	}
+	first.ends()
+	slow.login("v")
+}
+
 // Logins during I/O, far beyond the limit of half-open connections, harm no client (gotgt: the process exits).
 func TestLoginFlood(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512)).with("good", memory.New(mib, 512)),

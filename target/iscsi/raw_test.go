@@ -23,7 +23,12 @@ type raw struct {
 
 func dialRaw(t testing.TB, addr string) *raw {
 	t.Helper()
-	nc, err := net.Dial("tcp", addr)
+	return dialRawWith(t, new(net.Dialer), addr)
+}
+
+func dialRawWith(t testing.TB, d *net.Dialer, addr string) *raw {
+	t.Helper()
+	nc, err := d.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
