@@ -36,13 +36,19 @@ func TestOverflowConverges(t *testing.T) {
 		t.Fatalf("no overflow: %+v", p)
 	}
 	const during = 8
-	for range 6 {
-		ship(during)
+	// An epoch ends with a layer that is being destaged, so the number of epochs depends on the destager.
+	catchUp := func(during int) {
+		testenv.Until(t, "everything sealed is committed", func() bool {
+			ship(during)
+			p := g.Pending()
+			return !p.Overflow && p.Epochs == 0
+		})
 	}
+	catchUp(during)
 	f.sent = 0
-	ship(0)
+	catchUp(0)
 	if limit := int64(during * (6000 + 2*4096)); f.sent > limit {
-		t.Errorf("the last epoch has %d bytes, at most %d were written since the one before", f.sent, limit)
+		t.Errorf("%d bytes were sent last, at most %d were written since the group caught up", f.sent, limit)
 	}
 	awaitDestaged(t, g, g.Ledger().Committed.End)
 	if p := g.Pending(); p.Overflow || p.Epochs != 0 {
