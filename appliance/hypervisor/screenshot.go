@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"image"
 	"image/png"
+	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -17,7 +18,10 @@ import (
 // maxPixels limits the size of a screenshot, which the guest chooses.
 const maxPixels = 4096 * 2160
 
-const screenshotAttempts = 5
+const (
+	screenshotAttempts = 5
+	screenshotTimeout  = 30 * time.Second // for one attempt
+)
 
 var errNoImage = errors.New("the screenshot is neither a PNG nor a PPM file")
 
@@ -30,11 +34,33 @@ func (d Domain) Screenshot(ctx context.Context) ([]byte, error) {
 // if the stream overtakes the reply. Which error follows depends on how much of the stream came first.
 func retryScreenshot(ctx context.Context, take func(context.Context) ([]byte, error)) (file []byte, err error) {
 	for range screenshotAttempts {
-		if file, err = take(ctx); err == nil || errors.As(err, new(libvirt.Error)) || ctx.Err() != nil {
+		if file, err = attemptScreenshot(ctx, take); err == nil || errors.As(err, new(libvirt.Error)) || ctx.Err() != nil {
 			break
 		}
 	}
 	return file, err
+}
+
+// attemptScreenshot calls take, and abandons it after screenshotTimeout. If the client returns early from a stream while another packet
+// arrives, it deadlocks, and closing its connection does not release it.
+func attemptScreenshot(ctx context.Context, take func(context.Context) ([]byte, error)) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, screenshotTimeout)
+	defer cancel()
+	type result struct {
+		file []byte
+		err  error
+	}
+	done := make(chan result, 1)
+	go func() {
+		file, err := take(ctx)
+		done <- result{file, err}
+	}()
+	select {
+	case r := <-done:
+		return r.file, r.err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("waiting for the screenshot: %w", ctx.Err())
+	}
 }
 
 func (d Domain) screenshot(ctx context.Context) ([]byte, error) {
