@@ -41,8 +41,8 @@ func retryScreenshot(ctx context.Context, take func(context.Context) ([]byte, er
 	return file, err
 }
 
-// attemptScreenshot calls take, and abandons it after screenshotTimeout. If the client returns early from a stream while another packet
-// arrives, it deadlocks, and closing its connection does not release it.
+// attemptScreenshot calls take, and abandons it after screenshotTimeout. The libvirt client deadlocks if a packet arrives while it
+// is leaving a stream early. Closing the connection does not end that call, so its goroutines remain until the process exits.
 func attemptScreenshot(ctx context.Context, take func(context.Context) ([]byte, error)) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, screenshotTimeout)
 	defer cancel()

@@ -6,7 +6,9 @@ import (
 	"image/color"
 	"image/png"
 	"io"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/digitalocean/go-libvirt"
 )
@@ -55,6 +57,25 @@ func FuzzToPNG(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if file, err := toPNG(data); err == nil && !bytes.HasPrefix(file, []byte("\x89PNG")) {
 			t.Errorf("the result is %q", file)
+		}
+	})
+}
+
+// An attempt that ignores its context is abandoned, and the next one delivers the screenshot.
+func TestStuckScreenshotIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stuck := make(chan struct{})
+		defer close(stuck)
+		var attempts atomic.Int32
+		file, err := retryScreenshot(t.Context(), func(context.Context) ([]byte, error) {
+			if attempts.Add(1) == 1 {
+				<-stuck
+				return nil, errNoImage
+			}
+			return []byte("image"), nil
+		})
+		if err != nil || string(file) != "image" {
+			t.Errorf("got %q, %v", file, err)
 		}
 	})
 }
