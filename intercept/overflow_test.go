@@ -36,7 +36,7 @@ func TestOverflowConverges(t *testing.T) {
 		t.Fatalf("no overflow: %+v", p)
 	}
 	const during = 8
-	// An epoch ends with a layer that is being destaged, so the number of epochs depends on the destager.
+	// If the oldest layer is being destaged, the next epoch includes no later one. The number of epochs therefore varies.
 	catchUp := func(during int) {
 		testenv.Until(t, "everything sealed is committed", func() bool {
 			ship(during)

@@ -5,7 +5,7 @@ import "time"
 // These values decide when the backlog is small enough to hold writes.
 const (
 	drained     = time.Second // a round that takes no longer than this is the last
-	drainGain   = 0.75        // a round makes progress if it stays below this share of the best earlier value
+	drainGain   = 0.75        // a round makes progress if it stays below this share of the value at the last improvement
 	drainStalls = 2           // number of consecutive rounds without progress after which draining ends
 )
 
