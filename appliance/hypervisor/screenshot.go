@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"image"
 	"image/png"
-	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -18,52 +17,10 @@ import (
 // maxPixels limits the size of a screenshot, which the guest chooses.
 const maxPixels = 4096 * 2160
 
-const (
-	screenshotAttempts = 5
-	screenshotTimeout  = 30 * time.Second // for one attempt
-)
-
 var errNoImage = errors.New("the screenshot is neither a PNG nor a PPM file")
 
 // Screenshot returns the screen of a running machine as a PNG file.
 func (d Domain) Screenshot(ctx context.Context) ([]byte, error) {
-	return retryScreenshot(ctx, d.screenshot)
-}
-
-// retryScreenshot calls take until it succeeds, or libvirt refuses. The client takes the first packet for the reply, so it loses data
-// if the stream overtakes the reply. Which error follows depends on how much of the stream came first.
-func retryScreenshot(ctx context.Context, take func(context.Context) ([]byte, error)) (file []byte, err error) {
-	for range screenshotAttempts {
-		if file, err = attemptScreenshot(ctx, take); err == nil || errors.As(err, new(libvirt.Error)) || ctx.Err() != nil {
-			break
-		}
-	}
-	return file, err
-}
-
-// attemptScreenshot calls take, and abandons it after screenshotTimeout. The libvirt client deadlocks if a packet arrives while it
-// is leaving a stream early. Closing the connection does not end that call, so its goroutines remain until the process exits.
-func attemptScreenshot(ctx context.Context, take func(context.Context) ([]byte, error)) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, screenshotTimeout)
-	defer cancel()
-	type result struct {
-		file []byte
-		err  error
-	}
-	done := make(chan result, 1)
-	go func() {
-		file, err := take(ctx)
-		done <- result{file, err}
-	}()
-	select {
-	case r := <-done:
-		return r.file, r.err
-	case <-ctx.Done():
-		return nil, fmt.Errorf("waiting for the screenshot: %w", ctx.Err())
-	}
-}
-
-func (d Domain) screenshot(ctx context.Context) ([]byte, error) {
 	// The client does not close streams, so this connection is not reused.
 	conn, err := virt.Connect(ctx, d.h.uri)
 	if err != nil {

@@ -2,16 +2,40 @@ package hypervisor
 
 import (
 	"bytes"
-	"context"
 	"image/color"
 	"image/png"
-	"io"
-	"sync/atomic"
+	"sync"
 	"testing"
-	"testing/synctest"
 
-	"github.com/digitalocean/go-libvirt"
+	"github.com/weirstor/weir/appliance/hostconfig"
+	"github.com/weirstor/weir/appliance/virt/virttest"
 )
+
+// Under concurrent calls, the daemon sends data before the reply in a few percent of the screenshots.
+func TestEveryScreenshotSucceeds(t *testing.T) {
+	daemon := virttest.Start(t)
+	daemon.Define(t, `<domain type="qemu"><name>vm</name><memory unit="MiB">32</memory><os><type arch="x86_64">hvm</type></os>
+		<metadata><weir:run xmlns:weir="`+hostconfig.MetadataNamespace+`" id="run"/></metadata>
+		<devices><video><model type="vga"/></video></devices></domain>`)
+	daemon.Virsh(t, "start", "--paused", "vm")
+	domain := Domain{h: New(daemon.URI), name: "vm", runID: "run"}
+	var callers sync.WaitGroup
+	for range 4 {
+		callers.Go(func() {
+			for range 25 {
+				file, err := domain.Screenshot(t.Context())
+				if err == nil {
+					_, err = png.DecodeConfig(bytes.NewReader(file))
+				}
+				if err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	callers.Wait()
+}
 
 const twoPixels = "P6\n2 1\n255\n\n \t\x01\x02\x03" // the first pixel's bytes are white space
 
@@ -37,45 +61,11 @@ func TestToPNG(t *testing.T) {
 	}
 }
 
-func TestScreenshotIsRetriedUnlessLibvirtRefuses(t *testing.T) {
-	for first, retried := range map[error]bool{errNoImage: true, io.EOF: true, libvirt.Error{Message: "no screen"}: false} {
-		calls := 0
-		_, err := retryScreenshot(t.Context(), func(context.Context) ([]byte, error) {
-			if calls++; calls == 1 {
-				return nil, first
-			}
-			return []byte("image"), nil
-		})
-		if (err == nil) != retried || calls > 2 {
-			t.Errorf("after %q: %d calls, error %v", first, calls, err)
-		}
-	}
-}
-
 func FuzzToPNG(f *testing.F) {
 	f.Add([]byte(twoPixels))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if file, err := toPNG(data); err == nil && !bytes.HasPrefix(file, []byte("\x89PNG")) {
 			t.Errorf("the result is %q", file)
-		}
-	})
-}
-
-// An attempt that ignores its context is abandoned, and the next one delivers the screenshot.
-func TestStuckScreenshotIsRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		stuck := make(chan struct{})
-		defer close(stuck)
-		var attempts atomic.Int32
-		file, err := retryScreenshot(t.Context(), func(context.Context) ([]byte, error) {
-			if attempts.Add(1) == 1 {
-				<-stuck
-				return nil, errNoImage
-			}
-			return []byte("image"), nil
-		})
-		if err != nil || string(file) != "image" {
-			t.Errorf("got %q, %v", file, err)
 		}
 	})
 }

@@ -9,56 +9,87 @@ import (
 	"github.com/digitalocean/go-libvirt/socket"
 )
 
-// packetHeader is the size of the length and the header of a packet (libvirt.org/kbase/internals/rpc.html).
-const packetHeader = 28
+// These values are part of libvirt's protocol (libvirt.org/kbase/internals/rpc.html).
+const (
+	packetHeader        = 28 // the size of the length and the header of a packet
+	maxPacket           = 32<<20 + 4
+	remoteProgram       = 0x20008086
+	screenshotProcedure = 211 // the only call with a stream that Weir makes
+)
 
-// streamFilter drops the packets that follow the end of a stream. The daemon sometimes reports the end twice, and the client then
-// deadlocks: it holds a lock while it passes the second packet to a call that needs the lock to return.
+// streamFilter puts the packets of a screenshot into the order that the client expects: the reply, the data, and one end of the stream.
+// The daemon sometimes sends data before the reply, or reports the end twice. The client then loses data, or deadlocks: it holds a
+// lock while it passes a surplus packet to a call that needs the lock to return. Closing the connection does not end that deadlock.
 type streamFilter struct {
 	net.Conn
-	header []byte          // of the current packet, as far as it is unread
-	body   int64           // the unread bytes of the current packet after its header
-	ended  map[uint32]bool // by serial number
+	unread  []byte             // packets that are ready for the client
+	streams map[uint32]*stream // by the serial number of the call
+}
+
+type stream struct {
+	replied, ended bool
+	early          []byte // packets that arrived before the reply
 }
 
 func newStreamFilter(conn net.Conn) *streamFilter {
-	return &streamFilter{Conn: conn, ended: map[uint32]bool{}}
+	return &streamFilter{Conn: conn, streams: map[uint32]*stream{}}
 }
 
-func (f *streamFilter) Read(b []byte) (n int, err error) {
-	for len(f.header) == 0 && f.body == 0 {
-		if err := f.nextPacket(); err != nil {
+func (f *streamFilter) Read(b []byte) (int, error) {
+	for len(f.unread) == 0 {
+		packet, err := readPacket(f.Conn)
+		if err != nil {
 			return 0, err
 		}
+		f.unread = f.filter(packet)
 	}
-	if len(f.header) > 0 {
-		n = copy(b, f.header)
-		f.header = f.header[n:]
-		return n, nil
-	}
-	n, err = f.Conn.Read(b[:min(int64(len(b)), f.body)])
-	f.body -= int64(n)
-	return n, err
+	n := copy(b, f.unread)
+	f.unread = f.unread[n:]
+	return n, nil
 }
 
-// nextPacket makes the next packet the current one, or drops it.
-func (f *streamFilter) nextPacket() error {
-	header := make([]byte, packetHeader)
-	if _, err := io.ReadFull(f.Conn, header); err != nil {
-		return err
+// filter returns the packets that the client gets when packet arrives.
+func (f *streamFilter) filter(packet []byte) []byte {
+	word := func(i int) uint32 { return binary.BigEndian.Uint32(packet[4*i:]) }
+	program, procedure, kind, serial, status := word(1), word(3), word(4), word(5), word(6)
+	if program != remoteProgram || procedure != screenshotProcedure {
+		return packet
 	}
-	word := func(i int) uint32 { return binary.BigEndian.Uint32(header[4*i:]) }
-	body, kind, serial, status := int64(word(0))-packetHeader, word(4), word(5), word(6)
-	switch {
-	case body < 0:
-		return fmt.Errorf("libvirt sent a packet of only %d bytes", word(0))
-	case kind != socket.Stream:
-	case f.ended[serial]:
-		_, err := io.CopyN(io.Discard, f.Conn, body)
-		return err
-	case body == 0 || status != socket.StatusContinue:
-		f.ended[serial] = true
+	s := f.streams[serial]
+	if s == nil {
+		s = &stream{}
+		f.streams[serial] = s
 	}
-	f.header, f.body = header, body
-	return nil
+	if kind == socket.Reply {
+		if status == socket.StatusOK {
+			packet = append(packet, s.early...)
+		} else {
+			s.ended = true
+		}
+		s.replied, s.early = true, nil
+		return packet
+	}
+	if s.ended {
+		return nil
+	}
+	s.ended = len(packet) == packetHeader || status != socket.StatusContinue
+	if !s.replied {
+		s.early = append(s.early, packet...)
+		return nil
+	}
+	return packet
+}
+
+func readPacket(r io.Reader) ([]byte, error) {
+	var length [4]byte
+	if _, err := io.ReadFull(r, length[:]); err != nil {
+		return nil, err
+	}
+	size := binary.BigEndian.Uint32(length[:])
+	if size < packetHeader || size > maxPacket {
+		return nil, fmt.Errorf("libvirt sent a packet with the invalid length %d", size)
+	}
+	packet := make([]byte, size)
+	_, err := io.ReadFull(r, packet[copy(packet, length[:]):])
+	return packet, err
 }
