@@ -239,4 +239,15 @@ func TestGatewayFilesAreDamaged(t *testing.T) {
 	}
 	spec.Data = t.TempDir()
 	refused(t, ctx, spec, disk, "holds an earlier volume")
+
+	if err := os.Remove(disk); err != nil {
+		t.Fatal(err)
+	}
+	spec.Log = filepath.Join(t.TempDir(), "log")
+	refused(t, ctx, spec, disk+" is missing", "rm "+disk+".weir")
+	if err := os.Remove(disk + ".weir"); err != nil {
+		t.Fatal(err)
+	}
+	d = start(t, ctx, spec)
+	reads(t, d, make([]byte, len(content)), 0)
 }

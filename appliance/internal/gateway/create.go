@@ -185,12 +185,19 @@ func (gw *Gateway) checkDisksUnused(volume string) error {
 		if d.Volume != volume || gw.proc.Role != api.RoleAll {
 			continue
 		}
-		if earlier, err := disk.RecordedVolume(d.Place); err == nil && !earlier.IsZero() {
-			return api.Advise(fmt.Errorf("%w: volume %s does not exist in %s, but its standby disk %s holds an earlier volume, so no empty one is created",
-				api.ErrConflict, volume, gw.proc.Config.Data, d.Place),
-				"mount or put back the data directory, and start again. If it is lost, the disk has your data: start without this volume and disk in the "+
-					"configuration, and run: weir volume import %s %s; to start with an empty volume, configure another disk", shell.Word(volume), shell.Word(d.Place))
+		if earlier, err := disk.RecordedVolume(d.Place); err != nil || earlier.IsZero() {
+			continue
 		}
+		if _, err := os.Stat(d.Place); errors.Is(err, os.ErrNotExist) {
+			record := d.Place + ".weir"
+			return api.Advise(fmt.Errorf("%w: volume %s does not exist in %s, and its standby disk %s is missing, but %s records an earlier volume, so no empty one is created",
+				api.ErrConflict, volume, gw.proc.Config.Data, d.Place, record),
+				"mount or put back the data directory or the disk, and start again. To start with an empty volume, run: rm %s", shell.Word(record))
+		}
+		return api.Advise(fmt.Errorf("%w: volume %s does not exist in %s, but its standby disk %s holds an earlier volume, so no empty one is created",
+			api.ErrConflict, volume, gw.proc.Config.Data, d.Place),
+			"mount or put back the data directory, and start again. If it is lost, the disk has your data: start without this volume and disk in the "+
+				"configuration, and run: weir volume import %s %s; to start with an empty volume, configure another disk", shell.Word(volume), shell.Word(d.Place))
 	}
 	return nil
 }
