@@ -53,9 +53,11 @@ func TestProtectServerTracking(t *testing.T) {
 }
 
 // Scripts for the guest. stopInFreeze stops the process $agent while its freezer has written the second record, and has therefore frozen
-// the first file system.
+// the first file system. The agent cancels a starting freezer if a pass is consistent without it, which is common on a busy machine.
+// The agent therefore runs only for short moments while it has a freezer.
 const (
-	stopInFreeze = `until [ -e /run/weir-protect/frozen-1 ] && kill -STOP $agent && sleep 0.3 && [ -e /run/weir-protect/frozen-1 ]; do
+	stopInFreeze = `frozen() { [ -e /run/weir-protect/frozen-1 ]; }
+	until [ "$(cat /proc/$agent/task/*/children)" ] && kill -STOP $agent && { frozen || sleep 1; } && frozen && sleep 0.3 && frozen; do
 		kill -CONT $agent; sleep 0.05
 	done` + "\n"
 	awaitThaw = "touch /mnt/nvme0n1/thawed /mnt/vda1/thawed\n"
