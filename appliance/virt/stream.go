@@ -11,8 +11,8 @@ import (
 
 // These values are part of libvirt's protocol (libvirt.org/kbase/internals/rpc.html).
 const (
-	packetHeader        = 28 // the size of the length and the header of a packet
-	maxPacket           = 32<<20 + 4
+	packetHeader        = 28         // the size of the length and the header of a packet
+	maxPacket           = 32<<20 + 4 // the largest message, and the length before it
 	remoteProgram       = 0x20008086
 	screenshotProcedure = 211 // the only call with a stream that Weir makes
 )
