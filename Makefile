@@ -36,15 +36,15 @@ build: ## build the static binary bin/weir
 	$(GO) build -o bin/weir ./cmd/weir
 
 image: build ## build the appliance (raw, qcow2, OVA, OCI) and its bill of materials in build/image; needs root
-	tests/install.sh appliance/machine/image/packages.txt
-	appliance/machine/image/build.sh bin/weir $(IMAGE) $(VERSION)
-	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/machine/image/artifact sbom -binary bin/weir -packages $(IMAGE)/packages.tsv \
+	tests/install.sh appliance/image/builder/packages.txt
+	appliance/image/builder/build.sh bin/weir $(IMAGE) $(VERSION)
+	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/image/builder/artifact sbom -binary bin/weir -packages $(IMAGE)/packages.tsv \
 		-version $(VERSION) -out $(IMAGE)/weir.spdx.json
-	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/machine/image/artifact oci -binary bin/weir -version $(VERSION) -out $(IMAGE)/weir.oci.tar
+	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/image/builder/artifact oci -binary bin/weir -version $(VERSION) -out $(IMAGE)/weir.oci.tar
 
 image-check: image ## build the appliance a second time, and compare the two part by part
 	$(MAKE) image IMAGE=build/image-again
-	appliance/machine/image/compare.sh $(IMAGE) build/image-again
+	appliance/image/builder/compare.sh $(IMAGE) build/image-again
 	rm -r build/image-again
 
 deb: build ## build the Debian package in build/deb

@@ -39,7 +39,7 @@ var directWriters = map[string][]string{
 	"write only at a provider node": {
 		"appliance/internal/node", "appliance/internal/ops/failover", "appliance/internal/ops/plans"},
 	"write only in weir up, or before a gateway starts": {
-		"appliance/certs/enroll.go", "appliance/certs/files.go", "appliance/certs/issued.go", "appliance/backup", "appliance/machine"},
+		"appliance/certs/enroll.go", "appliance/certs/files.go", "appliance/certs/issued.go", "appliance/backup", "appliance/image"},
 	"run in other commands": {
 		"admin/contexts", "appliance/export", "appliance/filetree", "appliance/lab", "appliance/protect/server"},
 }

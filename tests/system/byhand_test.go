@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/appliance/image/slots"
 	"github.com/weirstor/weir/tests/testenv"
 )
 

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirstor/weir/appliance/machine/console"
-	"github.com/weirstor/weir/appliance/machine/firstboot"
-	"github.com/weirstor/weir/appliance/machine/slots"
-	"github.com/weirstor/weir/appliance/machine/welcome"
+	"github.com/weirstor/weir/appliance/image/console"
+	"github.com/weirstor/weir/appliance/image/firstboot"
+	"github.com/weirstor/weir/appliance/image/slots"
+	"github.com/weirstor/weir/appliance/image/welcome"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirstor/weir/appliance/machine/firstboot"
-	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/appliance/image/firstboot"
+	"github.com/weirstor/weir/appliance/image/slots"
 	"github.com/weirstor/weir/target/textfile"
 )
 

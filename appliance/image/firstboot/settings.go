@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirstor/weir/admin/strict"
-	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/appliance/image/slots"
 )
 
 // ErrSeed means that a seed or the saved settings are invalid.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/machine/firstboot"
-	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/appliance/image/firstboot"
+	"github.com/weirstor/weir/appliance/image/slots"
 )
 
 // setUp asks for the initial settings, applies them and starts the roles.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/image/firstboot"
 )
 
 // bodyBytesMax limits a request body to the maximum size of a seed's user-data.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstor/weir/appliance/machine/firstboot"
-	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/appliance/image/firstboot"
+	"github.com/weirstor/weir/appliance/image/slots"
 )
 
 // fake is an appliance that records its calls.

@@ -4,7 +4,7 @@ import (
 	"html/template"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/image/firstboot"
 )
 
 // view is the data for the page's template.

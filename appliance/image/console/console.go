@@ -8,8 +8,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/machine/firstboot"
-	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/appliance/image/firstboot"
+	"github.com/weirstor/weir/appliance/image/slots"
 )
 
 // Machine is the appliance that the console configures.

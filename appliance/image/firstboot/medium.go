@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/appliance/image/slots"
 	"github.com/weirstor/weir/target/errkind"
 )
 
