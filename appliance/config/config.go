@@ -58,7 +58,7 @@ type Config struct {
 	RPO    Duration `yaml:"rpo" for:"gateway up"` // recovery point objective of groups without their own; 0: none
 	Alerts Alerts   `yaml:"alerts"`               // alert rules and receivers
 
-	Limit     string `yaml:"limit" for:"gateway up"`      // bandwidth schedule of the link (appliance/bandwidth); empty: unlimited
+	Limit     string `yaml:"limit" for:"gateway up"`      // bandwidth schedule of the link (appliance/config/bandwidth); empty: unlimited
 	LimitZone string `yaml:"limit_zone" for:"gateway up"` // time zone of Limit; empty: local
 
 	// Provider.

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/bandwidth"
+	"github.com/weirstor/weir/appliance/config/bandwidth"
 	"github.com/weirstor/weir/intercept/ident"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/strict"
-	"github.com/weirstor/weir/appliance/bandwidth"
+	"github.com/weirstor/weir/appliance/config/bandwidth"
 )
 
 // Ineffective returns an error that lists, with line numbers, the settings that would not have their intended effect

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/weirstor/weir/appliance/virt"
+	"github.com/weirstor/weir/appliance/machine/virt"
 )
 
 // Hypervisor is a host on which recovery plans start machines.

@@ -51,7 +51,7 @@ func TestEveryCallHasACommand(t *testing.T) {
 		}
 		return text
 	}
-	commands := source("*.go") + source("internal/*/*.go") + source("../../admin/workflow/*.go") + source("../../appliance/export/*.go") +
+	commands := source("*.go") + source("internal/*/*.go") + source("../../admin/workflow/*.go") + source("../../appliance/transfer/export/*.go") +
 		source("../../appliance/protect/remote/*.go") + source("../../appliance/protect/server/*.go")
 	used := commands
 	for _, m := range regexp.MustCompile(`(?s)func \(c \*Client\) (\w+).*?\n}\n`).FindAllStringSubmatch(source("../../admin/client/*.go"), -1) {

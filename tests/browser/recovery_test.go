@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/weirstor/weir/appliance/virt/virttest"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/tests/harness"
 )
 

@@ -26,7 +26,7 @@ func TestDataWrites(t *testing.T) {
 		{"appliance/access/f.go", `os.OpenFile(p, os.O_RDONLY|os.O_CREATE, 0)`, 1},
 		{"appliance/access/f.go", `os.OpenFile(p, os.O_RDONLY|unix.O_EXCL, 0)`, 0},
 		{"appliance/access/f.go", `files.Replace(p, b)`, 0},
-		{"appliance/machinedef/f.go", `os.Remove(p)`, 1},
+		{"appliance/machine/machinedef/f.go", `os.Remove(p)`, 1},
 		{"appliance/image/slots/f.go", `os.Remove(p)`, 0},
 		{"appliance/access/f_test.go", `os.Remove(p)`, 0},
 		{"raftstore/f.go", `os.Remove(p)`, 0},

@@ -11,10 +11,10 @@ var renames = map[string]bool{"os.Rename": true, "syscall.Rename": true, "unix.R
 
 // renamers may use them, and why.
 var renamers = map[string]string{
-	"intercept/durable/file.go": "is what all others use",
-	"appliance/export/sinks.go": "gives a name only where nothing has it",
-	"intercept/vfs/os.go":       "is one operation of a file system",
-	"raftstore/bucket/cache.go": "a cache may lose its files, and is faster without syncs",
+	"intercept/durable/file.go":          "is what all others use",
+	"appliance/transfer/export/sinks.go": "gives a name only where nothing has it",
+	"intercept/vfs/os.go":                "is one operation of a file system",
+	"raftstore/bucket/cache.go":          "a cache may lose its files, and is faster without syncs",
 }
 
 // CheckReplacing returns a message for each call of f that replaces a file past package durable. Tests, and the programs in

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/shell"
-	"github.com/weirstor/weir/appliance/virt/virttest"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"

@@ -19,9 +19,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	monitor "github.com/weirstor/weir/appliance/machine/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
-	monitor "github.com/weirstor/weir/appliance/virt/qmp"
-	"github.com/weirstor/weir/appliance/virt/virttest"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )

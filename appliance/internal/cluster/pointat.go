@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config/pointtime"
 	"github.com/weirstor/weir/appliance/internal/apierr"
-	"github.com/weirstor/weir/appliance/pointtime"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )

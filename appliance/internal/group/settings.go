@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/bandwidth"
+	"github.com/weirstor/weir/appliance/config/bandwidth"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/rpc"

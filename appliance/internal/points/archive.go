@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/calls"
-	"github.com/weirstor/weir/appliance/filetree"
+	"github.com/weirstor/weir/appliance/transfer/filetree"
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
 )

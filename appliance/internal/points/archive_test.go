@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/weirstor/weir/appliance/filetree"
+	"github.com/weirstor/weir/appliance/transfer/filetree"
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/fstest"
 	"github.com/weirstor/weir/classify/origin"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/timetable"
+	"github.com/weirstor/weir/appliance/config/timetable"
 )
 
 // scheduledMax limits the snapshots that one schedule keeps at a time.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect/vm"
-	"github.com/weirstor/weir/appliance/virt"
 )
 
 // defaultScratch is on a disk rather than in memory, and QEMU's user can write to it.

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/shell"
-	"github.com/weirstor/weir/appliance/importer"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/machinedef"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/appliance/transfer/importer"
 )
 
 // importMachine stores the machine of an OVA from which a volume was just imported, and returns notes for the operator. For any other

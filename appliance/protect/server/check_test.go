@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/machinedef"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 )
 
 func TestReportAndDefinition(t *testing.T) {

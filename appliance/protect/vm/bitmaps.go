@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 )
 
 // bitmapName names the bitmap that marks the writes to d since a round. The name depends on the image, because libvirt

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/machinedef"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 )
 
 // definition returns the hardware of the VM, with the volumes of a machine as its disks.

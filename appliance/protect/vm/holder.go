@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/target/backoff"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
-	"github.com/weirstor/weir/appliance/virt/qmp"
 )
 
 //weir:full-only

@@ -15,8 +15,8 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/virt"
-	"github.com/weirstor/weir/appliance/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/target/backoff"
 )
 

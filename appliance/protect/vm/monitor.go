@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 )
 
 // The replies of QMP commands, as far as they are used.

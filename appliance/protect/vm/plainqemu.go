@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/target/backoff"
 )
 

@@ -3,8 +3,8 @@ package vm
 import (
 	"testing"
 
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
-	"github.com/weirstor/weir/appliance/virt/virttest"
 )
 
 // libvirt stops QEMU's NBD server while the round connects to the next export. QEMU must keep serving the guest.

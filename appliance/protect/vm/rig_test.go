@@ -13,9 +13,9 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
-	"github.com/weirstor/weir/appliance/virt/virttest"
 	"github.com/weirstor/weir/intercept/durable"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/appliance/config/timetable"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/planrun"
-	"github.com/weirstor/weir/appliance/recoveryplan"
-	"github.com/weirstor/weir/appliance/timetable"
+	"github.com/weirstor/weir/appliance/recovery/planrun"
+	"github.com/weirstor/weir/appliance/recovery/recoveryplan"
 	"github.com/weirstor/weir/raftstore/meta"
 )
 

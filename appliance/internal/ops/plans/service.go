@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/planrun"
+	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 

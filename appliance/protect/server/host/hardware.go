@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/machinedef"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 )
 
 // memoryStep is the size to which the memory is rounded up, because the kernel reports less than is installed.

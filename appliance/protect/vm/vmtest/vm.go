@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/appliance/virt/qmp"
-	"github.com/weirstor/weir/appliance/virt/virttest"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance"
-	"github.com/weirstor/weir/appliance/pointtime"
+	"github.com/weirstor/weir/appliance/config/pointtime"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 

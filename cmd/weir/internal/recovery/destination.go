@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/workflow"
-	"github.com/weirstor/weir/appliance/hostconfig"
-	"github.com/weirstor/weir/appliance/machinedef"
+	"github.com/weirstor/weir/appliance/machine/hostconfig"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 )
 

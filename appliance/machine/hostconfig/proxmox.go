@@ -1,0 +1,134 @@
+package hostconfig
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
+)
+
+// proxmoxBuses gives the number of disks that Proxmox VE allows on each bus, and QEMU's device for them.
+var proxmoxBuses = map[api.DiskBus]struct {
+	places int
+	device string
+}{api.BusVirtio: {16, "virtio-blk-pci"}, api.BusSCSI: {31, "scsi-hd"}, api.BusSATA: {6, "ide-hd"}, api.BusIDE: {4, "ide-hd"}}
+
+var notInHostName = regexp.MustCompile(`[^A-Za-z0-9]+`)
+
+// ProxmoxCommands validates the machine and returns the shell commands that create it on Proxmox VE under the next free ID (see
+// qm(1)). The machine uses its disks in place. storage names the Proxmox storage for the UEFI variables. Each network must be a
+// bridge.
+func (m *Machine) ProxmoxCommands(storage string) (string, error) {
+	if err := m.check(); err != nil {
+		return "", err
+	}
+	if m.OverlayDir != "" {
+		return "", fmt.Errorf("%w: the Proxmox commands cannot use overlays", api.ErrUnsupported)
+	}
+	for _, volume := range m.volumes() {
+		switch d := m.Disks[volume]; {
+		case d.Kind == NBD:
+			return "", api.Advise(fmt.Errorf("%w: volume %q is served over NBD, which Proxmox VE cannot attach", api.ErrUnsupported, volume),
+				"use standby disks, or wait until the clone has filled its disks, and delete it")
+		case strings.ContainsAny(d.Place, ",=\n"):
+			return "", fmt.Errorf("%w: qm cannot use the path %q, because it has a comma, an equals sign or a line break", api.ErrUnsupported, d.Place)
+		}
+	}
+	disks, err := m.proxmoxDisks()
+	if err != nil {
+		return "", err
+	}
+	nics, err := m.proxmoxNICs()
+	if err != nil {
+		return "", err
+	}
+	lines := []string{"vmid=$(pvesh get /cluster/nextid)", `qm create "$vmid" ` + shell.Join(m.proxmoxBoard()...)}
+	for _, options := range append(append(m.proxmoxVariables(storage), disks...), nics...) {
+		lines = append(lines, `qm set "$vmid" `+shell.Join(options...))
+	}
+	return strings.Join(lines, "\n"), nil
+}
+
+func (m *Machine) proxmoxBoard() []string {
+	def, system, bios := m.Definition, "l26", "ovmf"
+	if def.OS == api.GuestWindows {
+		system = "win10"
+	}
+	if def.Firmware == api.FirmwareBIOS {
+		bios = "seabios"
+	}
+	options := []string{"--cores", fmt.Sprint(def.CPUs), "--cpu", "host", "--memory", fmt.Sprint(m.memoryMiB()), "--machine", m.machineType(),
+		"--bios", bios, "--ostype", system, "--scsihw", "virtio-scsi-pci", "--serial0", "socket", "--agent", "1"}
+	if name := strings.Trim(notInHostName.ReplaceAllString(m.Name, "-"), "-"); name != "" {
+		options = append([]string{"--name", name}, options...)
+	}
+	if def.UUID != "" {
+		options = append(options, "--smbios1", "uuid="+def.UUID)
+	}
+	return options
+}
+
+func (m *Machine) proxmoxVariables(storage string) [][]string {
+	switch store, ok := m.variables(); {
+	case ok:
+		return [][]string{{"--efidisk0", storage + ":0,efitype=4m,import-from=" + store.Place}}
+	case m.Definition.Firmware == api.FirmwareUEFISecure:
+		return [][]string{{"--efidisk0", storage + ":1,efitype=4m,pre-enrolled-keys=1"}}
+	case m.Definition.Firmware == api.FirmwareUEFI:
+		return [][]string{{"--efidisk0", storage + ":1,efitype=4m,pre-enrolled-keys=0"}}
+	}
+	return nil
+}
+
+// proxmoxDisks returns the options for the disks and the boot order. Proxmox VE has no option for a sector size, so QEMU gets it as
+// a default for all disks of one kind.
+func (m *Machine) proxmoxDisks() (options [][]string, err error) {
+	used, sectors := map[api.DiskBus]int{}, map[string]int{}
+	var bootable [machinedef.DisksMax + 1]string
+	var globals []string
+	boot := machinedef.BootOrder(m.Definition)
+	for i, d := range m.Definition.Disks {
+		bus, key, drive := proxmoxBuses[d.Bus], fmt.Sprint(d.Bus, used[d.Bus]), m.Disks[d.Volume].Place+",format=raw"
+		if used[d.Bus]++; used[d.Bus] > bus.places {
+			return nil, fmt.Errorf("%w: Proxmox VE allows %d disks on the bus %s", api.ErrUnsupported, bus.places, d.Bus)
+		}
+		switch size, _ := sectorSizes(d); {
+		case sectors[bus.device] == 0 && size > 512:
+			globals = append(globals, fmt.Sprintf("-global %s.logical_block_size=%d -global %[1]s.physical_block_size=%d", bus.device, size))
+			fallthrough
+		case sectors[bus.device] == 0:
+			sectors[bus.device] = size
+		case sectors[bus.device] != size:
+			return nil, fmt.Errorf("%w: Proxmox VE cannot mix sectors of 512 and 4096 bytes on the bus %s", api.ErrUnsupported, d.Bus)
+		}
+		if d.Serial != "" {
+			drive += ",serial=" + d.Serial[:min(len(d.Serial), 20)]
+		}
+		options, bootable[boot[i]] = append(options, []string{"--" + key, drive}), key
+	}
+	if len(globals) > 0 {
+		options = append(options, []string{"--args=" + strings.Join(globals, " ")})
+	}
+	order := strings.Join(strings.Fields(strings.Join(bootable[1:], " ")), ";")
+	return append(options, []string{"--boot", "order=" + order}), nil
+}
+
+func (m *Machine) proxmoxNICs() (options [][]string, err error) {
+	for i, nic := range m.Definition.NICs {
+		n, card := m.Networks[i], string(nic.Model)
+		if n.Bridge == "" || strings.ContainsAny(n.Bridge, ",=") {
+			return nil, fmt.Errorf("%w: on Proxmox VE, interface %d needs the name of a bridge", api.ErrInvalid, i+1)
+		}
+		if nic.MAC != "" {
+			card += "=" + strings.ToUpper(nic.MAC)
+		}
+		if card += ",bridge=" + n.Bridge; n.Unplugged {
+			card += ",link_down=1"
+		}
+		options = append(options, []string{fmt.Sprint("--net", i), card})
+	}
+	return options, nil
+}

@@ -1,0 +1,169 @@
+package virttest
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+const libvirtd = "/usr/sbin/libvirtd"
+
+// Daemon is a running libvirtd.
+type Daemon struct {
+	// URI is the daemon's address, for virt.Connect and virsh.
+	URI string
+	// Dir holds the daemon's files. Tests may put disks and sockets there.
+	Dir string
+}
+
+// Dir returns a temporary directory whose path is short enough for Unix sockets, which those of t.TempDir are not.
+func Dir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/tmp", "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
+}
+
+// supervisor runs libvirtd until its standard input closes, and then kills the daemon and its guests. QEMU detaches
+// from libvirtd, so a test that is killed would otherwise leave it running.
+const supervisor = `
+"$1" </dev/null &
+daemon=$!
+cat >/dev/null
+kill -KILL $daemon
+wait
+for file in "$XDG_RUNTIME_DIR"/libvirt/qemu/run/*.pid; do
+	[ -f "$file" ] && pid=$(cat "$file") && grep -qF "$HOME" "/proc/$pid/cmdline" && kill -KILL "$pid"
+done
+`
+
+// asNobody runs a command for root in a user namespace, and without KVM. Guests are emulated, as in all other tests, because
+// nested KVM can be present and yet be much slower.
+const asNobody = `
+if [ -e /dev/kvm ]; then
+	install -m 0 /dev/null "$HOME/no-kvm"
+	mount --bind "$HOME/no-kvm" /dev/kvm
+fi
+exec unshare --map-user=65534 --map-group=65534 "$@"
+`
+
+// Start starts a daemon. At the end of the test, the daemon and its guests are killed and its files are deleted.
+// The settings are further lines for its qemu.conf.
+func Start(t testing.TB, settings ...string) *Daemon {
+	t.Helper()
+	testenv.Need(t, libvirtd, "virsh", "qemu-system-x86_64")
+	dir := Dir(t)
+	d := &Daemon{Dir: dir, URI: "qemu+unix:///session?socket=" + filepath.Join(dir, "libvirt", "libvirt-sock")}
+	config := filepath.Join(dir, "c", "libvirt")
+	must(t, os.MkdirAll(config, 0o700))
+	// Without virtlogd, the output of QEMU goes directly to files.
+	must(t, os.WriteFile(filepath.Join(config, "qemu.conf"), []byte("stdio_handler = \"file\"\nsecurity_driver = \"none\"\n"+strings.Join(settings, "\n")+"\n"), 0o600))
+	log, err := os.Create(filepath.Join(dir, "libvirtd.log"))
+	must(t, err)
+	defer log.Close()
+
+	cmd := exec.Command("sh", "-c", supervisor, "sh", libvirtd)
+	if os.Getuid() == 0 {
+		cmd = exec.Command("unshare", append([]string{"--mount", "--propagation", "private", "sh", "-ec", asNobody, "sh"}, cmd.Args...)...)
+	}
+	cmd.Env = append(d.environment(), "LIBVIRT_LOG_OUTPUTS=3:stderr")
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	lifeline, err := cmd.StdinPipe()
+	must(t, err)
+	if err := cmd.Start(); err != nil {
+		testenv.Missing(t, "cannot start libvirtd, which as root needs a user namespace: %v", err)
+	}
+	t.Cleanup(func() {
+		lifeline.Close()
+		cmd.Wait()
+		if t.Failed() {
+			d.logFiles(t)
+		}
+	})
+	testenv.Eventually(t, "libvirtd accepts connections", func() error {
+		conn, err := virt.Connect(t.Context(), d.URI)
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	})
+	return d
+}
+
+func (d *Daemon) environment() []string {
+	return []string{
+		"PATH=" + os.Getenv("PATH"), "LC_ALL=C", "HOME=" + d.Dir, "XDG_RUNTIME_DIR=" + d.Dir,
+		"XDG_CONFIG_HOME=" + filepath.Join(d.Dir, "c"), "XDG_CACHE_HOME=" + filepath.Join(d.Dir, "cache"),
+		// The test must not reach the host's system bus, or have libvirt start another daemon.
+		"DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + filepath.Join(d.Dir, "no-bus"), "LIBVIRT_AUTOSTART=0",
+	}
+}
+
+// logFiles logs the end of the daemon's log and of each guest's log.
+func (d *Daemon) logFiles(t testing.TB) {
+	guests, _ := filepath.Glob(filepath.Join(d.Dir, "cache", "libvirt", "qemu", "log", "*.log"))
+	for _, path := range append(guests, filepath.Join(d.Dir, "libvirtd.log")) {
+		text, _ := os.ReadFile(path)
+		t.Logf("end of %s:\n%s", filepath.Base(path), text[max(0, len(text)-2000):])
+	}
+}
+
+// Connect returns a connection that is closed at the end of the test.
+func (d *Daemon) Connect(t testing.TB) *virt.Conn {
+	t.Helper()
+	conn, err := virt.Connect(t.Context(), d.URI)
+	must(t, err)
+	t.Cleanup(conn.Close)
+	return conn
+}
+
+// Virsh runs virsh against the daemon and returns its output without surrounding white space. The test fails if virsh does.
+func (d *Daemon) Virsh(t testing.TB, args ...string) string {
+	t.Helper()
+	cmd := exec.Command("virsh", append([]string{"--quiet", "--connect", d.URI}, args...)...)
+	cmd.Env = d.environment()
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("virsh %s: %v\n%s%s", strings.Join(args, " "), err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// Define defines a domain from its XML, without starting it.
+func (d *Daemon) Define(t testing.TB, domainXML string) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "domain.xml")
+	must(t, os.WriteFile(path, []byte(domainXML), 0o600))
+	d.Virsh(t, "define", path)
+}
+
+// PID returns the process ID of the QEMU that runs a domain.
+func (d *Daemon) PID(t testing.TB, domain string) int {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(d.Dir, "libvirt", "qemu", "run", domain+".pid"))
+	must(t, err)
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	must(t, err)
+	return pid
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,106 @@
+package hypervisor
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/xml"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt"
+)
+
+// Host is what a hypervisor offers to new machines.
+type Host struct {
+	KVM      bool
+	Firmware []api.Firmware
+	// AvailableMemory is in bytes, and includes the page cache.
+	AvailableMemory int64
+}
+
+type capabilitiesXML struct {
+	Domain string    `xml:"domain"`
+	OS     []enumXML `xml:"os>enum"`
+	Loader []enumXML `xml:"os>loader>enum"`
+}
+
+type enumXML struct {
+	Name   string   `xml:"name,attr"`
+	Values []string `xml:"value"`
+}
+
+func offers(enums []enumXML, name, value string) bool {
+	return slices.ContainsFunc(enums, func(e enumXML) bool { return e.Name == name && slices.Contains(e.Values, value) })
+}
+
+// Host asks the hypervisor what it offers.
+func (h *Hypervisor) Host(ctx context.Context) (host Host, err error) {
+	err = h.do(ctx, func(l *libvirt.Libvirt) error {
+		// Without a virtualization type, libvirt chooses KVM if it is available.
+		text, err := l.ConnectGetDomainCapabilities(nil, libvirt.OptString{"x86_64"}, libvirt.OptString{"q35"}, nil, 0)
+		if err != nil {
+			return err
+		}
+		var c capabilitiesXML
+		if err := xml.Unmarshal([]byte(text), &c); err != nil {
+			return fmt.Errorf("reading libvirt's domain capabilities: %w", err)
+		}
+		host.KVM, host.Firmware = c.Domain == "kvm", []api.Firmware{api.FirmwareBIOS}
+		if offers(c.OS, "firmware", "efi") {
+			host.Firmware = append(host.Firmware, api.FirmwareUEFI)
+			if offers(c.Loader, "secure", "yes") {
+				host.Firmware = append(host.Firmware, api.FirmwareUEFISecure)
+			}
+		}
+		host.AvailableMemory, err = availableMemory(l)
+		return err
+	})
+	return host, err
+}
+
+func availableMemory(l *libvirt.Libvirt) (bytes int64, err error) {
+	const allCells = -1
+	_, count, err := l.NodeGetMemoryStats(0, allCells, 0)
+	if err != nil {
+		return 0, err
+	}
+	stats, _, err := l.NodeGetMemoryStats(count, allCells, 0)
+	for _, s := range stats {
+		if s.Field == "free" || s.Field == "buffers" || s.Field == "cached" {
+			bytes += int64(s.Value) << 10
+		}
+	}
+	return bytes, err
+}
+
+// HasInterface reports whether the hypervisor has a network interface, such as a bridge, with the name.
+func (h *Hypervisor) HasInterface(ctx context.Context, name string) bool {
+	if _, err := net.InterfaceByName(name); err == nil { // libvirt's interface driver is optional, and the daemon is local
+		return true
+	}
+	return h.do(ctx, func(l *libvirt.Libvirt) error {
+		_, err := l.InterfaceLookupByName(name)
+		return err
+	}) == nil
+}
+
+// Conflict returns the name of a domain that has the name or the UUID, or "" if there is none. The UUID may be empty.
+func (h *Hypervisor) Conflict(ctx context.Context, name, uuid string) (existing string, err error) {
+	err = h.do(ctx, func(l *libvirt.Libvirt) error {
+		found, err := l.DomainLookupByName(name)
+		if id, _ := hex.DecodeString(strings.ReplaceAll(uuid, "-", "")); virt.HasCode(err, libvirt.ErrNoDomain) && len(id) == libvirt.UUIDBuflen {
+			found, err = l.DomainLookupByUUID(libvirt.UUID(id))
+		}
+		if virt.HasCode(err, libvirt.ErrNoDomain) {
+			return nil
+		}
+		existing = found.Name
+		return err
+	})
+	return existing, err
+}

@@ -1,0 +1,98 @@
+package planrun
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/appliance/recovery/hypervisor"
+)
+
+const emulationWarning = "Hypervisor %s has no KVM, so its machines are emulated and run slowly."
+
+// Check verifies that the hypervisors could start the machines of a plan now: that they answer, and have the bridges, the firmware,
+// the memory, and no domain with the same name or UUID. definitions has the current hardware by PlanMachine.Group. A machine that
+// is missing there is only checked for its hypervisor and its name. Check changes nothing.
+func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) api.Readiness {
+	c := readinessCheck{hosts: newHostSet(e.Hypervisors), bridges: plan.Networks}
+	defer c.hosts.close()
+	var groups, hypervisors []string
+	for _, m := range plan.Machines {
+		groups = append(groups, m.Group)
+		hypervisors = appendNew(hypervisors, m.Hypervisor)
+	}
+	names := domainNames(groups)
+	for _, name := range hypervisors {
+		h, offer, err := c.connect(ctx, name)
+		if err != nil {
+			c.problem("No machine can start on hypervisor %s: %v.", name, err)
+			continue
+		}
+		if !offer.KVM {
+			c.Warnings = append(c.Warnings, fmt.Sprintf(emulationWarning, name))
+		}
+		var memory int64
+		for i, m := range plan.Machines {
+			if m.Hypervisor == name {
+				d := sized(definitions[m.Group], m)
+				memory += d.MemoryBytes
+				c.checkMachine(ctx, h, offer, m.Group, names[i], d)
+			}
+		}
+		if memory > offer.AvailableMemory {
+			c.problem("The machines on hypervisor %s need %s of memory, and %s are available. Free some, or set a smaller memory in the plan.",
+				name, size(memory), size(offer.AvailableMemory))
+		}
+	}
+	c.Checked = time.Now()
+	return c.Readiness
+}
+
+type readinessCheck struct {
+	api.Readiness
+	hosts   hostSet
+	bridges map[string]string
+}
+
+func (c *readinessCheck) problem(format string, args ...any) {
+	c.Problems = appendNew(c.Problems, fmt.Sprintf(format, args...))
+}
+
+func (c *readinessCheck) connect(ctx context.Context, name string) (*host, hypervisor.Host, error) {
+	h, err := c.hosts.get(name)
+	if err != nil {
+		return nil, hypervisor.Host{}, err
+	}
+	offer, err := h.Host(ctx)
+	return h, offer, err
+}
+
+func (c *readinessCheck) checkMachine(ctx context.Context, h *host, offer hypervisor.Host, group, domain string, d api.MachineDefinition) {
+	if d.Firmware != "" && !slices.Contains(offer.Firmware, d.Firmware) {
+		c.problem("%s needs the firmware %s, which hypervisor %s does not have. Install OVMF there.", group, d.Firmware, h.name)
+	}
+	for _, nic := range d.NICs {
+		switch bridge := c.bridges[networkOf(nic)]; {
+		case bridge == "":
+			c.problem("%s is connected to network %s. Map that network to a bridge under networks in the plan.", group, networkOf(nic))
+		case !h.HasInterface(ctx, bridge):
+			c.problem("Hypervisor %s has no bridge %s.", h.name, bridge)
+		}
+	}
+	if existing, err := h.Conflict(ctx, domain, d.UUID); err != nil {
+		c.problem("Hypervisor %s cannot list its domains: %v.", h.name, err)
+	} else if existing != "" {
+		c.problem("%s cannot be defined on hypervisor %s, because domain %s has the same name or UUID. If that domain is obsolete, run: virsh -c %s undefine --keep-nvram %s",
+			group, h.name, existing, shell.Word(h.uri), shell.Word(existing))
+	}
+}
+
+func appendNew(list []string, item string) []string {
+	if slices.Contains(list, item) {
+		return list
+	}
+	return append(list, item)
+}

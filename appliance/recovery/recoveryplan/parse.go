@@ -1,0 +1,261 @@
+package recoveryplan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/strict"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
+)
+
+// Limits of a plan. They bound the records of its runs in Raft.
+const (
+	SourceBytesMax = 64 << 10
+	MachinesMax    = 100
+	checksMax      = 8 // of one machine
+	checkBytesMax  = 256
+	networksMax    = 64
+	errorsMax      = 10 // in one message
+)
+
+// Defaults and ranges of a plan's values.
+const (
+	defaultWithin     = 5 * time.Minute
+	defaultDrillSpace = 10 << 30
+	durationMax       = 24 * time.Hour
+)
+
+// Site lists the names that a plan may use.
+type Site struct {
+	Groups      []string          // as GATEWAY/GROUP
+	Planned     map[string]string // the name of the plan that a group is already in
+	Hypervisors []string
+	Hooks       []string
+}
+
+type planFile struct {
+	Name       string            `yaml:"name"`
+	On         string            `yaml:"on"`
+	Networks   map[string]string `yaml:"networks"`
+	Objective  config.Duration   `yaml:"objective"`
+	Drill      *drillKeys        `yaml:"drill"`
+	DrillSpace config.Size       `yaml:"drill_space"`
+	Steps      [][]machineKeys   `yaml:"steps"`
+}
+
+type machineKeys struct {
+	Group    string          `yaml:"group"`
+	On       string          `yaml:"on"`
+	Memory   config.Size     `yaml:"memory"`
+	CPUs     int             `yaml:"cpus"`
+	Check    []string        `yaml:"check"`
+	Within   config.Duration `yaml:"within"`
+	Wait     config.Duration `yaml:"wait"`
+	Optional bool            `yaml:"optional"`
+}
+
+var (
+	planName   = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,31}$`)
+	bridgeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,14}$`)
+)
+
+// CheckName returns an error unless name can be a plan's.
+func CheckName(name string) error {
+	if !planName.MatchString(name) {
+		return fmt.Errorf("plan name %.80q: want 1 to 32 of a-z, 0-9, dot, dash and underscore, beginning with a letter or digit", name)
+	}
+	return nil
+}
+
+// Name returns the name of the plan in a file, without checking the rest.
+func Name(source []byte) (string, error) {
+	root, err := parseYAML(source)
+	if err != nil {
+		return "", err
+	}
+	name := child(root, "name")
+	if name == nil {
+		return "", errors.New("the plan has no name: add a line such as name: shop")
+	}
+	if err := CheckName(name.Value); err != nil {
+		return "", fmt.Errorf("line %d: %w", name.Line, err)
+	}
+	return name.Value, nil
+}
+
+func parseYAML(source []byte) (*yaml.Node, error) {
+	if len(source) > SourceBytesMax {
+		return nil, fmt.Errorf("the plan has more than %d bytes", SourceBytesMax)
+	}
+	return strict.Parse(source)
+}
+
+// Parse reads a plan, and checks that the site has all that it names. Each line of the error gives a line of the file and a cause.
+func Parse(source []byte, site Site) (api.RecoveryPlan, error) {
+	name, err := Name(source)
+	if err != nil {
+		return api.RecoveryPlan{}, err
+	}
+	root, err := parseYAML(source)
+	if err == nil {
+		err = expandShortForms(root)
+	}
+	var f planFile
+	if err == nil {
+		err = strict.DecodeNode(root, &f)
+	}
+	if err != nil {
+		return api.RecoveryPlan{}, err
+	}
+	v := validator{site: site, root: root, name: name, lines: map[string]int{}}
+	plan := v.plan(f)
+	if len(v.errs) > 0 {
+		return api.RecoveryPlan{}, errors.Join(v.errs[:min(len(v.errs), errorsMax)]...)
+	}
+	return plan, nil
+}
+
+// validator converts a decoded file to a plan, and collects its errors.
+type validator struct {
+	site  Site
+	root  *yaml.Node
+	name  string
+	lines map[string]int // of the groups so far
+	errs  []error
+}
+
+// fail records an error at the value of key in the mapping n, or at n itself if it lacks the key.
+func (v *validator) fail(n *yaml.Node, key, format string, args ...any) {
+	err := fmt.Errorf("line %d: %s", cmp.Or(child(n, key), n).Line, fmt.Sprintf(format, args...))
+	if !slices.ContainsFunc(v.errs, func(e error) bool { return e.Error() == err.Error() }) {
+		v.errs = append(v.errs, err)
+	}
+}
+
+func (v *validator) plan(f planFile) api.RecoveryPlan {
+	p := api.RecoveryPlan{Name: v.name, Networks: f.Networks, ObjectiveSeconds: v.seconds(v.root, "objective", f.Objective),
+		DrillSpace: int64(cmp.Or(f.DrillSpace, defaultDrillSpace))}
+	v.checkNetworks(f.Networks)
+	if p.DrillSpace < 1<<20 {
+		v.fail(v.root, "drill_space", "drill_space is %d bytes: give a unit, as in 20G", p.DrillSpace)
+	}
+	if f.Drill != nil {
+		p.Drill = v.timetable(*f.Drill)
+	}
+	if f.On != "" {
+		v.checkHypervisor(v.root, f.On)
+	} else if len(v.site.Hypervisors) == 1 {
+		f.On = v.site.Hypervisors[0]
+	}
+	if len(f.Steps) == 0 {
+		v.fail(v.root, "steps", "the plan has no steps: list its machines under steps")
+	}
+	steps := child(v.root, "steps")
+	if len(f.Steps) > 0 && steps == nil { // the key is an alias, or has a tag
+		v.fail(v.root, "", "write the key steps as plain text")
+		return p
+	}
+	for i, step := range f.Steps {
+		for j, keys := range step {
+			m := v.machine(steps.Content[i].Content[j], keys)
+			m.Step, m.Hypervisor = i+1, cmp.Or(keys.On, f.On)
+			if m.Hypervisor == "" {
+				v.fail(v.root, "name", "the plan does not say where its machines start: add on: NAME; %s", v.hypervisorChoice())
+			}
+			p.Machines = append(p.Machines, m)
+		}
+	}
+	return p
+}
+
+func (v *validator) checkNetworks(networks map[string]string) {
+	if len(networks) > networksMax {
+		v.fail(v.root, "networks", "the plan maps %d networks, and the limit is %d", len(networks), networksMax)
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(networks)) {
+		if bridge := networks[name]; !bridgeName.MatchString(bridge) {
+			v.fail(cmp.Or(child(v.root, "networks"), v.root), name, "network %.80q needs the name of a bridge at the standby site, such as br0; found %.80q", name, bridge)
+		}
+	}
+}
+
+func (v *validator) checkHypervisor(n *yaml.Node, name string) {
+	if !slices.Contains(v.site.Hypervisors, name) {
+		v.fail(n, "on", "hypervisor %.80q is not known; %s", name, v.hypervisorChoice())
+	}
+}
+
+func (v *validator) hypervisorChoice() string {
+	return "the setting hypervisors of this node lists " + choice(v.site.Hypervisors)
+}
+
+func choice(names []string) string { return cmp.Or(strings.Join(names, ", "), "none") }
+
+func (v *validator) seconds(n *yaml.Node, key string, d config.Duration) float64 {
+	if time.Duration(d) > durationMax {
+		v.fail(n, key, "%s is %s, and the limit is 24h", key, d)
+	}
+	return time.Duration(d).Seconds()
+}
+
+func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
+	m := api.PlanMachine{Group: keys.Group, Memory: int64(keys.Memory), CPUs: keys.CPUs, Optional: keys.Optional,
+		WithinSeconds: v.seconds(n, "within", cmp.Or(keys.Within, config.Duration(defaultWithin))), WaitSeconds: v.seconds(n, "wait", keys.Wait)}
+	v.checkGroup(n, keys.Group)
+	if keys.On != "" {
+		v.checkHypervisor(n, keys.On)
+	}
+	if m.Memory != 0 && m.Memory < machinedef.MemoryBytesMin {
+		v.fail(n, "memory", "memory is %d bytes: give a unit, as in 2G", m.Memory)
+	}
+	if m.Memory > machinedef.MemoryBytesMax {
+		v.fail(n, "memory", "memory is %d bytes, and the limit is 16T", m.Memory)
+	}
+	if m.CPUs < 0 || m.CPUs > machinedef.CPUsMax {
+		v.fail(n, "cpus", "cpus is %d: want 1 to %d", m.CPUs, machinedef.CPUsMax)
+	}
+	if len(keys.Check) > checksMax {
+		v.fail(n, "check", "the machine has %d checks, and the limit is %d", len(keys.Check), checksMax)
+		return m
+	}
+	for i, text := range keys.Check {
+		check, err := parseCheck(text, v.site.Hooks)
+		if list := child(n, "check"); err != nil && list != nil && len(list.Content) == len(keys.Check) {
+			v.fail(list.Content[i], "", "%v", err)
+		} else if err != nil {
+			v.fail(n, "check", "%v", err)
+		}
+		m.Checks = append(m.Checks, check)
+	}
+	return m
+}
+
+func (v *validator) checkGroup(n *yaml.Node, group string) {
+	other, seen := v.site.Planned[group], v.lines[group]
+	switch {
+	case group == "":
+		v.fail(n, "group", "the machine has no group: add group: GATEWAY/GROUP")
+	case !slices.Contains(v.site.Groups, group):
+		hint := "weir recovery list shows the groups"
+		if i := slices.IndexFunc(v.site.Groups, func(g string) bool { return strings.HasSuffix("/"+g, "/"+strings.ToLower(group)) }); i >= 0 {
+			hint = "is " + v.site.Groups[i] + " meant?"
+		}
+		v.fail(n, "group", "the cluster has no recovery point of group %.140q; %s", group, hint)
+	case seen != 0:
+		v.fail(n, "group", "group %s is already in line %d", group, seen)
+	case other != "" && other != v.name:
+		v.fail(n, "group", "group %s is already in plan %s, and two plans could start its machine twice", group, other)
+	}
+	v.lines[group] = cmp.Or(seen, cmp.Or(child(n, "group"), n).Line)
+}
