@@ -11,13 +11,13 @@
 //
 //	target      -
 //	classify    target
-//	intercept   target, classify, admin/shell
+//	intercept   target, classify
 //	replicate   target, classify, intercept
-//	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/mirror/mirrortest, intercept/poison, intercept/vfs, replicate, admin/shell
+//	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/mirror/mirrortest, intercept/poison, intercept/vfs, replicate
 //	docs        -
-//	admin       target/backoff, target/crc32c, target/textfile, intercept/durable, intercept/vfs, docs
+//	admin       target/backoff, target/crc32c, target/shell, target/textfile, intercept/durable, intercept/vfs, docs
 //	appliance   target, classify, intercept, replicate, raftstore, admin
-//	cmd         appliance, admin, target/textfile
+//	cmd         appliance, admin, target/shell, target/textfile
 //	tests       everything
 //
 // Test code in any package may also import tests/testenv. Only test code may import a package whose name ends in
@@ -35,7 +35,7 @@
 //	target/errkind       the kinds of errors
 //	target/textfile      reading passwords, tokens, credential files and PEM files
 //	admin/strict         reading YAML settings
-//	admin/shell          quoting values in printed commands
+//	target/shell         quoting values in printed commands
 //	intercept/ident      identifiers of groups, volumes and recovery points
 //	intercept/leaf       block hashes, state hashes and runs of blocks
 //	intercept/poison     marking and recognizing sectors whose content is lost

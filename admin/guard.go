@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/login"
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // csrfHeader carries the CSRF token of changing requests that a browser makes in its session.

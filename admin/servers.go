@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/calls"
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Endpoint says how other machines reach the admin port.

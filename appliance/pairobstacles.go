@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // obstacle is a reason why a gateway cannot be one of a pair. It is an api.ErrConflict with advice.

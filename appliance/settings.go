@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // warnAboutSettings logs each setting that does not have its intended effect. Such settings do not stop the start, so that one

@@ -18,13 +18,13 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept/durable/damagetest"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/tests/testenv"
 )
 

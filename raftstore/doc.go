@@ -11,7 +11,7 @@
 //	members            membership, the health of nodes, and accepted certificates
 //	internal/store     the content of the data directory: keys, wire packs and the local copies of groups
 //	internal/cloud     the cluster's bucket and its garbage collection
-//	internal/gate      authorization, audit log, deadline and error translation for every call
+//	internal/interceptor  authorization, audit log, deadline and error translation for every call
 //	internal/commit    sessions, the replication of wire packs, and commits
 //	internal/dedup     references to content that the cluster already has
 //	internal/points    lists, names, pins, retention rules, locks, quotas and reads of points

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/raftstore/internal/cloud"
 	"github.com/weirstor/weir/raftstore/internal/commit"
 	"github.com/weirstor/weir/raftstore/internal/dedup"
-	"github.com/weirstor/weir/raftstore/internal/gate"
+	"github.com/weirstor/weir/raftstore/internal/interceptor"
 	"github.com/weirstor/weir/raftstore/internal/plans"
 	"github.com/weirstor/weir/raftstore/internal/points"
 	"github.com/weirstor/weir/raftstore/internal/scrub"
@@ -64,7 +64,7 @@ func (n *Node) newServices() (s services) {
 // combines them for registration. A missing or ambiguous method is a compile error.
 func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	s, m := n.services, n.members
-	g := gate.New(n.ctx, n.raft, m, s.clones, n.opt.Audit, n.log)
+	g := interceptor.New(n.ctx, n.raft, m, s.clones, n.opt.Audit, n.log)
 	n.server = grpc.NewServer(append(rpc.ServerOptions(),
 		grpc.Creds(port.Credentials{TransportCredentials: credentials.NewTLS(n.opt.TLS)}),
 		grpc.MaxConcurrentStreams(callsAtOncePerConn),

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // commandIndent starts each line of advice that is a command.

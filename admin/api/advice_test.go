@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 func TestAdviceLines(t *testing.T) {

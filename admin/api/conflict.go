@@ -3,7 +3,7 @@ package api
 import (
 	"fmt"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // DiskConflict is the State of a standby disk that another writer has changed.

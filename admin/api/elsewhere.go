@@ -3,7 +3,7 @@ package api
 import (
 	"strings"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Elsewhere describes how the machines of a group are protected after a cutover or failover.

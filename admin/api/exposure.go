@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Exposure returns a warning and advice if other machines can attach a volume without authentication. Otherwise both are empty.

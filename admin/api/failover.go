@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // The states of a Failover.

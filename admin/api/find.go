@@ -3,7 +3,7 @@ package api
 import (
 	"fmt"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Called reports whether name is the group's name, its UUID, or GATEWAY/NAME.

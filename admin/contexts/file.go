@@ -9,9 +9,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/admin/strict"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // fileBytesMax bounds the file.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 func (s *Site) failoverPage() *page {

@@ -15,7 +15,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 var classOrder = [5]string{"MetadataOnly", "SmallData", "MediumData", "LargeData", "ZeroBlock"}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 

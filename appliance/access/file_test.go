@@ -8,8 +8,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 

@@ -11,11 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirstor/weir/admin/shell"
-	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // ErrConflict means that a change of rules conflicts with the current revision or with the attached clients.

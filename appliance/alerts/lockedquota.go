@@ -6,7 +6,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // observeLock observes the quota usage of a locked group. Its rule fires earlier than RuleQuota, because a locked group

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // observeMachine observes a protected machine that gets no new recovery points, or has warnings. RuleLag reports a point that is too old.

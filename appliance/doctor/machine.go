@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/runfile"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/target/shell"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // lowUtilization is the processor utilization below which packaging counts as waiting for the disk or for a processor.

@@ -6,8 +6,8 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // shortfall describes the most severe way in which a node lacks recovery points of a group.

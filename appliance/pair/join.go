@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/pair/link"
 	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // joinKeyName is the file that holds the key of a machine until it has joined, so that an interrupted join can be repeated.

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 

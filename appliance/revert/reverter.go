@@ -9,12 +9,12 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // The steps of a revert, as progress reports name them.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Sector is the number of bytes that Of needs from the start and from the end of a file.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/target/textfile"
 )
 

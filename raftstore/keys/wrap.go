@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/target/textfile"
 )
 

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // DeleteGroup deletes a group and all of its points. Nodes drop their replicas. The group's objects are condemned, and

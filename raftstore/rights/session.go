@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Taken is the error for a standby gateway that may take over the group only once the owner is gone.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/tests/suite"
 	"github.com/weirstor/weir/tests/testenv"
 )

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
+	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"

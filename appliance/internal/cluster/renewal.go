@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // UncertifiedWait is how long a synchronous flush waits at a gateway whose certificate is invalid. It leaves time for a renewal.

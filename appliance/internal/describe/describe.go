@@ -11,7 +11,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/nodehealth"
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
@@ -20,6 +19,7 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Cluster converts the cluster's status: its nodes, leader and faults.

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // loadEntries adds to the set group main, the groups that have a record, and the configured groups. A directory without a record is

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/protection"
-	"github.com/weirstor/weir/appliance/recordfile"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
 // DeleteGroup implements admin.Groups. It destroys no data: points stay at the provider. If the group's volumes cannot be deleted

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -18,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/restore"
 	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Gateway opens, creates, deletes and closes groups. Only the gateway changes the set and the states of its entries.

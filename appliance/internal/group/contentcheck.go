@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // CheckReplicated returns an error unless the last recovery point has the content that the gateway had for the volume then. An

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Entry is a group's entry in the set. It guards the group's state:

@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // A group consists of a record and a directory. If only one of them exists, the other was lost or is not mounted. The group then

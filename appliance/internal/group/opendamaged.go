@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // acceptLossName is the file with which an operator lets a damaged group open without the writes that the damage has destroyed. It

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Protector receives the rounds of a group that is the copy of a running machine. While a caller has a hold, no round begins, so the

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // ErrRefused means that the provider refuses a group's commits, and that waiting does not help. It wraps api.ErrConflict.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // InitCluster creates in dir the authority of a new cluster and the certificate of its first node. The authority's key stays in dir.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
@@ -22,6 +21,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // ReadTimeout bounds one request to the provider on behalf of a command.

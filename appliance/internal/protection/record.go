@@ -10,8 +10,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/recordfile"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // round is an open round.

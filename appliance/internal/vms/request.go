@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // ProtectVMs implements admin.VMProtector.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/transfer/importer"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // importMachine stores the machine of an OVA from which a volume was just imported, and returns notes for the operator. For any other

@@ -3,9 +3,9 @@ package volumes
 import (
 	"fmt"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // warnIfUnchecked publishes and returns a warning if programs other than QEMU could write to the source of a volume unnoticed. It

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Instructions describe how hosts attach a volume.

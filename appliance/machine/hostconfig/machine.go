@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Machine places a machine definition on a hypervisor. Everything that names a file, a device or a network there is outside

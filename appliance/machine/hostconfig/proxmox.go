@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // proxmoxBuses gives the number of disks that Proxmox VE allows on each bus, and QEMU's device for them.

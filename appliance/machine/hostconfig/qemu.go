@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // ovmfDir is where Debian and Ubuntu install the UEFI firmware. Unlike libvirt, QEMU does not look for it.

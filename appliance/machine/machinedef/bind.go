@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // VariablesDevice is the name under which Bind takes the volume of the UEFI variables.

@@ -13,11 +13,11 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/remote"
 	"github.com/weirstor/weir/appliance/protect/server/freeze"
 	"github.com/weirstor/weir/appliance/protect/server/host"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // callTimeout limits a call that a command makes to the gateway.

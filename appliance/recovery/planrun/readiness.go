@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/recovery/hypervisor"
+	"github.com/weirstor/weir/target/shell"
 )
 
 const emulationWarning = "Hypervisor %s has no KVM, so its machines are emulated and run slowly."

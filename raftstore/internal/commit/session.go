@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/internal/convert"
 	"github.com/weirstor/weir/raftstore/internal/fault"
-	"github.com/weirstor/weir/raftstore/internal/gate"
+	"github.com/weirstor/weir/raftstore/internal/interceptor"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
@@ -86,7 +86,7 @@ func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rp
 	if err := s.checkOwner(cmd, r); err != nil {
 		return meta.Result{}, err
 	}
-	if err := gate.Recheck(ctx); err != nil {
+	if err := interceptor.Recheck(ctx); err != nil {
 		return meta.Result{}, err
 	}
 	if err := s.CheckHistory(cmd, r); err != nil {
@@ -199,7 +199,7 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	if deleted {
 		return &rpc.DeleteGroupReply{}, nil
 	}
-	if err := cmp.Or(gate.Recheck(ctx), err); err != nil {
+	if err := cmp.Or(interceptor.Recheck(ctx), err); err != nil {
 		return nil, err
 	}
 	if served && port.Caller(ctx).Role != rights.Gateway && !s.reports.Contact(ctx, g.GatewayName).IsDown() {

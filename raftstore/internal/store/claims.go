@@ -11,13 +11,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	intercept "github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Claims records which gateway has used each file, device and NBD export for a standby disk or a clone, and keeps other gateways

@@ -11,12 +11,12 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Migrator starts, shows, aborts and cuts over the migrations of a gateway's groups.

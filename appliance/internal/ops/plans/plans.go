@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config/timetable"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/appliance/recovery/recoveryplan"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // view returns the current plans, which the caller must not modify, and the cluster's groups.

@@ -13,7 +13,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
@@ -21,6 +20,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // groupLock shows or sets the retention lock of a group.

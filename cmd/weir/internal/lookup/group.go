@@ -10,8 +10,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Group returns the group that a command applies to: the one in args (at most one) or --group, or else the daemon's only group. With

@@ -11,10 +11,10 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/target/shell"
 )
 
 func deleteSnapshotCommand(r *cli.Remote) *cobra.Command {

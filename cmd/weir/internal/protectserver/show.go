@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/protect/server"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/shell"
 )
 
 func showReport(p *output.Printer, r server.Report) {
