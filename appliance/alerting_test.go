@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 	"github.com/weirstor/weir/tests/testenv"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
-	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
 	"github.com/weirstor/weir/target"
 )
 

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -102,7 +102,7 @@ func TestCrashWhileRevertRecreatesVolume(t *testing.T) {
 	to, err := replicate.RetainedPointOf(point)
 	ok(nil, err)
 	hasBlock(t, s, "web@noon", 1) // waits until the provider can read the point
-	_, _, err = shop.Reverter.Run(t.Context(), revert.Request{To: to, DiscardUnsent: true, Requeue: func() {}, Provider: shop.Remote, Report: quiet,
+	_, _, err = shop.Reverter.Run(t.Context(), reverter.Request{To: to, DiscardUnsent: true, Requeue: func() {}, Provider: shop.Remote, Report: quiet,
 		Making: func(create func() error) error {
 			err := create()
 			atCrash, _ = os.ReadFile(record)

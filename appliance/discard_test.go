@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -48,7 +48,7 @@ func TestRevertDiscardsBacklog(t *testing.T) {
 
 	in.Yes = true
 	interrupted, cancel := context.WithCancel(ctx)
-	if _, err := s.reverts.Revert(interrupted, "main", in, atStep(revert.StepFetch, cancel)); err == nil {
+	if _, err := s.reverts.Revert(interrupted, "main", in, atStep(reverter.StepFetch, cancel)); err == nil {
 		t.Fatal("the revert was not interrupted")
 	}
 	ok(s.main().Path.Seal(ctx, "later")) // refused while a span is open

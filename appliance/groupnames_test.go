@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -37,7 +37,7 @@ func atStep(step string, f func()) func(api.Progress) {
 func TestRevertLeavesANameThatWasTaken(t *testing.T) {
 	s, ctx := withDeletedVolume(t), t.Context()
 	defer stop(t, s)
-	_, err := s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
+	_, err := s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(reverter.StepKeep, func() {
 		ending(t, nil)(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
 		put(t, s, "web", blockOf(2), 0)
 	}))
@@ -51,7 +51,7 @@ func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	defer func() { stop(t, s) }()
 	g, err := s.groups.Find("shop")
 	ok(nil, err)
-	ok(s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
+	ok(s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(reverter.StepKeep, func() {
 		if g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil {
 			t.Error("a group can be deleted while it is reverted")
 		}

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/appliance/internal/access"
+	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -149,8 +149,8 @@ func TestRevertIsKilled(t *testing.T) {
 		percent int
 		want    string
 	}{
-		{revert.StepKeep, 0, "new"}, {revert.StepFetch, 100, "new"},
-		{revert.StepWrite, 0, "old"}, {revert.StepWrite, 60, "old"}, {revert.StepWrite, 100, "old"}, {revert.StepCommit, 0, "old"},
+		{reverter.StepKeep, 0, "new"}, {reverter.StepFetch, 100, "new"},
+		{reverter.StepWrite, 0, "old"}, {reverter.StepWrite, 60, "old"}, {reverter.StepWrite, 100, "old"}, {reverter.StepCommit, 0, "old"},
 	} {
 		t.Logf("killed at %d %% of %s", c.percent, c.step)
 		s.killAt(c.step, c.percent)
@@ -165,7 +165,7 @@ func TestRevertIsKilled(t *testing.T) {
 // If a crash loses the fetched data halfway through a revert, the volumes stay closed, health reports it, and its advice works.
 func TestRevertStopsHalfWay(t *testing.T) {
 	s := newRevertSite(t)
-	s.killAt(revert.StepWrite, 60)
+	s.killAt(reverter.StepWrite, 60)
 	patches, _ := filepath.Glob(filepath.Join(s.shared.GroupDir(api.DefaultGroup), "revert-patch-*"))
 	if len(patches) != 1 || os.Truncate(patches[0], 100) != nil {
 		t.Fatalf("patches: %v", patches)
@@ -205,7 +205,7 @@ func TestRevertChooses(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
-		if p.What == revert.StepFetch {
+		if p.What == reverter.StepFetch {
 			if _, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
 				t.Errorf("a cutover during a revert: %v", err)
 			}
@@ -231,7 +231,7 @@ func TestRevertInModeSync(t *testing.T) {
 	}
 	in.Yes = true
 	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, in, func(p api.Progress) {
-		if p.What == revert.StepWrite && p.Done == 0 {
+		if p.What == reverter.StepWrite && p.Done == 0 {
 			go func() { flushed <- errors.Join(host.WriteAt(revertContent("b", "third"), 0, true), host.Close()) }()
 		}
 	})
@@ -282,7 +282,7 @@ func TestRevertOfDeletedFails(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Volume: "b", Point: "old"}, func(p api.Progress) {
-		if p.What == revert.StepFetch {
+		if p.What == reverter.StepFetch {
 			absent("during")
 			cancel()
 		}
@@ -300,7 +300,7 @@ func TestRevertFindsNameTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
-		if p.What == revert.StepFetch {
+		if p.What == reverter.StepFetch {
 			_, _ = s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "b", Size: 1 << 20}) // succeeds once
 		}
 	})
@@ -317,7 +317,7 @@ func TestRevertMindsLateHost(t *testing.T) {
 	}
 	var host *client.Client
 	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Volume: "a", Point: "old"}, func(p api.Progress) {
-		if p.What == revert.StepFetch && host == nil {
+		if p.What == reverter.StepFetch && host == nil {
 			host = dial(t, s.System, "b")
 		}
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/systemd"
+	"github.com/weirstor/weir/appliance/internal/daemon/systemd"
 )
 
 // Ready is the information that a user needs about a role that has started.

@@ -12,10 +12,10 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/daemon/systemd"
 	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/pair/link"
-	"github.com/weirstor/weir/appliance/systemd"
 )
 
 // PairJoined is the result of JoinPair.

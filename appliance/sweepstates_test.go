@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/testenv"
@@ -181,10 +181,10 @@ func buildRevert(s *sweepSite) {
 	})
 	r := s.main().Reverter
 	_, err := s.reverts.Revert(s.t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
-		if p.What == revert.StepWrite && p.Done > 0 {
+		if p.What == reverter.StepWrite && p.Done > 0 {
 			go r.Close() // it waits for this revert
 			testenv.Until(s.t, "the reverter is closing", func() bool {
-				_, _, err := r.Run(s.t.Context(), revert.Request{})
+				_, _, err := r.Run(s.t.Context(), reverter.Request{})
 				return errors.Is(err, api.ErrUnavailable)
 			})
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/daemon/wallclock"
 	"github.com/weirstor/weir/appliance/internal/frontend"
 	"github.com/weirstor/weir/appliance/internal/gateway"
 	"github.com/weirstor/weir/appliance/internal/group"
@@ -40,7 +41,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/vms"
 	"github.com/weirstor/weir/appliance/internal/volumes"
 	"github.com/weirstor/weir/appliance/pair"
-	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate"
 )

@@ -6,21 +6,21 @@
 //
 // This package only composes a Node from the following parts, in node.go and server.go. No part knows the Node.
 //
-//	port               the TCP port, the identity of callers, and connections to other nodes
-//	consensus          Raft and the replicated State
-//	members            membership, the health of nodes, and accepted certificates
-//	internal/store     the content of the data directory: keys, wire packs and the local copies of groups
-//	internal/cloud     the cluster's bucket and its garbage collection
+//	port                  the TCP port, the identity of callers, and connections to other nodes
+//	consensus             Raft and the replicated State
+//	members               membership, the health of nodes, and accepted certificates
+//	internal/store        the content of the data directory: keys, wire packs and the local copies of groups
+//	internal/cloud        the cluster's bucket and its garbage collection
 //	internal/interceptor  authorization, audit log, deadline and error translation for every call
-//	internal/commit    sessions, the replication of wire packs, and commits
-//	internal/dedup     references to content that the cluster already has
-//	internal/points    lists, names, pins, retention rules, locks, quotas and reads of points
-//	internal/standby   standby disks
-//	internal/clones    the routing of calls about clones
-//	internal/scrub     scrubs and repairs
-//	internal/status    node reports and the cluster's status
-//	internal/leader    the leader's housekeeping
-//	internal/recovery  the offline rebuild of the index and the State
+//	internal/commit       sessions, the replication of wire packs, and commits
+//	internal/dedup        references to content that the cluster already has
+//	internal/points       lists, names, pins, retention rules, locks, quotas and reads of points
+//	internal/standby      standby disks
+//	internal/clones       the routing of calls about clones
+//	internal/scrub        scrubs and repairs
+//	internal/status       node reports and the cluster's status
+//	internal/leader       the leader's housekeeping
+//	internal/recovery     the offline rebuild of the index and the State
 //
 // # The data directory
 //

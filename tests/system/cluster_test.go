@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
 	"github.com/weirstor/weir/tests/testenv"
@@ -108,7 +107,7 @@ func (c *cluster) spec(name string, args []string) harness.Spec {
 		Binary: cmp.Or(c.binary, weirBinary), Args: args, Data: filepath.Join(c.dir, name), Log: filepath.Join(c.dir, name+".log"),
 	}
 	if c.clocks {
-		s.Env = []string{wallclock.Variable + "=" + c.clockFile(name)}
+		s.Env = []string{"WEIR_TEST_CLOCK=" + c.clockFile(name)}
 	}
 	return s
 }

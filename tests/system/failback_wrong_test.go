@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -53,11 +52,20 @@ func TestHandoverRepeated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var m migrate.Migration
+	var m map[string]json.RawMessage
+	var steps []json.RawMessage
 	if err := json.Unmarshal(b, &m); err != nil {
 		t.Fatal(err)
 	}
-	m.State, m.Steps = migrate.Fenced, m.Steps[:len(m.Steps)-2]
+	if err := json.Unmarshal(m["steps"], &steps); err != nil {
+		t.Fatal(err)
+	}
+	delete(m, "checksum")
+	m["state"] = json.RawMessage(`"fenced"`)
+	m["steps"], err = json.Marshal(steps[:len(steps)-2])
+	if err != nil {
+		t.Fatal(err)
+	}
 	b, err = json.Marshal(m)
 	if err = errors.Join(err, os.WriteFile(path, b, 0o600)); err != nil {
 		t.Fatal(err)

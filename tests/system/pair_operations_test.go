@@ -12,7 +12,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/appliance/revert"
 	nbd "github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -98,7 +97,8 @@ func TestPairTakeoverDuringRevert(t *testing.T) {
 	}
 	good := r.fillVolume(1)
 	r.onPrimary("snapshot", "create", "v@good")
-	for i, step := range []string{revert.StepKeep, revert.StepFetch, revert.StepWrite, revert.StepCommit} {
+	const commit = "committing the revert"
+	for i, step := range []string{"keeping the present state", "fetching what differs", "writing", commit} {
 		testenv.Progress(t, "takeover at %q", step)
 		bad := r.fillVolume(byte(2 + i))
 		r.failAt(step, func(c *client.Client, report func(api.Progress)) error {
@@ -106,7 +106,7 @@ func TestPairTakeoverDuringRevert(t *testing.T) {
 			return err
 		})
 		if got := r.readVolume(); !bytes.Equal(got, good) {
-			if !bytes.Equal(got, bad) || step == revert.StepCommit {
+			if !bytes.Equal(got, bad) || step == commit {
 				t.Fatalf("the volume is partly reverted, or a finished revert is lost")
 			}
 			t.Log("the revert had not begun to write")

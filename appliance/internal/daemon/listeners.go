@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/systemd"
+	"github.com/weirstor/weir/appliance/internal/daemon/systemd"
 )
 
 // TakeSockets takes over the sockets that the service manager has passed to the process.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/targetname"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/target"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/target/iscsi"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
@@ -42,7 +42,7 @@ type Group struct {
 	Gate     *gate.Gate
 	Hooks    *hooks
 	limiter  *limiter
-	Reverter *revert.Reverter
+	Reverter *reverter.Reverter
 
 	ConfiguredDisks *diskAdder
 	AccessSender    *accessSender
@@ -106,7 +106,7 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	if err := startLimiter(g); err != nil {
 		return err
 	}
-	if g.Reverter, err = revert.Open(revert.Options{Name: g.Name, Files: g.Proc.Files, Dir: g.Home.Dir(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
+	if g.Reverter, err = reverter.Open(reverter.Options{Name: g.Name, Files: g.Proc.Files, Dir: g.Home.Dir(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
 		return err
 	}
 	g.closing.Add("revert", g.Reverter.Close)

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 )
 
 const (

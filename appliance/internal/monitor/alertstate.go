@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 	"github.com/weirstor/weir/intercept/durable"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/monitor/support"
 	"github.com/weirstor/weir/appliance/lab"
-	"github.com/weirstor/weir/appliance/support"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate"
 )

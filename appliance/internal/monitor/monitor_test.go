@@ -8,10 +8,10 @@ import (
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 )
 
 // The status, from which the metrics are made, has the name under which 0.1.0 reports a failed disk.

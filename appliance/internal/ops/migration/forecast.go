@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
 )
 
 var errOtherGroup = errors.New("the cutover of another group of the plan has failed")

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
 )
 
 // recordedSteps is a cutover that only logs its steps, and fails at one of them.

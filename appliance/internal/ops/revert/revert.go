@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
-	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
@@ -78,7 +78,7 @@ func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest
 	}
 	defer release()
 
-	out, err := do(x, ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.Remote, Report: report, KeepPresent: x.keepPresent,
+	out, err := do(x, ctx, reverter.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.Remote, Report: report, KeepPresent: x.keepPresent,
 		DiscardUnsent: in.DiscardUnsent, Requeue: x.g.Shipper.Requeue,
 		Elsewhere: func(volume string) error { return s.groups.CheckNameFree(volume, nil) },
 		Making: func(create func() error) error {
@@ -204,7 +204,7 @@ func (x revertRun) backlog(ctx context.Context) *api.RevertBacklog {
 	return out
 }
 
-// keepPresent implements revert.Request.KeepPresent. It waits for the backlog before it names a point, so that an attempt that is
+// keepPresent implements reverter.Request.KeepPresent. It waits for the backlog before it names a point, so that an attempt that is
 // interrupted or refused meanwhile leaves no snapshot.
 func (x revertRun) keepPresent(ctx context.Context) (name string, kept replicate.RetainedPoint, err error) {
 	if err = x.g.CheckAccepted(ctx); err == nil {
@@ -212,12 +212,12 @@ func (x revertRun) keepPresent(ctx context.Context) (name string, kept replicate
 			end, err := x.g.Path.Seal(ctx, "")
 			if err == nil {
 				_, err = x.g.AwaitCommit(ctx, end, func(p api.Progress) {
-					p.What = revert.StepKeep
+					p.What = reverter.StepKeep
 					x.report(p)
 				})
 			}
 			if err != nil {
-				return fmt.Errorf("nothing was reverted: %s: %w", revert.StepKeep, err)
+				return fmt.Errorf("nothing was reverted: %s: %w", reverter.StepKeep, err)
 			}
 			name, kept, err = x.snapshotPresent(ctx)
 			return err
@@ -246,7 +246,7 @@ func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept repli
 	return name, kept, err
 }
 
-func (x revertRun) dryRun(ctx context.Context, q revert.Request) (api.Revert, error) {
+func (x revertRun) dryRun(ctx context.Context, q reverter.Request) (api.Revert, error) {
 	page, err := cluster.PointsBefore(ctx, x.g.Cluster.Calls, x.g.Path.ID(), 0, 1, false)
 	if err != nil || len(page.Points) == 0 {
 		return api.Revert{}, apierr.FromCluster(err)
@@ -261,7 +261,7 @@ func (x revertRun) dryRun(ctx context.Context, q revert.Request) (api.Revert, er
 
 // run reverts the volumes, and waits for the standby disks unless unsent writes are discarded. The revert stays in effect even if
 // that wait fails.
-func (x revertRun) run(ctx context.Context, q revert.Request) (api.Revert, error) {
+func (x revertRun) run(ctx context.Context, q reverter.Request) (api.Revert, error) {
 	if err := x.g.CheckFirstSync(x.g.Path.Volumes()...); err != nil {
 		return api.Revert{}, err
 	}
@@ -276,7 +276,7 @@ func (x revertRun) run(ctx context.Context, q revert.Request) (api.Revert, error
 		out.Uncommitted = true
 		return out, nil
 	}
-	x.report(api.Progress{What: revert.StepCommit})
+	x.report(api.Progress{What: reverter.StepCommit})
 	err = x.g.UnlessRefused(ctx, func(ctx context.Context) (err error) {
 		out.Disks, err = x.followed(ctx, end, out.Volumes)
 		return err

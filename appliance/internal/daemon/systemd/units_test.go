@@ -20,7 +20,7 @@ var withoutPair = strings.NewReplacer("CAP_NET_ADMIN CAP_NET_RAW\n", "\n", " AF_
 // The roles' service units differ only in the role and the rights of a pair, are valid for systemd, and drop the privileges that they do not need.
 func TestUnits(t *testing.T) {
 	testenv.Need(t, "systemd-analyze")
-	const folder = "../package/units"
+	const folder = "../../../package/units"
 	same := ""
 	for role, is := range map[string]string{"up": "gateway and one-node provider", "gateway": "gateway", "provider": "provider node"} {
 		path := filepath.Join(folder, "weir-"+role+".service")

@@ -1,4 +1,4 @@
-// Package revert returns volumes to their state at a recovery point. It writes the old content as new writes, so history stays
+// Package reverter returns volumes to their state at a recovery point. It writes the old content as new writes, so history stays
 // linear, and later points, clones and standby disks need no special handling.
 //
 // Hosts cannot attach the volumes during these steps:
@@ -16,4 +16,4 @@
 //
 // The record and the patch are in the group's directory, and move with it when a restore sets it aside. docs/format-write-log.md
 // specifies them. A Reverter owns both files, and the goroutine that finishes a revert after a restart.
-package revert
+package reverter
