@@ -26,8 +26,6 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/pair"
 	"github.com/weirstor/weir/cmd/weir/internal/points"
 	"github.com/weirstor/weir/cmd/weir/internal/protect"
-	"github.com/weirstor/weir/cmd/weir/internal/protectserver"
-	"github.com/weirstor/weir/cmd/weir/internal/protectvm"
 	"github.com/weirstor/weir/cmd/weir/internal/recovery"
 	"github.com/weirstor/weir/cmd/weir/internal/standby"
 	"github.com/weirstor/weir/cmd/weir/internal/status"
@@ -105,7 +103,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		}
 	}
 	add("Run Weir", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
-	add("Protect machines", protect.Command(protectvm.Command(), protectserver.EnrollCommand(), protectserver.Command()),
+	add("Protect machines", protect.Command(),
 		volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand())
 	add("Recover and migrate", points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), recovery.FailoverCommand(), recovery.MigrateCommand(),
 		recovery.PlansCommand(), recovery.DrillCommand())

@@ -1,2 +1,2 @@
-// Package protect implements weir protect, except for the subcommands of each kind of source.
+// Package protect implements weir protect.
 package protect

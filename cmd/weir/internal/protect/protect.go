@@ -12,13 +12,13 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Command returns weir protect. sources are the subcommands that start a protection, each with its own connection flags.
-func Command(sources ...*cobra.Command) *cobra.Command {
+// Command returns weir protect.
+func Command() *cobra.Command {
 	c := &cobra.Command{Use: "protect", Short: "Protect running machines where they are",
 		Long: "Weir copies a running machine's disks in rounds, and each round becomes a recovery point. The machine keeps running on its\n" +
 			"own disks, and does not depend on Weir. Machine NAME gets the group NAME, with a volume NAME-DISK for each disk.",
 		Example: "  weir protect vm web --standby /srv/standby\n  weir protect list"}
-	c.AddCommand(sources...)
+	c.AddCommand(vmCommand(), enrollCommand(), serverCommand())
 	for _, command := range []func(*cli.Remote) *cobra.Command{listCommand, showCommand, standbyCommand, stopCommand} {
 		r := &cli.Remote{}
 		c.AddCommand(cli.WithRemoteFlags(r, command(r)))

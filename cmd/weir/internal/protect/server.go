@@ -1,4 +1,4 @@
-package protectserver
+package protect
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/target/textfile"
 )
 
-type flags struct {
+type serverFlags struct {
 	given                             server.Settings
 	disks                             []string
 	tokenFile, ca                     string
@@ -25,9 +25,9 @@ type flags struct {
 	verbose, json                     bool
 }
 
-// Command returns weir protect server.
-func Command() *cobra.Command {
-	var f flags
+// serverCommand returns weir protect server.
+func serverCommand() *cobra.Command {
+	var f serverFlags
 	c := &cobra.Command{Use: "server NAME", Short: "Protect the Linux server on which this command runs", Args: f.checkArgs, RunE: f.execute,
 		Long: "Run this as root on the server. It installs an agent that copies the server's disks to a gateway while the server keeps running.\n" +
 			"To get the complete command, run weir protect enroll NAME at the gateway. Run it again to change a setting or to add a disk;\n" +
@@ -57,7 +57,7 @@ func Command() *cobra.Command {
 	return c
 }
 
-func (f *flags) checkArgs(c *cobra.Command, args []string) error {
+func (f *serverFlags) checkArgs(c *cobra.Command, args []string) error {
 	switch {
 	case f.check: // so that --check can be added to a complete command
 		return cobra.MaximumNArgs(1)(c, args)
@@ -70,7 +70,7 @@ func (f *flags) checkArgs(c *cobra.Command, args []string) error {
 	return cobra.ExactArgs(1)(c, args)
 }
 
-func (f *flags) execute(c *cobra.Command, args []string) error {
+func (f *serverFlags) execute(c *cobra.Command, args []string) error {
 	ctx := c.Context()
 	switch {
 	case f.freezer:
@@ -111,7 +111,7 @@ func (f *flags) execute(c *cobra.Command, args []string) error {
 }
 
 // refused shows what a failed check has found, and returns err.
-func (f *flags) refused(c *cobra.Command, r server.Report, err error) error {
+func (f *serverFlags) refused(c *cobra.Command, r server.Report, err error) error {
 	if !f.json && len(r.Disks) > 0 {
 		_ = output.Text(c.OutOrStdout(), func(p *output.Printer) { showReport(p, r) }) // err matters more
 	}
@@ -119,7 +119,7 @@ func (f *flags) refused(c *cobra.Command, r server.Report, err error) error {
 }
 
 // settings returns the stored settings or the defaults, changed by the flags that were given.
-func (f *flags) settings(c *cobra.Command, machine string) (server.Settings, error) {
+func (f *serverFlags) settings(c *cobra.Command, machine string) (server.Settings, error) {
 	s, err := server.Current()
 	if err != nil {
 		return s, err

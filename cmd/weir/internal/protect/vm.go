@@ -1,4 +1,4 @@
-package protectvm
+package protect
 
 import (
 	"fmt"
@@ -13,21 +13,20 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
-	"github.com/weirstor/weir/cmd/weir/internal/protectflags"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 	"github.com/weirstor/weir/target/shell"
 )
 
 // options holds the flags.
-type options struct {
+type vmOptions struct {
 	request api.VMProtect
 	scratch string
-	common  protectflags.Settings
+	common  startFlags
 }
 
-// Command returns weir protect vm.
-func Command() *cobra.Command {
-	var o options
+// vmCommand returns weir protect vm.
+func vmCommand() *cobra.Command {
+	var o vmOptions
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "vm [NAME]", Short: "Protect a QEMU virtual machine on the gateway's host while it runs", Args: cobra.MaximumNArgs(1),
 		Long: "The gateway copies the VM's disks, and then sends what has changed at every interval. The VM keeps running on its own\n" +
@@ -42,7 +41,7 @@ func Command() *cobra.Command {
 		return r.Do(func(d *client.Client) error {
 			result, err := o.protect(c, d)
 			if err == nil {
-				err = r.Print(c, result, func(p *output.Printer) { show(p, result) })
+				err = r.Print(c, result, func(p *output.Printer) { showVMs(p, result) })
 			}
 			for _, s := range result.Skipped {
 				if s.Failed && err == nil {
@@ -65,7 +64,7 @@ func Command() *cobra.Command {
 }
 
 // complete fills in the rest of the request.
-func (o *options) complete(args []string) (err error) {
+func (o *vmOptions) complete(args []string) (err error) {
 	switch {
 	case o.request.All == (len(args) == 1):
 		return fmt.Errorf("%w: give either the name of a VM or --all", exit.ErrUsage)
@@ -83,7 +82,7 @@ func (o *options) complete(args []string) (err error) {
 	return err
 }
 
-func (o *options) protect(c *cobra.Command, d *client.Client) (api.VMProtectResult, error) {
+func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectResult, error) {
 	result, err := client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: o.request})
 	for i := 0; i < len(result.Items) && err == nil; i++ {
 		result.Items[i], err = o.common.AddStandby(c.Context(), d, result.Items[i])
@@ -91,7 +90,7 @@ func (o *options) protect(c *cobra.Command, d *client.Client) (api.VMProtectResu
 	return result, err
 }
 
-func show(p *output.Printer, result api.VMProtectResult) {
+func showVMs(p *output.Printer, result api.VMProtectResult) {
 	for _, m := range result.Items {
 		p.Line("Protecting machine %s, with a round every %s.", m.Machine, time.Duration(m.Every*float64(time.Second)))
 	}

@@ -1,4 +1,4 @@
-package protectflags
+package protect
 
 import (
 	"context"
@@ -14,15 +14,15 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// Settings holds the values of the flags.
-type Settings struct {
+// startFlags holds the values of the flags.
+type startFlags struct {
 	Every   time.Duration
 	Reuse   bool
 	Standby api.ProtectionStandby // its Directory is empty without --standby
 }
 
 // AddFlags adds --every, --reuse, --standby and --node to c.
-func (s *Settings) AddFlags(c *cobra.Command) {
+func (s *startFlags) AddFlags(c *cobra.Command) {
 	f := c.Flags()
 	f.DurationVar(&s.Every, "every", 30*time.Second, "the interval between two recovery points")
 	f.BoolVar(&s.Reuse, "reuse", false, "continue an earlier copy of the machine that is in a group of this name, and send only what differs")
@@ -31,7 +31,7 @@ func (s *Settings) AddFlags(c *cobra.Command) {
 }
 
 // Check returns a usage error for values that cannot work.
-func (s *Settings) Check() error {
+func (s *startFlags) Check() error {
 	switch {
 	case s.Every <= 0:
 		return fmt.Errorf("%w: --every must be longer than 0", exit.ErrUsage)
@@ -44,12 +44,12 @@ func (s *Settings) Check() error {
 }
 
 // Request returns the request that starts the protection of a machine.
-func (s *Settings) Request(kind, source string) api.ProtectionStart {
+func (s *startFlags) Request(kind, source string) api.ProtectionStart {
 	return api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: kind, Source: source, Every: s.Every.Seconds()}, Reuse: s.Reuse}
 }
 
 // AddStandby asks for the standby disks of a protected machine if --standby is set, and returns its status.
-func (s *Settings) AddStandby(ctx context.Context, d *client.Client, p api.Protection) (api.Protection, error) {
+func (s *startFlags) AddStandby(ctx context.Context, d *client.Client, p api.Protection) (api.Protection, error) {
 	if s.Standby.Directory == "" {
 		return p, nil
 	}

@@ -1,4 +1,4 @@
-package protectserver
+package protect
 
 import (
 	"cmp"

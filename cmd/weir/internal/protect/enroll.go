@@ -1,4 +1,4 @@
-package protectserver
+package protect
 
 import (
 	"github.com/spf13/cobra"
@@ -8,14 +8,13 @@ import (
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
-	"github.com/weirstor/weir/cmd/weir/internal/protectflags"
 )
 
-// EnrollCommand returns weir protect enroll.
-func EnrollCommand() *cobra.Command {
+// enrollCommand returns weir protect enroll.
+func enrollCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.EnrollmentRequest
-	var settings protectflags.Settings
+	var settings startFlags
 	c := &cobra.Command{Use: "enroll NAME", Short: "Print the command that protects a Linux server", Args: cobra.ExactArgs(1),
 		Long: "The command contains a token that permits only copying the disks of machine NAME, and the fingerprint by which the server\n" +
 			"recognizes this gateway. Enrolling a machine again revokes its earlier token.",

@@ -1,2 +1,0 @@
-// Package protectvm implements weir protect vm.
-package protectvm
