@@ -5,8 +5,7 @@
 //	all       a gateway and a one-node provider, which run the same code and talk over loopback with mutual TLS
 //
 // The components are the packages below internal. newSystem connects them, System.start starts them, and System.API presents them as
-// the admin API. The directory image holds the bootable image and the code that runs only in it. The directory lab holds the tools
-// that work on recorded or generated workloads.
+// the admin API. docs/architecture.md lists the other directories.
 //
 // # Start order
 //
