@@ -1,0 +1,3 @@
+// Package reserve makes work that can be repeated run out of disk space before a host's write does. First copies, fills, drills and
+// scratch files check it before they start and while they write. Hosts and running machines do not, so the reserve is left to them.
+package reserve
