@@ -31,6 +31,7 @@
 //
 //	target.Range         a range of bytes
 //	target/backoff       delays between retries
+//	target/ratelimit     limiting the bytes per second of background work
 //	target/crc32c        checksums
 //	target/errkind       the kinds of errors
 //	target/textfile      reading passwords, tokens, credential files and PEM files

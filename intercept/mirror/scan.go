@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/ratelimit"
 )
 
 const (
@@ -46,19 +46,16 @@ func (p *progress) load() Progress {
 // hashes prove nothing unless the file was locked.
 type scan struct {
 	link     *Link
-	rate     int64
+	limiter  ratelimit.Limiter
 	progress *progress
 	slots    chan struct{}
-
-	mu   sync.Mutex
-	next time.Time // when the rate allows the next read
 }
 
 func newScan(l *Link, opt ScanOptions, p *progress) *scan {
 	for _, counter := range []*atomic.Int64{&p.total, &p.done, &p.read, &p.copied} {
 		counter.Store(0)
 	}
-	return &scan{link: l, rate: opt.Rate, progress: p, slots: make(chan struct{}, scanChunks)}
+	return &scan{link: l, limiter: ratelimit.New(opt.Rate), progress: p, slots: make(chan struct{}, scanChunks)}
 }
 
 // target is a file to compare. It holds a reference to its node.
@@ -160,11 +157,7 @@ func (s *scan) skipHoles(n *node, local vfs.File, r span) (int64, error) {
 
 // admit waits until the rate allows reading n bytes, and takes a slot.
 func (s *scan) admit(ctx context.Context, n int64) error {
-	if s.rate > 0 {
-		s.mu.Lock()
-		delay := max(0, time.Until(s.next))
-		s.next = time.Now().Add(delay + time.Duration(n)*time.Second/time.Duration(s.rate))
-		s.mu.Unlock()
+	if delay := s.limiter.Reserve(n); delay > 0 {
 		select {
 		case <-time.After(delay):
 		case <-ctx.Done():

@@ -1,7 +1,6 @@
 package clone
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/ratelimit"
 )
 
 const (
@@ -121,16 +121,17 @@ func (o *overlay) recordScrub(at int64) error {
 
 // paced repeats step until it reports that no more steps remain, and limits the rate of the bytes that it reads.
 func (d *Device) paced(ctx context.Context, bytesPerSecond int64, step func(*overlay) (read int64, more bool, err error)) error {
+	limiter := ratelimit.New(bytesPerSecond)
 	for more := true; more; {
 		var read int64
 		err := d.store(0, 0, func(o *overlay) (err error) {
 			read, more, err = step(o)
 			return err
 		})
-		if err == nil && read > 0 && bytesPerSecond > 0 {
-			err = backoff.Sleep(ctx, time.Duration(read)*time.Second/time.Duration(bytesPerSecond))
+		if err != nil {
+			return err
 		}
-		if err = cmp.Or(err, ctx.Err()); err != nil {
+		if err := limiter.Wait(ctx, read); err != nil {
 			return err
 		}
 	}

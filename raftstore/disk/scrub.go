@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/ratelimit"
 )
 
 // ScrubResult is the result of Disk.Scrub.
@@ -31,12 +30,13 @@ func (d *Disk) Scrub(ctx context.Context, v Volume, bytesPerSecond int64) (r Scr
 		return err
 	})
 	if err == nil {
+		limiter := ratelimit.New(bytesPerSecond)
 		err = blocks.pieces(stepBlocks, func(first, count uint64) error {
 			err := d.whileClean(ctx, v, func(ctx context.Context, c Content) error { return d.scrubStep(ctx, v, c, first, count, &r) })
-			if err != nil || bytesPerSecond <= 0 {
+			if err != nil {
 				return err
 			}
-			return backoff.Sleep(ctx, time.Duration(count*leaf.BlockSize)*time.Second/time.Duration(bytesPerSecond))
+			return limiter.Wait(ctx, int64(count*leaf.BlockSize))
 		})
 	}
 	if err != nil && !errors.Is(err, errScrubEnded) {

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target"
-	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/ratelimit"
 )
 
 const (
@@ -131,16 +131,11 @@ func (c *volumeChecker) scrub(ctx context.Context, g *group.Group, bytesPerSecon
 
 func scrubVolume(ctx context.Context, v *intercept.Volume, bytesPerSecond int64, report func(api.Progress)) (api.ScrubVolume, error) {
 	out := api.ScrubVolume{Volume: v.Name(), VolumeID: v.ID().String()}
-	began := time.Now()
+	limiter := ratelimit.New(bytesPerSecond)
 	err := v.Scrub(func(n, end int64) error {
 		out.Bytes += n
 		report(api.Progress{What: "reading volume " + v.Name(), Done: end, Total: v.Size(), Unit: "bytes"})
-		if bytesPerSecond == 0 {
-			return ctx.Err()
-		}
-		wait := time.Duration(n)*time.Second/time.Duration(bytesPerSecond) - time.Since(began)
-		defer func() { began = time.Now() }()
-		return errors.Join(backoff.Sleep(ctx, wait), ctx.Err())
+		return limiter.Wait(ctx, n)
 	})
 	if err != nil {
 		return out, err

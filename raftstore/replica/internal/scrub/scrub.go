@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -16,7 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
-	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/ratelimit"
 )
 
 // damagesMax limits the damaged ranges that one scrub lists.
@@ -71,7 +70,7 @@ func New(s *store.Store, groups *group.Table, bucket *cloud.Objects, peer Peer) 
 // Scrub checks all stored data, repairs what it can and reports the rest. With local, it does not read the bucket's objects.
 func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, local bool) (Report, error) {
 	k := &pass{s: s.s, groups: s.groups, bucket: s.bucket, peer: s.peer, ctx: ctx, local: local,
-		limiter: rateLimiter{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
+		limiter: ratelimit.New(bytesPerSecond), bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
 	if err := k.readPacks(); err != nil {
 		return k.report, err
 	}
@@ -92,7 +91,7 @@ type pass struct {
 	peer    Peer           // nil if there is no other replica
 	ctx     context.Context
 	local   bool // do not read objects in the bucket
-	limiter rateLimiter
+	limiter ratelimit.Limiter
 	bad     map[uint32]bool         // for each pack that was read, whether any part is damaged, referenced or not
 	known   map[storepack.Ref]error // results of reading single frames of damaged packs
 	found   []suspect
@@ -107,36 +106,13 @@ type suspect struct {
 	err          error
 }
 
-// rateLimiter limits the average rate of reading.
-type rateLimiter struct {
-	rate  int64 // bytes per second; 0 for no limit
-	since time.Time
-	bytes int64
-}
-
-// wait blocks until n more bytes may be read.
-func (p *rateLimiter) wait(ctx context.Context, n int64) error {
-	if p.rate <= 0 {
-		return ctx.Err()
-	}
-	if p.since.IsZero() {
-		p.since = time.Now()
-	}
-	p.bytes += n
-	wait := time.Duration(float64(p.bytes)/float64(p.rate)*float64(time.Second)) - time.Since(p.since)
-	if wait <= 0 {
-		return ctx.Err()
-	}
-	return backoff.Sleep(ctx, wait)
-}
-
 // readPacks reads and decodes every local store pack.
 func (k *pass) readPacks() error {
 	for no, bytes := range k.s.PackStore.Packs() {
 		if k.s.Ctx.Err() != nil {
 			return store.ErrClosed
 		}
-		if err := k.limiter.wait(k.ctx, bytes); err != nil {
+		if err := k.limiter.Wait(k.ctx, bytes); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
 		err := k.s.PackStore.Scan(no, func(_ storepack.Ref, typ uint8, payload []byte) error {
@@ -368,7 +344,7 @@ func (k *pass) readObjects() error {
 		if err != nil || k.s.Index.Packs.Usage(no).Live == 0 {
 			continue
 		}
-		if err := k.limiter.wait(k.ctx, int64(o.Size)); err != nil {
+		if err := k.limiter.Wait(k.ctx, int64(o.Size)); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
 		err = h.Verify(k.ctx, o)
