@@ -48,7 +48,7 @@ func Notices(h Health, alerts []Alert) (out []Notice) {
 		}
 	}
 	for _, a := range slices.SortedStableFunc(slices.Values(alerts), func(a, b Alert) int { return causes[a.Rule] - causes[b.Rule] }) {
-		i := slices.IndexFunc(out, func(n Notice) bool { return n.Rule == a.Rule || slices.Contains(consequences[n.Rule], a.Rule) })
+		i := slices.IndexFunc(out, func(n Notice) bool { return n.Rule == a.Rule || n.explains(a) })
 		if i < 0 {
 			out = append(out, Notice{Alert: a})
 		} else {
@@ -58,12 +58,20 @@ func Notices(h Health, alerts []Alert) (out []Notice) {
 	return out
 }
 
+// explains reports whether a is a consequence of the notice's cause. A cause in one group explains nothing in another.
+func (n *Notice) explains(a Alert) bool {
+	affects := func(cause Alert) bool {
+		return cause.Rule == n.Rule && (cause.Group == "" || a.Group == "" || cause.Group == a.Group)
+	}
+	return slices.Contains(consequences[n.Rule], a.Rule) && (affects(n.Alert) || slices.ContainsFunc(n.Related, affects))
+}
+
 func (n *Notice) add(a Alert) {
 	if a.Level == "error" {
 		n.Level = a.Level
 	}
 	if n.Since.IsZero() && a.Action == n.Action { // the alert for the condition that the health reports
-		n.Since, n.SilencedUntil = a.Since, a.SilencedUntil
+		n.Since, n.SilencedUntil, n.Group = a.Since, a.SilencedUntil, a.Group
 		return
 	}
 	n.Related = append(n.Related, a)

@@ -17,6 +17,8 @@ const (
 	ProtectionComparing = "comparing" // change tracking was lost, so the disks are read in full
 	ProtectionFailing   = "failing"   // the latest round failed
 	ProtectionOffline   = "offline"   // the protector does not report
+	ProtectionShutOff   = "shut-off"  // the machine is off, and the newest round shows its disks
+	ProtectionPaused    = "paused"    // an operator has suspended the rounds for a limited time
 	ProtectionStopped   = "stopped"
 	ProtectionPromoted  = "promoted" // the copy was cut over or failed over
 )
@@ -41,7 +43,7 @@ func MachineVolume(machine, disk string) string { return machine + "-" + disk }
 type Protection struct {
 	Machine string `json:"machine" doc:"also the name of its group"`
 	ProtectionSettings
-	State    string  `json:"state" enum:"waiting,first-copy,protected,comparing,failing,offline,stopped,promoted"`
+	State    string  `json:"state" enum:"waiting,first-copy,protected,comparing,failing,offline,stopped,promoted,shut-off,paused"`
 	Reason   string  `json:"reason,omitempty" doc:"why there is no newer recovery point"`
 	Overdue  bool    `json:"overdue" doc:"the newest recovery point is older than the group's RPO allows"`
 	Point    *Point  `json:"point,omitempty" doc:"the newest recovery point; absent until the provider has the first copy"`
@@ -49,6 +51,11 @@ type Protection struct {
 
 	Started  time.Time `json:"started"`
 	Reported time.Time `json:"reported,omitzero" doc:"the protector's latest report since the gateway started"`
+
+	PausedUntil  time.Time       `json:"paused_until,omitzero" doc:"when the rounds resume"`
+	CompareEvery float64         `json:"compare_every_seconds,omitempty" doc:"period within which every block of the copy is compared with the machine"`
+	Compared     time.Time       `json:"compared,omitzero" doc:"every block was compared with the machine at this time or later; absent if some never were"`
+	Suspect      []SuspectPoints `json:"suspect,omitempty" doc:"recovery points that may differ from the machine, oldest first"`
 
 	Disks    []ProtectedDisk    `json:"disks"`
 	Round    *RoundProgress     `json:"round,omitempty" doc:"the open round"`
@@ -63,6 +70,27 @@ type Protection struct {
 // Ended reports whether the machine is no longer copied.
 func (p Protection) Ended() bool {
 	return p.State == ProtectionStopped || p.State == ProtectionPromoted
+}
+
+// SuspectPoints are the recovery points between the last good comparison and one that found an untracked change.
+type SuspectPoints struct {
+	After time.Time `json:"after,omitzero" doc:"time of the last good comparison; absent if there was none"`
+	Found time.Time `json:"found" doc:"when the difference was found; later points are not affected"`
+	Disk  string    `json:"disk"`
+	Off   int64     `json:"off" doc:"the first chunk that differed"`
+}
+
+// VerifyMachine is the result of comparing a machine's copy with the machine.
+type VerifyMachine struct {
+	Machine string         `json:"machine"`
+	Equal   bool           `json:"equal" doc:"the copy equals the machine, and no untracked change was found"`
+	Suspect *SuspectPoints `json:"suspect,omitempty" doc:"the copy differed; it was repaired, unless there is an error"`
+	Error   string         `json:"error,omitempty" doc:"why the comparison was not completed"`
+}
+
+// ProtectionPause is the request to suspend the rounds of a machine.
+type ProtectionPause struct {
+	Seconds float64 `json:"seconds" doc:"time after which the rounds resume; 0 resumes them now"`
 }
 
 // ProtectionList is the list of a gateway's protected machines.
@@ -89,6 +117,9 @@ type SourceDisk struct {
 type ProtectionStart struct {
 	ProtectionSettings
 	Reuse bool `json:"reuse,omitempty" doc:"the group may already have volumes, which are an earlier copy of the machine and are overwritten"`
+
+	CompareEvery float64 `json:"compare_every_seconds,omitempty" doc:"period within which every block is compared with the machine; absent: unchanged, at first 7 days"`
+	Allocated    int64   `json:"allocated_bytes,omitempty" doc:"data on the machine's disks, if known; a first copy that does not fit is refused"`
 }
 
 // ProtectionSettings are the settings of a protected machine.
@@ -115,6 +146,8 @@ type ProtectorReport struct {
 	Waiting  string   `json:"waiting,omitempty" doc:"why the open round cannot be sealed yet"`
 	Warnings []string `json:"warnings,omitempty" doc:"problems that need attention; each raises an alert"`
 	Removed  bool     `json:"removed,omitempty" doc:"after an order to stop: nothing is left on the source"`
+	Checked  bool     `json:"checked,omitempty" doc:"the open round has completed its checks, and found no difference"`
+	Paused   string   `json:"paused,omitempty" doc:"the pause for which the machine has been released"`
 	Seen     string   `json:"seen,omitempty" doc:"version of the orders that the protector has; while they are current, the reply waits for up to two seconds"`
 }
 
@@ -125,4 +158,7 @@ type ProtectorOrders struct {
 	Request string  `json:"request,omitempty" doc:"a round must begin now, and name this request"`
 	Quiesce bool    `json:"quiesce,omitempty" doc:"a cutover is in progress: the source must be stopped before the requested round, and stay stopped while this is set"`
 	Stop    string  `json:"stop,omitempty" enum:"stopped,promoted,deleted" doc:"protection has ended"`
+	Pause   string  `json:"pause,omitempty" doc:"names a pause: end the round, release the machine, and begin no round while this is set"`
+
+	Protocol int `json:"protocol,omitempty" doc:"the gateway's revision of the protocol; it refuses the fields of later ones"`
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Protections returns the protected machines among the open groups.
@@ -19,7 +20,7 @@ func (s Status) Protections() (list []Protection) {
 func (p Protection) StateText() string {
 	text := strings.ReplaceAll(p.State, "-", " ")
 	switch r := p.Round; {
-	case p.State == ProtectionActive && p.Overdue:
+	case (p.State == ProtectionActive || p.State == ProtectionShutOff) && p.Overdue:
 		return "behind"
 	case r != nil && r.Total > 0 && (p.State == ProtectionFirstCopy || p.State == ProtectionComparing):
 		return fmt.Sprintf("%s, %d %%", text, int(100*min(float64(r.Done)/float64(r.Total), 1)))
@@ -57,4 +58,13 @@ func (p Protection) Problems() (texts []string) {
 		texts = append(texts, p.Reason)
 	}
 	return append(texts, p.Warnings...)
+}
+
+// Text says which points are affected, and why.
+func (s SuspectPoints) Text() string {
+	points := "earlier recovery points"
+	if !s.After.IsZero() {
+		points = "the recovery points between " + s.After.UTC().Format(time.RFC3339) + " and then"
+	}
+	return fmt.Sprintf("at %s, disk %s differed from its copy at offset %d, so %s may be wrong", s.Found.UTC().Format(time.RFC3339), s.Disk, s.Off, points)
 }

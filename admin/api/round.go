@@ -12,18 +12,42 @@ const (
 	RoundHashesMax  = 256 << 20 // covered by one request for hashes
 )
 
+// RoundProtocol is the revision of the protocol that has checks, pauses, RoundBegin.Allocated and RoundSeal.ShutOff.
+const RoundProtocol = 1
+
 // RoundBegin is the request to begin a round.
 type RoundBegin struct {
 	Identity string       `json:"identity" doc:"identifies the source machine, for example by its UUID; rounds of any other machine are refused"`
 	Disks    []SourceDisk `json:"disks" doc:"all disks of the machine; volumes are created and grown to match"`
 	Request  string       `json:"request,omitempty" doc:"the request in the orders that the protector had received before it began the round"`
 	Lease    float64      `json:"lease_seconds,omitempty" doc:"the round is aborted if none of its calls arrives for this long; 30 when absent"`
+
+	Allocated int64 `json:"allocated_bytes,omitempty" doc:"data on all disks, if known; a first copy that does not fit is refused"`
 }
 
 // Round is an open round. No recovery point contains any of its writes until it is sealed.
 type Round struct {
 	ID    string      `json:"id" doc:"16 hexadecimal digits; once the round is sealed, later rounds name it as since"`
 	Disks []RoundDisk `json:"disks" doc:"in the order of the request"`
+
+	Checks []RoundCheck `json:"checks,omitempty" doc:"one for each disk, in the same order"`
+}
+
+// RoundCheck says what a round must read of one disk besides its changes. All ranges consist of whole chunks.
+type RoundCheck struct {
+	Range Range   `json:"range" doc:"to be compared with the source; it may be empty"`
+	Lost  []Range `json:"lost,omitempty" doc:"the gateway cannot read these ranges, so they must be sent again"`
+}
+
+// RoundChecked says how much of the copy a round has found equal to the source.
+type RoundChecked struct {
+	Bytes []int64 `json:"bytes" doc:"for each disk, counted from the start of its check; the disk's size if all of it was compared"`
+}
+
+// RoundDifference lists chunks that differ from the source, although no change of them was tracked.
+type RoundDifference struct {
+	Disk   string  `json:"disk"`
+	Chunks []Range `json:"chunks"`
 }
 
 // RoundDisk says what a round must send for one disk.
@@ -66,11 +90,14 @@ type RoundSeal struct {
 	Compare     string  `json:"compare,omitempty" doc:"why whole disks were read"`
 
 	Machine *MachineDefinition `json:"machine,omitempty" doc:"at that moment; absent: unchanged"`
+	Checked *RoundChecked      `json:"checked,omitempty" doc:"absent: nothing was checked"`
+	ShutOff bool               `json:"shut_off,omitempty" doc:"the machine is off"`
 }
 
 // RoundAbort is the request to end a round without a recovery point.
 type RoundAbort struct {
-	Reason string `json:"reason,omitempty"`
+	Reason     string           `json:"reason,omitempty"`
+	Difference *RoundDifference `json:"difference,omitempty" doc:"found by a check; the next round must follow at once, and repairs the copy"`
 }
 
 // RoundProgress is the progress of an open round.
@@ -97,4 +124,6 @@ type SealedRound struct {
 // RoundDiskName names one disk in one round.
 type RoundDiskName struct {
 	Machine, Round, Disk string
+
+	Check bool // the call belongs to a check, which leads to no write
 }

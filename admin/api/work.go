@@ -24,6 +24,8 @@ type VerifyResult struct {
 	Equal   bool           `json:"equal"`
 	Volumes []VerifyVolume `json:"volumes"`
 	Disks   []DiskReport   `json:"disks"`
+
+	Machines []VerifyMachine `json:"machines,omitempty" doc:"comparisons with protected machines"`
 }
 
 // VerifyVolume compares one volume at one point.

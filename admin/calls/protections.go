@@ -20,6 +20,9 @@ var (
 	SetProtectionStandby = declare[SetProtectionStandbyIn, api.Protection]("setProtectionStandby", "PUT /protections/{machine}/standby", Spec{
 		Summary: "Add a standby disk to every present and future volume of a protected machine", Role: Admin, State: protectionState})
 
+	PauseProtection = declare[PauseProtectionIn, api.Protection]("pauseProtection", "PUT /protections/{machine}/pause", Spec{
+		Summary: "Suspend the rounds of a machine and wait until its protector has released it, or resume them", State: protectionState})
+
 	StopProtection = declare[OfMachine, api.Protection]("stopProtection", "DELETE /protections/{machine}", Spec{
 		Summary: "Stop protecting a machine, and have its protector clean the source; the recovery points stay", State: protectionState})
 )
@@ -46,7 +49,8 @@ var (
 )
 
 var protectionState = part(GetProtection, func(p api.Protection) any {
-	return fields{"machine": p.Machine, "kind": p.Kind, "every_seconds": p.Every, "standby": p.Standby, "ended": p.Ended()}
+	return fields{"machine": p.Machine, "kind": p.Kind, "every_seconds": p.Every, "standby": p.Standby, "ended": p.Ended(),
+		"paused": p.State == api.ProtectionPaused}
 })
 
 // OfMachine names a protected machine.
@@ -64,6 +68,12 @@ type StartProtectionIn struct {
 type SetProtectionStandbyIn struct {
 	OfMachine
 	Body api.ProtectionStandby
+}
+
+// PauseProtectionIn is the input of PauseProtection.
+type PauseProtectionIn struct {
+	OfMachine
+	Body api.ProtectionPause
 }
 
 // ReportProtectorIn is the input of ReportProtector.
@@ -90,6 +100,8 @@ type RoundRangeIn struct {
 	Disk string `path:"disk"`
 	Off  int64  `query:"off" doc:"first byte; 0 when absent"`
 	Len  int64  `query:"len" doc:"bytes"`
+
+	Check bool `query:"check" doc:"only for hashes: they are for a check, so the disk keeps its since"`
 }
 
 // SealRoundIn is the input of SealRound.

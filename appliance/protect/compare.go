@@ -64,7 +64,12 @@ func (d *Disk) Send(ctx context.Context, src io.ReaderAt, ranges []target.Range)
 	g.SetLimit(workers)
 	for _, r := range ranges {
 		for off := r.Off; off < r.End() && running.Err() == nil; off += pieceBytes {
-			g.Go(func() error { return d.copyPiece(running, src, off, min(pieceBytes, r.End()-off), nil) })
+			g.Go(func() error {
+				return d.readPiece(src, off, min(pieceBytes, r.End()-off), func(p []byte) error {
+					_, err := d.SendDiffering(running, p, off, nil)
+					return err
+				})
+			})
 		}
 	}
 	return cmp.Or(g.Wait(), ctx.Err())
@@ -73,13 +78,38 @@ func (d *Disk) Send(ctx context.Context, src io.ReaderAt, ranges []target.Range)
 // Compare reads all of src concurrently, and sends the chunks that differ from the copy. reason says why the source cannot send
 // only the changes since d.Since; the gateway's reason is used if there is no Since.
 func (d *Disk) Compare(ctx context.Context, src io.ReaderAt, reason string) error {
-	d.round.Comparing(cmp.Or(d.Reason, reason))
 	d.round.Expect(d.Size)
+	if err := d.CompareRange(ctx, src, target.Range{Len: d.Size}, reason); err != nil {
+		return err
+	}
+	d.MarkCompared()
+	return nil
+}
+
+// CompareRange is Compare for a range of whole chunks. The caller calls Round.Expect, and MarkCompared after the last range.
+func (d *Disk) CompareRange(ctx context.Context, src io.ReaderAt, r target.Range, reason string) error {
+	d.round.Comparing(cmp.Or(d.Reason, reason))
+	return d.scan(ctx, src, r, d.name, func(ctx context.Context, p []byte, off int64, have []uint64) error {
+		_, err := d.SendDiffering(ctx, p, off, have)
+		return err
+	})
+}
+
+// visitor receives the source's content at off, with the hashes of the copy's chunks there. It must not keep or modify p.
+type visitor func(ctx context.Context, p []byte, off int64, have []uint64) error
+
+// scan calls visit concurrently for the pieces of r, except for holes of src in which the copy is zero too.
+func (d *Disk) scan(ctx context.Context, src io.ReaderAt, r target.Range, at api.RoundDiskName, visit visitor) error {
 	g, running := errgroup.WithContext(ctx)
 	g.SetLimit(workers + 1)
 	g.Go(func() error {
-		for off := int64(0); off < d.Size && running.Err() == nil; off += api.RoundHashesMax {
-			if err := d.compareWindow(running, g, src, off, min(api.RoundHashesMax, d.Size-off)); err != nil {
+		for off := r.Off; off < r.End() && running.Err() == nil; off += api.RoundHashesMax {
+			n := min(api.RoundHashesMax, r.End()-off)
+			have, err := d.target.RoundHashes(running, at, off, n)
+			if err == nil {
+				err = d.scanWindow(running, g, src, off, n, have, visit)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -88,12 +118,11 @@ func (d *Disk) Compare(ctx context.Context, src io.ReaderAt, reason string) erro
 	return cmp.Or(g.Wait(), ctx.Err())
 }
 
-// compareWindow starts the comparison of [start, start+n) in g.
-func (d *Disk) compareWindow(ctx context.Context, g *errgroup.Group, src io.ReaderAt, start, n int64) error {
-	have, err := d.Hashes(ctx, start, n)
-	if err != nil {
-		return err
-	}
+// hole is the content of a piece without data.
+var hole [pieceBytes]byte
+
+// scanWindow starts the scan of [start, start+n) in g.
+func (d *Disk) scanWindow(ctx context.Context, g *errgroup.Group, src io.ReaderAt, start, n int64, have []uint64, visit visitor) (err error) {
 	data := []target.Range{{Off: start, Len: n}}
 	if h, ok := src.(Holes); ok {
 		if data, err = h.Data(ctx, start, n); err != nil {
@@ -107,11 +136,13 @@ func (d *Disk) compareWindow(ctx context.Context, g *errgroup.Group, src io.Read
 			data = data[1:]
 		}
 		if len(data) > 0 && data[0].Off < off+size {
-			g.Go(func() error { return d.copyPiece(ctx, src, off, size, hashes) })
+			g.Go(func() error {
+				return d.readPiece(src, off, size, func(p []byte) error { return visit(ctx, p, off, hashes) })
+			})
 			continue
 		}
 		if slices.Max(hashes) != 0 {
-			g.Go(func() error { return d.Zero(ctx, off, size) })
+			g.Go(func() error { return visit(ctx, hole[:size], off, hashes) })
 		}
 		d.round.Advance(size)
 	}
@@ -123,16 +154,15 @@ func chunks(n int64) int64 { return (n + ChunkBytes - 1) / ChunkBytes }
 
 var pieces = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
 
-// copyPiece reads n bytes at off and sends them as SendDiffering does.
-func (d *Disk) copyPiece(ctx context.Context, src io.ReaderAt, off, n int64, have []uint64) error {
+// readPiece reads n bytes at off and passes them to use.
+func (d *Disk) readPiece(src io.ReaderAt, off, n int64, use func([]byte) error) error {
 	buf := pieces.Get().(*[pieceBytes]byte)
 	defer pieces.Put(buf)
 	if got, err := src.ReadAt(buf[:n], off); int64(got) < n {
 		return fmt.Errorf("reading %d bytes of disk %s at %d: %w", n, d.Name, off, cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	d.round.Advance(n)
-	_, err := d.SendDiffering(ctx, buf[:n], off, have)
-	return err
+	return use(buf[:n])
 }
 
 // SendDiffering sends the chunks of p, which was read at off, whose hashes differ from have. With a nil have it sends all. Chunks

@@ -14,4 +14,9 @@
 // Every round has an ID. When a round begins, the gateway names for each disk the sealed round that its copy descends from
 // (Disk.Since). If the source knows every range that has changed since that round, it sends those ranges. Otherwise it compares
 // the whole disk. A source must therefore keep the changes since one round until it learns that a later one was sealed.
+//
+// # Checks
+//
+// Change tracking can miss a change, so the gateway also names a range that the round compares with the source (Disk.Check). One
+// difference discredits the tracking of all disks. The round is then aborted, and the next one compares and repairs everything.
 package protect

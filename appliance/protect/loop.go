@@ -17,6 +17,9 @@ import (
 // ErrEnded is returned by Run after the gateway has ended the protection and Source.Remove has succeeded.
 var ErrEnded = errors.New("protection has ended")
 
+// errPaused interrupts a round for a pause.
+var errPaused = errors.New("protection was paused")
+
 // Options configure Run.
 type Options struct {
 	Machine string
@@ -57,6 +60,7 @@ type loop struct {
 	failure  string // of the latest step
 	failed   string // the request for which that step ran
 	warnings []string
+	released string // the latest pause for which the machine was released; written only by the goroutine that runs the rounds
 }
 
 // schedule is the state of the goroutine that runs the rounds.
@@ -65,6 +69,7 @@ type schedule struct {
 	retryAt  time.Time     // zero unless the latest step failed
 	delay    time.Duration // before retryAt
 	tried    string        // the request of the latest round
+	pause    string        // in the latest orders
 	quiesced bool          // the machine may be stopped
 }
 
@@ -78,6 +83,9 @@ func (l *loop) run(ctx context.Context) error {
 		l.mu.Lock()
 		orders := l.orders
 		l.mu.Unlock()
+		if orders.Pause != s.pause { // neither a pause nor its end waits for the retry of an earlier step
+			s.pause, s.retryAt = orders.Pause, time.Time{}
+		}
 		step, due := l.next(&s, orders)
 		if wait := time.Until(due); wait > 0 {
 			select {
@@ -93,6 +101,9 @@ func (l *loop) run(ctx context.Context) error {
 		}
 		if ctx.Err() != nil {
 			break
+		}
+		if errors.Is(err, errPaused) {
+			continue
 		}
 		if l.setFailure(err, s.tried); err == nil {
 			s.retryAt, s.delay = time.Time{}, 0
@@ -119,7 +130,12 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 				return fmt.Errorf("stopping the machine for the cutover: %w", err)
 			}
 		}
-		return l.runRound(ctx, orders)
+		err := l.runRound(ctx, orders)
+		if errors.As(err, new(*DifferenceError)) {
+			l.Logger.Warn("repairing the copy", "reason", err)
+			return l.runRound(ctx, orders)
+		}
+		return err
 	}
 	switch {
 	case orders.Version == "":
@@ -132,6 +148,11 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 		}, s.retryAt
 	case orders.Stop != "":
 		return func(ctx context.Context) error { return l.end(ctx, orders.Stop) }, s.retryAt
+	case orders.Pause != "" && orders.Pause != l.released:
+		s.began = time.Time{} // a round is due when the pause ends
+		return func(ctx context.Context) error { return l.release(ctx, orders.Pause) }, s.retryAt
+	case orders.Pause != "":
+		return nil, time.Now().Add(idleWait)
 	case orders.Request != "" && orders.Request != s.tried:
 		return round, time.Time{}
 	case orders.Quiesce:
@@ -182,7 +203,11 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	l.mu.Lock()
 	l.warnings = m.Warnings
 	l.mu.Unlock()
-	begun, err := l.Target.BeginRound(copying, l.Machine, api.RoundBegin{Identity: m.Identity, Disks: m.Disks, Request: orders.Request})
+	begin := api.RoundBegin{Identity: m.Identity, Disks: m.Disks, Request: orders.Request}
+	if orders.Protocol >= api.RoundProtocol {
+		begin.Allocated = m.Allocated
+	}
+	begun, err := l.Target.BeginRound(copying, l.Machine, begin)
 	if err != nil {
 		return cmp.Or(context.Cause(copying), err)
 	}
@@ -190,10 +215,19 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	r.Last = orders.Quiesce
 	l.setRound(r, cancel)
 	result, err := l.Source.Copy(copying, r)
+	difference := r.difference.Load()
+	if difference != nil && err == nil {
+		err = &DifferenceError{*difference}
+	} else if !errors.As(err, new(*DifferenceError)) {
+		difference = nil // the source's own error, such as a broken snapshot, may explain it
+	}
 	if err == nil {
 		var last api.ProtectorReport
 		r.progress(&last)
 		seal := api.RoundSeal{Application: result.Application, Compare: last.Compare, Machine: result.Definition}
+		if r.hasChecks {
+			seal.Checked, seal.ShutOff = r.checked(), result.ShutOff
+		}
 		if !result.Moment.IsZero() {
 			seal.Age = max(time.Since(result.Moment).Seconds(), 0)
 		}
@@ -203,7 +237,7 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		err = cmp.Or(context.Cause(copying), err)
 		aborting, done := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer done()
-		_ = l.Target.AbortRound(aborting, l.Machine, r.ID, api.RoundAbort{Reason: err.Error()}) // otherwise the lease ends it
+		_ = l.Target.AbortRound(aborting, l.Machine, r.ID, api.RoundAbort{Reason: err.Error(), Difference: difference}) // otherwise the lease ends it
 		return err
 	}
 	return l.Source.Sealed(ctx, r.ID)
@@ -213,6 +247,19 @@ func (l *loop) setRound(r *Round, cancel context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.round, l.cancel = r, cancel
+}
+
+// release frees the machine for its administrator. The next report confirms the pause.
+func (l *loop) release(ctx context.Context, pause string) error {
+	if r, ok := l.Source.(Releaser); ok {
+		if err := r.Release(ctx); err != nil {
+			return fmt.Errorf("releasing the machine for the pause: %w", err)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.released = pause
+	return nil
 }
 
 // end removes the change tracking from the source, and confirms that to the gateway.
@@ -235,6 +282,9 @@ func (l *loop) report(ctx context.Context) {
 	for answered := time.Now(); ctx.Err() == nil; {
 		l.mu.Lock()
 		in := api.ProtectorReport{Error: l.failure, Failed: l.failed, Warnings: l.warnings, Seen: l.orders.Version}
+		if l.orders.Pause == l.released {
+			in.Paused = l.released
+		}
 		if l.round != nil {
 			l.round.progress(&in)
 		}
@@ -265,6 +315,8 @@ func (l *loop) setOrders(orders api.ProtectorOrders) {
 	l.mu.Unlock()
 	if orders.Stop != "" {
 		l.interrupt(fmt.Errorf("machine %s was %s", l.Machine, orders.Stop))
+	} else if orders.Pause != "" {
+		l.interrupt(errPaused)
 	}
 	if changed {
 		select {

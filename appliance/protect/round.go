@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target"
 )
 
 // Round is an open round as a Source sees it. Its methods and those of its disks are safe for concurrent use.
@@ -15,6 +16,8 @@ type Round struct {
 	Disks []*Disk // in the order of Machine.Disks
 	Last  bool    // it is the last round of a cutover, and a Quiescer has been quiesced
 
+	hasChecks   bool                                // the gateway knows checks
+	difference  atomic.Pointer[api.RoundDifference] // found by a check
 	done, total atomic.Int64
 
 	mu      sync.Mutex
@@ -25,6 +28,10 @@ type Round struct {
 // Disk is the copy of one disk during a round.
 type Disk struct {
 	api.RoundDisk
+	Lost []target.Range // whole chunks that the gateway cannot read; the source sends them like changes
+
+	check   target.Range
+	checked atomic.Int64 // bytes from the start of check, or Size after a comparison of the whole disk
 
 	round  *Round
 	target Target
@@ -33,9 +40,16 @@ type Disk struct {
 
 // NewRound returns the Round for the reply of t.BeginRound.
 func NewRound(t Target, machine string, begun api.Round) *Round {
-	r := &Round{ID: begun.ID}
+	r := &Round{ID: begun.ID, hasChecks: len(begun.Checks) > 0}
 	for _, d := range begun.Disks {
 		r.Disks = append(r.Disks, &Disk{RoundDisk: d, round: r, target: t, name: api.RoundDiskName{Machine: machine, Round: r.ID, Disk: d.Name}})
+	}
+	for i, c := range begun.Checks[:min(len(begun.Checks), len(r.Disks))] {
+		d := r.Disks[i]
+		d.check = target.Range{Off: c.Range.Off, Len: c.Range.Len}
+		for _, lost := range c.Lost {
+			d.Lost = append(d.Lost, target.Range{Off: lost.Off, Len: lost.Len})
+		}
 	}
 	return r
 }
@@ -67,6 +81,7 @@ func (r *Round) progress(in *api.ProtectorReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	in.Round, in.Done, in.Total, in.Compare, in.Waiting = r.ID, r.done.Load(), r.total.Load(), r.compare, r.waiting
+	in.Checked = r.hasChecks && !slices.ContainsFunc(r.Disks, func(d *Disk) bool { return d.Unchecked().Len > 0 })
 }
 
 // Write writes p, of any length, at off. Overlapping writes that are in flight together take effect in any order.

@@ -15,7 +15,7 @@ type Source interface {
 
 	// Copy writes to r until the copies of all of r.Disks show one moment, and returns after all its writes have returned. It may
 	// write a range more than once. It must fail if the machine's disks no longer match r.Disks. After an error the round is
-	// aborted, and the source must keep the changes that it has tracked.
+	// aborted, and the source must keep the changes that it has tracked. Copy also sends Disk.Lost, and checks Disk.Unchecked.
 	Copy(ctx context.Context, r *Round) (Result, error)
 
 	// Sealed reports that the round is on stable storage at the gateway, so changes from before its moment can be forgotten. The
@@ -37,17 +37,26 @@ type Quiescer interface {
 	Resume(ctx context.Context) error
 }
 
+// Releaser is a Source that can obstruct the machine's administrator even between rounds.
+type Releaser interface {
+	// Release is called when a pause begins, after the open round has ended. It is retried until it succeeds.
+	Release(ctx context.Context) error
+}
+
 // Machine describes a source.
 type Machine struct {
 	Identity string // stays the same across restarts, and differs between machines
 	Disks    []api.SourceDisk
 	Warnings []string // problems that need attention; each raises an alert for as long as it is listed
+
+	Allocated int64 // a lower bound of the bytes of data on all disks
 }
 
 // Result describes the state that Copy has written.
 type Result struct {
 	Moment      time.Time // that the disks show, by this process's clock
 	Application bool      // the file systems were frozen, or the machine was stopped
+	ShutOff     bool      // the machine is off
 
 	Definition *api.MachineDefinition // at Moment; nil if it is unknown. Its volumes are named by api.MachineVolume.
 }

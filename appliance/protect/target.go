@@ -17,7 +17,7 @@ type Target interface {
 	BeginRound(ctx context.Context, machine string, in api.RoundBegin) (api.Round, error)
 
 	// RoundHashes returns the ChunkHash of each chunk of the copy's current content in [off, off+n). off is a multiple of ChunkBytes,
-	// and n is at most api.RoundHashesMax. From then on, the disk has no Since until a round is sealed.
+	// and n is at most api.RoundHashesMax. From then on, the disk has no Since until a round is sealed, unless at.Check is set.
 	RoundHashes(ctx context.Context, at api.RoundDiskName, off, n int64) ([]uint64, error)
 
 	// WriteRound writes at most api.RoundWriteMax bytes. They are durable only once the round is sealed.

@@ -28,7 +28,7 @@ func (t Target) BeginRound(ctx context.Context, machine string, in api.RoundBegi
 
 // RoundHashes implements protect.Target.
 func (t Target) RoundHashes(ctx context.Context, at api.RoundDiskName, off, n int64) ([]uint64, error) {
-	reply, err := client.Do(ctx, t.Client, calls.RoundHashes, calls.RoundRangeIn{OfRound: roundOf(at), Disk: at.Disk, Off: off, Len: n})
+	reply, err := client.Do(ctx, t.Client, calls.RoundHashes, calls.RoundRangeIn{OfRound: roundOf(at), Disk: at.Disk, Off: off, Len: n, Check: at.Check})
 	if err != nil {
 		return nil, err
 	}
