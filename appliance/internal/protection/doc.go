@@ -6,6 +6,7 @@
 //
 //	Service   implements the API and protect.Target, and finds each machine's group
 //	machine   the state of one open group: its record, the open round, and the requests for a round
+//	system    what a machine needs from its group and the cluster
 //	record    what survives a restart; it lies in the group's directory, so it is replaced together with the volumes
 //
 // Locks are taken in this order: machine.changing, group.Set.BeginChange, machine.writing, machine.storing, machine.mu.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,14 +15,18 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
 
 // machine is the protection of one open group. Every group has one, which does nothing while it has no record. It is safe for
 // concurrent use.
 type machine struct {
-	g *group.Group
+	name string
+	path *intercept.Group
+	home home
+	sys  system
+	log  *slog.Logger
+	g    *group.Group // only for adding standby disks
 
 	life    context.Context // ends when the group closes
 	endLife context.CancelFunc
@@ -49,20 +54,19 @@ type machine struct {
 	intact map[ident.VolumeID]bool // volumes that are known not to have changed since the last seal; guarded by mu
 }
 
-// of returns the protection of a started group.
-func of(g *group.Group) *machine { return group.OperationOf[*machine](g) }
-
-// Resume attaches the protection to a recovered group. It must be called before the group starts to replicate.
-func Resume(g *group.Group) error {
-	m := &machine{g: g, changed: make(chan struct{}), contact: time.Now()}
+func newMachine(name string, path *intercept.Group, home home, sys system, log *slog.Logger) *machine {
+	m := &machine{name: name, path: path, home: home, sys: sys, log: log, changed: make(chan struct{}), contact: time.Now()}
 	m.life, m.endLife = context.WithCancel(context.Background())
-	g.Attach("protection", m)
-	g.Gate.Watch(m.unfinished)
-	r, err := loadRecord(g.Home)
+	return m
+}
+
+// resume puts the stored record into effect, if there is one.
+func (m *machine) resume() error {
+	r, err := loadRecord(m.home)
 	if r == nil {
 		return err
 	}
-	last := g.Path.LastSeq()
+	last := m.path.LastSeq()
 	lostRound := r.Last != nil && ident.Seq(r.Last.End) > last
 	lostFirst := r.Rounds.PartialUpTo != intercept.FirstRound && r.Rounds.PartialUpTo > last
 	if lostRound {
@@ -76,7 +80,7 @@ func Resume(g *group.Group) error {
 		r.First = 0
 	}
 	if lostRound || lostFirst { // the lost sequence numbers are about to be used again
-		if err := writeRecord(g.Home, r); err != nil {
+		if err := writeRecord(m.home, r); err != nil {
 			return err
 		}
 	}
@@ -93,16 +97,10 @@ func (m *machine) activate(r *record) {
 	if r.Last != nil {
 		moment = r.Last.Moment
 	}
-	m.g.Path.SetRounds(r.Rounds, moment)
+	m.path.SetRounds(r.Rounds, moment)
 	m.stored.Store(r)
-	m.g.Home.SetRoundInterval(r.every())
-	m.g.SetProtector(m)
-}
-
-// Watch starts the background work of a group that has started.
-func Watch(g *group.Group) error {
-	of(g).startWorkers()
-	return nil
+	m.sys.SetRoundInterval(r.every())
+	m.sys.SetProtector(m)
 }
 
 func (m *machine) startWorkers() {
@@ -127,7 +125,7 @@ func (m *machine) Stop() error {
 		return nil
 	}
 	m.closeRound("the group is being closed")
-	m.g.Home.SetRoundInterval(0)
+	m.sys.SetRoundInterval(0)
 	return m.notePromotionLocked()
 }
 
@@ -148,8 +146,8 @@ func (m *machine) change(fn func(*record)) error {
 	defer m.storing.Unlock()
 	r := *m.stored.Load()
 	fn(&r)
-	if err := writeRecord(m.g.Home, &r); err != nil {
-		return fmt.Errorf("storing the protection of machine %s: %w", m.g.Name, err)
+	if err := writeRecord(m.home, &r); err != nil {
+		return fmt.Errorf("storing the protection of machine %s: %w", m.name, err)
 	}
 	m.stored.Store(&r)
 	m.mu.Lock()
@@ -165,7 +163,7 @@ func (m *machine) notifyLocked() {
 
 // ended returns why the protection has ended, or "" if it is active.
 func (m *machine) ended(r *record) string {
-	if err := m.g.Diverged.Get(); errors.Is(err, group.ErrMoved) || errors.Is(err, rpc.ErrStaleTerm) || errors.Is(err, rpc.ErrOwned) {
+	if m.sys.Promoted() {
 		return api.ProtectionPromoted
 	}
 	return r.Ended
@@ -175,11 +173,11 @@ func (m *machine) ended(r *record) string {
 func (m *machine) checkActive() error {
 	switch ended := m.ended(m.stored.Load()); {
 	case m.life.Err() != nil:
-		return fmt.Errorf("%w: group %s is being closed", api.ErrUnavailable, m.g.Name)
+		return fmt.Errorf("%w: group %s is being closed", api.ErrUnavailable, m.name)
 	case ended == api.ProtectionPromoted:
-		return fmt.Errorf("%w: the copy of machine %s was promoted, so it accepts no more rounds", api.ErrConflict, m.g.Name)
+		return fmt.Errorf("%w: the copy of machine %s was promoted, so it accepts no more rounds", api.ErrConflict, m.name)
 	case ended != "":
-		return fmt.Errorf("%w: protection of machine %s was stopped", api.ErrConflict, m.g.Name)
+		return fmt.Errorf("%w: protection of machine %s was stopped", api.ErrConflict, m.name)
 	}
 	return nil
 }
@@ -202,7 +200,7 @@ func (m *machine) watch() {
 		err := errors.Join(m.notePromotionLocked(), m.sealIfEmptyLocked())
 		m.changing.Unlock()
 		if err != nil {
-			m.g.Proc.Log.Debug("the protection could not be updated; retrying", "machine", m.g.Name, "error", err)
+			m.log.Debug("the protection could not be updated; retrying", "machine", m.name, "error", err)
 		}
 	}
 }
@@ -217,24 +215,16 @@ func (m *machine) notePromotionLocked() error {
 	if err := m.change(func(r *record) { r.Ended = api.ProtectionPromoted }); err != nil {
 		return err
 	}
-	m.g.Event("info", "machine.promoted", "the copy of machine "+m.g.Name+" was promoted, so its source is no longer copied")
+	m.sys.Event("info", "machine.promoted", "the copy of machine "+m.name+" was promoted, so its source is no longer copied")
 	return nil
 }
 
-// SealIfEmpty lets the deletion of the last volume of a group be committed, even if its protection ended in the middle of a round.
-func SealIfEmpty(g *group.Group) error {
-	m := of(g)
-	m.changing.Lock()
-	defer m.changing.Unlock()
-	return m.sealIfEmptyLocked()
-}
-
 func (m *machine) sealIfEmptyLocked() error {
-	path := m.g.Path
+	path := m.path
 	if r := m.stored.Load(); r == nil || r.Ended == "" || len(path.Volumes()) > 0 || !path.RoundOpen() || path.Err() != nil {
 		return nil
 	}
-	_, err := path.SealRound(m.g.Proc.Clock.Now(), m.storeRounds)
+	_, err := path.SealRound(m.sys.Now(), m.storeRounds)
 	return err
 }
 
@@ -243,18 +233,18 @@ func (m *machine) storeRounds(rounds intercept.Rounds) error {
 }
 
 // start starts the protection, restarts one that has ended, or changes its settings.
-func (m *machine) start(ctx context.Context, groups Groups, in api.ProtectionStart) error {
+func (m *machine) start(ctx context.Context, groups volumeNames, in api.ProtectionStart) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	if err := m.g.CheckReplicating(); err != nil {
+	if err := m.sys.CheckReplicating(); err != nil {
 		return err
 	}
-	ctx, end, err := m.g.Gate.Begin(ctx, gate.Op{Kind: gate.StartProtection})
+	ctx, end, err := m.sys.BeginStart(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	now, was := m.g.Proc.Clock.Now().UTC(), m.stored.Load()
+	now, was := m.sys.Now().UTC(), m.stored.Load()
 	if was != nil {
 		return m.restartLocked(was, in, now)
 	}
@@ -263,22 +253,22 @@ func (m *machine) start(ctx context.Context, groups Groups, in api.ProtectionSta
 		return err
 	}
 	r := &record{Version: recordVersion, ProtectionSettings: in.ProtectionSettings, Started: now, Rounds: intercept.Rounds{Began: now}}
-	if len(m.g.Path.Volumes()) == 0 && m.g.Path.LastSeq() == m.g.Path.Ledger().Committed.End { // no earlier state waits for its commit
+	if len(m.path.Volumes()) == 0 && m.path.LastSeq() == m.path.Ledger().Committed.End { // no earlier state waits for its commit
 		r.Rounds.PartialUpTo = intercept.FirstRound
 	}
 	if err = m.reserve(ctx); err == nil {
-		err = writeRecord(m.g.Home, r)
+		err = writeRecord(m.home, r)
 	}
 	if err != nil {
-		for _, v := range m.g.Path.Volumes() {
-			m.g.Shared.Access.Unreserve(v.ID().UUID)
+		for _, v := range m.path.Volumes() {
+			m.sys.Unreserve(v.ID().UUID)
 		}
 		return err
 	}
 	m.touch()
 	m.activate(r)
 	m.startWorkers()
-	m.g.Event("info", "machine.started", "protection of machine "+m.g.Name+" has started")
+	m.sys.Event("info", "machine.started", "protection of machine "+m.name+" has started")
 	return nil
 }
 
@@ -293,12 +283,12 @@ func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Ti
 	if err != nil {
 		return err
 	}
-	m.g.Home.SetRoundInterval(seconds(in.Every))
+	m.sys.SetRoundInterval(seconds(in.Every))
 	if was.Ended != "" {
 		m.mu.Lock()
 		m.contact, m.report, m.aborted = time.Now(), api.ProtectorReport{}, ""
 		m.mu.Unlock()
-		m.g.Event("info", "machine.started", "protection of machine "+m.g.Name+" has started again")
+		m.sys.Event("info", "machine.started", "protection of machine "+m.name+" has started again")
 	}
 	return nil
 }
@@ -310,16 +300,16 @@ func (m *machine) stop() error {
 	if m.ended(m.stored.Load()) != "" {
 		return nil
 	}
-	if m.g.CutoverRunning() {
-		return gate.Op{Kind: gate.Cutover}.Refusal(m.g.Name)
+	if m.sys.CutoverRunning() {
+		return gate.Op{Kind: gate.Cutover}.Refusal(m.name)
 	}
 	if err := m.change(func(r *record) { r.Ended = api.ProtectionStopped }); err != nil {
 		return err
 	}
 	m.closeRound("protection was stopped")
-	m.g.Event("warning", "machine.stopped", "protection of machine "+m.g.Name+" was stopped; its recovery points are kept")
+	m.sys.Event("warning", "machine.stopped", "protection of machine "+m.name+" was stopped; its recovery points are kept")
 	return nil
 }
 
 // showCommand returns the command that describes the machine.
-func (m *machine) showCommand() string { return "weir protect show " + shell.Word(m.g.Name) }
+func (m *machine) showCommand() string { return "weir protect show " + shell.Word(m.name) }

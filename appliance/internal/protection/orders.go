@@ -82,7 +82,7 @@ func (m *machine) note(in api.ProtectorReport) error {
 		in.Warnings[i] = clean(w)
 	}
 	m.mu.Lock()
-	m.report, m.contact, m.reported = in, time.Now(), m.g.Proc.Clock.Now()
+	m.report, m.contact, m.reported = in, time.Now(), m.sys.Now()
 	if m.round != nil && m.round.id == in.Round {
 		m.round.renewed = time.Now()
 	}
@@ -144,7 +144,7 @@ func (m *machine) answerLocked(requests []*request, err error) {
 }
 
 func (m *machine) noRoundError(reason string) error {
-	return api.Advise(fmt.Errorf("%w: machine %s delivered no new round: %s", api.ErrUnavailable, m.g.Name, reason), "%s",
+	return api.Advise(fmt.Errorf("%w: machine %s delivered no new round: %s", api.ErrUnavailable, m.name, reason), "%s",
 		api.Step("its earlier recovery points are not affected; to see its state", m.showCommand()))
 }
 
@@ -172,7 +172,7 @@ func (m *machine) await(ctx context.Context, kind requestKind) error {
 		err := m.checkActive()
 		m.mu.Lock()
 		if err == nil && ctx.Err() != nil {
-			err = apierr.Timeout(ctx, "machine "+m.g.Name+" has not finished its round")
+			err = apierr.Timeout(ctx, "machine "+m.name+" has not finished its round")
 		} else if err == nil && m.offlineLocked() {
 			err = m.noRoundError("its protector is unreachable")
 		} else if err == nil && kind == catchUpRound && m.report.Waiting != "" {
@@ -203,7 +203,7 @@ func (m *machine) HoldNewRound(ctx context.Context) (release func(), err error) 
 // HoldSealed implements group.Protector.
 func (m *machine) HoldSealed(ctx context.Context) (release func(), err error) {
 	m.changing.Lock()
-	open := m.g.Path.RoundOpen()
+	open := m.path.RoundOpen()
 	if !open {
 		m.mu.Lock()
 		m.holds++

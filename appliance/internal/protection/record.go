@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -68,6 +68,13 @@ func (r *record) forget(name, reason string) {
 	}
 }
 
+// home is the group's directory.
+type home struct {
+	dir          string
+	files        durable.Files
+	reportRepair func(text string)
+}
+
 func recordFile(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, recordName)) }
 
 // readRecord returns the record in a group's directory, or nil if the group is not the copy of a machine. It changes no file.
@@ -90,11 +97,11 @@ func readRecord(dir string) (*record, error) {
 }
 
 // loadRecord is like readRecord, but first repairs a damaged file. Only the owner of the record may call it.
-func loadRecord(home *group.Home) (*record, error) {
-	_, _ = recordFile(home.Dir()).Load(home.Proc.Files, home.ReportRepair) // readRecord returns the same error, with advice
-	return readRecord(home.Dir())
+func loadRecord(home home) (*record, error) {
+	_, _ = recordFile(home.dir).Load(home.files, home.reportRepair) // readRecord returns the same error, with advice
+	return readRecord(home.dir)
 }
 
-func writeRecord(home *group.Home, r *record) error {
-	return recordFile(home.Dir()).Write(home.Proc.Files, r)
+func writeRecord(home home, r *record) error {
+	return recordFile(home.dir).Write(home.files, r)
 }

@@ -50,7 +50,7 @@ func newID() string {
 }
 
 // begin opens a round.
-func (m *machine) begin(ctx context.Context, groups Groups, in api.RoundBegin) (api.Round, error) {
+func (m *machine) begin(ctx context.Context, groups volumeNames, in api.RoundBegin) (api.Round, error) {
 	if in.Identity == "" || len(in.Identity) > textBytesMax {
 		return api.Round{}, api.At("identity", fmt.Errorf("%w: the identity must have 1 to %d bytes", api.ErrInvalid, textBytesMax))
 	}
@@ -68,16 +68,16 @@ func (m *machine) begin(ctx context.Context, groups Groups, in api.RoundBegin) (
 		case <-released:
 		case <-m.life.Done():
 		case <-ctx.Done():
-			return api.Round{}, fmt.Errorf("%w: no round can begin while group %s is being verified or cut over", api.ErrUnavailable, m.g.Name)
+			return api.Round{}, fmt.Errorf("%w: no round can begin while group %s is being verified or cut over", api.ErrUnavailable, m.name)
 		}
 	}
 }
 
 // tryBegin opens a round, or returns a channel after whose closing the caller should try again.
-func (m *machine) tryBegin(ctx context.Context, groups Groups, in api.RoundBegin) (_ api.Round, released <-chan struct{}, err error) {
+func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.RoundBegin) (_ api.Round, released <-chan struct{}, err error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	if err := cmp.Or(m.checkActive(), m.checkIdentity(in.Identity), m.g.CheckWritable()); err != nil {
+	if err := cmp.Or(m.checkActive(), m.checkIdentity(in.Identity), m.sys.CheckWritable()); err != nil {
 		return api.Round{}, nil, err
 	}
 	m.mu.Lock()
@@ -101,10 +101,10 @@ func (m *machine) tryBegin(ctx context.Context, groups Groups, in api.RoundBegin
 			return api.Round{}, nil, err
 		}
 	}
-	r := &round{id: newID(), began: m.g.Proc.Clock.Now(), lease: cmp.Or(seconds(in.Lease), leaseDefault), disks: slices.Clone(in.Disks),
+	r := &round{id: newID(), began: m.sys.Now(), lease: cmp.Or(seconds(in.Lease), leaseDefault), disks: slices.Clone(in.Disks),
 		volumes: make(map[string]*intercept.Volume)}
 	out := api.Round{ID: r.id}
-	m.g.Path.BeginRound()
+	m.path.BeginRound()
 	for _, d := range in.Disks {
 		v, err := m.volumeFor(ctx, d)
 		if err != nil {
@@ -123,8 +123,8 @@ func (m *machine) tryBegin(ctx context.Context, groups Groups, in api.RoundBegin
 // checkIdentity refuses the rounds of a second machine, which would replace the copy of the first.
 func (m *machine) checkIdentity(identity string) error {
 	if r := m.stored.Load(); r.Identity != "" && r.Identity != identity {
-		return api.Advise(fmt.Errorf("%w: the name %s belongs to another machine (%s)", api.ErrConflict, m.g.Name, cmp.Or(r.Source, r.Identity)), "%s",
-			api.Step("use another name; or, if this machine replaces the other one, stop its protection first", "weir protect stop "+shell.Word(m.g.Name)))
+		return api.Advise(fmt.Errorf("%w: the name %s belongs to another machine (%s)", api.ErrConflict, m.name, cmp.Or(r.Source, r.Identity)), "%s",
+			api.Step("use another name; or, if this machine replaces the other one, stop its protection first", "weir protect stop "+shell.Word(m.name)))
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func (m *machine) find(id string) (*round, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.round == nil || m.round.id != id {
-		return nil, fmt.Errorf("%w: round %.16s of machine %s is not open; its lease has expired, it has ended, or the gateway was restarted", api.ErrConflict, id, m.g.Name)
+		return nil, fmt.Errorf("%w: round %.16s of machine %s is not open; its lease has expired, it has ended, or the gateway was restarted", api.ErrConflict, id, m.name)
 	}
 	m.contact, m.round.renewed = time.Now(), time.Now()
 	return m.round, nil
@@ -172,6 +172,17 @@ func (m *machine) modify(at api.RoundDiskName, off, n, sent int64, f func(*inter
 		r.written.Add(sent)
 		return nil
 	})
+}
+
+func (m *machine) write(at api.RoundDiskName, p []byte, off int64) error {
+	if len(p) > api.RoundWriteMax {
+		return fmt.Errorf("%w: a write may have up to %d bytes", api.ErrTooLarge, api.RoundWriteMax)
+	}
+	return m.modify(at, off, int64(len(p)), int64(len(p)), func(v *intercept.Volume) error { return v.WriteAt(p, off, false) })
+}
+
+func (m *machine) zero(at api.RoundDiskName, off, n int64) error {
+	return m.modify(at, off, n, 0, func(v *intercept.Volume) error { return v.WriteZeroes(off, n, 0) })
 }
 
 // hashStep is the number of bytes that hashes reads at once.
@@ -293,7 +304,7 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal) (api.SealedRound, error
 		return api.SealedRound{}, err
 	}
 	for _, v := range r.volumes {
-		if group.VolumeIn(m.g.Path, v.Name()) != v {
+		if group.VolumeIn(m.path, v.Name()) != v {
 			return api.SealedRound{}, fmt.Errorf("%w: volume %s was deleted during the round", api.ErrConflict, v.Name())
 		}
 	}
@@ -302,12 +313,12 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal) (api.SealedRound, error
 			return api.SealedRound{}, err
 		}
 	}
-	now := m.g.Proc.Clock.Now()
+	now := m.sys.Now()
 	took := max(now.Sub(r.began).Seconds(), 0)
 	sealed := api.SealedRound{ID: r.id, Moment: now.Add(-seconds(min(max(in.Age, 0), took))).UTC(), Seconds: took, Written: r.written.Load(),
 		Application: in.Application, Compare: clean(in.Compare)}
 	committed, _ := m.committedMoment(m.stored.Load())
-	end, err := m.g.Path.SealRound(sealed.Moment, m.storeRounds)
+	end, err := m.path.SealRound(sealed.Moment, m.storeRounds)
 	if err != nil {
 		return api.SealedRound{}, apierr.FromVolume(err)
 	}
@@ -321,10 +332,10 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal) (api.SealedRound, error
 		return api.SealedRound{}, err
 	}
 	for _, disk := range removed {
-		m.g.Event("warning", "machine.disk_removed", m.removedText(disk))
+		m.sys.Event("warning", "machine.disk_removed", m.removedText(disk))
 	}
 	if sealed.Compare != "" {
-		m.g.Event("info", "machine.compared", fmt.Sprintf("machine %s was read in full (%s), and the round is sealed", m.g.Name, sealed.Compare))
+		m.sys.Event("info", "machine.compared", fmt.Sprintf("machine %s was read in full (%s), and the round is sealed", m.name, sealed.Compare))
 	}
 	return sealed, nil
 }
@@ -332,7 +343,7 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal) (api.SealedRound, error
 // setDefinition stores the machine's definition for the round that is being sealed. An invalid one is only a warning, because the disks
 // can be recovered without it.
 func (m *machine) setDefinition(def api.MachineDefinition) error {
-	err := m.g.SetMachine(def)
+	err := m.sys.SetMachine(def)
 	if err != nil && !errors.Is(err, api.ErrInvalid) {
 		return fmt.Errorf("storing the machine's definition: %w", err)
 	}
@@ -347,7 +358,7 @@ func (m *machine) disksAfter(r *round, before []diskRecord) (after []diskRecord,
 	for _, d := range r.disks {
 		after = append(after, diskRecord{SourceDisk: d, Volume: r.volumes[d.Name].ID().UUID, Since: r.id})
 	}
-	for _, v := range m.g.Path.Volumes() {
+	for _, v := range m.path.Volumes() {
 		d := m.diskOf(v)
 		if r.volumes[d.Name] != nil {
 			continue

@@ -12,7 +12,6 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
-	"github.com/weirstor/weir/intercept"
 )
 
 // Service implements admin.Protections and protect.Target. It has no state of its own.
@@ -26,10 +25,15 @@ var _ protect.Target = (*Service)(nil)
 // Groups is the part of group.Set that this package uses.
 type Groups interface {
 	All() []*group.Entry
-	BeginChange() (end func())
-	CheckNameFree(name string, except *group.Home) error
+	volumeNames
 	Entry(name string) (*group.Entry, error)
 	Up() error
+}
+
+// volumeNames guards the names of the volumes of all groups.
+type volumeNames interface {
+	BeginChange() (end func())
+	CheckNameFree(name string, except *group.Home) error
 }
 
 // GroupCreator creates empty groups.
@@ -227,10 +231,7 @@ func (s *Service) WriteRound(_ context.Context, at api.RoundDiskName, p []byte, 
 	if err != nil {
 		return err
 	}
-	if len(p) > api.RoundWriteMax {
-		return fmt.Errorf("%w: a write may have up to %d bytes", api.ErrTooLarge, api.RoundWriteMax)
-	}
-	return m.modify(at, off, int64(len(p)), int64(len(p)), func(v *intercept.Volume) error { return v.WriteAt(p, off, false) })
+	return m.write(at, p, off)
 }
 
 // ZeroRound implements protect.Target.
@@ -239,7 +240,7 @@ func (s *Service) ZeroRound(_ context.Context, at api.RoundDiskName, off, n int6
 	if err != nil {
 		return err
 	}
-	return m.modify(at, off, n, 0, func(v *intercept.Volume) error { return v.WriteZeroes(off, n, 0) })
+	return m.zero(at, off, n)
 }
 
 // SealRound implements protect.Target.

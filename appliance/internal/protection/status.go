@@ -11,7 +11,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -24,7 +23,7 @@ func (m *machine) Describe(out *api.Group) {
 
 // committedMoment returns the moment of the newest committed round, or false if there is none.
 func (m *machine) committedMoment(r *record) (time.Time, bool) {
-	committed := m.g.Path.Ledger().Committed
+	committed := m.path.Ledger().Committed
 	if r.First == 0 || committed.End < r.First {
 		return time.Time{}, false
 	}
@@ -32,10 +31,8 @@ func (m *machine) committedMoment(r *record) (time.Time, bool) {
 		return r.Last.Moment, true
 	}
 	moment := cmp.Or(r.Moment, r.Rounds.Began)
-	if m.g.Shipper != nil {
-		if at := m.g.Shipper.Status().HeadSealed; at.After(moment) {
-			moment = at
-		}
+	if at := m.sys.HeadSealed(); at.After(moment) {
+		moment = at
 	}
 	return moment, true
 }
@@ -50,7 +47,7 @@ func (m *machine) InFirstCopy() bool {
 func (m *machine) PointAge(now time.Time) time.Duration {
 	r := m.stored.Load()
 	moment, committed := m.committedMoment(r)
-	if !committed || m.g.Diverged.Get() != nil && m.ended(r) == api.ProtectionPromoted {
+	if !committed || m.sys.HasDiverged() && m.ended(r) == api.ProtectionPromoted {
 		return 0
 	}
 	return max(now.Sub(moment), 0)
@@ -78,7 +75,7 @@ func (m *machine) ExplainLag(l *api.Lag) {
 
 // waitsForProvider reports whether a sealed round is not committed yet.
 func (m *machine) waitsForProvider(r *record) bool {
-	return r.Last != nil && ident.Seq(r.Last.End) > m.g.Path.Ledger().Committed.End
+	return r.Last != nil && ident.Seq(r.Last.End) > m.path.Ledger().Committed.End
 }
 
 // describe returns the machine's status. It makes no network call.
@@ -90,13 +87,13 @@ func (m *machine) describe() api.Protection {
 
 // describeSource returns the status without the disks.
 func (m *machine) describeSource() api.Protection {
-	r, now := m.stored.Load(), m.g.Proc.Clock.Now()
-	out := describeRecord(m.g.Name, r)
+	r, now := m.stored.Load(), m.sys.Now()
+	out := describeRecord(m.name, r)
 	moment, committed := m.committedMoment(r)
 	if committed {
-		out.Point = new(describe.Point(m.g.Path.Ledger().Committed))
+		out.Point = new(describe.Point(m.path.Ledger().Committed))
 		out.Point.Time, out.PointAge = moment, max(now.Sub(moment).Seconds(), 0)
-		out.Overdue = m.PointAge(now) > m.g.LagLimit()
+		out.Overdue = m.PointAge(now) > m.sys.LagLimit()
 	}
 	ended, waits := m.ended(r), m.waitsForProvider(r)
 	out.Leftovers = ended != "" && !r.Removed && r.Identity != ""
@@ -160,15 +157,15 @@ func (m *machine) diskOf(v *intercept.Volume) api.SourceDisk {
 
 func (m *machine) removedText(disk string) string {
 	return fmt.Sprintf("machine %s no longer has disk %s, so new recovery points hold its old content; if it is gone permanently, run: weir volume delete %s",
-		m.g.Name, disk, shell.Word(m.volumeName(disk)))
+		m.name, disk, shell.Word(m.volumeName(disk)))
 }
 
 // describeDisks adds the disks and the state of their standby disks.
 func (m *machine) describeDisks(out *api.Protection) {
 	r := m.stored.Load()
-	seen, standby, err := m.g.Cluster.LatestOf(m.g.Path.ID())
+	standby, known := m.sys.StandbyDisks()
 	var have, failed, behind int
-	volumes := m.g.Path.Volumes()
+	volumes := m.path.Volumes()
 	for _, v := range volumes {
 		d := api.ProtectedDisk{SourceDisk: m.diskOf(v), Volume: v.Name()}
 		if was, _ := r.disk(d.Name); was.Removed && was.Volume == v.ID().UUID {
@@ -176,8 +173,8 @@ func (m *machine) describeDisks(out *api.Protection) {
 				out.Warnings = append(out.Warnings, m.removedText(d.Name))
 			}
 		}
-		if i := slices.IndexFunc(standby, func(s *rpc.DiskStatus) bool { return describe.UUID(s.GetDisk().GetVolume()) == v.ID().String() }); i >= 0 {
-			s := describe.Disk(standby[i])
+		if i := slices.IndexFunc(standby, func(s api.Disk) bool { return s.VolumeID == v.ID().String() }); i >= 0 {
+			s := standby[i]
 			d.Standby = s.Place
 			switch have++; {
 			case !describe.UsableDisk(s.State):
@@ -189,7 +186,7 @@ func (m *machine) describeDisks(out *api.Protection) {
 		out.Disks = append(out.Disks, d)
 	}
 	switch {
-	case seen == nil && err != nil:
+	case !known:
 	case have == 0 && (r.Standby == nil || out.Ended()):
 		out.StandbyState = api.StandbyDisksNone
 	case failed > 0:

@@ -20,16 +20,13 @@ import (
 // disksMax limits the disks of one machine.
 const disksMax = 128
 
-// reservedFor completes the refusal of a host that tries to attach a volume.
-const reservedFor = "is the copy of a protected machine; attach a recovery point or a clone of it"
-
-func (m *machine) volumeName(disk string) string { return api.MachineVolume(m.g.Name, disk) }
+func (m *machine) volumeName(disk string) string { return api.MachineVolume(m.name, disk) }
 
 // reserve keeps hosts from attaching the group's volumes, which may hold part of a round at any time.
 func (m *machine) reserve(ctx context.Context) error {
-	for _, v := range m.g.Path.Volumes() {
-		if p := m.g.Shared.Access.Reserve(ctx, v.ID().UUID, reservedFor); p != nil {
-			return api.Advise(fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, p.Name, p.Client, p.ID), "detach it there first")
+	for _, v := range m.path.Volumes() {
+		if err := m.sys.Reserve(ctx, v.ID().UUID); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -37,10 +34,10 @@ func (m *machine) reserve(ctx context.Context) error {
 
 // checkReusable returns an error unless rounds may overwrite the volumes that the group already has.
 func (m *machine) checkReusable(reuse bool) error {
-	volumes := m.g.Path.Volumes()
+	volumes := m.path.Volumes()
 	for _, v := range volumes {
 		if !strings.HasPrefix(v.Name(), m.volumeName("")) {
-			return api.Advise(fmt.Errorf("%w: group %s exists, and its volume %s is not named like a disk of the machine", api.ErrConflict, m.g.Name, v.Name()),
+			return api.Advise(fmt.Errorf("%w: group %s exists, and its volume %s is not named like a disk of the machine", api.ErrConflict, m.name, v.Name()),
 				"protect the machine under another name")
 		}
 		if v.Image() != "" {
@@ -49,16 +46,16 @@ func (m *machine) checkReusable(reuse bool) error {
 		}
 	}
 	if len(volumes) > 0 && !reuse {
-		return api.Advise(fmt.Errorf("%w: group %s already has volumes, which the machine's disks would overwrite", api.ErrConflict, m.g.Name),
+		return api.Advise(fmt.Errorf("%w: group %s already has volumes, which the machine's disks would overwrite", api.ErrConflict, m.name),
 			"if they are an earlier copy of this machine, add --reuse; otherwise protect it under another name")
 	}
-	return m.g.CheckFirstSync(volumes...)
+	return m.sys.CheckFirstSync(volumes...)
 }
 
 // checkDisks returns an error unless every disk can have a volume, and fits the one that it has.
-func (m *machine) checkDisks(groups Groups, disks []api.SourceDisk) error {
+func (m *machine) checkDisks(groups volumeNames, disks []api.SourceDisk) error {
 	if len(disks) == 0 || len(disks) > disksMax {
-		return api.At("disks", fmt.Errorf("%w: machine %s has %d disks, but must have 1 to %d", api.ErrInvalid, m.g.Name, len(disks), disksMax))
+		return api.At("disks", fmt.Errorf("%w: machine %s has %d disks, but must have 1 to %d", api.ErrInvalid, m.name, len(disks), disksMax))
 	}
 	for i, d := range disks {
 		name := m.volumeName(d.Name)
@@ -72,7 +69,7 @@ func (m *machine) checkDisks(groups Groups, disks []api.SourceDisk) error {
 			return api.At("disks", fmt.Errorf("%w: disk %s has %d bytes in sectors of %d, but must consist of whole sectors of 512 or 4096 bytes",
 				api.ErrInvalid, d.Name, d.Size, d.BlockSize))
 		}
-		switch v := group.VolumeIn(m.g.Path, name); {
+		switch v := group.VolumeIn(m.path, name); {
 		case v == nil:
 			if err := groups.CheckNameFree(name, nil); err != nil {
 				return fmt.Errorf("disk %s: %w", d.Name, err)
@@ -88,11 +85,11 @@ func (m *machine) checkDisks(groups Groups, disks []api.SourceDisk) error {
 
 // noteIntact records that all volumes show the last sealed round, if that is so. It is called before a round begins.
 func (m *machine) noteIntact() {
-	if m.g.Path.RoundOpen() {
+	if m.path.RoundOpen() {
 		return
 	}
 	intact := make(map[ident.VolumeID]bool)
-	for _, v := range m.g.Path.Volumes() {
+	for _, v := range m.path.Volumes() {
 		intact[v.ID()] = true
 	}
 	m.mu.Lock()
@@ -106,14 +103,14 @@ func (m *machine) checkMissingDisks(disks []api.SourceDisk) error {
 	r := m.stored.Load()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, v := range m.g.Path.Volumes() {
+	for _, v := range m.path.Volumes() {
 		name := m.diskOf(v).Name
 		was, _ := r.disk(name)
 		if hasDisk(disks, name) || m.intact[v.ID()] || was.Removed && was.Volume == v.ID().UUID {
 			continue
 		}
 		return api.Advise(fmt.Errorf("%w: machine %s no longer has disk %s, and an interrupted round may have left its volume half-copied",
-			api.ErrConflict, m.g.Name, name), "%s",
+			api.ErrConflict, m.name, name), "%s",
 			api.Step("attach the disk again; or, if it is gone permanently, delete its volume, which earlier recovery points keep",
 				"weir volume delete "+shell.Word(v.Name())))
 	}
@@ -143,23 +140,23 @@ func hasDisk(disks []api.SourceDisk, name string) bool {
 // volumeFor returns the volume of a disk that checkDisks has accepted. It creates or grows the volume if necessary.
 func (m *machine) volumeFor(ctx context.Context, d api.SourceDisk) (*intercept.Volume, error) {
 	name, size := m.volumeName(d.Name), humanize.IBytes(uint64(d.Size))
-	v := group.VolumeIn(m.g.Path, name)
+	v := group.VolumeIn(m.path, name)
 	var err error
 	switch {
 	case v == nil:
 		id := ident.NewVolumeID()
-		m.g.Shared.Access.Reserve(ctx, id.UUID, reservedFor) // nobody can have attached a new ID
-		if v, err = m.g.Path.CreateVolume(intercept.VolumeSpec{ID: id, Name: name, Size: d.Size, BlockSize: d.BlockSize}); err != nil {
-			m.g.Shared.Access.Unreserve(id.UUID)
+		_ = m.sys.Reserve(ctx, id.UUID) // nobody can have attached a new ID
+		if v, err = m.path.CreateVolume(intercept.VolumeSpec{ID: id, Name: name, Size: d.Size, BlockSize: d.BlockSize}); err != nil {
+			m.sys.Unreserve(id.UUID)
 			return nil, apierr.FromVolume(err)
 		}
-		m.g.RecordVolumes()
-		m.g.Event("info", "machine.disk_added", fmt.Sprintf("disk %s of machine %s (%s) is copied to the new volume %s", d.Name, m.g.Name, size, name))
+		m.sys.RecordVolumes()
+		m.sys.Event("info", "machine.disk_added", fmt.Sprintf("disk %s of machine %s (%s) is copied to the new volume %s", d.Name, m.name, size, name))
 	case v.Size() < d.Size:
 		if err := v.Resize(d.Size); err != nil {
 			return nil, apierr.FromVolume(err)
 		}
-		m.g.Event("info", "machine.disk_grown", fmt.Sprintf("disk %s of machine %s has grown to %s, and so has volume %s", d.Name, m.g.Name, size, name))
+		m.sys.Event("info", "machine.disk_grown", fmt.Sprintf("disk %s of machine %s has grown to %s, and so has volume %s", d.Name, m.name, size, name))
 	}
 	return v, v.SetCached(true) // the seal makes the round durable
 }

@@ -1,0 +1,130 @@
+package protection
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// system is everything that a machine uses besides its write path and its directory. Methods without a comment are those of
+// group.Group or its Home.
+type system interface {
+	localGroup
+	provider
+}
+
+// localGroup is the machine's group at the gateway.
+type localGroup interface {
+	// Now reads the gateway's clock.
+	Now() time.Time
+	Event(level, kind, text string)
+	LagLimit() time.Duration
+
+	// BeginStart excludes the operations that conflict with starting a protection, until end is called.
+	BeginStart(ctx context.Context) (_ context.Context, end func(), err error)
+	CheckWritable() error
+	CutoverRunning() bool
+
+	// Reserve keeps hosts from attaching a volume until Unreserve. It fails if one is attached.
+	Reserve(ctx context.Context, volume ident.UUID) error
+	Unreserve(volume ident.UUID)
+	RecordVolumes()
+
+	SetMachine(api.MachineDefinition) error
+	SetProtector(group.Protector)
+	SetRoundInterval(time.Duration)
+}
+
+// provider is the machine's group at the cluster.
+type provider interface {
+	CheckReplicating() error
+	CheckFirstSync(...*intercept.Volume) error
+	// HasDiverged reports whether the cluster no longer accepts the group's commits.
+	HasDiverged() bool
+	// Promoted reports whether the group was cut over or failed over.
+	Promoted() bool
+	// HeadSealed returns the time of the newest committed point, or zero if it is unknown.
+	HeadSealed() time.Time
+	// StandbyDisks returns the latest known state of the group's standby disks, without a network call.
+	StandbyDisks() (disks []api.Disk, known bool)
+}
+
+// of returns the protection of a started group.
+func of(g *group.Group) *machine { return group.OperationOf[*machine](g) }
+
+// Resume attaches the protection to a recovered group. It must be called before the group starts to replicate.
+func Resume(g *group.Group) error {
+	m := newMachine(g.Name, g.Path, home{g.Home.Dir(), g.Proc.Files, g.Home.ReportRepair}, groupSystem{g}, g.Proc.Log)
+	m.g = g
+	g.Attach("protection", m)
+	g.Gate.Watch(m.unfinished)
+	return m.resume()
+}
+
+// Watch starts the background work of a group that has started.
+func Watch(g *group.Group) error {
+	of(g).startWorkers()
+	return nil
+}
+
+// SealIfEmpty lets the deletion of the last volume of a group be committed, even if its protection ended in the middle of a round.
+func SealIfEmpty(g *group.Group) error {
+	m := of(g)
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	return m.sealIfEmptyLocked()
+}
+
+// groupSystem is the system of a running gateway.
+type groupSystem struct{ *group.Group }
+
+func (g groupSystem) Now() time.Time { return g.Proc.Clock.Now() }
+
+func (g groupSystem) BeginStart(ctx context.Context) (context.Context, func(), error) {
+	return g.Gate.Begin(ctx, gate.Op{Kind: gate.StartProtection})
+}
+
+// reservedFor completes the refusal of a host that tries to attach a volume.
+const reservedFor = "is the copy of a protected machine; attach a recovery point or a clone of it"
+
+func (g groupSystem) Reserve(ctx context.Context, volume ident.UUID) error {
+	if p := g.Shared.Access.Reserve(ctx, volume, reservedFor); p != nil {
+		return api.Advise(fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, p.Name, p.Client, p.ID), "detach it there first")
+	}
+	return nil
+}
+
+func (g groupSystem) Unreserve(volume ident.UUID) { g.Shared.Access.Unreserve(volume) }
+
+func (g groupSystem) SetRoundInterval(every time.Duration) { g.Home.SetRoundInterval(every) }
+
+func (g groupSystem) HasDiverged() bool { return g.Diverged.Get() != nil }
+
+func (g groupSystem) Promoted() bool {
+	err := g.Diverged.Get()
+	return errors.Is(err, group.ErrMoved) || errors.Is(err, rpc.ErrStaleTerm) || errors.Is(err, rpc.ErrOwned)
+}
+
+func (g groupSystem) HeadSealed() time.Time {
+	if g.Shipper == nil {
+		return time.Time{}
+	}
+	return g.Shipper.Status().HeadSealed
+}
+
+func (g groupSystem) StandbyDisks() (disks []api.Disk, known bool) {
+	seen, list, err := g.Cluster.LatestOf(g.Path.ID())
+	for _, d := range list {
+		disks = append(disks, describe.Disk(d))
+	}
+	return disks, seen != nil || err == nil
+}
