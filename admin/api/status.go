@@ -60,6 +60,8 @@ type Status struct {
 
 	Plans []PlanSummary `json:"plans,omitempty" doc:"at a provider: the recovery plans"`
 	Pair  *Pair         `json:"pair,omitempty" doc:"at a gateway that belongs to a pair"`
+
+	UnprotectedVMs []UnprotectedVM `json:"unprotected_vms,omitempty" doc:"at a gateway that protects VMs of libvirt: the other VMs"`
 }
 
 // Addresses are the addresses that a process listens on, with the actual ports. It is also the content of DATA/run/addresses.json.

@@ -4,7 +4,8 @@ package api
 // replaces the settings.
 type VMProtect struct {
 	Name    string `json:"name,omitempty" doc:"the VM's name in libvirt; with qmp, any name"`
-	All     bool   `json:"all,omitempty" doc:"instead of name: every VM that libvirt knows, unless it is or was protected"`
+	All     bool   `json:"all,omitempty" doc:"instead of name: every VM that libvirt knows now or later, unless it is or was protected"`
+	Once    bool   `json:"once,omitempty" doc:"with all: do not protect later VMs, even if an earlier request asked for that"`
 	Machine string `json:"machine,omitempty" doc:"the name of the protected machine and its group; derived from name when absent"`
 
 	Libvirt    string `json:"libvirt,omitempty" doc:"URI of a libvirt daemon on the gateway's host; qemu:///system unless qmp is given"`
@@ -16,6 +17,9 @@ type VMProtect struct {
 	Freeze       bool    `json:"freeze,omitempty" doc:"have the guest agent freeze the file systems at the start of each round"`
 	Scratch      string  `json:"scratch,omitempty" doc:"absolute path of a directory to which QEMU and the gateway can write; /var/tmp when absent"`
 	ScratchLimit int64   `json:"scratch_limit_bytes,omitempty" doc:"the most scratch space for each VM; absent: as long as the directory has free space"`
+	Exclude      string  `json:"exclude,omitempty" doc:"with name: the disks that are not copied, such as vdb, separated by commas"`
+
+	Standby *ProtectionStandby `json:"standby,omitempty" doc:"add standby disks for each VM that this request protects, now or later"`
 }
 
 // VMProtectResult is the reply to a VMProtect.
@@ -29,4 +33,12 @@ type SkippedVM struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
 	Failed bool   `json:"failed,omitempty" doc:"it is not protected, although nobody has stopped its protection"`
+}
+
+// UnprotectedVM is a VM of the gateway's host that is not copied.
+type UnprotectedVM struct {
+	Name    string `json:"name,omitempty" doc:"the VM's name in libvirt; absent if the gateway cannot find out which VMs are affected"`
+	Libvirt string `json:"libvirt,omitempty" doc:"URI of its libvirt daemon"`
+	Reason  string `json:"reason"`
+	Failed  bool   `json:"failed,omitempty" doc:"its protection was requested, and nobody has stopped it"`
 }
