@@ -2,6 +2,9 @@ package virttest
 
 import (
 	"bytes"
+	"crypto/rand"
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +25,8 @@ type Daemon struct {
 	URI string
 	// Dir holds the daemon's files. Tests may put disks and sockets there.
 	Dir string
+
+	supervisor io.Writer
 }
 
 // Dir returns a temporary directory whose path is short enough for Unix sockets, which those of t.TempDir are not.
@@ -36,13 +41,18 @@ func Dir(t testing.TB) string {
 }
 
 // supervisor runs libvirtd until its standard input closes, and then kills the daemon and its guests. QEMU detaches
-// from libvirtd, so a test that is killed would otherwise leave it running.
+// from libvirtd, so a test that is killed would otherwise leave it running. A line of input restarts the daemon. It names
+// a file, which is removed once the old process has ended.
 const supervisor = `
-"$1" </dev/null &
-daemon=$!
-cat >/dev/null
-kill -KILL $daemon
-wait
+again=true
+while $again; do
+	"$1" </dev/null &
+	daemon=$!
+	read -r request || again=false
+	kill -KILL $daemon
+	wait
+	rm -f "$request"
+done
 for file in "$XDG_RUNTIME_DIR"/libvirt/qemu/run/*.pid; do
 	[ -f "$file" ] && pid=$(cat "$file") && grep -qF "$HOME" "/proc/$pid/cmdline" && kill -KILL "$pid"
 done
@@ -69,6 +79,10 @@ func Start(t testing.TB, settings ...string) *Daemon {
 	must(t, os.MkdirAll(config, 0o700))
 	// Without virtlogd, the output of QEMU goes directly to files.
 	must(t, os.WriteFile(filepath.Join(config, "qemu.conf"), []byte("stdio_handler = \"file\"\nsecurity_driver = \"none\"\n"+strings.Join(settings, "\n")+"\n"), 0o600))
+	// libvirt migrates VMs only between hosts with different UUIDs.
+	var host [16]byte
+	rand.Read(host[:])
+	must(t, os.WriteFile(filepath.Join(config, "libvirtd.conf"), fmt.Appendf(nil, "host_uuid = \"%x\"\n", host), 0o600))
 	log, err := os.Create(filepath.Join(dir, "libvirtd.log"))
 	must(t, err)
 	defer log.Close()
@@ -92,6 +106,27 @@ func Start(t testing.TB, settings ...string) *Daemon {
 			d.logFiles(t)
 		}
 	})
+	d.supervisor = lifeline
+	d.awaitStart(t)
+	return d
+}
+
+// Restart kills the daemon and starts it again. Its guests keep running.
+func (d *Daemon) Restart(t testing.TB) {
+	t.Helper()
+	request := filepath.Join(d.Dir, "restart")
+	must(t, os.WriteFile(request, nil, 0o600))
+	_, err := fmt.Fprintln(d.supervisor, request)
+	must(t, err)
+	testenv.Until(t, "libvirtd has ended", func() bool {
+		_, err := os.Stat(request)
+		return err != nil
+	})
+	d.awaitStart(t)
+}
+
+func (d *Daemon) awaitStart(t testing.TB) {
+	t.Helper()
 	testenv.Eventually(t, "libvirtd accepts connections", func() error {
 		conn, err := virt.Connect(t.Context(), d.URI)
 		if err == nil {
@@ -99,7 +134,6 @@ func Start(t testing.TB, settings ...string) *Daemon {
 		}
 		return err
 	})
-	return d
 }
 
 func (d *Daemon) environment() []string {
@@ -132,15 +166,22 @@ func (d *Daemon) Connect(t testing.TB) *virt.Conn {
 // Virsh runs virsh against the daemon and returns its output without surrounding white space. The test fails if virsh does.
 func (d *Daemon) Virsh(t testing.TB, args ...string) string {
 	t.Helper()
+	out, err := d.TryVirsh(args...)
+	must(t, err)
+	return out
+}
+
+// TryVirsh is Virsh for a command that may fail.
+func (d *Daemon) TryVirsh(args ...string) (string, error) {
 	cmd := exec.Command("virsh", append([]string{"--quiet", "--connect", d.URI}, args...)...)
 	cmd.Env = d.environment()
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("virsh %s: %v\n%s%s", strings.Join(args, " "), err, out, &stderr)
+		return "", fmt.Errorf("virsh %s: %w\n%s%s", strings.Join(args, " "), err, out, &stderr)
 	}
-	return strings.TrimSpace(string(out))
+	return strings.TrimSpace(string(out)), nil
 }
 
 // Define defines a domain from its XML, without starting it.
