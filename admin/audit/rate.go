@@ -3,6 +3,8 @@ package audit
 import (
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // allowancesMax bounds the callers that a Rate remembers.
@@ -16,14 +18,8 @@ type Rate struct {
 
 	mu struct {
 		sync.Mutex
-		by map[string]allowance
+		by map[string]*rate.Limiter
 	}
-}
-
-// allowance is a caller's remaining tokens at a given time.
-type allowance struct {
-	left float64
-	at   time.Time
 }
 
 // Take takes n tokens from a caller and returns 0. If the caller has too few, it takes none and returns the time to wait.
@@ -34,34 +30,26 @@ func (r *Rate) Take(caller string, n float64) time.Duration {
 	b, ok := r.mu.by[caller]
 	if !ok {
 		r.evictLocked(now)
-		b = allowance{r.Burst, now}
+		b = rate.NewLimiter(rate.Limit(r.Each), int(r.Burst))
+		r.mu.by[caller] = b
 	}
-	b = r.filled(b, now)
-	wait := time.Duration(0)
-	if b.left < n {
-		wait = time.Duration((n - b.left) / r.Each * float64(time.Second))
-	} else {
-		b.left -= n
+	if b.AllowN(now, int(n)) {
+		return 0
 	}
-	r.mu.by[caller] = b
-	return wait
-}
-
-func (r *Rate) filled(b allowance, now time.Time) allowance {
-	return allowance{min(r.Burst, b.left+max(now.Sub(b.at), 0).Seconds()*r.Each), now}
+	return time.Duration((n - b.TokensAt(now)) / r.Each * float64(time.Second))
 }
 
 // evictLocked forgets the callers whose buckets are full, or all callers if there are none. That is safe because only admins can
 // create callers.
 func (r *Rate) evictLocked(now time.Time) {
 	if r.mu.by == nil {
-		r.mu.by = make(map[string]allowance)
+		r.mu.by = make(map[string]*rate.Limiter)
 	}
 	if len(r.mu.by) < allowancesMax {
 		return
 	}
 	for k, b := range r.mu.by {
-		if r.filled(b, now).left >= r.Burst {
+		if b.TokensAt(now) >= r.Burst {
 			delete(r.mu.by, k)
 		}
 	}

@@ -3,6 +3,8 @@ package rpc
 import (
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -18,8 +20,7 @@ const (
 type Limit struct {
 	mu        sync.Mutex
 	rate      float64 // bytes per second; 0: no limit
-	left      float64 // bytes that may be sent now; negative after a write that exceeded them
-	at        time.Time
+	bucket    *rate.Limiter
 	heldUntil time.Time     // when the latest wait for the limit ends
 	changed   chan struct{} // closed when the rate changes, to wake waiters
 }
@@ -31,14 +32,16 @@ func (l *Limit) Set(bytesPerSecond float64) {
 	if l.rate == bytesPerSecond {
 		return
 	}
-	l.rate, l.left, l.at = bytesPerSecond, 0, time.Now()
+	burst := int(limitBurst.Seconds() * bytesPerSecond)
+	l.rate, l.bucket = bytesPerSecond, rate.NewLimiter(rate.Limit(bytesPerSecond), burst+limitSlice)
+	l.bucket.ReserveN(time.Now(), burst) // A new limit starts without a burst.
 	if l.changed != nil {
 		close(l.changed)
 		l.changed = nil
 	}
 }
 
-// take deducts n bytes if the balance is not negative. Otherwise it returns the time to wait, and a channel that is
+// take deducts n bytes if the bucket holds a whole slice. Otherwise it returns the time to wait, and a channel that is
 // closed if the rate changes.
 func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan struct{}) {
 	l.mu.Lock()
@@ -46,16 +49,15 @@ func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan s
 	if l.rate <= 0 {
 		return 0, nil
 	}
-	l.left = min(l.left+now.Sub(l.at).Seconds()*l.rate, limitBurst.Seconds()*l.rate)
-	l.at = now
-	if l.left >= 0 {
-		l.left -= float64(n)
+	missing := limitSlice - l.bucket.TokensAt(now)
+	if missing <= 0 {
+		l.bucket.ReserveN(now, n)
 		return 0, nil
 	}
 	if l.changed == nil {
 		l.changed = make(chan struct{})
 	}
-	wait = time.Duration(-l.left / l.rate * float64(time.Second))
+	wait = time.Duration(missing / l.rate * float64(time.Second))
 	l.heldUntil = now.Add(wait)
 	return wait, l.changed
 }

@@ -19,7 +19,7 @@ func TestLimitTakes(t *testing.T) {
 		rate := rapid.Float64Range(64_000, 1e9).Draw(t, "rate")
 		var l Limit
 		l.Set(rate)
-		start := l.at
+		start := time.Now()
 		now, sent := start, 0.0
 		for range rapid.IntRange(1, 200).Draw(t, "writes") {
 			n := rapid.IntRange(1, limitSlice).Draw(t, "bytes")
