@@ -143,7 +143,7 @@ func TestThinDevice(t *testing.T) {
 	succeeds(t, errors.Join(f.Truncate(size), f.Close()))
 	out, err := exec.Command("losetup", "--find", "--show", f.Name()).Output()
 	if err != nil {
-		t.Skip("no loop device: ", err)
+		testenv.Missing(t, "needs a loop device: %v", err)
 	}
 	device := strings.TrimSpace(string(out))
 	t.Cleanup(func() { succeeds(t, exec.Command("losetup", "--detach", device).Run()) })

@@ -33,7 +33,7 @@ func LVM(t testing.TB, content string) (path, group string) {
 	path = Empty(t, lvmStart+(extents+between+8)*lvmExtent)
 	out, err := exec.Command("losetup", "-f", "--show", path).CombinedOutput()
 	if err != nil {
-		t.Skipf("this machine has no loop devices: %s", out)
+		testenv.Missing(t, "needs a loop device: %s", out)
 	}
 	loop := strings.TrimSpace(string(out))
 	t.Cleanup(func() { _ = exec.Command("losetup", "-d", loop).Run() })

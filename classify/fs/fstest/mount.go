@@ -61,7 +61,7 @@ func mountLoop(t testing.TB, path, dir, kind string) {
 		return
 	}
 	if s := string(out); strings.Contains(s, "loop") && !strings.Contains(s, "wrong fs") {
-		t.Skipf("this machine has no loop devices: %s", s)
+		testenv.Missing(t, "needs a loop device: %s", s)
 	}
 	t.Fatalf("mount: %v: %s", err, out)
 }
