@@ -30,6 +30,7 @@
 // Look here before writing a new one:
 //
 //	target.Range         a range of bytes
+//	target/ranges        sets of ranges
 //	target/backoff       delays between retries
 //	target/ratelimit     limiting the bytes per second of background work
 //	target/crc32c        checksums

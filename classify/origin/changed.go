@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/layout"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Moment is the content of a volume at one time.
@@ -30,7 +31,7 @@ func ReadChanged(ctx context.Context, old, new Moment, changed []ClassedRange) (
 	for _, r := range changed {
 		list = append(list, target.Range{Off: r.Off, Len: r.Len})
 	}
-	ranges := fs.Union(list)
+	ranges := ranges.Union(list)
 	earlier := map[fs.FileSystem]inodes{}
 	for _, s := range was.Systems {
 		earlier[s.FileSystem] = s.Inodes
@@ -76,7 +77,7 @@ type pair struct {
 
 // search collects the inodes that differ, the owners of changed content, and their ancestor directories, for both
 // moments. The ranges are in volume offsets.
-func (p *pair) search(ctx context.Context, changed, content fs.Ranges) error {
+func (p *pair) search(ctx context.Context, changed, content ranges.Set) error {
 	if err := p.compareInodes(inSystem(p.new.on, changed)); err != nil {
 		return err
 	}
@@ -98,13 +99,13 @@ func (p *pair) search(ctx context.Context, changed, content fs.Ranges) error {
 // compareInodes collects the inodes that differ. An inode can change even though its bytes on the volume do not: the
 // change may be in the journal, or its inode table may have been allocated or freed (XFS does not write the inodes of a
 // table that it frees).
-func (p *pair) compareInodes(changed fs.Ranges) error {
+func (p *pair) compareInodes(changed ranges.Set) error {
 	oldTables, errOld := p.old.on.Tables()
 	newTables, errNew := p.new.on.Tables()
 	if err := cmp.Or(errOld, errNew); err != nil {
 		return err
 	}
-	changed = fs.Union(changed, p.old.on.Replayed.Over, p.new.on.Replayed.Over, oldTables.Without(newTables), newTables.Without(oldTables))
+	changed = ranges.Union(changed, p.old.on.Replayed.Over, p.new.on.Replayed.Over, oldTables.Without(newTables), newTables.Without(oldTables))
 	was, room := map[uint64]*fs.Inode{}, fs.NewReadBudget(maxFiles)
 	errOld = p.old.on.InodesAt(changed, func(ino *fs.Inode) {
 		if room.Use(1) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 var (
@@ -96,15 +97,15 @@ func unreadable(ino *fs.Inode) string {
 func (c *Content) Size() int64 { return c.ino.Size }
 
 // DataRanges returns the ranges of the file that are not holes.
-func (c *Content) DataRanges() fs.Ranges {
+func (c *Content) DataRanges() ranges.Set {
 	if c.ino.Inline != nil {
-		return fs.Union([]target.Range{{Len: c.ino.Size}})
+		return ranges.Union([]target.Range{{Len: c.ino.Size}})
 	}
-	var ranges []target.Range
+	var places []target.Range
 	for _, r := range c.runs {
-		ranges = append(ranges, target.Range{Off: r.File, Len: r.Len})
+		places = append(places, target.Range{Off: r.File, Len: r.Len})
 	}
-	return fs.Union(ranges).Within(0, c.ino.Size-c.ino.Unwritten)
+	return ranges.Union(places).Within(0, c.ino.Size-c.ino.Unwritten)
 }
 
 // ReadAt fills p from offset off of the file. The range must lie within the file. Holes read as zeroes.

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/layout"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // ReadRanges returns a Tree with only the files in the given ranges of a volume of size bytes. If first is positive, the
@@ -17,8 +18,8 @@ import (
 //
 // Regions that cannot hold files are skipped, and the owner of a block is first searched for among nearby inodes. If that
 // fails, all inodes are read, but only directories and the requested files are kept in memory.
-func ReadRanges(ctx context.Context, r fs.View, size int64, ranges []target.Range, first int) (*Tree, error) {
-	asked := fs.Union(ranges)
+func ReadRanges(ctx context.Context, r fs.View, size int64, places []target.Range, first int) (*Tree, error) {
+	asked := ranges.Union(places)
 	return read(ctx, r, size, func(t *Tree, found layout.Found, s *system) error {
 		in := inSystem(found, ofKinds(t.regions, asked, holdsFiles))
 		if len(in) == 0 {
@@ -39,20 +40,20 @@ func ReadRanges(ctx context.Context, r fs.View, size int64, ranges []target.Rang
 // focus holds the ranges that ReadRanges must resolve in one file system.
 type focus struct {
 	on layout.Found
-	in fs.Ranges // in file system offsets
+	in ranges.Set // in file system offsets
 
 	first   int
 	starts  []int64 // volume offsets of the parts found so far
 	horizon int64   // parts that start at or after this volume offset are not needed
 }
 
-func newFocus(on layout.Found, in fs.Ranges, first int) *focus {
+func newFocus(on layout.Found, in ranges.Set, first int) *focus {
 	return &focus{on: on, in: in, first: first, horizon: math.MaxInt64}
 }
 
 // search resolves the requested ranges of the volume in steps of growing size, until it has found the first f.first
 // parts.
-func (f *focus) search(ctx context.Context, regions *classify.Map, asked fs.Ranges) (*search, error) {
+func (f *focus) search(ctx context.Context, regions *classify.Map, asked ranges.Set) (*search, error) {
 	s := newSearch(f.on)
 	take := func(ino *fs.Inode) {
 		if !f.on.Reserved(ino.Number) && f.needs(ino) {
@@ -102,9 +103,9 @@ func holdsContent(kind fs.Region) bool {
 func holdsFiles(kind fs.Region) bool { return holdsContent(kind) || kind == fs.InodeTable }
 
 // ofKinds returns the parts of ranges of the volume that lie in regions of the wanted kinds.
-func ofKinds(regions *classify.Map, ranges fs.Ranges, wanted func(fs.Region) bool) fs.Ranges {
+func ofKinds(regions *classify.Map, places ranges.Set, wanted func(fs.Region) bool) ranges.Set {
 	var out []target.Range
-	for _, r := range ranges {
+	for _, r := range places {
 		for off := r.Off; off < r.End(); {
 			kind, end := regions.RegionAt(off)
 			end = max(min(end, r.End()), off+1)
@@ -114,16 +115,16 @@ func ofKinds(regions *classify.Map, ranges fs.Ranges, wanted func(fs.Region) boo
 			off = end
 		}
 	}
-	return fs.Union(out)
+	return ranges.Union(out)
 }
 
 // inSystem returns the parts of the volume's ranges that lie in a file system, converted to file system offsets.
-func inSystem(on layout.Found, ranges fs.Ranges) fs.Ranges {
+func inSystem(on layout.Found, places ranges.Set) ranges.Set {
 	var own []target.Range
 	on.OnVolume(0, on.Size(), func(in, out, n int64) {
-		for _, r := range ranges.Within(out, n) {
+		for _, r := range places.Within(out, n) {
 			own = append(own, target.Range{Off: in + r.Off - out, Len: r.Len})
 		}
 	})
-	return fs.Union(own)
+	return ranges.Union(own)
 }

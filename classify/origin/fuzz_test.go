@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 	"github.com/weirstor/weir/classify/fs/layout"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // damaged is an image with bytes of its structures changed.
@@ -121,7 +122,7 @@ func checkUnused(t *testing.T, view memView) {
 	}
 	for _, s := range found.Systems {
 		unused, _, err := s.Unused(t.Context())
-		if outside := unused.Without(fs.Ranges{{Len: int64(len(view))}}); err != nil || len(outside) > 0 {
+		if outside := unused.Without(ranges.Set{{Len: int64(len(view))}}); err != nil || len(outside) > 0 {
 			t.Fatalf("unused beyond the volume: %v, %v", outside, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/layout"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 const (
@@ -60,7 +61,7 @@ func (s *search) near(ctx context.Context, off int64, visit func(*fs.Inode) (don
 }
 
 // owners calls found for the inodes that own blocks in the ranges. Blocks of inodes in s.inodes are not searched for.
-func (s *search) owners(ctx context.Context, left fs.Ranges, found func(*fs.Inode)) error {
+func (s *search) owners(ctx context.Context, left ranges.Set, found func(*fs.Inode)) error {
 	left, err := s.unexplained(left)
 	for err == nil && len(left) > 0 {
 		var owned []target.Range
@@ -72,13 +73,13 @@ func (s *search) owners(ctx context.Context, left fs.Ranges, found func(*fs.Inod
 			}
 			return len(wanted) == 0
 		})
-		left = left.Without(fs.Union(owned))
+		left = left.Without(ranges.Union(owned))
 	}
 	return err
 }
 
 // unexplained returns the ranges without free space, inode tables and the blocks of the inodes in s.inodes.
-func (s *search) unexplained(in fs.Ranges) (fs.Ranges, error) {
+func (s *search) unexplained(in ranges.Set) (ranges.Set, error) {
 	known, err := s.on.Tables()
 	if err != nil {
 		return nil, err
@@ -86,7 +87,7 @@ func (s *search) unexplained(in fs.Ranges) (fs.Ranges, error) {
 	for _, ino := range s.inodes {
 		known = append(known, blocksIn(in, ino)...)
 	}
-	if in = in.Without(fs.Union(known)); len(in) == 0 {
+	if in = in.Without(ranges.Union(known)); len(in) == 0 {
 		return nil, nil
 	}
 	free, err := s.on.Free(in)
@@ -94,7 +95,7 @@ func (s *search) unexplained(in fs.Ranges) (fs.Ranges, error) {
 }
 
 // blocksIn returns the parts of the ranges that hold an inode's content or extent tree.
-func blocksIn(in fs.Ranges, ino *fs.Inode) fs.Ranges {
+func blocksIn(in ranges.Set, ino *fs.Inode) ranges.Set {
 	var out []target.Range
 	for _, r := range ino.Runs {
 		out = append(out, in.Within(r.Off, r.Len)...)
@@ -102,7 +103,7 @@ func blocksIn(in fs.Ranges, ino *fs.Inode) fs.Ranges {
 	for _, n := range ino.Nodes {
 		out = append(out, in.Within(n.Off, n.Len)...)
 	}
-	return fs.Union(out)
+	return ranges.Union(out)
 }
 
 // paths collects directories until every inode has a path to the root. It goes up one level at a time, so that a

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // copier reads, compares and writes the blocks of a disk. It works in steps, and yields to more urgent disks between
@@ -30,21 +31,20 @@ func withBuffer(n int64) (b []byte, done func()) {
 const stepBlocks = 256
 
 // writeAll writes blocks in steps, and yields to more urgent work on other disks between the steps.
-func (k *copier) writeAll(to Content, blocks, bridges runs, u priority) error {
+func (k *copier) writeAll(to Content, blocks, bridges ranges.Set, u priority) error {
 	k.job.setPriority(u)
-	return blocks.pieces(stepBlocks, func(first, count uint64) error {
+	return eachStep(blocks, func(first, count uint64) error {
 		if err := k.job.step(k.finishing); err != nil {
 			return err
 		}
-		var among runs
-		among, bridges = bridges.before(first + count)
+		among := bridges.Within(int64(first), int64(count))
 		return k.write(to, first, count, among)
 	})
 }
 
 // write copies a run of at most stepBlocks blocks from the store to the disk. Bridges in the run are read from the disk
 // instead.
-func (k *copier) write(to Content, first, count uint64, bridges runs) error {
+func (k *copier) write(to Content, first, count uint64, bridges ranges.Set) error {
 	off := int64(first) * leaf.BlockSize
 	n := min(int64(count)*leaf.BlockSize, to.Size()-off)
 	if n <= 0 {
@@ -90,11 +90,11 @@ func clip(data []byte, block uint64, size int64) []byte {
 }
 
 // walk calls f for each of the blocks, with its description at point c and the leaf of its data on the disk.
-func (k *copier) walk(ctx context.Context, blocks runs, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
+func (k *copier) walk(ctx context.Context, blocks ranges.Set, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
 	buf, done := withBuffer(stepBlocks * leaf.BlockSize)
 	defer done()
 	var want [stepBlocks]BlockInfo
-	return blocks.pieces(stepBlocks, func(first, n uint64) error {
+	return eachStep(blocks, func(first, n uint64) error {
 		if err := k.job.step(ctx); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // follow is the state machine of a disk. The state is the phase in the sidecar:
@@ -85,7 +86,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 			return d.resyncWithin(ctx, newest, data)
 		}
 	}
-	var blocks runs
+	var blocks ranges.Set
 	if !d.created {
 		if blocks, err = d.copier.content(ctx, size, d.spec.Policy == Refuse); err != nil {
 			return err
@@ -163,12 +164,12 @@ func (d *Disk) finish(to Content, p *plan) error {
 		return err
 	}
 	d.status.set(func(s *Status) {
-		s.ChangeBytes, s.ChangedBytes = int64(p.important.blocks()+d.side.Blocks.blocks())*leaf.BlockSize, 0
+		s.ChangeBytes, s.ChangedBytes = (p.important.Len()+d.side.Blocks.Len())*leaf.BlockSize, 0
 	})
 	if err := d.copier.writeAll(to, p.important, nil, small); err != nil {
 		return err
 	}
-	if err := d.copier.writeAll(to, d.side.Blocks, p.bridges, priorityOf(d.side.Blocks.blocks())); err != nil {
+	if err := d.copier.writeAll(to, d.side.Blocks, p.bridges, priorityOf(uint64(d.side.Blocks.Len()))); err != nil {
 		return err
 	}
 	if err := d.backing.Sync(); err != nil {
@@ -226,15 +227,15 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 		return err
 	}
 	p := &plan{blocks: d.side.Blocks}
-	var further runs
+	var further ranges.Set
 	err = v.Changed(from, newest, func(first, count uint64) error {
-		further = append(further, leaf.Run{First: first, Count: count})
+		further.Add(int64(first), int64(count))
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	p.blocks = p.blocks.union(further)
+	p.blocks = ranges.Union(p.blocks, further)
 	return d.change(ctx, d.side.From, newest, p)
 }
 
@@ -251,7 +252,7 @@ func (d *Disk) resync(ctx context.Context, v Volume, to Content) error {
 }
 
 // resyncWithin is like resync for a disk that is known to match the point outside of blocks.
-func (d *Disk) resyncWithin(ctx context.Context, to Content, blocks runs) error {
+func (d *Disk) resyncWithin(ctx context.Context, to Content, blocks ranges.Set) error {
 	p := &plan{}
 	err := d.copier.walk(ctx, blocks, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
 		if want.Leaf != got {
@@ -341,7 +342,7 @@ func (d *Disk) clean() {
 }
 
 // conflict records that blocks of the disk have unexpected content, and returns the matching ErrConflict.
-func (d *Disk) conflict(shows mark, blocks runs, how string) error {
+func (d *Disk) conflict(shows mark, blocks ranges.Set, how string) error {
 	size, err := d.backing.Size()
 	if err != nil {
 		return err
@@ -354,9 +355,9 @@ func (d *Disk) conflict(shows mark, blocks runs, how string) error {
 		}
 	}
 	d.side = side
-	list := blocks.extents(size)
+	list := conflictExtents(blocks, size)
 	d.status.set(func(s *Status) { s.Conflicts, s.Doubted = list, false })
-	err = fmt.Errorf("%w: %d blocks are not what point %v has (%s)", ErrConflict, blocks.blocks(), shows.Point, how)
+	err = fmt.Errorf("%w: %d blocks are not what point %v has (%s)", ErrConflict, blocks.Len(), shows.Point, how)
 	if !shows.Known {
 		err = fmt.Errorf("%w: it has content and no sidecar; policy resync or overwrite adopts it", ErrConflict)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // bridgeBlocksMax is the maximum length of a bridge: a run of unchanged blocks that is rewritten to join the writes on
@@ -16,25 +17,25 @@ const bridgeBlocksMax = 4
 
 // plan lists the blocks that must be written to bring a disk to a point.
 type plan struct {
-	blocks    runs // all blocks that change
-	important runs // the changed blocks that hold file system metadata
-	bridges   runs // unchanged blocks that are rewritten to join writes; the disk already matches the point there
-	foreign   runs // blocks with unexpected content on the disk
+	blocks    ranges.Set // all blocks that change
+	important ranges.Set // the changed blocks that hold file system metadata
+	bridges   ranges.Set // unchanged blocks that are rewritten to join writes; the disk already matches the point there
+	foreign   ranges.Set // blocks with unexpected content on the disk
 }
 
 func (p *plan) add(block uint64, c classify.Class) {
-	p.blocks.add(block)
+	p.blocks.Add(int64(block), 1)
 	if c == classify.MetadataOnly {
-		p.important.add(block)
+		p.important.Add(int64(block), 1)
 	}
 }
 
 // written returns all blocks to write, including bridges.
-func (p *plan) written() runs {
+func (p *plan) written() ranges.Set {
 	if len(p.bridges) == 0 {
 		return p.blocks
 	}
-	return p.blocks.union(p.bridges)
+	return ranges.Union(p.blocks, p.bridges)
 }
 
 // difference finds the blocks in which two points differ, and checks that the disk matches from in those blocks.
@@ -42,7 +43,7 @@ func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*p
 	c := &comparison{k: k, from: from, to: to, plan: &plan{}}
 	k.job.setPriority(priorityOf(0))
 	err := v.Changed(from, to, func(first, count uint64) error {
-		return runs{{First: first, Count: count}}.pieces(stepBlocks, func(first, count uint64) error { return c.add(ctx, first, count) })
+		return eachStep(blockRange(first, count), func(first, count uint64) error { return c.add(ctx, first, count) })
 	})
 	if err == nil {
 		err = c.flush(ctx)
@@ -174,12 +175,12 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	for i := range is {
 		block, data := first+uint64(i), b[i*leaf.BlockSize:(i+1)*leaf.BlockSize]
 		if was[i].Leaf == is[i].Leaf {
-			c.plan.bridges.add(block)
+			c.plan.bridges.Add(int64(block), 1)
 		} else {
 			c.plan.add(block, is[i].Class)
 		}
 		if got := leaf.Of(clip(data, block, size)); got != was[i].Leaf && leaf.Of(clip(data, block, c.to.Size())) != is[i].Leaf {
-			c.plan.foreign.add(block)
+			c.plan.foreign.Add(int64(block), 1)
 		}
 	}
 	return nil
@@ -208,14 +209,13 @@ func (c *comparison) read(b []byte, off int64, was []BlockInfo) error {
 
 // gather fills b with the blocks starting at first. Bridges are read from the disk if they still match the point, and
 // everything else from the store. Bridges may extend beyond either end of b.
-func (k *copier) gather(to Content, first uint64, b []byte, bridges runs) error {
+func (k *copier) gather(to Content, first uint64, b []byte, bridges ranges.Set) error {
 	if len(bridges) == 0 {
 		return to.ReadAt(b, int64(first)*leaf.BlockSize)
 	}
 	end := first + uint64(len(b)+leaf.BlockSize-1)/leaf.BlockSize
 	at := func(block uint64) int { return min(int(block-first)*leaf.BlockSize, len(b)) }
-	last := bridges[len(bridges)-1]
-	from, until := max(bridges[0].First, first), min(last.First+last.Count, end)
+	from, until := max(uint64(bridges[0].Off), first), min(uint64(bridges[len(bridges)-1].End()), end)
 	var is [stepBlocks]BlockInfo
 	if err := k.backing.ReadAt(b[at(from):at(until)], int64(from)*leaf.BlockSize); err != nil {
 		return err
@@ -231,7 +231,7 @@ func (k *copier) gather(to Content, first uint64, b []byte, bridges runs) error 
 		return nil
 	}
 	for _, r := range bridges {
-		lo, hi := max(r.First, first), min(r.First+r.Count, end)
+		lo, hi := max(uint64(r.Off), first), min(uint64(r.End()), end)
 		if lo >= hi || !matches(b[at(lo):at(hi)], is[lo-from:hi-from]) {
 			continue
 		}

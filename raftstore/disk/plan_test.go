@@ -2,7 +2,6 @@ package disk
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -75,31 +74,6 @@ func TestBridgeThatMoves(t *testing.T) {
 }
 
 // TestRunsBefore splits random sets at random blocks.
-func TestRunsBefore(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
-	for range 2000 {
-		var all runs
-		for b := range uint64(40) {
-			if rng.IntN(3) > 0 {
-				all.add(b)
-			}
-		}
-		at := uint64(rng.IntN(42))
-		head, tail := all.before(at)
-		var want, rest runs
-		for _, x := range all {
-			if x.First < at {
-				want = append(want, x)
-			}
-			if x.First+x.Count > at {
-				rest = append(rest, x)
-			}
-		}
-		if !slices.Equal(head, want) || !slices.Equal(tail, rest) {
-			t.Fatalf("%v at %d: %v and %v", all, at, head, tail)
-		}
-	}
-}
 
 // TestMetadataIsWrittenFirst inspects the disk before each operation of an apply. No other block may change until all file system metadata
 // blocks are written.

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // savedPath returns a timestamped path for a copy of blocks that are about to be overwritten.
@@ -29,7 +30,7 @@ const (
 var savedMagic = [8]byte{'W', 'E', 'I', 'R', 'S', 'A', 'V', 'E'}
 
 // save durably copies blocks of the disk to a new file and returns its path, or "" if blocks is empty.
-func (r *records) save(ctx context.Context, from Backing, blocks runs) (path string, err error) {
+func (r *records) save(ctx context.Context, from Backing, blocks ranges.Set) (path string, err error) {
 	if len(blocks) == 0 {
 		return "", nil
 	}
@@ -48,18 +49,18 @@ func (r *records) save(ctx context.Context, from Backing, blocks runs) (path str
 	if err != nil {
 		return "", errors.Join(fmt.Errorf("saving the blocks to be overwritten: %w", err), r.fs.Remove(path))
 	}
-	r.log.Warn("the disk's old blocks were saved before being overwritten", "file", path, "blocks", blocks.blocks())
+	r.log.Warn("the disk's old blocks were saved before being overwritten", "file", path, "blocks", blocks.Len())
 	return path, nil
 }
 
-func saveTo(ctx context.Context, from Backing, f vfs.File, blocks runs) error {
+func saveTo(ctx context.Context, from Backing, f vfs.File, blocks ranges.Set) error {
 	head := append(append([]byte(nil), savedMagic[:]...), savedVersion, 0, 0, 0, 0, 0, 0, 0)
 	if _, err := f.WriteAt(head, 0); err != nil {
 		return err
 	}
 	at := int64(savedHeadBytes)
 	b := make([]byte, savedRunBytes+stepBlocks*leaf.BlockSize)
-	return blocks.pieces(stepBlocks, func(first, count uint64) error {
+	return eachStep(blocks, func(first, count uint64) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

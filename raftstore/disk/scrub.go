@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target/ranges"
 	"github.com/weirstor/weir/target/ratelimit"
 )
 
@@ -24,14 +25,14 @@ var errScrubEnded = errors.New("the scrub has ended")
 // If the disk differs, Scrub repairs it as Repair does, unless its policy is Refuse and another program may have written to it.
 // That program may be a server that was started on the disk.
 func (d *Disk) Scrub(ctx context.Context, v Volume, bytesPerSecond int64) (r ScrubResult, err error) {
-	var blocks runs
+	var blocks ranges.Set
 	err = d.whileClean(ctx, v, func(ctx context.Context, c Content) (err error) {
 		blocks, err = d.copier.occupied(ctx, v, c)
 		return err
 	})
 	if err == nil {
 		limiter := ratelimit.New(bytesPerSecond)
-		err = blocks.pieces(stepBlocks, func(first, count uint64) error {
+		err = eachStep(blocks, func(first, count uint64) error {
 			err := d.whileClean(ctx, v, func(ctx context.Context, c Content) error { return d.scrubStep(ctx, v, c, first, count, &r) })
 			if err != nil {
 				return err
@@ -74,7 +75,7 @@ func (d *Disk) scrubStep(ctx context.Context, v Volume, c Content, first, count 
 		return errScrubEnded
 	}
 	differs := false
-	err := d.copier.walk(ctx, runs{{First: first, Count: end - first}}, c, func(_ uint64, want BlockInfo, got leaf.Leaf) {
+	err := d.copier.walk(ctx, blockRange(first, end-first), c, func(_ uint64, want BlockInfo, got leaf.Leaf) {
 		differs = differs || want.Leaf != got
 	})
 	if err != nil || !differs {

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Constants of the sidecar format. See docs/format-store.md.
@@ -50,7 +51,7 @@ type sidecar struct {
 	Group    ident.GroupID
 	Volume   ident.VolumeID
 	From, To mark // for a clean disk, To holds its stamp
-	Blocks   runs
+	Blocks   ranges.Set
 }
 
 func (m *mark) append(b []byte) []byte {
@@ -102,9 +103,9 @@ func (s *sidecar) encode() []byte {
 	b = binary.AppendUvarint(b, uint64(len(s.Blocks)))
 	last := uint64(0)
 	for _, r := range s.Blocks {
-		b = binary.AppendUvarint(b, r.First-last)
-		b = binary.AppendUvarint(b, r.Count)
-		last = r.First + r.Count
+		b = binary.AppendUvarint(b, uint64(r.Off)-last)
+		b = binary.AppendUvarint(b, uint64(r.Len))
+		last = uint64(r.End())
 	}
 	return appendSum(b)
 }
@@ -165,7 +166,7 @@ func (s *sidecar) parseBlocks(b []byte) error {
 		if j <= 0 || count == 0 || count > 1<<52 || last+gap+count > 1<<52 || (gap == 0 && last > 0) {
 			return fmt.Errorf("%w: run of %d blocks %d after %d", ErrSidecar, count, gap, last)
 		}
-		s.Blocks = append(s.Blocks, leaf.Run{First: last + gap, Count: count})
+		s.Blocks.Add(int64(last+gap), int64(count))
 		last += gap + count
 		b = b[k+j:]
 	}

@@ -12,19 +12,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
-func drawRuns(t *rapid.T) runs {
-	var out runs
-	at := uint64(0)
-	for i := range rapid.IntRange(0, 20).Draw(t, "runs") {
-		gap := rapid.Uint64Range(1, 1<<30).Draw(t, "gap")
-		if i == 0 {
-			gap--
-		}
-		x := leaf.Run{First: at + gap, Count: rapid.Uint64Range(1, 1<<30).Draw(t, "count")}
-		out = append(out, x)
-		at = x.First + x.Count
+func drawRuns(t *rapid.T) ranges.Set {
+	var out ranges.Set
+	at := int64(-1)
+	for range rapid.IntRange(0, 20).Draw(t, "runs") {
+		out.Add(at+rapid.Int64Range(1, 1<<30).Draw(t, "gap"), rapid.Int64Range(1, 1<<30).Draw(t, "count"))
+		at = out[len(out)-1].End()
 	}
 	return out
 }
@@ -65,7 +61,7 @@ func TestSidecarReadsBack(t *testing.T) {
 func FuzzDecodeSidecar(f *testing.F) {
 	s := &sidecar{Phase: phaseApplying, Disk: ident.UUID{1}, Group: ident.GroupID{UUID: ident.UUID{2}},
 		Volume: ident.VolumeID{UUID: ident.UUID{3}}, From: mark{Known: true, Size: 512}, To: mark{Known: true, Number: 3},
-		Blocks: runs{{First: 0, Count: 2}, {First: 9, Count: 1}}}
+		Blocks: ranges.Set{{Off: 0, Len: 2}, {Off: 9, Len: 1}}}
 	b := s.encode()
 	f.Add(b[:len(b)-4], true)
 	f.Add(b, false)
@@ -82,42 +78,6 @@ func FuzzDecodeSidecar(f *testing.F) {
 		}
 		if again, err := decodeSidecar(s.encode()); err != nil || !bytes.Equal(again.encode(), s.encode()) {
 			t.Fatalf("does not read back: %v", err)
-		}
-	})
-}
-
-func TestRuns(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		var a, b runs
-		want := map[uint64]bool{}
-		for i := range uint64(60) {
-			if rapid.Bool().Draw(t, "a") {
-				a.add(i)
-				want[i] = true
-			}
-			if rapid.Bool().Draw(t, "b") {
-				b.add(i)
-				want[i] = true
-			}
-		}
-		u := a.union(b)
-		if u.blocks() != uint64(len(want)) {
-			t.Fatalf("%v and %v make %v", a, b, u)
-		}
-		n := uint64(0)
-		if err := u.pieces(7, func(first, count uint64) error {
-			if count == 0 || count > 7 {
-				t.Fatalf("piece of %d", count)
-			}
-			for i := range count {
-				if !want[first+i] {
-					t.Fatalf("block %d is not in the set", first+i)
-				}
-			}
-			n += count
-			return nil
-		}); err != nil || n != u.blocks() {
-			t.Fatalf("%d blocks in pieces, %d in the set, %v", n, u.blocks(), err)
 		}
 	})
 }

@@ -8,37 +8,32 @@ import (
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // addSteps adds a run of blocks, rounded out to whole steps and clipped at block total. Calls must be in ascending
 // order.
-func (r *runs) addSteps(first, count, total uint64) {
+func addSteps(blocks *ranges.Set, first, count, total uint64) {
 	from, to := first/stepBlocks*stepBlocks, min(total, (first+count+stepBlocks-1)/stepBlocks*stepBlocks)
-	switch n := len(*r); {
-	case from >= to:
-	case n > 0 && from <= (*r)[n-1].First+(*r)[n-1].Count:
-		(*r)[n-1].Count = to - (*r)[n-1].First
-	default:
-		*r = append(*r, leaf.Run{First: from, Count: to - from})
-	}
+	blocks.Add(int64(from), int64(to)-int64(from))
 }
 
 func blockCount(size int64) uint64 { return uint64((size + leaf.BlockSize - 1) / leaf.BlockSize) }
 
 // pointBlocks returns the blocks in which a point may have nonzero data, rounded out to whole steps.
-func pointBlocks(ctx context.Context, v Volume, c Content) (all runs, err error) {
+func pointBlocks(ctx context.Context, v Volume, c Content) (all ranges.Set, err error) {
 	err = v.Changed(nil, c, func(first, count uint64) error {
-		all.addSteps(first, count, blockCount(c.Size()))
+		addSteps(&all, first, count, blockCount(c.Size()))
 		return ctx.Err()
 	})
 	return all, err
 }
 
 // diskBlocks is pointBlocks for the first size bytes of the disk.
-func (k *copier) diskBlocks(ctx context.Context, size int64) (all runs, err error) {
+func (k *copier) diskBlocks(ctx context.Context, size int64) (all ranges.Set, err error) {
 	err = k.backing.Data(target.Range{Len: size}, func(r target.Range) error {
 		first := uint64(r.Off / leaf.BlockSize)
-		all.addSteps(first, blockCount(r.Off+r.Len)-first, blockCount(size))
+		addSteps(&all, first, blockCount(r.Off+r.Len)-first, blockCount(size))
 		return ctx.Err()
 	})
 	return all, err
@@ -46,18 +41,18 @@ func (k *copier) diskBlocks(ctx context.Context, size int64) (all runs, err erro
 
 // occupied returns the blocks that a comparison of point c with the disk must read: all except those that are holes in
 // both.
-func (k *copier) occupied(ctx context.Context, v Volume, c Content) (runs, error) {
+func (k *copier) occupied(ctx context.Context, v Volume, c Content) (ranges.Set, error) {
 	point, err := pointBlocks(ctx, v, c)
 	if err != nil {
 		return nil, err
 	}
 	disk, err := k.diskBlocks(ctx, c.Size())
-	return point.union(disk), err
+	return ranges.Union(point, disk), err
 }
 
 // content returns the nonzero blocks of a disk of size bytes. Unless all is set, it stops after the first step that has
 // any.
-func (k *copier) content(ctx context.Context, size int64, all bool) (out runs, err error) {
+func (k *copier) content(ctx context.Context, size int64, all bool) (out ranges.Set, err error) {
 	blocks, err := k.diskBlocks(ctx, size)
 	if err != nil {
 		return nil, err
@@ -65,7 +60,7 @@ func (k *copier) content(ctx context.Context, size int64, all bool) (out runs, e
 	buf, done := withBuffer(stepBlocks * leaf.BlockSize)
 	defer done()
 	enough := errors.New("enough")
-	err = blocks.pieces(stepBlocks, func(first, n uint64) error {
+	err = eachStep(blocks, func(first, n uint64) error {
 		if !all && len(out) > 0 {
 			return enough
 		}
@@ -77,7 +72,7 @@ func (k *copier) content(ctx context.Context, size int64, all bool) (out runs, e
 		}
 		for i := range n {
 			if !leaf.IsZero(buf[i*leaf.BlockSize : (i+1)*leaf.BlockSize]) {
-				out.add(first + i)
+				out.Add(int64(first+i), 1)
 			}
 		}
 		return nil
@@ -100,10 +95,10 @@ const (
 )
 
 // blankAround zeroes the first size bytes of the disk, except for the blocks in keep. It reports whether it succeeded.
-func (k *copier) blankAround(ctx context.Context, keep runs, size int64) bool {
+func (k *copier) blankAround(ctx context.Context, keep ranges.Set, size int64) bool {
 	off, step := int64(0), int64(blankBytesMin)
-	for _, r := range append(slices.Clip(keep), leaf.Run{First: blockCount(size)}) {
-		for end := min(int64(r.First)*leaf.BlockSize, size); off < end; {
+	for _, r := range append(slices.Clip(keep), target.Range{Off: int64(blockCount(size))}) {
+		for end := min(r.Off*leaf.BlockSize, size); off < end; {
 			n, began := min(step, end-off), time.Now()
 			if ctx.Err() != nil || !k.backing.blank(off, n) {
 				return false
@@ -114,7 +109,7 @@ func (k *copier) blankAround(ctx context.Context, keep runs, size int64) bool {
 				step *= 2
 			}
 		}
-		off = int64(r.First+r.Count) * leaf.BlockSize
+		off = r.End() * leaf.BlockSize
 	}
 	return true
 }

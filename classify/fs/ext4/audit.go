@@ -7,11 +7,12 @@ import (
 	"math/bits"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Audit implements fs.Locator. Inodes trusts the group descriptors and inode bitmaps, but e2fsck trusts the inode records
 // and can recover files that damaged descriptors or bitmaps hide.
-func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
+func (f *FileSystem) Audit(ctx context.Context, _ ranges.Set) (bool, error) {
 	t := f.newTables(fs.NewReadBudget(2*int64(f.blocks)), nil)
 	err := f.visitGroups(func(g uint64, d group) error {
 		if sound, err := t.audit(g, d); err != nil {

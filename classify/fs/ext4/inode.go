@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Inode flags, "Index Nodes".
@@ -50,12 +51,12 @@ type tables struct {
 	fuel          *fs.ReadBudget
 	nodesOnly     bool
 	visit         func(*fs.Inode) bool
-	only          fs.Ranges // records outside these ranges are skipped
+	only          ranges.Set // records outside these ranges are skipped
 	table, bitmap []byte
 }
 
 func (f *FileSystem) newTables(fuel *fs.ReadBudget, visit func(*fs.Inode) bool) *tables {
-	return &tables{FileSystem: f, fuel: fuel, visit: visit, only: fs.Ranges{{Len: f.Size()}}, table: make([]byte, step), bitmap: make([]byte, f.block)}
+	return &tables{FileSystem: f, fuel: fuel, visit: visit, only: ranges.Set{{Len: f.Size()}}, table: make([]byte, step), bitmap: make([]byte, f.block)}
 }
 
 // all visits the inodes of all groups.

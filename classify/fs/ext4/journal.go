@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Block types and flags of the journal ("Journal (jbd2)"). Everything in it is big-endian.
@@ -70,7 +71,7 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	for block := range j.newest {
 		over = append(over, target.Range{Off: int64(block) * f.block, Len: f.block})
 	}
-	return newOverlay(f, j.newest), fs.Replay{Blocks: len(over), Over: fs.Union(over), Cut: cut}, nil
+	return newOverlay(f, j.newest), fs.Replay{Blocks: len(over), Over: ranges.Union(over), Cut: cut}, nil
 }
 
 // unreplayed returns the result for an unreadable journal. It gives the reason only if the file system needs recovery.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // flexGroups is mke2fs's default number of block groups in a flex group ("Flexible Block Groups").
@@ -53,7 +54,7 @@ func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 }
 
 // Tables implements fs.Locator.
-func (f *FileSystem) Tables() (fs.Ranges, error) {
+func (f *FileSystem) Tables() (ranges.Set, error) {
 	var out []target.Range
 	err := f.visitGroups(func(_ uint64, d group) error {
 		if d.used > 0 && f.inTree(d.inodeTable) {
@@ -61,11 +62,11 @@ func (f *FileSystem) Tables() (fs.Ranges, error) {
 		}
 		return nil
 	})
-	return fs.Union(out), err
+	return ranges.Union(out), err
 }
 
 // InodesAt implements fs.Locator.
-func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
+func (f *FileSystem) InodesAt(in ranges.Set, visit func(*fs.Inode)) error {
 	t := f.newTables(fs.NewReadBudget(int64(f.blocks)), func(ino *fs.Inode) bool {
 		visit(ino)
 		return true
@@ -80,7 +81,7 @@ func (f *FileSystem) clustered() bool {
 }
 
 // Free implements fs.Locator. Bitmaps of clusters ("Bigalloc") are not read.
-func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
+func (f *FileSystem) Free(in ranges.Set) (ranges.Set, error) {
 	if f.clustered() {
 		return nil, nil
 	}
@@ -99,7 +100,7 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 		}
 		return nil
 	})
-	return fs.Union(out), err
+	return ranges.Union(out), err
 }
 
 // FreeSpaceWarning implements fs.Locator. A frozen file system, as in a snapshot, has the same s_state as an unmounted one.

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/fstest"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 func wantDamaged(t *testing.T, path string) {
@@ -145,7 +146,7 @@ func TestAuditOfNTFS(t *testing.T) {
 		before := inodeSized(t, path, 70_000)
 		list := fstest.Tool(t, "ntfs-3g", "ntfsinfo", "-v", "-F", "file", path)
 		overwrite(t, path, 4096*numberIn(t, list, `(?s)\$ATTRIBUTE_LIST.*?Runlist:.*?0x0\s+(0x\w+)`), make([]byte, 4096))
-		freeInNTFS(t, path, fs.Union(before.Extra).Without(fs.Union(inodeSized(t, path, 70_000).Extra))[0])
+		freeInNTFS(t, path, ranges.Union(before.Extra).Without(ranges.Union(inodeSized(t, path, 70_000).Extra))[0])
 		wantDamaged(t, path)
 	})
 }

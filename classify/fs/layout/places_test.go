@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/fstest"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // filled makes an image and fills it through its driver.
@@ -40,7 +40,7 @@ func numberIn(t *testing.T, text, pattern string) int64 {
 // wantNeeded fails unless some file is found to use the 512 bytes at off.
 func wantNeeded(t *testing.T, path, what string, off int64) {
 	t.Helper()
-	if avoid, err := onlySystem(t, path).filesOutside(t.Context(), fs.Ranges{{Off: off, Len: 512}}); avoid || err != nil {
+	if avoid, err := onlySystem(t, path).filesOutside(t.Context(), ranges.Set{{Off: off, Len: 512}}); avoid || err != nil {
 		t.Errorf("%s at %d may be free: %v", what, off, err)
 	}
 }
@@ -109,7 +109,7 @@ func withStreams(t *testing.T) string {
 func TestPlacesOfNTFS(t *testing.T) {
 	path := withStreams(t)
 	s := onlySystem(t, path)
-	all := fs.Ranges{{Len: s.Size() / 4096 * 4096}}
+	all := ranges.Set{{Len: s.Size() / 4096 * 4096}}
 	free, err := s.Free(all)
 	must(t, err)
 	for _, r := range all.Without(free) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 // A mistake here destroys files, so the layout must be confirmed, the free lists must pass an audit, and no file may use the ranges.
 // If a check fails, there are no ranges and doubt gives the reason. The volume must not change during the call.
 // Errors come from reading the volume or from ctx.
-func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err error) {
+func (s Found) Unused(ctx context.Context) (unused ranges.Set, doubt string, err error) {
 	if doubt, err = s.whyUntrusted(); doubt != "" || err != nil {
 		return nil, doubt, err
 	}
@@ -34,7 +35,7 @@ func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err 
 	for _, r := range free {
 		s.OnVolume(r.Off, r.Len, func(_, off, n int64) { out = append(out, target.Range{Off: off, Len: n}) })
 	}
-	return fs.Union(out), "", nil
+	return ranges.Union(out), "", nil
 }
 
 // whyUntrusted explains why the file system must not be trimmed. It returns "" if nothing speaks against it.
@@ -55,14 +56,14 @@ func (s Found) whyUntrusted() (string, error) {
 
 // listedFree returns the free space in file system offsets. It removes metadata regions, because ext4 lists a block group
 // that was never used as entirely free, including its metadata.
-func (s Found) listedFree(ctx context.Context) (fs.Ranges, error) {
+func (s Found) listedFree(ctx context.Context) (ranges.Set, error) {
 	var free, structures []target.Range
 	for off := int64(0); off < s.Size() && len(free) < fs.MaxRuns; off += freeQueryBytes {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		n := min(freeQueryBytes, s.Size()-off)
-		some, err := s.Free(fs.Ranges{{Off: off, Len: n}})
+		some, err := s.Free(ranges.Set{{Off: off, Len: n}})
 		if err != nil {
 			return nil, err
 		}
@@ -77,11 +78,11 @@ func (s Found) listedFree(ctx context.Context) (fs.Ranges, error) {
 			structures = append(structures, target.Range{Off: off, Len: n})
 		}
 	})
-	return fs.Union(free).Without(fs.Union(structures)), err
+	return ranges.Union(free).Without(ranges.Union(structures)), err
 }
 
 // filesOutside reports whether there is a root directory, all inodes can be read completely, and none uses a byte of free.
-func (s Found) filesOutside(ctx context.Context, free fs.Ranges) (bool, error) {
+func (s Found) filesOutside(ctx context.Context, free ranges.Set) (bool, error) {
 	avoid, rooted := true, false
 	err := s.Inodes(func(ino *fs.Inode) bool {
 		rooted = rooted || ino.Number == s.Root() && ino.Type == fs.Dir

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/fstest"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // maker makes and checks one kind of file system with its own programs.
@@ -55,7 +56,7 @@ func onlySystem(t *testing.T, path string) Found {
 	return l.Systems[0]
 }
 
-func unusedOf(t *testing.T, path string) (fs.Ranges, string) {
+func unusedOf(t *testing.T, path string) (ranges.Set, string) {
 	t.Helper()
 	unused, doubt, err := onlySystem(t, path).Unused(t.Context())
 	if err != nil {
@@ -149,7 +150,7 @@ func TestUnusedInLVM(t *testing.T) {
 	for _, r := range inner.Within(head, 64<<20) {
 		want = append(want, target.Range{Off: start + between + r.Off, Len: r.Len})
 	}
-	if len(want) == 0 || len(outer.Without(want))+len(fs.Ranges(want).Without(outer)) > 0 {
+	if len(want) == 0 || len(outer.Without(want))+len(ranges.Set(want).Without(outer)) > 0 {
 		t.Errorf("%v, doubt %q; want %v", outer, doubt, want)
 	}
 

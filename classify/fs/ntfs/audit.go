@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // recordSpare is the first of the records below recordFirst that are reserved for future use. Programs differ in how they
@@ -15,7 +16,7 @@ const recordSpare = 12
 // Audit implements fs.Locator. Inodes skips records that are torn or not flagged as in use, so Audit checks the records
 // against the bitmap of $MFT. Inodes also finds only a limited number of extension records, and only through attribute
 // lists, so Audit checks each extension record directly against free.
-func (f *FileSystem) Audit(ctx context.Context, free fs.Ranges) (bool, error) {
+func (f *FileSystem) Audit(ctx context.Context, free ranges.Set) (bool, error) {
 	raw, err := f.readRecord(recordMFT)
 	if err != nil || raw == nil {
 		return false, err

@@ -5,19 +5,20 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Tables implements fs.Locator.
-func (f *FileSystem) Tables() (fs.Ranges, error) {
+func (f *FileSystem) Tables() (ranges.Set, error) {
 	var out []target.Range
 	for _, r := range f.mft {
 		out = append(out, target.Range{Off: r.Off, Len: r.Len})
 	}
-	return fs.Union(out), nil
+	return ranges.Union(out), nil
 }
 
 // InodesAt implements fs.Locator.
-func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
+func (f *FileSystem) InodesAt(in ranges.Set, visit func(*fs.Inode)) error {
 	var inTable []target.Range
 	for _, run := range f.mft {
 		for _, r := range in.Within(run.Off, run.Len) {
@@ -25,7 +26,7 @@ func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
 		}
 	}
 	fuel := fs.NewReadBudget(2 * f.records)
-	for _, numbers := range fs.Union(inTable).Units(0, f.record, f.records) {
+	for _, numbers := range ranges.Union(inTable).Units(0, f.record, f.records) {
 		for n := numbers.Off; n < numbers.End(); n++ {
 			ino, err := f.inode(uint64(n), fuel)
 			if err != nil {
@@ -43,7 +44,7 @@ func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
 func (f *FileSystem) InodesNear(_ int64, visit func(*fs.Inode) bool) error { return f.Inodes(visit) }
 
 // Free implements fs.Locator, from $Bitmap.
-func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
+func (f *FileSystem) Free(in ranges.Set) (ranges.Set, error) {
 	ino, err := f.Inode(recordBitmap)
 	if err != nil || ino == nil {
 		return nil, err
@@ -63,7 +64,7 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 			out = append(out, fs.ClearBits(bitmap, i*covers, f.cluster)...)
 		}
 	}
-	return fs.Union(out), nil
+	return ranges.Union(out), nil
 }
 
 // Parent implements fs.Locator. Each $FILE_NAME attribute starts with the parent's record number.

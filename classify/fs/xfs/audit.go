@@ -5,11 +5,12 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Audit implements fs.Locator. Inodes trusts the inode B+trees and skips their damaged blocks, but xfs_repair can recover
 // the files that such damage hides.
-func (f *FileSystem) Audit(ctx context.Context, _ fs.Ranges) (bool, error) {
+func (f *FileSystem) Audit(ctx context.Context, _ ranges.Set) (bool, error) {
 	fuel := fs.NewReadBudget(int64(f.blocks))
 	for ag := range f.ags {
 		if sound, err := f.auditFree(ag, fuel); !sound || err != nil {

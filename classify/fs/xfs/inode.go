@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Formats of a fork and flags of an inode (struct xfs_dinode).
@@ -115,13 +116,13 @@ func (f *FileSystem) record(c chunk, i uint64) target.Range {
 }
 
 // records returns the locations of a chunk's inodes.
-func (f *FileSystem) records(c chunk) fs.Ranges {
+func (f *FileSystem) records(c chunk) ranges.Set {
 	var out []target.Range
 	for i := uint64(0); i < chunkInodes; i += 4 {
 		first := f.record(c, i)
 		out = append(out, target.Range{Off: first.Off, Len: 4 * first.Len})
 	}
-	return fs.Union(out)
+	return ranges.Union(out)
 }
 
 // visitChunk reads the inodes of a chunk that are in use.

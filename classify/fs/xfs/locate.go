@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // nearChunks limits the inode chunks that InodesNear visits.
@@ -53,17 +54,17 @@ func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 }
 
 // Tables implements fs.Locator, for up to 64 million inodes.
-func (f *FileSystem) Tables() (fs.Ranges, error) {
+func (f *FileSystem) Tables() (ranges.Set, error) {
 	var out []target.Range
 	err := f.visitChunks(fs.NewReadBudget(int64(f.blocks)), func(c chunk) (bool, error) {
 		out = append(out, f.records(c)...)
 		return len(out) < fs.MaxRuns, nil
 	})
-	return fs.Union(out), err
+	return ranges.Union(out), err
 }
 
 // InodesAt implements fs.Locator.
-func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
+func (f *FileSystem) InodesAt(in ranges.Set, visit func(*fs.Inode)) error {
 	fuel := fs.NewReadBudget(int64(f.blocks))
 	return f.visitChunks(fuel, func(c chunk) (bool, error) {
 		var asked uint64
@@ -82,7 +83,7 @@ func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
 }
 
 // Free implements fs.Locator, from the tree of free space by block number.
-func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
+func (f *FileSystem) Free(in ranges.Set) (ranges.Set, error) {
 	var out []target.Range
 	fuel, size := fs.NewReadBudget(int64(f.blocks)), int64(f.agBlocks)*f.block
 	for ag := range f.ags {
@@ -105,7 +106,7 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 			return nil, err
 		}
 	}
-	return fs.Union(out), nil
+	return ranges.Union(out), nil
 }
 
 // FreeSpaceWarning implements fs.Locator: the log must end with the record that an unmount writes.

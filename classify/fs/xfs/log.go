@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // The log is a ring of 512-byte sectors. A record consists of a header (struct xlog_rec_header) and a payload. The first
@@ -62,7 +63,7 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	for sector := range p.over.sectors {
 		over = append(over, target.Range{Off: sector * logSector, Len: logSector})
 	}
-	return p.over, fs.Replay{Blocks: len(over), Over: fs.Union(over), Cut: p.incomplete()}, nil
+	return p.over, fs.Replay{Blocks: len(over), Over: ranges.Union(over), Cut: p.incomplete()}, nil
 }
 
 // errLogDamaged reports that a record which replay needs is invalid.

@@ -61,8 +61,8 @@ type newVolume struct {
 	state   leaf.State // state hash of the content written so far
 	want    leaf.State
 	blocks  map[uint64]*newBlock
-	touched ranges      // ranges that the point changes, for error messages
-	old     *store.View // content at the base point; nil if that lacks the volume
+	touched touchedRanges // ranges that the point changes, for error messages
+	old     *store.View   // content at the base point; nil if that lacks the volume
 
 	poison poisonChange
 }

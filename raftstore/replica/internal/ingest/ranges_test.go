@@ -12,7 +12,7 @@ import (
 // TestRangesJoin checks that an error's ranges are bounded and lose nothing.
 func TestRangesJoin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var r ranges
+		var r touchedRanges
 		type span struct{ off, n int64 }
 		var all []span
 		for range rapid.IntRange(0, 6000).Draw(t, "n") {
