@@ -1,10 +1,11 @@
 package hostconfig
 
 import (
-	"encoding/xml"
 	"fmt"
 	"net/url"
 	"strings"
+
+	"libvirt.org/go/libvirtxml"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
@@ -126,18 +127,16 @@ func (a *attachment) libvirt(uri string, tls bool) Recipe {
 	if tls {
 		on += "; the certificates are in /etc/pki/libvirt-nbd, or where nbd_tls_x509_cert_dir of qemu.conf says"
 	}
-	d.Driver.Discard, d.Source.Reconnect = "unmap", &reconnectXML{reconnectSeconds}
+	d.Driver.Discard = "unmap"
+	enableReconnect(d.Source)
 	if a.isPoint {
-		d.ReadOnly = &struct{}{}
+		d.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
-	b, err := xml.MarshalIndent(struct {
-		XMLName xml.Name `xml:"disk"`
-		diskXML
-	}{diskXML: d}, "", "  ")
+	text, err := d.Marshal()
 	if err != nil {
 		return Recipe{On: on}
 	}
-	return Recipe{on, strings.Split(string(b), "\n")}
+	return Recipe{on, strings.Split(text, "\n")}
 }
 
 // iscsiRecipes returns the recipes for attaching over iSCSI.

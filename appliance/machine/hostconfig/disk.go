@@ -2,91 +2,54 @@ package hostconfig
 
 import (
 	"net"
+	"strconv"
+
+	"libvirt.org/go/libvirtxml"
 
 	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-type diskXML struct {
-	Type   string `xml:"type,attr"`
-	Device string `xml:"device,attr"`
-	Driver struct {
-		Name    string `xml:"name,attr"`
-		Type    string `xml:"type,attr"`
-		Cache   string `xml:"cache,attr,omitempty"`
-		Discard string `xml:"discard,attr,omitempty"`
-	} `xml:"driver"`
-	Source sourceXML `xml:"source"`
-	Target struct {
-		Dev string `xml:"dev,attr"`
-		Bus string `xml:"bus,attr"`
-	} `xml:"target"`
-	Blocks   *blocksXML `xml:"blockio"`
-	Serial   string     `xml:"serial,omitempty"`
-	Boot     *bootXML   `xml:"boot"`
-	ReadOnly *struct{}  `xml:"readonly"`
-}
-
-type blocksXML struct {
-	Logical  int `xml:"logical_block_size,attr"`
-	Physical int `xml:"physical_block_size,attr"`
-}
-
-type bootXML struct {
-	Order int `xml:"order,attr"`
-}
-
-type sourceXML struct {
-	File      string        `xml:"file,attr,omitempty"`
-	Dev       string        `xml:"dev,attr,omitempty"`
-	Protocol  string        `xml:"protocol,attr,omitempty"`
-	Name      string        `xml:"name,attr,omitempty"`
-	TLS       string        `xml:"tls,attr,omitempty"`
-	Host      *hostXML      `xml:"host"`
-	Reconnect *reconnectXML `xml:"reconnect"`
-}
-
-type reconnectXML struct {
-	Delay int `xml:"delay,attr"`
-}
-
-type hostXML struct {
-	Name      string `xml:"name,attr,omitempty"`
-	Port      string `xml:"port,attr,omitempty"`
-	Transport string `xml:"transport,attr,omitempty"`
-	Socket    string `xml:"socket,attr,omitempty"`
-}
-
 // newDiskXML returns the element that attaches d, which is stored at location, under the given device name.
-func newDiskXML(d machinedef.Disk, location Disk, device string) diskXML {
-	x := diskXML{Device: "disk", Serial: d.Serial}
-	x.Type, x.Source = newSourceXML(location)
-	x.Driver.Name, x.Driver.Type, x.Driver.Cache = "qemu", "raw", "none"
-	x.Target.Dev, x.Target.Bus = device, string(d.Bus)
+func newDiskXML(d machinedef.Disk, location Disk, device string) libvirtxml.DomainDisk {
+	x := libvirtxml.DomainDisk{
+		Device: "disk",
+		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: "raw", Cache: "none"},
+		Source: newSourceXML(location),
+		Target: &libvirtxml.DomainDiskTarget{Dev: device, Bus: string(d.Bus)},
+		Serial: d.Serial,
+	}
 	if logical, physical := sectorSizes(d); physical > 512 {
-		x.Blocks = &blocksXML{logical, physical}
+		x.BlockIO = &libvirtxml.DomainDiskBlockIO{LogicalBlockSize: uint(logical), PhysicalBlockSize: uint(physical)}
 	}
 	return x
 }
 
-// newSourceXML returns libvirt's type of storage and the source element for d.
-func newSourceXML(d Disk) (storage string, source sourceXML) {
+func newSourceXML(d Disk) *libvirtxml.DomainDiskSource {
 	if d.Kind == Block {
-		return "block", sourceXML{Dev: d.Place}
+		return &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: d.Place}}
 	}
 	if d.Kind != NBD {
-		return "file", sourceXML{File: d.Place}
+		return &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: d.Place}}
 	}
 	server, _ := client.ParseURI(d.Place) // Machine.check has parsed it
-	source = sourceXML{Protocol: "nbd", Name: server.Export, Host: &hostXML{Transport: "unix", Socket: server.Address}}
+	host := libvirtxml.DomainDiskSourceHost{Transport: "unix", Socket: server.Address}
 	if server.Network == "tcp" {
-		host, port, _ := net.SplitHostPort(server.Address)
-		source.Host = &hostXML{Name: host, Port: port}
+		name, port, _ := net.SplitHostPort(server.Address)
+		host = libvirtxml.DomainDiskSourceHost{Name: name, Port: port}
 	}
+	network := &libvirtxml.DomainDiskSourceNetwork{Protocol: "nbd", Name: server.Export, Hosts: []libvirtxml.DomainDiskSourceHost{host}}
 	if server.TLS {
-		source.TLS = "yes"
+		network.TLS = "yes"
 	}
-	return "network", source
+	return &libvirtxml.DomainDiskSource{Network: network}
+}
+
+// enableReconnect makes the requests of a network disk wait while its server restarts. Other disks are left unchanged.
+func enableReconnect(source *libvirtxml.DomainDiskSource) {
+	if source.Network != nil {
+		source.Network.Reconnect = &libvirtxml.DomainDiskSourceNetworkReconnect{Delay: strconv.Itoa(reconnectSeconds)}
+	}
 }
 
 // isNBDURI uses the parser of the setting disk_places, so that the hypervisor reaches the server that the node has allowed.

@@ -1,8 +1,10 @@
 package hostconfig
 
 import (
-	"encoding/xml"
-	"net/netip"
+	"fmt"
+	"html"
+
+	"libvirt.org/go/libvirtxml"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
@@ -22,33 +24,53 @@ func (m *Machine) DomainXML() (string, error) {
 		return "", err
 	}
 	def := m.Definition
-	d := domainXML{Type: "kvm", Name: m.Name, UUID: def.UUID, Memory: memoryXML{"MiB", m.memoryMiB()}, CPUs: def.CPUs, OS: m.osXML()}
-	d.CPU.Mode, d.Clock.Offset = "host-passthrough", "utc"
+	d := libvirtxml.Domain{
+		Type:     "kvm",
+		Name:     m.Name,
+		UUID:     def.UUID,
+		Memory:   &libvirtxml.DomainMemory{Unit: "MiB", Value: uint(m.memoryMiB())},
+		VCPU:     &libvirtxml.DomainVCPU{Value: uint(def.CPUs)},
+		OS:       m.osXML(),
+		Features: &libvirtxml.DomainFeatureList{ACPI: &libvirtxml.DomainFeature{}, APIC: &libvirtxml.DomainFeatureAPIC{}},
+		CPU:      &libvirtxml.DomainCPU{Mode: "host-passthrough"},
+		Clock:    &libvirtxml.DomainClock{Offset: "utc"},
+		Devices:  commonDevices(),
+	}
 	if m.Emulated {
 		d.Type, d.CPU.Mode = "qemu", "maximum"
 	}
 	if m.RunID != "" {
-		d.Run = &runXML{MetadataNamespace, m.RunID}
+		d.Metadata = &libvirtxml.DomainMetadata{XML: fmt.Sprintf(`<weir:run xmlns:weir="%s" id="%s"/>`, MetadataNamespace, html.EscapeString(m.RunID))}
 	}
 	if def.OS == api.GuestWindows { // a domain controller learns from a new generation ID that it was restored
-		d.Clock.Offset, d.GenerationID = "localtime", &struct{}{}
+		d.Clock.Offset, d.GenID = "localtime", &libvirtxml.DomainGenID{}
 	}
 	if def.Firmware == api.FirmwareUEFISecure {
-		d.Features.SMM = &stateXML{"on"}
+		d.Features.SMM = &libvirtxml.DomainFeatureSMM{State: "on"}
 	}
-	m.addDisks(&d.Devices)
+	m.addDisks(d.Devices)
 	for i, nic := range def.NICs {
 		d.Devices.Interfaces = append(d.Devices.Interfaces, newInterfaceXML(nic, m.Networks[i]))
 	}
-	d.Devices.Console.Type, d.Devices.Video.Type = "pty", "vga"
-	d.Devices.Channel.Type, d.Devices.Channel.Target.Type, d.Devices.Channel.Target.Name = "unix", "virtio", AgentChannel
-	d.Devices.Graphics.Type, d.Devices.Graphics.Listen.Type = "vnc", "none"
-	b, err := xml.MarshalIndent(d, "", "  ")
-	return string(b), err
+	return d.Marshal()
 }
 
-func (m *Machine) osXML() (x osXML) {
-	x.Type.Arch, x.Type.Machine, x.Type.Value = "x86_64", m.machineType(), "hvm"
+// commonDevices returns the devices that every domain has.
+func commonDevices() *libvirtxml.DomainDeviceList {
+	noListener := []libvirtxml.DomainGraphicListener{{}}
+	return &libvirtxml.DomainDeviceList{
+		Consoles: []libvirtxml.DomainConsole{{Source: &libvirtxml.DomainChardevSource{Pty: &libvirtxml.DomainChardevSourcePty{}}}},
+		Channels: []libvirtxml.DomainChannel{{
+			Source: &libvirtxml.DomainChardevSource{UNIX: &libvirtxml.DomainChardevSourceUNIX{}},
+			Target: &libvirtxml.DomainChannelTarget{VirtIO: &libvirtxml.DomainChannelTargetVirtIO{Name: AgentChannel}},
+		}},
+		Graphics: []libvirtxml.DomainGraphic{{VNC: &libvirtxml.DomainGraphicVNC{Listeners: noListener}}},
+		Videos:   []libvirtxml.DomainVideo{{Model: libvirtxml.DomainVideoModel{Type: "vga"}}},
+	}
+}
+
+func (m *Machine) osXML() *libvirtxml.DomainOS {
+	x := &libvirtxml.DomainOS{Type: &libvirtxml.DomainOSType{Arch: "x86_64", Machine: m.machineType(), Type: "hvm"}}
 	if m.Definition.Firmware == api.FirmwareBIOS {
 		return x
 	}
@@ -56,10 +78,13 @@ func (m *Machine) osXML() (x osXML) {
 	if m.Definition.Firmware == api.FirmwareUEFISecure {
 		secure = "yes"
 	}
-	x.Firmware, x.Select = "efi", &firmwareXML{[]featureXML{{secure, "enrolled-keys"}, {secure, "secure-boot"}}}
+	x.Firmware = "efi"
+	x.FirmwareInfo = &libvirtxml.DomainOSFirmwareInfo{Features: []libvirtxml.DomainOSFirmwareFeature{
+		{Name: "enrolled-keys", Enabled: secure},
+		{Name: "secure-boot", Enabled: secure},
+	}}
 	if store, ok := m.variables(); ok {
-		x.NVRAM = &nvramXML{}
-		x.NVRAM.Type, x.NVRAM.Source = newSourceXML(store)
+		x.NVRam = &libvirtxml.DomainNVRam{Source: newSourceXML(store)}
 	}
 	return x
 }
@@ -72,160 +97,51 @@ func (m *Machine) machineType() string {
 	return "pc"
 }
 
-func (m *Machine) addDisks(devices *devicesXML) {
+func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
 	prefixes := map[api.DiskBus]string{api.BusVirtio: "vd", api.BusSCSI: "sd", api.BusSATA: "sd", api.BusIDE: "hd"}
 	used, boot := map[string]int{}, machinedef.BootOrder(m.Definition)
 	for i, d := range m.Definition.Disks {
 		prefix := prefixes[d.Bus]
 		x := newDiskXML(d, m.Disks[d.Volume], prefix+driveLetters(used[prefix]))
 		if m.OverlayDir != "" {
-			x.Type, x.Source, x.Driver.Type = "file", sourceXML{File: m.overlayPath(i)}, "qcow2"
+			x.Source, x.Driver.Type = newSourceXML(Disk{File, m.overlayPath(i)}), "qcow2"
 		}
-		if m.Reconnect && x.Type == "network" {
-			x.Source.Reconnect = &reconnectXML{reconnectSeconds}
+		if m.Reconnect {
+			enableReconnect(x.Source)
 		}
 		if boot[i] > 0 {
-			x.Boot = &bootXML{boot[i]}
+			x.Boot = &libvirtxml.DomainDeviceBoot{Order: uint(boot[i])}
 		}
 		// libvirt puts seven names on each SCSI controller, and would add a missing one with a model that few guests can drive.
 		for d.Bus == api.BusSCSI && len(devices.Controllers) <= used[prefix]/7 {
-			devices.Controllers = append(devices.Controllers, controllerXML{"scsi", len(devices.Controllers), "virtio-scsi"})
+			index := uint(len(devices.Controllers))
+			devices.Controllers = append(devices.Controllers, libvirtxml.DomainController{Type: "scsi", Index: &index, Model: "virtio-scsi"})
 		}
 		used[prefix]++
 		devices.Disks = append(devices.Disks, x)
 	}
 }
 
-func newInterfaceXML(nic machinedef.NIC, n Network) (x interfaceXML) {
-	x.Model.Type = string(nic.Model)
+func newInterfaceXML(nic machinedef.NIC, n Network) libvirtxml.DomainInterface {
+	x := libvirtxml.DomainInterface{Model: &libvirtxml.DomainInterfaceModel{Type: string(nic.Model)}, Source: &libvirtxml.DomainInterfaceSource{}}
 	if nic.MAC != "" {
-		x.MAC = &addressXML{Address: nic.MAC}
+		x.MAC = &libvirtxml.DomainInterfaceMAC{Address: nic.MAC}
 	}
 	switch {
 	case n.Bridge != "":
-		x.Type, x.Source.Bridge = "bridge", n.Bridge
+		x.Source.Bridge = &libvirtxml.DomainInterfaceSourceBridge{Bridge: n.Bridge}
 	case n.Libvirt != "":
-		x.Type, x.Source.Network = "network", n.Libvirt
+		x.Source.Network = &libvirtxml.DomainInterfaceSourceNetwork{Network: n.Libvirt}
 	default:
-		local := newAddressXML(n.Tunnel.Local)
-		x.Type, x.Source.addressXML, x.Source.Local = "udp", newAddressXML(n.Tunnel.Remote), &local
+		local, remote := n.Tunnel.Local, n.Tunnel.Remote
+		x.Source.UDP = &libvirtxml.DomainInterfaceSourceUDP{
+			Address: remote.Addr().Unmap().String(),
+			Port:    uint(remote.Port()),
+			Local:   &libvirtxml.DomainInterfaceSourceLocal{Address: local.Addr().Unmap().String(), Port: uint(local.Port())},
+		}
 	}
 	if n.Unplugged {
-		x.Link = &stateXML{"down"}
+		x.Link = &libvirtxml.DomainInterfaceLink{State: "down"}
 	}
 	return x
-}
-
-func newAddressXML(a netip.AddrPort) addressXML {
-	return addressXML{a.Addr().Unmap().String(), a.Port()}
-}
-
-type domainXML struct {
-	XMLName      xml.Name  `xml:"domain"`
-	Type         string    `xml:"type,attr"`
-	Name         string    `xml:"name"`
-	UUID         string    `xml:"uuid,omitempty"`
-	GenerationID *struct{} `xml:"genid"`
-	Run          *runXML   `xml:"metadata>weir:run"`
-	Memory       memoryXML `xml:"memory"`
-	CPUs         int       `xml:"vcpu"`
-	OS           osXML     `xml:"os"`
-	Features     struct {
-		ACPI struct{}  `xml:"acpi"`
-		APIC struct{}  `xml:"apic"`
-		SMM  *stateXML `xml:"smm"`
-	} `xml:"features"`
-	CPU struct {
-		Mode string `xml:"mode,attr"`
-	} `xml:"cpu"`
-	Clock struct {
-		Offset string `xml:"offset,attr"`
-	} `xml:"clock"`
-	Devices devicesXML `xml:"devices"`
-}
-
-type runXML struct {
-	Namespace string `xml:"xmlns:weir,attr"`
-	ID        string `xml:"id,attr"`
-}
-
-type memoryXML struct {
-	Unit  string `xml:"unit,attr"`
-	Value int64  `xml:",chardata"`
-}
-
-type osXML struct {
-	Firmware string `xml:"firmware,attr,omitempty"`
-	Type     struct {
-		Arch    string `xml:"arch,attr"`
-		Machine string `xml:"machine,attr"`
-		Value   string `xml:",chardata"`
-	} `xml:"type"`
-	Select *firmwareXML `xml:"firmware"`
-	NVRAM  *nvramXML    `xml:"nvram"`
-}
-
-type firmwareXML struct {
-	Features []featureXML `xml:"feature"`
-}
-
-type featureXML struct {
-	Enabled string `xml:"enabled,attr"`
-	Name    string `xml:"name,attr"`
-}
-
-type nvramXML struct {
-	Type   string    `xml:"type,attr"`
-	Source sourceXML `xml:"source"`
-}
-
-type devicesXML struct {
-	Disks       []diskXML       `xml:"disk"`
-	Controllers []controllerXML `xml:"controller"`
-	Interfaces  []interfaceXML  `xml:"interface"`
-	Console     typeXML         `xml:"console"`
-	Channel     struct {
-		Type   string `xml:"type,attr"`
-		Target struct {
-			Type string `xml:"type,attr"`
-			Name string `xml:"name,attr"`
-		} `xml:"target"`
-	} `xml:"channel"`
-	Graphics struct {
-		Type   string  `xml:"type,attr"`
-		Listen typeXML `xml:"listen"`
-	} `xml:"graphics"`
-	Video typeXML `xml:"video>model"`
-}
-
-type controllerXML struct {
-	Type  string `xml:"type,attr"`
-	Index int    `xml:"index,attr"`
-	Model string `xml:"model,attr"`
-}
-
-type interfaceXML struct {
-	Type   string      `xml:"type,attr"`
-	MAC    *addressXML `xml:"mac"`
-	Source struct {
-		Bridge  string `xml:"bridge,attr,omitempty"`
-		Network string `xml:"network,attr,omitempty"`
-		addressXML
-		Local *addressXML `xml:"local"`
-	} `xml:"source"`
-	Model typeXML   `xml:"model"`
-	Link  *stateXML `xml:"link"`
-}
-
-type addressXML struct {
-	Address string `xml:"address,attr,omitempty"`
-	Port    uint16 `xml:"port,attr,omitempty"`
-}
-
-type typeXML struct {
-	Type string `xml:"type,attr"`
-}
-
-type stateXML struct {
-	State string `xml:"state,attr"`
 }

@@ -67,8 +67,8 @@ func TestDomainXML(t *testing.T) {
 	text, err := m.DomainXML()
 	wantInOrder(t, text, err, `type="kvm"`, "<uuid>4237c38c-", "<genid>", `id="0a1b2c3d"`, `<memory unit="MiB">1024<`, "<vcpu>4<",
 		`firmware="efi"`, `machine="q35"`, `enabled="yes" name="secure-boot"`, `<nvram type="file">`, `file="/srv/vars.fd"`, `<smm state="on">`, `offset="localtime"`,
-		`<disk type="block"`, `dev="/srv/link to lv"`, `dev="sda" bus="scsi"`, `logical_block_size="4096"`, `<boot order="2">`,
-		`<disk type="file"`, `file="/dev/shm/os.img"`, `dev="sdb" bus="sata"`, `logical_block_size="512" physical_block_size="4096"`, "<serial>WD-1<", `<boot order="1">`,
+		`<disk type="block"`, `dev="/srv/link to lv"`, `logical_block_size="4096"`, `dev="sda" bus="scsi"`, `<boot order="2">`,
+		`<disk type="file"`, `file="/dev/shm/os.img"`, `logical_block_size="512" physical_block_size="4096"`, `dev="sdb" bus="sata"`, "<serial>WD-1<", `<boot order="1">`,
 		`protocol="nbd" name="log@c"`, `transport="unix" socket="/run/x.sock"`, `dev="vda" bus="virtio"`, `model="virtio-scsi"`,
 		`address="00:50:56:aa:bb:01"`, `bridge="br20"`, `type="e1000e"`, `type="udp"`, `address="127.0.0.2" port="4002"`, `<local address="127.0.0.1" port="4001">`)
 	if strings.Contains(text, "VLAN20") {

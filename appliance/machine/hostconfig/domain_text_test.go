@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"libvirt.org/go/libvirtxml"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -29,9 +31,9 @@ func TestDomainKeepsText(t *testing.T) {
 			t.Errorf("overlay %q:\n%s", overlay, out)
 		}
 	}
-	var d domainXML
+	var d libvirtxml.Domain
 	text, err := newMachine(odd, Disk{File, places[0]}).DomainXML()
-	if err != nil || xml.Unmarshal([]byte(text), &d) != nil || d.Name != odd || d.Devices.Disks[0].Source.File != places[0] {
+	if err != nil || xml.Unmarshal([]byte(text), &d) != nil || d.Name != odd || d.Devices.Disks[0].Source.File.File != places[0] {
 		t.Errorf("%v\n%s", err, text)
 	}
 }

@@ -3,13 +3,13 @@ package hypervisor
 import (
 	"context"
 	"encoding/hex"
-	"encoding/xml"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt"
@@ -23,19 +23,8 @@ type Host struct {
 	AvailableMemory int64
 }
 
-type capabilitiesXML struct {
-	Domain string    `xml:"domain"`
-	OS     []enumXML `xml:"os>enum"`
-	Loader []enumXML `xml:"os>loader>enum"`
-}
-
-type enumXML struct {
-	Name   string   `xml:"name,attr"`
-	Values []string `xml:"value"`
-}
-
-func offers(enums []enumXML, name, value string) bool {
-	return slices.ContainsFunc(enums, func(e enumXML) bool { return e.Name == name && slices.Contains(e.Values, value) })
+func offers(enums []libvirtxml.DomainCapsEnum, name, value string) bool {
+	return slices.ContainsFunc(enums, func(e libvirtxml.DomainCapsEnum) bool { return e.Name == name && slices.Contains(e.Values, value) })
 }
 
 // Host asks the hypervisor what it offers.
@@ -46,14 +35,14 @@ func (h *Hypervisor) Host(ctx context.Context) (host Host, err error) {
 		if err != nil {
 			return err
 		}
-		var c capabilitiesXML
-		if err := xml.Unmarshal([]byte(text), &c); err != nil {
+		var c libvirtxml.DomainCaps
+		if err := c.Unmarshal(text); err != nil {
 			return fmt.Errorf("reading libvirt's domain capabilities: %w", err)
 		}
 		host.KVM, host.Firmware = c.Domain == "kvm", []api.Firmware{api.FirmwareBIOS}
-		if offers(c.OS, "firmware", "efi") {
+		if c.OS != nil && offers(c.OS.Enums, "firmware", "efi") {
 			host.Firmware = append(host.Firmware, api.FirmwareUEFI)
-			if offers(c.Loader, "secure", "yes") {
+			if c.OS.Loader != nil && offers(c.OS.Loader.Enums, "secure", "yes") {
 				host.Firmware = append(host.Firmware, api.FirmwareUEFISecure)
 			}
 		}
