@@ -23,7 +23,7 @@ BENCH_SECONDS ?= 10
 IMAGE         ?= build/image
 
 # The version and timestamp of images and packages.
-VERSION       ?= 0.3.0
+VERSION       ?= 0.4.0
 export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help

@@ -1,21 +1,23 @@
 package appliance
 
 import (
+	"regexp"
 	"runtime/debug"
 	"strings"
 )
 
 // release is the version of this source tree. The first section of CHANGELOG.md and VERSION in the Makefile name the same one.
-const release = "0.3.0"
+const release = "0.4.0"
 
 // archiveCommit is replaced with the commit's hash by git archive (see .gitattributes), for builds without a repository.
 const archiveCommit = "$Format:%H$"
 
 // Version returns the release, followed by the abbreviated commit if it is known, and by "+" if the tree had uncommitted changes:
-// for example "0.3.0-1a2b3c4d+".
+// for example "0.4.0-1a2b3c4d+".
 func Version() string { return thisBuild().version() }
 
-// Commit returns the full hash of the commit that this program was built from, or "" if it is not known.
+// Commit returns the hash of the commit that this program was built from, or "" if it is not known. After go install, only its first
+// twelve digits are known.
 func Commit() string { return thisBuild().commit }
 
 // buildSource describes the source tree of a build.
@@ -25,19 +27,25 @@ type buildSource struct {
 }
 
 func thisBuild() buildSource {
-	var settings []debug.BuildSetting
-	if info, ok := debug.ReadBuildInfo(); ok {
-		settings = info.Settings
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		info = &debug.BuildInfo{}
 	}
-	return buildSourceOf(archiveCommit, settings)
+	return buildSourceOf(archiveCommit, info)
 }
 
+// pseudoVersion matches the end of a module version that names a commit (go.dev/ref/mod#pseudo-versions).
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
+
 // buildSourceOf prefers the commit of a source archive, because the archive may have been unpacked inside an unrelated repository.
-func buildSourceOf(archived string, settings []debug.BuildSetting) (b buildSource) {
+func buildSourceOf(archived string, info *debug.BuildInfo) (b buildSource) {
 	if !strings.HasPrefix(archived, "$") {
 		return buildSource{commit: archived}
 	}
-	for _, s := range settings {
+	if m := pseudoVersion.FindStringSubmatch(info.Main.Version); m != nil { // go install records no repository
+		b.commit = m[1]
+	}
+	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
 			b.commit = s.Value
