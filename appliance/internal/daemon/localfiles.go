@@ -21,6 +21,7 @@ var localFiles = []string{
 	"import-*", ".weir-doctor-*", // temporary files
 	"groups/*/accept-loss", "groups/*/start-empty", // created by the administrator for one start
 	"vms/*/lock", "vms/*/frozen", // refer to processes on this machine
+	"vms/*/host", // tells the machines of a pair apart
 }
 
 // IsLocal reports whether a pair leaves a file or directory out of its mirror. name is clean and relative to the data directory.

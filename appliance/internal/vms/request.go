@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -116,7 +117,7 @@ func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect,
 	if config.Libvirt != "" {
 		start.Source = fmt.Sprintf("VM %s at %s", in.Name, config.Libvirt)
 	}
-	if continues && old != nil && old.record == r { // its round is not interrupted
+	if continues && old != nil && reflect.DeepEqual(old.record, r) { // its round is not interrupted
 		return s.protections.StartProtection(ctx, machine, start)
 	}
 	if old != nil {

@@ -1,6 +1,7 @@
 package vms
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/weirstor/weir/appliance/protect/vm"
@@ -14,7 +15,7 @@ func TestRecordFormat(t *testing.T) {
 	vmtest.CheckSpecified(t, fixture, "../../../docs/format-vm.md")
 	want := record{Identity: "i", Config: vm.Config{Owner: "o", Libvirt: "l", UUID: "u", QMP: "q", GuestAgent: "g", Freeze: true, Scratch: "s", ScratchLimit: 1}}
 	var got record
-	if err := durable.ReadJSON(fixture, recordBytesMax, &got); err != nil || got != want {
+	if err := durable.ReadJSON(fixture, recordBytesMax, &got); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 }

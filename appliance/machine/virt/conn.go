@@ -58,6 +58,14 @@ func (c *Conn) Do(ctx context.Context, calls func(*libvirt.Libvirt) error) error
 	return err
 }
 
+// Disconnect is like Close, but first informs the daemon, which otherwise logs an error.
+func (c *Conn) Disconnect() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = c.Do(ctx, (*libvirt.Libvirt).ConnectClose) // the daemon may be gone
+	c.Close()
+}
+
 // Close closes the connection, which fails all calls in progress. It may be called more than once.
 func (c *Conn) Close() {
 	c.socket.Close()

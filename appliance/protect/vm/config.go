@@ -16,6 +16,8 @@ type Config struct {
 	QMP        string `json:"qmp,omitempty"`         // path of the monitor's socket
 	GuestAgent string `json:"guest_agent,omitempty"` // path of the agent's socket, with QMP
 
+	Exclude []string `json:"exclude,omitempty"` // names of the disks that are not copied, such as vdb
+
 	Freeze       bool   `json:"freeze,omitempty"`        // freeze the guest's file systems at the start of each round
 	Scratch      string `json:"scratch"`                 // directory for the scratch files and QEMU's NBD socket
 	ScratchLimit int64  `json:"scratch_limit,omitempty"` // bytes for all scratch files; 0: as long as there is free space

@@ -46,6 +46,7 @@ type (
 		Dir    string // of the protection's state
 		Relay  string // path of the socket at which to serve NBD, in a directory of its own
 		Round  string
+		Job    string
 		Disks  []api.SourceDisk
 		Since  []string // for each of inventory.Disks, the round whose bitmap is wanted, or ""
 	}
@@ -142,13 +143,16 @@ func (h *holder) begin() (snap snapshot, err error) {
 	if jobs, err := blockJobs(ctx, h.hypervisor); err != nil {
 		return snap, err
 	} else if len(jobs) > 0 {
-		return snap, fmt.Errorf("another program's %s job %s is using the VM's disks; rounds resume when it has ended", jobs[0].Type, jobs[0].ID)
+		return snap, fmt.Errorf("another program's %s job %s is using the VM's disks; %w", jobs[0].Type, jobs[0].ID, errBusy)
+	}
+	if h.hypervisor.busy(ctx) {
+		return snap, fmt.Errorf("another program is saving or migrating the VM, or taking a snapshot; %w", errBusy)
 	}
 	snap.Inventory = inv
 	if h.scratch, err = newScratchSpace(h.Config, h.Round, inv.Disks); err != nil {
 		return snap, err
 	}
-	if err := h.Config.startBitmaps(ctx, h.hypervisor, inv.Disks, h.Since, h.Round); err != nil {
+	if err := h.Config.startBitmaps(ctx, h.hypervisor, inv.Disks, h.Job, h.Since); err != nil {
 		return snap, err
 	}
 	if err := h.beginBackup(ctx, &snap); err != nil {
@@ -160,10 +164,14 @@ func (h *holder) begin() (snap snapshot, err error) {
 	if len(h.jobs) != len(inv.Disks) {
 		return snap, errBackupEnded
 	}
+	if err := h.confirm(ctx, inv); err != nil {
+		return snap, err
+	}
 	for i, d := range inv.Disks {
-		snap.Untracked = append(snap.Untracked, h.Config.untracked(d, h.Since[i]))
-		if snap.Untracked[i] == "" {
-			if err := h.Config.exportChanges(ctx, h.hypervisor, d, h.Since[i], h.Config.object("changes", i)); err != nil {
+		bitmap, untracked := h.Config.tracking(d, h.Since[i])
+		snap.Untracked = append(snap.Untracked, untracked)
+		if untracked == "" {
+			if err := h.Config.exportChanges(ctx, h.hypervisor, d, bitmap, h.Config.object("changes", i)); err != nil {
 				return snap, err
 			}
 		}
@@ -173,6 +181,29 @@ func (h *holder) begin() (snap snapshot, err error) {
 		err = h.hypervisor.monitor(ctx, "block-export-add", qmp.Args{"type": "nbd", "id": name, "name": name, "node-name": inv.NVRAM.Node}, nil)
 	}
 	return snap, err
+}
+
+// confirm inspects the VM again once the backup keeps other operations away. If a snapshot, a restart or a hot-plug has completed since
+// inv was taken, the bitmaps and the backup may belong to different images.
+func (h *holder) confirm(ctx context.Context, inv inventory) error {
+	var devices []blockStats // unlike query-block, they show the nodes below the backup's filter
+	if err := h.hypervisor.monitor(ctx, "query-blockstats", nil, &devices); err != nil {
+		return err
+	}
+	nodes, err := blockNodes(ctx, h.hypervisor)
+	if err != nil {
+		return err
+	}
+	for _, d := range inv.Disks {
+		active := slices.ContainsFunc(devices, func(s blockStats) bool { return s.QDev == d.QDev && s.writesTo(d.Node) })
+		tracked := slices.ContainsFunc(nodes, func(n blockNode) bool {
+			return n.Name == d.Node && n.Image.Size == d.Size && n.hasBitmap(h.Config.bitmapName(d, h.Job))
+		})
+		if !active || !tracked || len(devices) != inv.Devices {
+			return errChanged
+		}
+	}
+	return nil
 }
 
 // beginBackup fixes the moment of the round.
@@ -225,6 +256,15 @@ func (h *holder) checkJobs() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	jobs, err := blockJobs(ctx, h.hypervisor)
+	for err != nil && !errors.Is(err, errGone) && backoff.Sleep(ctx, 20*pollInterval) == nil { // the jobs survive a restart of libvirt
+		err = withHypervisor(ctx, h.Config, func(ctx context.Context, again hypervisor) error {
+			running, err := again.running(ctx)
+			if err == nil && running {
+				jobs, err = blockJobs(ctx, again)
+			}
+			return err
+		})
+	}
 	if err != nil || !slices.EqualFunc(jobs, h.jobs, func(now, before blockJob) bool { return now.ID == before.ID && now.active() }) {
 		return errors.Join(errBackupEnded, err)
 	}

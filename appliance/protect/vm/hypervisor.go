@@ -3,10 +3,13 @@ package vm
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
+	"github.com/weirstor/weir/target/shell"
 )
 
 const (
@@ -16,13 +19,21 @@ const (
 	pollInterval = 5 * time.Millisecond
 )
 
-// errGone means that libvirt no longer knows the VM, or has migrated it.
-var errGone = errors.New("the VM was undefined or has moved to another host; stop its protection here, and protect it where it runs")
+var (
+	// errGone means that libvirt no longer knows the VM.
+	errGone     = errors.New("the VM was undefined or has moved to another host; stop its protection here, and protect it where it runs")
+	errMigrated = errors.New("the VM has migrated to another host, so its images here are not read; stop its protection here, and protect it where it runs")
+	// errBusy ends the description of another program's operation on the VM.
+	errBusy   = errors.New("rounds resume when that has ended")
+	errNoDisk = errors.New("the VM has no disk that can be protected")
+)
 
 // hypervisor is a connection to the program that runs a VM. Except for inspect and running, its methods need a running VM.
 type hypervisor interface {
 	running(ctx context.Context) (bool, error)
 	inspect(ctx context.Context) (inventory, error)
+	// busy reports whether an operation on the whole VM is in progress, such as a backup, a snapshot or a migration.
+	busy(ctx context.Context) bool
 
 	// monitor runs a QMP command, and agent a command of the guest agent. result may be nil.
 	monitor(ctx context.Context, command string, args qmp.Args, result any) error
@@ -67,6 +78,8 @@ type inventory struct {
 	Paused   bool     `json:"paused,omitempty"`    // the guest's processors do not run
 	ShutDown bool     `json:"shut_down,omitempty"` // the guest has shut down in an orderly way
 	Warnings []string `json:"warnings,omitempty"`
+	Ending   ending   `json:"-"`
+	Devices  int      `json:"-"` // the number of QEMU's block devices, protected or not
 
 	// The hardware: libvirt's XML, or else what QMP reveals.
 	XML    string `json:"xml,omitempty"`
@@ -82,11 +95,41 @@ type disk struct {
 	Format string `json:"format"`           // of that image
 	Device string `json:"device,omitempty"` // QEMU's type of the guest's device, with plain QMP
 
-	Node      string   `json:"-"` // QEMU's block node
-	Bitmaps   []bitmap `json:"-"`
-	Snapshots bool     `json:"-"` // the image has internal snapshots
-	Storable  bool     `json:"-"` // the image can store bitmaps
-	Stamp     string   `json:"-"` // of the image, if the VM is shut off
+	// While the VM runs:
+	QDev    string   `json:"-"` // the guest's device
+	Node    string   `json:"-"` // QEMU's block node
+	Bitmaps []bitmap `json:"-"`
+
+	// While it is shut off:
+	Opaque    string         `json:"-"` // why only QEMU can read the disk, or ""
+	Backing   []layer        `json:"-"` // as far as the definition names the backing images
+	Stored    []storedBitmap `json:"-"`
+	Stamp     string         `json:"-"` // of all files of the chain
+	WriteMark string         `json:"-"` // of the active image
+}
+
+const passedThrough = "the guest's SCSI commands are passed through"
+
+// skip warns that a disk is left out.
+func (inv *inventory) skip(d disk, why string) {
+	inv.Warnings = append(inv.Warnings, fmt.Sprintf("disk %s is not protected, because %s; to accept that, protect the VM with --exclude %s", d.Name, why, shell.Word(d.Name)))
+}
+
+// stored returns inv without the bitmaps, which change with every round.
+func (inv inventory) stored() *inventory {
+	inv.Disks = slices.Clone(inv.Disks)
+	for i := range inv.Disks {
+		inv.Disks[i].Bitmaps = nil
+	}
+	return &inv
+}
+
+// images returns the disks in the order of sourceDisks.
+func (inv inventory) images() []disk {
+	if inv.NVRAM == nil {
+		return inv.Disks
+	}
+	return append(slices.Clip(inv.Disks), *inv.NVRAM)
 }
 
 // nvramName is the name under which the UEFI variables are copied like a disk.

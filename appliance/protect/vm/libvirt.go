@@ -8,16 +8,13 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
 
-	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
-	"github.com/weirstor/weir/target/backoff"
 )
 
 // Domain is a VM that libvirt knows.
@@ -32,7 +29,7 @@ func Domains(ctx context.Context, uri string) (list []Domain, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
+	defer conn.Disconnect()
 	err = conn.Do(ctx, func(l *libvirt.Libvirt) error {
 		domains, _, err := l.ConnectListAllDomains(1, 0)
 		for _, d := range domains {
@@ -69,13 +66,13 @@ func connectLibvirt(ctx context.Context, c Config) (hypervisor, error) {
 		err = errGone
 	}
 	if err != nil {
-		conn.Close()
+		conn.Disconnect()
 		return nil, err
 	}
 	return v, nil
 }
 
-func (v *libvirtVM) close() { v.conn.Close() }
+func (v *libvirtVM) close() { v.conn.Disconnect() }
 
 func (v *libvirtVM) running(ctx context.Context) (bool, error) {
 	var state int32
@@ -84,55 +81,6 @@ func (v *libvirtVM) running(ctx context.Context) (bool, error) {
 		return err
 	})
 	return libvirt.DomainState(state) != libvirt.DomainShutoff, err
-}
-
-// domainXML is the part of a domain's XML that locates its disks.
-type domainXML struct {
-	NVRAM struct {
-		Path   string `xml:",chardata"`
-		Format string `xml:"format,attr"`
-		Source struct {
-			File string `xml:"file,attr"`
-		} `xml:"source"`
-	} `xml:"os>nvram"`
-	Disks []diskXML `xml:"devices>disk"`
-}
-
-type diskXML struct {
-	Type   string `xml:"type,attr"`
-	Device string `xml:"device,attr"`
-	Driver struct {
-		Format string `xml:"type,attr"`
-	} `xml:"driver"`
-	Source struct {
-		File   string `xml:"file,attr"`
-		Dev    string `xml:"dev,attr"`
-		Pool   string `xml:"pool,attr"`
-		Volume string `xml:"volume,attr"`
-	} `xml:"source"`
-	Target struct {
-		Dev string `xml:"dev,attr"`
-	} `xml:"target"`
-	Alias struct {
-		Name string `xml:"name,attr"`
-	} `xml:"alias"`
-	BlockIO struct {
-		Logical int `xml:"logical_block_size,attr"`
-	} `xml:"blockio"`
-	Shareable *struct{} `xml:"shareable"`
-}
-
-// untracked returns why QEMU's bitmaps would miss writes to the disk, or "".
-func (d diskXML) untracked() string {
-	switch {
-	case d.Device == "lun":
-		return "the guest's SCSI commands are passed through"
-	case d.Type == "vhostuser" || d.Type == "vhostvdpa":
-		return "its I/O bypasses QEMU"
-	case d.Shareable != nil:
-		return "other VMs may write to it"
-	}
-	return ""
 }
 
 func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
@@ -146,6 +94,14 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 		if err := inv.setState(libvirt.DomainState(state), reason); err != nil {
 			return err
 		}
+		if inv.Paused && libvirt.DomainPausedReason(reason) == libvirt.DomainPausedMigration && v.busy(ctx) { // its disks may be incomplete
+			return fmt.Errorf("the VM is migrating; %w", errBusy)
+		}
+		if !inv.Running && inv.Ending == endUnknown {
+			if saved, err := l.DomainHasManagedSaveImage(v.domain, 0); err == nil && saved != 0 {
+				inv.Ending = endedHere
+			}
+		}
 		if live, err = l.DomainGetXMLDesc(v.domain, 0); err != nil {
 			return err
 		}
@@ -153,7 +109,7 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 		inv.XML, err = l.DomainGetXMLDesc(v.domain, libvirt.DomainXMLMigratable)
 		return err
 	})
-	if errors.Is(err, errGone) {
+	if errors.Is(err, errMigrated) || errors.Is(err, errBusy) {
 		return inv, err
 	} else if err != nil {
 		return inv, fmt.Errorf("reading the VM's definition from libvirt: %w", err)
@@ -168,57 +124,67 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 			return inv, err
 		}
 	}
+	inv.Devices = len(devices)
 	for _, x := range domain.Disks {
-		if x.Device == "cdrom" || x.Device == "floppy" {
+		d := diskOf(x)
+		if x.attr("device") == "cdrom" || x.attr("device") == "floppy" || slices.Contains(v.config.Exclude, d.Name) {
 			continue
 		}
-		if why := x.untracked(); why != "" {
-			inv.Warnings = append(inv.Warnings, fmt.Sprintf("disk %s is not protected, because %s", x.Target.Dev, why))
+		if why := unprotectable(x); why != "" {
+			inv.skip(d, why)
 			continue
-		}
-		d := disk{SourceDisk: api.SourceDisk{Name: x.Target.Dev, BlockSize: cmp.Or(x.BlockIO.Logical, 512)}, Format: cmp.Or(x.Driver.Format, "raw")}
-		if d.Image, err = v.path(ctx, x); err != nil {
-			return inv, fmt.Errorf("locating disk %s: %w", d.Name, err)
 		}
 		if inv.Running {
-			i := slices.IndexFunc(devices, func(b blockDevice) bool { return b.Node != nil && b.id() == x.Alias.Name })
+			i := slices.IndexFunc(devices, func(b blockDevice) bool { return b.Node != nil && b.belongsTo(x.child("alias").attr("name")) })
 			if i < 0 {
 				return inv, fmt.Errorf("libvirt lists disk %s, but QEMU does not", d.Name)
 			}
-			devices[i].Node.fill(&d)
+			devices[i].fill(&d)
+		} else if x.attr("type") == "volume" {
+			if d.Image, err = v.volumePath(ctx, x.child("source")); err != nil {
+				d.Opaque = err.Error()
+			}
 		}
 		inv.Disks = append(inv.Disks, d)
 	}
-	if path := cmp.Or(domain.NVRAM.Source.File, strings.TrimSpace(domain.NVRAM.Path)); path != "" && !inv.Running {
-		inv.NVRAM = &disk{Image: path, Format: cmp.Or(domain.NVRAM.Format, "raw")}
+	if path := cmp.Or(domain.NVRAM.path(), strings.TrimSpace(domain.NVRAM.Text)); !inv.Running && (path != "" || len(domain.NVRAM.Children) > 0) {
+		inv.NVRAM = &disk{Image: path, Format: cmp.Or(domain.NVRAM.attr("format"), "raw"), Opaque: domain.NVRAM.opaque()}
 	} else {
 		inv.NVRAM = nvramOf(devices)
 	}
 	return inv, nil
 }
 
-// setState records a domain's state. A migrated domain stays defined, and its images may be shared with its new host,
-// whose writes neither the locks nor the stamps of this host reveal.
+// setState records a domain's state. A migrated domain stays defined.
 func (inv *inventory) setState(state libvirt.DomainState, reason int32) error {
 	inv.Running, inv.Paused = state != libvirt.DomainShutoff, state == libvirt.DomainPaused || state == libvirt.DomainCrashed
-	inv.ShutDown = !inv.Running && libvirt.DomainShutoffReason(reason) == libvirt.DomainShutoffShutdown
-	if !inv.Running && libvirt.DomainShutoffReason(reason) == libvirt.DomainShutoffMigrated {
-		return errGone
+	if why := libvirt.DomainPausedReason(reason); state == libvirt.DomainPaused && (why == libvirt.DomainPausedPostcopy || why == libvirt.DomainPausedPostcopyFailed) {
+		return errMigrated
+	}
+	if inv.Running {
+		return nil
+	}
+	switch libvirt.DomainShutoffReason(reason) {
+	case libvirt.DomainShutoffMigrated:
+		return errMigrated
+	case libvirt.DomainShutoffShutdown:
+		inv.Ending, inv.ShutDown = endedHere, true
+	case libvirt.DomainShutoffDestroyed, libvirt.DomainShutoffSaved:
+		inv.Ending = endedHere
+	case libvirt.DomainShutoffCrashed, libvirt.DomainShutoffFromSnapshot:
+		inv.Ending = endAssumed
 	}
 	return nil
 }
 
-// path returns the disk's file or block device, or "" for a network disk.
-func (v *libvirtVM) path(ctx context.Context, d diskXML) (path string, err error) {
-	if d.Type != "volume" {
-		return cmp.Or(d.Source.File, d.Source.Dev), nil
-	}
+// volumePath returns the path of a volume in a storage pool, which must be active.
+func (v *libvirtVM) volumePath(ctx context.Context, source element) (path string, err error) {
 	err = v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
-		pool, err := l.StoragePoolLookupByName(d.Source.Pool)
+		pool, err := l.StoragePoolLookupByName(source.attr("pool"))
 		if err != nil {
 			return err
 		}
-		volume, err := l.StorageVolLookupByName(pool, d.Source.Volume)
+		volume, err := l.StorageVolLookupByName(pool, source.attr("volume"))
 		if err == nil {
 			path, err = l.StorageVolGetPath(volume)
 		}
@@ -261,78 +227,6 @@ func (v *libvirtVM) passThrough(ctx context.Context, command qmp.Command, result
 		return fmt.Errorf("%s: %w", command.Name, err)
 	}
 	return nil
-}
-
-// backupXML is specified in libvirt's formatbackup.rst.
-type backupXML struct {
-	XMLName xml.Name `xml:"domainbackup"`
-	Mode    string   `xml:"mode,attr"`
-	Server  struct {
-		Transport string `xml:"transport,attr"`
-		Socket    string `xml:"socket,attr"`
-	} `xml:"server"`
-	Disks []backupDiskXML `xml:"disks>disk"`
-}
-
-type backupDiskXML struct {
-	Name   string `xml:"name,attr"`
-	Backup string `xml:"backup,attr"`
-	Type   string `xml:"type,attr"`
-	Driver struct {
-		Format string `xml:"type,attr"`
-	} `xml:"driver"`
-	Scratch struct {
-		File string `xml:"file,attr"`
-	} `xml:"scratch"`
-}
-
-func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk, scratch []string) error {
-	backup := backupXML{Mode: "pull"}
-	backup.Server.Transport, backup.Server.Socket = "unix", socket
-	for i, d := range disks {
-		x := backupDiskXML{Name: d.Name, Backup: "yes", Type: "file"}
-		x.Driver.Format, x.Scratch.File = "qcow2", scratch[i]
-		backup.Disks = append(backup.Disks, x)
-	}
-	text, err := xml.Marshal(backup)
-	if err != nil {
-		return err
-	}
-	return v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
-		return l.DomainBackupBegin(v.domain, string(text), nil, libvirt.DomainBackupBeginReuseExternal)
-	})
-}
-
-// ownsBackup reports whether the domain has a backup job that this protection has begun.
-func (v *libvirtVM) ownsBackup(l *libvirt.Libvirt) (bool, error) {
-	text, err := l.DomainBackupGetXMLDesc(v.domain, 0)
-	if virt.HasCode(err, libvirt.ErrNoDomainBackup, libvirt.ErrOperationInvalid) { // the second: the VM has stopped
-		return false, nil
-	} else if err != nil {
-		return false, err
-	}
-	var backup backupXML
-	err = xml.Unmarshal([]byte(text), &backup)
-	return strings.HasPrefix(filepath.Base(backup.Server.Socket), v.config.prefix()), err
-}
-
-func (v *libvirtVM) endBackup(ctx context.Context) error {
-	return v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
-		for aborted := false; ; aborted = true {
-			ours, err := v.ownsBackup(l)
-			if !ours || err != nil {
-				return err
-			}
-			if !aborted {
-				err = l.DomainAbortJob(v.domain)
-			} else {
-				err = backoff.Sleep(ctx, pollInterval)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	})
 }
 
 func (v *libvirtVM) setPaused(ctx context.Context, paused bool) error {

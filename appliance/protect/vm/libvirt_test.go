@@ -23,7 +23,7 @@ func TestDomainStates(t *testing.T) {
 	} {
 		var inv inventory
 		err := inv.setState(c.state, c.reason)
-		if got := (flags{inv.Running, inv.Paused, inv.ShutDown, errors.Is(err, errGone)}); got != c.want {
+		if got := (flags{inv.Running, inv.Paused, inv.ShutDown, errors.Is(err, errMigrated)}); got != c.want {
 			t.Errorf("state %d with reason %d: got %+v, want %+v", c.state, c.reason, got, c.want)
 		}
 	}

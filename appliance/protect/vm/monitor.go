@@ -17,32 +17,39 @@ type (
 		Node      *blockNode `json:"inserted"`
 	}
 	blockNode struct {
-		Name     string    `json:"node-name"`
-		ReadOnly bool      `json:"ro"`
-		Image    imageInfo `json:"image"`
-		Bitmaps  []bitmap  `json:"dirty-bitmaps"`
+		Name    string    `json:"node-name"`
+		Image   imageInfo `json:"image"`
+		Bitmaps []bitmap  `json:"dirty-bitmaps"`
 	}
 	// imageInfo is also the output of qemu-img info.
 	imageInfo struct {
-		Filename  string     `json:"filename"`
-		Format    string     `json:"format"`
-		Size      int64      `json:"virtual-size"`
-		Snapshots []struct{} `json:"snapshots"`
-		Specific  struct {
+		Filename      string `json:"filename"`
+		Format        string `json:"format"`
+		Size          int64  `json:"virtual-size"`
+		Encrypted     bool   `json:"encrypted"`
+		Backing       string `json:"full-backing-filename"`
+		BackingFormat string `json:"backing-filename-format"`
+		Specific      struct {
 			Data struct {
-				Compat  string `json:"compat"`
-				Bitmaps []struct {
-					Name  string   `json:"name"`
-					Flags []string `json:"flags"`
-				} `json:"bitmaps"`
+				Bitmaps  []storedBitmap              `json:"bitmaps"`
+				DataFile string                      `json:"data-file"`
+				Extents  []struct{ Filename string } `json:"extents"`
 			} `json:"data"`
 		} `json:"format-specific"`
 	}
+	storedBitmap struct {
+		Name  string   `json:"name"`
+		Flags []string `json:"flags"`
+	}
+	blockStats struct {
+		QDev  string      `json:"qdev"`
+		Node  string      `json:"node-name"`
+		Below *blockStats `json:"parent"` // the node that a filter passes writes to, or the file of an image
+	}
 	bitmap struct {
-		Name         string `json:"name"`
-		Recording    bool   `json:"recording"`
-		Persistent   bool   `json:"persistent"`
-		Inconsistent bool   `json:"inconsistent"`
+		Name       string `json:"name"`
+		Recording  bool   `json:"recording"`
+		Persistent bool   `json:"persistent"`
 	}
 	blockJob struct {
 		ID     string `json:"device"`
@@ -63,11 +70,26 @@ func (b blockDevice) id() string {
 	return id
 }
 
-// fill copies the properties of the node to d.
-func (n *blockNode) fill(d *disk) {
-	d.Node, d.Size, d.Bitmaps = n.Name, n.Image.Size, n.Bitmaps
-	d.Snapshots = len(n.Image.Snapshots) > 0
-	d.Storable = n.Image.Format == "qcow2" && n.Image.Specific.Data.Compat != "0.10" && !n.ReadOnly
+// belongsTo reports whether b is the device with an ID, or a part of it, as with virtio and USB.
+func (b blockDevice) belongsTo(id string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(b.QDev, "/machine/peripheral/")+"/", id+"/")
+}
+
+func (n blockNode) hasBitmap(name string) bool {
+	return slices.ContainsFunc(n.Bitmaps, func(b bitmap) bool { return b.Name == name })
+}
+
+func (b storedBitmap) inUse() bool { return slices.Contains(b.Flags, "in-use") }
+
+// writesTo reports whether the writes to s pass through a node.
+func (s *blockStats) writesTo(node string) bool {
+	return s != nil && (s.Node == node || s.Below.writesTo(node))
+}
+
+// fill copies the properties of a device that has a medium to d.
+func (b blockDevice) fill(d *disk) {
+	n := b.Node
+	d.QDev, d.Node, d.Size, d.Bitmaps = b.QDev, n.Name, n.Image.Size, n.Bitmaps
 	if d.Image == "" {
 		d.Image, d.Format = n.Image.Filename, n.Image.Format
 	}
@@ -88,7 +110,7 @@ func nvramOf(devices []blockDevice) *disk {
 	for _, b := range devices {
 		if b.QDev == nvramDevice && b.Node != nil {
 			d := new(disk)
-			b.Node.fill(d)
+			b.fill(d)
 			return d
 		}
 	}

@@ -5,47 +5,69 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
-	"github.com/weirstor/weir/target/backoff"
 )
 
-// plainQEMU is the hypervisor of a VM that is reached through its QMP socket.
+// plainQEMU is the hypervisor of a VM that is reached through its QMP socket. The socket serves one client at a time, so each command
+// has its own connection.
 type plainQEMU struct {
 	config Config
-	conn   *qmp.Conn // nil if nothing listens at the socket
+	peer   *unix.Ucred // QEMU's process; nil if nothing listens at the socket
 }
 
 func connectQMP(ctx context.Context, c Config) (hypervisor, error) {
-	conn, err := qmp.Dial(ctx, c.QMP)
-	switch {
-	case nobodyListens(err):
-		return &plainQEMU{config: c}, nil
-	case errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("QEMU does not answer at %s; a QMP socket serves one client at a time, so give Weir a socket of its own", c.QMP)
-	case err != nil:
-		return nil, fmt.Errorf("cannot connect to QEMU: %w", err)
+	conn, peer, err := dialQMP(ctx, c.QMP)
+	if err == nil {
+		conn.Close()
+	} else if !nobodyListens(err) {
+		return nil, err
 	}
-	return &plainQEMU{config: c, conn: conn}, nil
+	return &plainQEMU{config: c, peer: peer}, nil
 }
 
-func (q *plainQEMU) close() {
-	if q.conn != nil {
-		q.conn.Close()
+func dialQMP(ctx context.Context, socket string) (*qmp.Conn, *unix.Ucred, error) {
+	conn, err := qmp.Dial(ctx, socket)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, nil, fmt.Errorf("QEMU does not answer at %s; if another program stays connected to that socket, give Weir a socket of its own", socket)
+	} else if err != nil {
+		return nil, nil, fmt.Errorf("cannot connect to QEMU: %w", err)
 	}
+	peer, err := conn.Peer()
+	if err != nil {
+		conn.Close()
+		return nil, nil, err
+	}
+	return conn, peer, nil
 }
 
-func (q *plainQEMU) running(context.Context) (bool, error) { return q.conn != nil, nil }
+func (q *plainQEMU) close() {}
+
+func (q *plainQEMU) running(context.Context) (bool, error) { return q.peer != nil, nil }
+
+func (q *plainQEMU) busy(ctx context.Context) bool {
+	var migration struct{ Status string }
+	err := q.monitor(ctx, "query-migrate", nil, &migration)
+	return err != nil || !slices.Contains([]string{"", "none", "completed", "failed", "cancelled"}, migration.Status)
+}
 
 func (q *plainQEMU) monitor(ctx context.Context, command string, args qmp.Args, result any) error {
-	return q.conn.Run(ctx, command, args, result)
+	conn, peer, err := dialQMP(ctx, q.config.QMP)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if q.peer == nil || *peer != *q.peer {
+		return errChanged
+	}
+	return conn.Run(ctx, command, args, result)
 }
 
 func (q *plainQEMU) agent(ctx context.Context, command string, result any) error {
@@ -61,7 +83,7 @@ func (q *plainQEMU) agent(ctx context.Context, command string, result any) error
 
 // inspect returns an empty inventory if QEMU does not run.
 func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
-	if q.conn == nil {
+	if q.peer == nil {
 		return inventory{}, nil
 	}
 	var (
@@ -87,12 +109,15 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 	if err != nil {
 		return inventory{}, err
 	}
-	if strings.HasSuffix(status.Status, "migrate") { // another QEMU may be writing to the images
-		return inventory{}, fmt.Errorf("the VM is migrating or has migrated (QEMU's state is %s), so its disks cannot be read here", status.Status)
+	switch status.Status { // another QEMU may be writing to the images
+	case "postmigrate":
+		return inventory{}, errMigrated
+	case "inmigrate", "finish-migrate":
+		return inventory{}, fmt.Errorf("the VM is migrating; %w", errBusy)
 	}
 	inv := inventory{
 		Identity: strings.ReplaceAll(id.UUID, "-", ""), Running: true, Paused: !status.Running, NVRAM: nvramOf(devices),
-		Memory: memory.Base, CPUs: len(cpus), Board: strings.TrimSuffix(board, "-machine"),
+		Memory: memory.Base, CPUs: len(cpus), Board: strings.TrimSuffix(board, "-machine"), Devices: len(devices),
 	}
 	if strings.Trim(inv.Identity, "0") == "" {
 		inv.Identity = "qmp:" + q.config.QMP
@@ -105,6 +130,9 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 			continue
 		}
 		d := disk{SourceDisk: api.SourceDisk{Name: strings.ToLower(cmp.Or(b.id(), b.Drive, b.Node.Name))}}
+		if slices.Contains(q.config.Exclude, d.Name) {
+			continue
+		}
 		if strings.HasPrefix(d.Name, "#") {
 			return inv, fmt.Errorf("the disk with image %s has no stable name; give its -device an id", b.Node.Image.Filename)
 		}
@@ -116,13 +144,13 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 			return inv, err
 		}
 		if d.Device == "scsi-block" || d.Device == "scsi-generic" {
-			inv.Warnings = append(inv.Warnings, fmt.Sprintf("disk %s is not protected, because the guest's SCSI commands are passed through", d.Name))
+			inv.skip(d, passedThrough)
 			continue
 		}
 		if q.property(ctx, device, "logical_block_size", &d.BlockSize) != nil || d.BlockSize == 0 { // not every device has it
 			d.BlockSize = 512
 		}
-		b.Node.fill(&d)
+		b.fill(&d)
 		d.Image = q.absolute(d.Image)
 		inv.Disks = append(inv.Disks, d)
 	}
@@ -135,11 +163,10 @@ func (q *plainQEMU) property(ctx context.Context, path, name string, value any) 
 
 // absolute resolves an image's name against QEMU's working directory. It returns other names unchanged.
 func (q *plainQEMU) absolute(image string) string {
-	peer, err := q.conn.Peer()
-	if err != nil || filepath.IsAbs(image) {
+	if filepath.IsAbs(image) {
 		return image
 	}
-	if path, err := filepath.EvalSymlinks(fmt.Sprintf("/proc/%d/cwd/%s", peer.Pid, image)); err == nil {
+	if path, err := filepath.EvalSymlinks(fmt.Sprintf("/proc/%d/cwd/%s", q.peer.Pid, image)); err == nil {
 		return path
 	}
 	return image
@@ -152,8 +179,8 @@ func (q *plainQEMU) beginBackup(ctx context.Context, socket string, disks []disk
 	}
 	var actions []qmp.Args
 	for i, d := range disks {
-		if peer, err := q.conn.Peer(); err == nil && os.Geteuid() == 0 {
-			_ = os.Lchown(scratch[i], int(peer.Uid), int(peer.Gid)) // if QEMU cannot open the file, it says so
+		if os.Geteuid() == 0 {
+			_ = os.Lchown(scratch[i], int(q.peer.Uid), int(q.peer.Gid)) // if QEMU cannot open the file, it says so
 		}
 		node := q.config.object("scratch", i)
 		// The guest would have to wait for each flush, and the file is useless after a crash.
@@ -176,80 +203,7 @@ func (q *plainQEMU) beginBackup(ctx context.Context, socket string, disks []disk
 }
 
 func (q *plainQEMU) endBackup(ctx context.Context) error {
-	ours, err := q.ownsServer(ctx)
-	if err == nil && ours {
-		err = ignoreRefusal(q.monitor(ctx, "nbd-server-stop", nil, nil))
-	}
-	if err == nil {
-		err = q.cancelJobs(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	nodes, err := blockNodes(ctx, q)
-	for _, n := range nodes {
-		if err == nil && strings.HasPrefix(n.Name, q.config.prefix()) {
-			err = q.monitor(ctx, "blockdev-del", qmp.Args{"node-name": n.Name}, nil)
-		}
-	}
-	return err
-}
-
-// ownsServer reports whether QEMU runs an NBD server that this protection has started. QMP does not reveal its address.
-func (q *plainQEMU) ownsServer(ctx context.Context) (bool, error) {
-	var exports []struct{ ID string }
-	if err := q.monitor(ctx, "query-block-exports", nil, &exports); err != nil {
-		return false, err
-	}
-	if slices.ContainsFunc(exports, func(e struct{ ID string }) bool { return strings.HasPrefix(e.ID, q.config.prefix()) }) {
-		return true, nil
-	}
-	// A round may have been interrupted before its first export. The socket of a QEMU that was killed refuses connections.
-	files, err := scratchFiles(q.config)
-	for _, path := range files {
-		if filepath.Ext(path) != socketSuffix {
-			continue
-		}
-		conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
-		if err == nil {
-			conn.Close()
-		}
-		if !nobodyListens(err) {
-			return true, ctx.Err()
-		}
-	}
-	return false, err
-}
-
-func nobodyListens(dialErr error) bool {
-	return errors.Is(dialErr, os.ErrNotExist) || errors.Is(dialErr, syscall.ECONNREFUSED)
-}
-
-// cancelJobs returns when this protection has no more jobs.
-func (q *plainQEMU) cancelJobs(ctx context.Context) error {
-	for {
-		jobs, err := blockJobs(ctx, q)
-		jobs = slices.DeleteFunc(jobs, func(j blockJob) bool { return !strings.HasPrefix(j.ID, q.config.prefix()) })
-		if err != nil || len(jobs) == 0 {
-			return err
-		}
-		for _, j := range jobs {
-			if err := ignoreRefusal(q.monitor(ctx, "job-cancel", qmp.Args{"id": j.ID}, nil)); err != nil { // it may be ending already
-				return err
-			}
-		}
-		if err := backoff.Sleep(ctx, pollInterval); err != nil {
-			return err
-		}
-	}
-}
-
-// ignoreRefusal returns err unless QEMU itself has reported it.
-func ignoreRefusal(err error) error {
-	if _, ok := errors.AsType[*qmp.Error](err); ok {
-		return nil
-	}
-	return err
+	return dismantleBackup(ctx, q, q.config, q.config.prefix(), func(n blockNode) bool { return strings.HasPrefix(n.Name, q.config.prefix()) })
 }
 
 func (q *plainQEMU) setPaused(ctx context.Context, paused bool) error {

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"time"
 
@@ -23,17 +22,14 @@ const holderExitWait = 20 * time.Second
 
 // copyRunning copies a running VM from a backup that a holder keeps. It also returns the VM as the holder found it.
 func (s *Source) copyRunning(ctx context.Context, r *protect.Round) (protect.Result, inventory, error) {
-	if err := s.rememberImages(s.described); err != nil {
-		return protect.Result{}, inventory{}, err
-	}
 	dir, err := os.MkdirTemp("", "weir-vm-")
 	if err != nil {
 		return protect.Result{}, inventory{}, err
 	}
 	defer os.RemoveAll(dir)
-	request := holdRequest{Config: s.config, Dir: s.dir, Relay: filepath.Join(dir, "nbd"), Round: r.ID, Disks: s.described.sourceDisks()}
+	request := holdRequest{Config: s.config, Dir: s.dir, Relay: filepath.Join(dir, "nbd"), Round: r.ID, Job: jobID(r.ID, 0), Disks: s.described.sourceDisks()}
 	for _, d := range r.Disks {
-		request.Since = append(request.Since, s.state.base(d).Tracked)
+		request.Since = append(request.Since, d.Since)
 	}
 	holder, err := startHolder(s.machine)
 	if err != nil {
@@ -57,17 +53,6 @@ func (s *Source) copyRunning(ctx context.Context, r *protect.Round) (protect.Res
 		err = s.update(func(st *state) { st.Last = &snap.Inventory })
 	}
 	return protect.Result{Moment: snap.Moment, Application: snap.Frozen}, snap.Inventory, err
-}
-
-// rememberImages records the images that are about to get a stored bitmap.
-func (s *Source) rememberImages(inv inventory) error {
-	return s.update(func(st *state) {
-		for _, d := range inv.Disks {
-			if d.persistent() && filepath.IsAbs(d.Image) && !slices.Contains(st.Images, d.Image) {
-				st.Images = append(slices.Clip(st.Images), d.Image)
-			}
-		}
-	})
 }
 
 // readBackup sends the changes of all disks from the exports at socket.

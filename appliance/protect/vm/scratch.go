@@ -15,6 +15,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -141,22 +142,17 @@ func (s *scratchSpace) reserve() error {
 			return fmt.Errorf("the guest has overwritten more data during the round than fits the scratch limit of %s; raise the limit with --scratch", humanize.IBytes(uint64(s.limit)))
 		}
 		if err := s.allocate(f, more); err != nil {
-			return fmt.Errorf("cannot reserve %s in the scratch directory %s: %w; free some space there, or choose another directory with --scratch", humanize.IBytes(uint64(more)), s.dir, err)
+			return fmt.Errorf("cannot reserve scratch space in %s, so the round has ended without a recovery point; --scratch chooses another directory: %w", s.dir, err)
 		}
 		f.reserved += more
 	}
 	return nil
 }
 
-// allocate reserves n more bytes for f. It leaves as much free as is reserved at a time, because the guest's own images
-// may be on the same file system.
+// allocate reserves n more bytes for f. It leaves the file system's reserve free, because the guest's own images may be there too.
 func (s *scratchSpace) allocate(f *scratchFile, n int64) error {
-	var fs unix.Statfs_t
-	if err := unix.Fstatfs(int(f.Fd()), &fs); err != nil {
+	if err := reserve.Measure(s.dir).Check("the round", n); err != nil {
 		return err
-	}
-	if free := int64(fs.Bavail) * int64(fs.Bsize); free < n+2*s.margin {
-		return fmt.Errorf("only %s is free", humanize.IBytes(uint64(free)))
 	}
 	for {
 		switch err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, f.reserved, n); {

@@ -26,10 +26,10 @@ type Source struct {
 
 // NewSource returns the source of a machine. dir is an existing directory for its state, which no other Source uses.
 func NewSource(machine string, c Config, files durable.Files, dir string, log *slog.Logger) *Source {
-	st, err := loadState(dir)
+	st, err := loadState(files, dir, func(repair string) { log.Warn(repair, "machine", machine) })
 	if err != nil {
-		log.Warn("ignoring the damaged state of a protected VM; its disks may be compared in full", "machine", machine, "reason", err)
-		st = state{}
+		log.Warn("the state of a protected VM is lost; if the VM is shut off, rounds may fail until it runs", "machine", machine, "reason", err)
+		st = state{Seen: seenRunning}
 	}
 	return &Source{machine: machine, config: c, files: files, dir: dir, state: st}
 }
@@ -37,13 +37,10 @@ func NewSource(machine string, c Config, files durable.Files, dir string, log *s
 // Check returns the identity of a VM, or why it cannot be protected. It changes nothing.
 func Check(ctx context.Context, c Config) (identity string, err error) {
 	inv, err := (&Source{config: c}).inspect(ctx)
-	if err == nil && !inv.Running {
-		err = inspectImages(ctx, &inv)
-	}
 	return inv.Identity, err
 }
 
-// inspect returns the VM as it is. If it is shut off, the properties of its images are missing.
+// inspect returns the VM as it is.
 func (s *Source) inspect(ctx context.Context) (inv inventory, err error) {
 	err = withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) (err error) {
 		if inv, err = h.inspect(ctx); err != nil || !inv.Running {
@@ -58,12 +55,33 @@ func (s *Source) inspect(ctx context.Context) (inv inventory, err error) {
 		return inv, fmt.Errorf("no QEMU listens at %s; start the VM", s.config.QMP)
 	case !inv.Running && s.config.QMP != "":
 		inv = *s.state.Last
-		inv.Running = false
+		inv.Running, inv.Ending = false, endAssumed
+		inv.Disks = slices.DeleteFunc(slices.Clone(inv.Disks), func(d disk) bool { return slices.Contains(s.config.Exclude, d.Name) })
 	}
 	if len(inv.Disks) == 0 {
-		return inv, errors.New("the VM has no disk that can be protected")
+		return inv, errNoDisk
 	}
-	return inv, nil
+	if !inv.Running {
+		err = inspectImages(ctx, &inv)
+	}
+	return inv, err
+}
+
+// locate is like inspect, but fails if the VM may have left this host, and records where it is.
+func (s *Source) locate(ctx context.Context) (inventory, error) {
+	inv, err := s.inspect(ctx)
+	if errors.Is(err, errMigrated) {
+		return inv, errors.Join(err, s.update(func(st *state) { st.Seen = seenMigrated }))
+	}
+	if err == nil && !inv.Running {
+		if err = s.checkPresence(inv); err == nil {
+			err = cleanImages(ctx, &inv)
+		}
+	}
+	if err != nil {
+		return inv, err
+	}
+	return inv, s.recordPresence(inv)
 }
 
 // Describe implements protect.Source. It first removes what an interrupted round has left behind.
@@ -74,9 +92,8 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	} else if err != nil {
 		return protect.Machine{}, err
 	}
-	inv, err := s.inspect(ctx)
-	if err == nil && !inv.Running {
-		err = inspectImages(ctx, &inv)
+	inv, err := s.locate(ctx)
+	if !inv.Running {
 		warnings = append(warnings, "the VM is shut off; its disks are read from their images")
 	}
 	if err != nil {
@@ -126,38 +143,6 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 // Sealed implements protect.Source. The old bitmaps are removed by the next round, which saves a connection.
 func (s *Source) Sealed(context.Context, string) error { return nil }
 
-// Quiesce implements protect.Quiescer by pausing the VM, unless it is paused or shut off already.
-func (s *Source) Quiesce(ctx context.Context) error {
-	return withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) error {
-		inv, err := h.inspect(ctx)
-		if err != nil || !inv.Running || inv.Paused {
-			return err
-		}
-		if err := s.update(func(st *state) { st.Paused = true }); err != nil {
-			return err
-		}
-		return h.setPaused(ctx, true)
-	})
-}
-
-// Resume implements protect.Quiescer. It resumes the VM only if Quiesce has paused it.
-func (s *Source) Resume(ctx context.Context) error {
-	if !s.state.Paused {
-		return nil
-	}
-	err := withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) error {
-		inv, err := h.inspect(ctx)
-		if err != nil || !inv.Running || !inv.Paused {
-			return err
-		}
-		return h.setPaused(ctx, false)
-	})
-	if err != nil && !errors.Is(err, errGone) {
-		return fmt.Errorf("resuming the VM after the cutover was rolled back: %w", err)
-	}
-	return s.update(func(st *state) { st.Paused = false })
-}
-
 // Remove implements protect.Source. A VM that was paused for a cutover stays paused.
 func (s *Source) Remove(ctx context.Context) error {
 	untidy := s.Tidy(ctx)
@@ -171,21 +156,15 @@ func (s *Source) Remove(ctx context.Context) error {
 		}
 		return removeBitmaps(ctx, h, s.config.prefix())
 	})
-	if err != nil && !errors.Is(err, errGone) {
+	switch {
+	case errors.Is(err, errMigrated) || err == nil && !inv.Running && s.state.Seen == seenMigrated:
+		return untidy // the images belong to the other host
+	case err != nil && !errors.Is(err, errGone):
 		return err
-	}
-	if !inv.Running && s.state.Last != nil {
+	case inv.Running:
+		inv.Disks = nil // QEMU has cleaned them
+	case s.state.Last != nil:
 		inv.Disks = s.state.Last.Disks
 	}
-	for _, image := range s.state.Images {
-		attached := slices.ContainsFunc(inv.Disks, func(d disk) bool { return d.Image == image })
-		if attached && inv.Running {
-			continue
-		}
-		// An image that the VM no longer has may be gone, or in use elsewhere.
-		if err := removeStoredBitmaps(ctx, image, s.config.prefix()); err != nil && attached {
-			return err
-		}
-	}
-	return untidy
+	return errors.Join(s.cleanRecordedImages(ctx, inv.Disks), untidy)
 }

@@ -53,7 +53,7 @@ func TestRounds(t *testing.T) {
 		r.write(1, 2<<20, 4096, 5)
 		r.Stop()
 		r.restartGateway()
-		r.round("hdb")
+		r.round("hda", "hdb")
 		r.checkCopies()
 		if !strings.Contains(fmt.Sprint(r.machine.Warnings), "shut off") {
 			t.Errorf("warnings %q do not report the shutdown", r.machine.Warnings)
@@ -62,18 +62,19 @@ func TestRounds(t *testing.T) {
 			t.Errorf("a round of unchanged images wrote %d bytes", r.written)
 		}
 
-		t.Log("the qcow2 image has kept its bitmap")
+		t.Log("no bitmap outlives QEMU")
 		r.Start()
 		r.write(0, 3<<20, 4096, 6)
-		r.round("hdb")
+		r.round("hda", "hdb")
 		r.must(r.source.Quiesce(t.Context()))
 		if !r.Paused() {
 			t.Error("the VM runs after Quiesce")
 		}
 		r.round()
+		r.must(stateFile(r.source.dir).Remove(r.source.files))
 		r.restartGateway()
 		if r.must(r.source.Resume(t.Context())); r.Paused() {
-			t.Error("the VM stays paused after a restart and Resume")
+			t.Error("the VM stays paused after the loss of the state and Resume")
 		}
 		r.must(r.source.Remove(t.Context()))
 		r.checkNoBackup()
@@ -91,7 +92,7 @@ func TestLostTracking(t *testing.T) {
 		r.round("hda")
 		r.Stop()
 		r.Start()
-		r.round()
+		r.round("hda")
 
 		t.Log("QEMU is killed")
 		r.write(0, 0, 4096, 1)
@@ -121,15 +122,16 @@ func TestLostTracking(t *testing.T) {
 		r.Monitor("block_resize", qmp.Args{"node-name": r.Node(0), "size": 2 * diskSize}, nil)
 		r.write(0, 40<<20, 4096, 4)
 		r.round("hda")
+		for _, command := range []string{"write -z -u 0 48M", "write -P 5 20M 4k", "flush"} {
+			r.Monitor("human-monitor-command", qmp.Args{"command-line": fmt.Sprintf("qemu-io -d %s %q", r.source.described.Disks[0].QDev, command)}, nil)
+		}
+		if r.round(); r.written != 64<<10 {
+			t.Errorf("the round wrote %d bytes, want one chunk", r.written)
+		}
 		r.Stop()
-		r.Tool("qemu-io", "-c", "write -z -u 0 48M", "-c", "write -P 5 20M 4k", r.Images[0])
-		r.round()
 		r.checkCopies()
-
-		t.Log("Remove cleans the image of a VM that is shut off")
-		r.must(r.source.Remove(t.Context()))
 		if info := r.Tool("qemu-img", "info", r.Images[0]); strings.Contains(info, "weir-") {
-			t.Errorf("the image still has a bitmap:\n%s", info)
+			t.Errorf("the image has a bitmap:\n%s", info)
 		}
 	})
 }
@@ -144,18 +146,16 @@ func TestImagesAreExchanged(t *testing.T) {
 	r.Start()
 	r.round("hda", "hdb")
 
-	t.Log("an image is restored from a copy that has the current bitmap")
+	t.Log("an image is restored from a recent copy")
 	r.Stop()
 	r.Tool("cp", r.Images[0], r.Images[0]+".old")
 	r.Tool("qemu-io", "-c", "write -P 2 1M 4k", r.Images[0])
-	r.round()
+	r.round("hda", "hdb")
 	r.Tool("mv", r.Images[0]+".old", r.Images[0])
 	r.round("hda")
 	r.checkCopies()
 }
 
-// libvirt gives the overlay an empty bitmap with the old one's name, which must not be trusted.
-//
 //weir:full-only
 func TestExternalSnapshotAndCheckpoint(t *testing.T) {
 	r := newRig(t, vmtest.Options{Libvirt: virttest.Start(t), Formats: []string{"qcow2"}})
@@ -240,14 +240,14 @@ func TestFaultsDuringRound(t *testing.T) {
 		r.write(0, 0, 4096, 1)
 		r.during = r.Stop
 		r.fails("backup job ended")
-		r.round("hdb")
+		r.round("hda", "hdb")
 		r.checkCopies()
 
 		t.Log("the VM starts while its images are read")
 		r.Tool("qemu-io", "-c", "write -P 7 0 4k", r.Images[0])
 		r.during = r.Start
 		r.fails("was started")
-		r.round("hdb")
+		r.round("hda", "hdb")
 		r.checkNoBackup()
 	})
 }
@@ -258,9 +258,6 @@ func TestOtherBackupIsLeftAlone(t *testing.T) {
 		c := r.source.config
 		c.Owner = "ffffffff"
 		other := &rig{VM: r.VM, t: t, copies: map[string][]byte{}, source: &Source{machine: "web", config: c, dir: t.TempDir()}}
-		if r.Libvirt == nil { // a monitor serves one client
-			other.source.config.QMP = filepath.Join(filepath.Dir(r.QMP), "monitor")
-		}
 		r.write(0, 0, 4096, 1)
 		other.during = func() {
 			r.fails("another program's backup job")
@@ -334,31 +331,25 @@ func TestServerOfInterruptedRound(t *testing.T) {
 func TestImagesOfMigratedVM(t *testing.T) {
 	r := newRig(t, vmtest.Options{Formats: []string{"qcow2"}})
 	r.round("hda")
-	r.Monitor("migrate", qmp.Args{"uri": "exec:cat >/dev/null"}, nil)
-	testenv.Until(t, "the VM has migrated", func() bool {
-		var state struct{ Status string }
-		r.Monitor("query-status", nil, &state)
-		return state.Status == "postmigrate"
-	})
-	r.fails("has migrated")
+	migrate := func() {
+		r.Monitor("migrate", qmp.Args{"uri": "exec:cat >/dev/null"}, nil)
+		testenv.Until(t, "the VM has migrated", func() bool {
+			var state struct{ Status string }
+			r.Monitor("query-status", nil, &state)
+			return state.Status == "postmigrate"
+		})
+		r.fails("has migrated")
+	}
+	migrate()
 	r.Monitor("cont", nil, nil)
 	r.write(0, 0, 4096, 1)
 	r.round()
 
-	t.Log("an image that is marked as open, but has no lock on this host, is not modified")
+	t.Log("the migration is remembered after QEMU has ended")
+	migrate()
 	r.Stop()
+	r.restartGateway()
+	r.fails("has migrated")
 	r.Start()
-	r.Kill()
-	before, err := imageStamp(r.Images[0])
-	r.must(err)
-	if err := r.source.Remove(t.Context()); err == nil || !strings.Contains(err.Error(), "open on another host") {
-		t.Errorf("Remove returned %v, want an error about the open image", err)
-	}
-	if after, err := imageStamp(r.Images[0]); err != nil || after != before {
-		t.Errorf("the image's stamp has changed from %q to %q (%v)", before, after, err)
-	}
-	r.Start()
-	if r.must(r.source.Remove(t.Context())); len(r.Bitmaps()) > 0 {
-		t.Errorf("bitmaps after Remove: %v", r.Bitmaps())
-	}
+	r.round("hda")
 }

@@ -9,44 +9,51 @@ import (
 
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
-
-// stateBytesMax limits the state file.
-const stateBytesMax = 4 << 20
 
 // state is what a Source remembers across restarts. It is specified in docs/format-vm.md.
 type state struct {
 	// Last is the VM as of its latest round. It is kept only with plain QMP, which cannot describe a stopped VM.
 	Last *inventory `json:"last,omitempty"`
-	// Images lists every image in which a bitmap may be stored.
+	// Images lists the images in which release 0.3.0 may have stored a bitmap.
 	Images []string `json:"images,omitempty"`
 	// Paused says that the VM was paused for a cutover, and must be resumed unless that completes.
 	Paused bool `json:"paused,omitempty"`
 	// Offline describes the latest rounds that read the VM while it was shut off.
 	Offline []offlineRead `json:"offline,omitempty"`
+
+	// Host identifies the gateway that last saw the VM on its own host, and Seen says in which state.
+	Host string   `json:"host,omitempty"`
+	Seen sighting `json:"seen,omitempty"`
+	// WriteMarks are those of the images, if the VM was shut off then.
+	WriteMarks []string `json:"write_marks,omitempty"`
 }
 
 // offlineRead records that a round read a disk while the VM was shut off. Such a round cannot start a bitmap.
 type offlineRead struct {
 	Round   string `json:"round"`
 	Disk    string `json:"disk"`
-	Tracked string `json:"tracked,omitempty"` // the earlier round whose bitmap still marks all changes
-	Stamp   string `json:"stamp"`             // of the image
+	Tracked string `json:"tracked,omitempty"` // written by release 0.3.0, and ignored
+	Stamp   string `json:"stamp"`             // of all files of the chain
 }
 
-// base returns how the changes to d since its copy's last sealed round can be found.
+// base returns the last sealed round of d's copy. It has no stamp if the VM was running.
 func (s state) base(d *protect.Disk) offlineRead {
 	if i := slices.IndexFunc(s.Offline, func(o offlineRead) bool { return o.Round == d.Since && o.Disk == d.Name }); i >= 0 {
 		return s.Offline[i]
 	}
-	return offlineRead{Round: d.Since, Disk: d.Name, Tracked: d.Since}
+	return offlineRead{Round: d.Since, Disk: d.Name}
 }
 
-func statePath(dir string) string { return filepath.Join(dir, "state.json") }
+func stateFile(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, "state.json")) }
 
-// loadState returns the zero state if the file is missing. Nothing but time is lost then: the disks are compared.
-func loadState(dir string) (s state, err error) {
-	if err = durable.ReadJSON(statePath(dir), stateBytesMax, &s); errors.Is(err, os.ErrNotExist) {
+// loadState returns the zero state for a new protection. report receives the description of a repair.
+func loadState(files durable.Files, dir string, report func(string)) (s state, err error) {
+	object, err := stateFile(dir).Load(files, report)
+	if err == nil {
+		err = stateFile(dir).Decode(object, &s)
+	} else if _, noHost := os.Stat(hostPath(dir)); errors.Is(err, os.ErrNotExist) && noHost != nil {
 		err = nil
 	}
 	return s, err
@@ -59,7 +66,7 @@ func (s *Source) update(change func(*state)) error {
 	if reflect.DeepEqual(next, s.state) {
 		return nil
 	}
-	if err := s.files.ReplaceJSON(statePath(s.dir), next); err != nil {
+	if err := stateFile(s.dir).Write(s.files, next); err != nil {
 		return err
 	}
 	s.state = next

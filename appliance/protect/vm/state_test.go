@@ -1,23 +1,41 @@
 package vm
 
 import (
+	"errors"
+	"os"
 	"reflect"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // The file and the bitmap's name are those of docs/format-vm.md.
 func TestStoredFormat(t *testing.T) {
-	vmtest.CheckSpecified(t, statePath("testdata"), "../../../docs/format-vm.md")
 	vda := disk{SourceDisk: api.SourceDisk{Name: "vda", Size: 4096, BlockSize: 512}, Image: "/a", Format: "qcow2", Device: "ide-hd"}
 	want := state{Images: []string{"/a"}, Paused: true, Offline: []offlineRead{{Round: "2", Disk: "vda", Tracked: "1", Stamp: "s"}},
 		Last: &inventory{Identity: "i", Memory: 1, CPUs: 2, Board: "pc", Running: true, Paused: true, Warnings: []string{"w"}, Disks: []disk{vda}, NVRAM: &disk{Image: "/n"}}}
-	if got, err := loadState("testdata"); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	for fixture, want := range map[string]state{
+		"testdata/state.json":       want, // of release 0.3.0
+		"testdata/state-0.4.0.json": {Host: "h", Seen: seenOff, WriteMarks: []string{"m"}},
+	} {
+		vmtest.CheckSpecified(t, fixture, "../../../docs/format-vm.md")
+		dir := t.TempDir()
+		content, err := os.ReadFile(fixture)
+		if err := errors.Join(err, os.WriteFile(string(stateFile(dir)), content, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range []string{"intact", "damaged"} {
+			if got, err := loadState(durable.Files{}, dir, func(string) {}); err != nil || !reflect.DeepEqual(got, want) {
+				t.Errorf("%s, %s: got %+v, %v; want %+v", fixture, file, got, err, want)
+			}
+			if err := os.Truncate(string(stateFile(dir)), 20); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
-	if got := (Config{Owner: "0123abcd"}).bitmapName(disk{SourceDisk: api.SourceDisk{Name: "foo"}, Image: "bar"}, "1"); got != "weir-0123abcd-1-bf9cf968" {
+	if got := (Config{Owner: "0123abcd"}).bitmapName(disk{SourceDisk: api.SourceDisk{Name: "foo"}, Image: "bar"}, jobID("1", 2)); got != "weir-0123abcd-1-job00000002-bf9cf968" {
 		t.Errorf("bitmap name %s", got)
 	}
 }

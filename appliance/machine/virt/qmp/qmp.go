@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -76,6 +77,10 @@ func DialAgent(ctx context.Context, socket string) (*Conn, error) {
 
 func dial(ctx context.Context, socket, preamble string, first Command) (*Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	for errors.Is(err, unix.EAGAIN) { // other clients fill the socket's short queue
+		time.Sleep(5 * time.Millisecond)
+		conn, err = new(net.Dialer).DialContext(ctx, "unix", socket)
+	}
 	if err != nil {
 		return nil, err
 	}

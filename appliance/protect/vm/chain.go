@@ -1,0 +1,130 @@
+package vm
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/vfs"
+)
+
+// layer is one image of a backing chain. The zero value ends the chain.
+type layer struct{ path, format string }
+
+// chainMax is libvirt's limit for the length of a backing chain.
+const chainMax = 200
+
+// readableFormats are the formats for which qemu-img names all files.
+var readableFormats = []string{"raw", "qcow2", "qed", "vdi", "vhdx", "vmdk", "vpc"}
+
+// inspectImage sets the size and the stamps of a disk whose VM is shut off. It fails unless opening d.Image gives exactly the content
+// that the guest would see, and all of that is in local files.
+func inspectImage(ctx context.Context, d *disk) error {
+	if d.Opaque != "" {
+		return errors.New(d.Opaque)
+	}
+	d.Stamp = ""
+	for depth, l := 0, (layer{d.Image, d.Format}); depth < chainMax; depth++ {
+		stamp, mark, err := fileStamp(l.path) // before the header is read, so that it covers the header
+		if err != nil {
+			return err
+		}
+		d.Stamp += l.format + " " + stamp + "\n"
+		info, err := describeImage(ctx, l)
+		if err != nil {
+			return err
+		}
+		if info.Encrypted {
+			return fmt.Errorf("%s is encrypted", l.path)
+		}
+		if depth == 0 {
+			d.Size, d.Stored, d.WriteMark = info.Size, info.Specific.Data.Bitmaps, mark
+		}
+		for _, path := range info.dataFiles() {
+			if stamp, _, err = fileStamp(path); err != nil {
+				return err
+			}
+			d.Stamp += stamp + "\n"
+		}
+		next := layer{info.Backing, info.BackingFormat}
+		if depth < len(d.Backing) && !next.same(d.Backing[depth]) {
+			return fmt.Errorf("its definition and the header of %s name different backing images", l.path)
+		}
+		if next.path == "" {
+			return nil
+		}
+		l = next
+	}
+	return fmt.Errorf("it has more than %d backing images", chainMax)
+}
+
+func (l layer) same(other layer) bool {
+	a, _ := os.Stat(l.path) // SameFile is false after an error
+	b, _ := os.Stat(other.path)
+	return l == other || l.format == other.format && os.SameFile(a, b)
+}
+
+// describeImage reads the header of an image.
+func describeImage(ctx context.Context, l layer) (info imageInfo, err error) {
+	if !slices.Contains(readableFormats, l.format) {
+		return info, fmt.Errorf("the format of %s is %q, which is not one of %s", l.path, l.format, strings.Join(readableFormats, ", "))
+	}
+	out, err := runTool(ctx, "qemu-img", "info", "--force-share", "--output=json", "-f", l.format, l.path)
+	if err != nil {
+		return info, err
+	}
+	if err := json.Unmarshal(out, &info); err != nil {
+		return info, fmt.Errorf("output of qemu-img info: %w", err)
+	}
+	return info, nil
+}
+
+// dataFiles returns the further files that hold the image's own data.
+func (i imageInfo) dataFiles() (paths []string) {
+	if i.Specific.Data.DataFile != "" {
+		paths = append(paths, i.Specific.Data.DataFile)
+	}
+	for _, e := range i.Specific.Data.Extents {
+		paths = append(paths, e.Filename)
+	}
+	return paths
+}
+
+// fileStamp returns a stamp that changes whenever this host may have changed the content of a file or device. The write mark is less
+// sensitive: a reboot or a new owner leaves it unchanged or empty. fileStamp fails while a program has the file open for writing.
+func fileStamp(path string) (stamp, writeMark string, err error) {
+	if !filepath.IsAbs(path) {
+		return "", "", errors.New("it is not entirely in local files or devices with absolute paths")
+	}
+	if err := (vfs.OS{}).CheckNoWriter(path); err != nil {
+		return "", "", err
+	}
+	var st unix.Stat_t
+	if err := unix.Stat(path, &st); err != nil {
+		return "", "", &os.PathError{Op: "stat", Path: path, Err: err}
+	}
+	// cp -p restores the modification time, but not the change time.
+	stamp = fmt.Sprint(path, " ", st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano())
+	if st.Mode&unix.S_IFMT != unix.S_IFBLK {
+		return stamp, fmt.Sprint(path, " ", st.Mtim.Nano()), nil
+	}
+	// A device has no modification time. Its counters are described in Linux's Documentation/block/stat.rst.
+	const sectorsWritten, sectorsDiscarded = 6, 13
+	stat, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev))))
+	if err != nil {
+		return "", "", err
+	}
+	counters := append(strings.Fields(string(stat)), make([]string, sectorsDiscarded+1)...)
+	if counters[sectorsWritten] != "0" {
+		writeMark = path + " " + counters[sectorsWritten]
+	}
+	// The time of the device file changes with each boot and each activation, when the counters start again.
+	return stamp + " " + counters[sectorsWritten] + " " + counters[sectorsDiscarded], writeMark, nil
+}

@@ -1,0 +1,95 @@
+package vm
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
+
+	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk, scratch []string) error {
+	pull := &libvirtxml.DomainBackupPull{
+		Server: &libvirtxml.DomainBackupPullServer{UNIX: &libvirtxml.DomainBackupPullServerUNIX{Socket: socket}},
+		Disks:  &libvirtxml.DomainBackupPullDisks{},
+	}
+	for i, d := range disks {
+		pull.Disks.Disks = append(pull.Disks.Disks, libvirtxml.DomainBackupPullDisk{
+			Name: d.Name, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: "qcow2"},
+			Scratch: &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: scratch[i]}},
+		})
+	}
+	text, err := (&libvirtxml.DomainBackup{Pull: pull}).Marshal()
+	if err != nil {
+		return err
+	}
+	return v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
+		return l.DomainBackupBegin(v.domain, text, nil, libvirt.DomainBackupBeginReuseExternal)
+	})
+}
+
+// busy also counts a failed query, because libvirt refuses it during some jobs.
+func (v *libvirtVM) busy(ctx context.Context) bool {
+	var kind int32
+	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
+		kind, _, err = l.DomainGetJobStats(v.domain, 0)
+		return err
+	})
+	return err != nil || libvirt.DomainJobType(kind) != libvirt.DomainJobNone
+}
+
+// ownsBackup reports whether the domain has a backup job that this protection has begun. libvirt logs an error if it has none.
+func (v *libvirtVM) ownsBackup(ctx context.Context) (bool, error) {
+	var backup libvirtxml.DomainBackup
+	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
+		text, err := l.DomainBackupGetXMLDesc(v.domain, 0)
+		if err != nil {
+			return err
+		}
+		return backup.Unmarshal(text)
+	})
+	if virt.HasCode(err, libvirt.ErrNoDomainBackup, libvirt.ErrOperationInvalid) { // the second: the VM has stopped
+		return false, nil
+	}
+	if err != nil || backup.Pull == nil || backup.Pull.Server == nil || backup.Pull.Server.UNIX == nil {
+		return false, err
+	}
+	return strings.HasPrefix(filepath.Base(backup.Pull.Server.UNIX.Socket), v.config.prefix()), nil
+}
+
+func (v *libvirtVM) endBackup(ctx context.Context) error {
+	const pollsPerCheck = 100 // a command that has waited for the backup may begin its own job at once
+	for polls := 0; v.busy(ctx); polls++ {
+		if polls%pollsPerCheck == 0 {
+			if ours, err := v.ownsBackup(ctx); !ours || err != nil {
+				return err
+			}
+		}
+		if polls == 0 {
+			if err := v.conn.Do(ctx, func(l *libvirt.Libvirt) error { return l.DomainAbortJob(v.domain) }); err != nil {
+				return err
+			}
+		}
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+	return v.endForgottenBackup(ctx)
+}
+
+// endForgottenBackup removes a backup of this protection that only QEMU knows, because libvirt was killed while it began or ended it.
+func (v *libvirtVM) endForgottenBackup(ctx context.Context) error {
+	isScratch := func(n blockNode) bool {
+		return strings.Contains(n.Image.Filename, "/"+v.config.prefix())
+	}
+	nodes, err := blockNodes(ctx, v)
+	if err != nil || !slices.ContainsFunc(nodes, isScratch) || v.busy(ctx) {
+		return err
+	}
+	return dismantleBackup(ctx, v, v.config, "backup-", isScratch)
+}
