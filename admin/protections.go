@@ -15,6 +15,8 @@ type Protections interface {
 	StartProtection(ctx context.Context, machine string, in api.ProtectionStart) (api.Protection, error)
 	// SetProtectionStandby returns before the disks are added. A failure appears among the machine's warnings.
 	SetProtectionStandby(machine string, in api.ProtectionStandby) (api.Protection, error)
+	// PauseProtection returns once the protector has released the machine.
+	PauseProtection(ctx context.Context, machine string, in api.ProtectionPause) (api.Protection, error)
 	// StopProtection waits a few seconds for the protector to clean the source.
 	StopProtection(ctx context.Context, machine string) (api.Protection, error)
 	Rounds
@@ -33,7 +35,7 @@ type Rounds interface {
 
 func protectionRoutes(b Protections) []*route {
 	disk := func(in calls.RoundRangeIn) api.RoundDiskName {
-		return api.RoundDiskName{Machine: in.Machine, Round: in.Round, Disk: in.Disk}
+		return api.RoundDiskName{Machine: in.Machine, Round: in.Round, Disk: in.Disk, Check: in.Check}
 	}
 	return []*route{
 		jsonRoute(calls.ListProtections, func(context.Context, calls.None) (api.ProtectionList, error) {
@@ -48,6 +50,9 @@ func protectionRoutes(b Protections) []*route {
 		}),
 		jsonRoute(calls.SetProtectionStandby, func(_ context.Context, in calls.SetProtectionStandbyIn) (api.Protection, error) {
 			return b.SetProtectionStandby(in.Machine, in.Body)
+		}),
+		jsonRoute(calls.PauseProtection, func(ctx context.Context, in calls.PauseProtectionIn) (api.Protection, error) {
+			return b.PauseProtection(ctx, in.Machine, in.Body)
 		}),
 		jsonRoute(calls.StopProtection, func(ctx context.Context, in calls.OfMachine) (api.Protection, error) {
 			return b.StopProtection(ctx, in.Machine)

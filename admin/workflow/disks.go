@@ -48,6 +48,9 @@ type Verification struct {
 // Repair repairs the disks that differ, and updates Equal to the state after the repairs.
 func (v *Verification) Repair(ctx context.Context, d DiskManager, report func(api.Progress)) error {
 	equal := true
+	for _, m := range v.Machines { // a completed comparison has repaired the copy
+		equal = equal && m.Error == ""
+	}
 	for _, x := range v.Volumes {
 		equal = equal && v.volumeEqual(x)
 	}

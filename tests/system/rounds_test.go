@@ -307,8 +307,6 @@ func checkLease(s *roundSite, gateway protect.Target, m *simulatedMachine) {
 	}
 	_, err := gateway.BeginRound(s.ctx, "web", begin)
 	expect("a round of another machine", api.ErrConflict, err)
-	_, err = gateway.BeginRound(s.ctx, "web", api.RoundBegin{Identity: m.identity, Disks: []api.SourceDisk{{Name: "a", Size: 512, BlockSize: 512}}})
-	expect("a disk that has shrunk", api.ErrConflict, err)
 	begin.Identity = m.identity
 	r, err := gateway.BeginRound(s.ctx, "web", begin)
 	s.must(err)

@@ -3,6 +3,7 @@ package system
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"maps"
@@ -111,7 +112,12 @@ func (m *simulatedMachine) capture(r *protect.Round) (copies []func(context.Cont
 				ranges = append(ranges, target.Range{Off: off, Len: protect.ChunkBytes})
 			}
 		}
-		copies = append(copies, func(ctx context.Context) error { return d.Send(ctx, content, ranges) })
+		copies = append(copies, func(ctx context.Context) error {
+			if err := errors.Join(d.Send(ctx, content, ranges), d.Send(ctx, content, d.Lost)); err != nil {
+				return err
+			}
+			return d.Check(ctx, content, d.Size, nil)
+		})
 	}
 	return copies, err
 }

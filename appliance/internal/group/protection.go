@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -17,6 +18,14 @@ type Protector interface {
 	HoldNewRound(ctx context.Context) (release func(), err error)
 	// HoldSealed is like HoldNewRound, but requests a round only if the volumes hold part of one.
 	HoldSealed(ctx context.Context) (release func(), err error)
+	// Verify compares volumes in full with the machine, and repairs them. It returns nil if there is no protector to ask, because
+	// protection has ended or the rounds come from a tool that takes no orders.
+	Verify(ctx context.Context, volumes []*intercept.Volume, report func(api.Progress)) *api.VerifyMachine
+	// Suspect reports whether the recovery point with this time may differ from the machine.
+	Suspect(point time.Time) bool
+	// PrepareCutover compares and repairs all volumes while the machine runs. Its errors are those of CatchUp. If its round fails,
+	// the round of Quiesce compares them.
+	PrepareCutover(ctx context.Context, report func(api.Progress)) error
 	// CatchUp requests a round before a cutover, so that little is left for the last one. It returns nil if that round fails or cannot
 	// be sealed, because the round of a stopped machine may still succeed, but fails if no protector is there to run one.
 	CatchUp(ctx context.Context) error

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
+	"github.com/weirstor/weir/replicate/codec"
 )
 
 const (
@@ -174,12 +175,18 @@ func (a *Alerter) sample(f *alerts.Facts) {
 			h = &alerts.History{}
 		}
 		a.histories[key] = h
-		x := alerts.Sample{At: f.Now, Point: groups[v.Group].Committed.End, Scrambled: v.Scrambled}
-		for _, c := range v.Chunks {
-			x.Changed += c.Bytes
-		}
-		f.Scrambled[v.Name] = h.Add(x)
+		f.Scrambled[v.Name] = h.Add(alerts.Sample{At: f.Now, Point: groups[v.Group].Committed.End, Scrambled: v.Scrambled, Changed: changedData(v.Chunks)})
 	}
+}
+
+// changedData returns the bytes that got new data. Unchanged and discarded blocks are left out, because they would hide an encryption.
+func changedData(chunks []api.ChunkCount) (bytes uint64) {
+	for _, c := range chunks {
+		if c.Encoding != codec.EncodedNotice.String() && c.Encoding != codec.EncodedZero.String() {
+			bytes += c.Bytes
+		}
+	}
+	return bytes
 }
 
 // certificates returns the expiry times of this process's certificates.

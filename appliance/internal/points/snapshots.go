@@ -137,10 +137,18 @@ func (s *Catalog) SnapshotAt(ctx context.Context, group string, t time.Time) (ap
 // describe converts a point of the named group, and adds its expiry if this is the group's gateway.
 func (s *Catalog) describe(group string, p *rpc.PointInfo, head bool) api.Snapshot {
 	out := describe.Snapshot(group, p, head)
-	if out.Name != "" && s.proc.HasGateway() {
-		if g, err := s.groups.Find(group); err == nil {
-			out.Expires = g.Expires(out.Name, ident.Seq(out.Point.End))
-		}
+	if !s.proc.HasGateway() {
+		return out
+	}
+	g, err := s.groups.Find(group)
+	if err != nil {
+		return out
+	}
+	if out.Name != "" {
+		out.Expires = g.Expires(out.Name, ident.Seq(out.Point.End))
+	}
+	if machine := g.Protector(); machine != nil {
+		out.Suspect = machine.Suspect(out.Time)
 	}
 	return out
 }

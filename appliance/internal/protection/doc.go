@@ -8,6 +8,7 @@
 //	machine   the state of one open group: its record, the open round, and the requests for a round
 //	system    what a machine needs from its group and the cluster
 //	record    what survives a restart; it lies in the group's directory, so it is replaced together with the volumes
+//	coverage  when each part of a volume was last compared with the machine; it is stored beside the record
 //
 // Locks are taken in this order: machine.changing, group.Set.BeginChange, machine.writing, machine.storing, machine.mu.
 package protection

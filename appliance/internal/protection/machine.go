@@ -36,7 +36,12 @@ type machine struct {
 	writing  sync.RWMutex // read-locked while a round's call uses a volume
 
 	storing sync.Mutex
-	stored  atomic.Pointer[record] // nil for an ordinary group; replaced, never modified
+	stored  atomic.Pointer[record]      // nil for an ordinary group; replaced, never modified
+	checks  atomic.Pointer[checkRecord] // replaced while changing is locked, and never modified
+
+	// Guarded by changing:
+	checksStored bool   // checks is on stable storage
+	definition   string // of the latest round, as JSON
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced when the orders, the holds or the record change
@@ -44,6 +49,8 @@ type machine struct {
 	requests []*request    // oldest first
 	holds    int           // no round may begin while this is positive
 	quiesce  bool          // a cutover has asked for the source to be stopped
+	prepared bool          // the latest cutover has compared the whole copy with the running machine
+	shutOff  bool          // in the latest sealed round
 	contact  time.Time     // the protector's latest call, or else the opening of the group
 	reported time.Time
 	report   api.ProtectorReport // the latest
@@ -57,6 +64,7 @@ type machine struct {
 func newMachine(name string, path *intercept.Group, home home, sys system, log *slog.Logger) *machine {
 	m := &machine{name: name, path: path, home: home, sys: sys, log: log, changed: make(chan struct{}), contact: time.Now()}
 	m.life, m.endLife = context.WithCancel(context.Background())
+	m.checks.Store(new(checkRecord))
 	return m
 }
 
@@ -66,6 +74,7 @@ func (m *machine) resume() error {
 	if r == nil {
 		return err
 	}
+	m.loadChecks()
 	last := m.path.LastSeq()
 	lostRound := r.Last != nil && ident.Seq(r.Last.End) > last
 	lostFirst := r.Rounds.PartialUpTo != intercept.FirstRound && r.Rounds.PartialUpTo > last
@@ -169,7 +178,7 @@ func (m *machine) ended(r *record) string {
 	return r.Ended
 }
 
-// checkActive returns an error unless the machine accepts rounds.
+// checkActive returns an error if the protection has ended or the group is being closed.
 func (m *machine) checkActive() error {
 	switch ended := m.ended(m.stored.Load()); {
 	case m.life.Err() != nil:
@@ -181,6 +190,9 @@ func (m *machine) checkActive() error {
 	}
 	return nil
 }
+
+// checkAccepting returns an error unless a round may begin.
+func (m *machine) checkAccepting() error { return cmp.Or(m.checkActive(), m.checkNotPaused()) }
 
 // watchInterval is the time between two checks of the lease, the protector and the group's owner.
 const watchInterval = 500 * time.Millisecond
@@ -269,7 +281,7 @@ func (m *machine) start(ctx context.Context, groups volumeNames, in api.Protecti
 	m.activate(r)
 	m.startWorkers()
 	m.sys.Event("info", "machine.started", "protection of machine "+m.name+" has started")
-	return nil
+	return m.changeChecksLocked(func(c *checkRecord) { c.Period = in.CompareEvery })
 }
 
 func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Time) error {
@@ -290,7 +302,12 @@ func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Ti
 		m.mu.Unlock()
 		m.sys.Event("info", "machine.started", "protection of machine "+m.name+" has started again")
 	}
-	return nil
+	return m.changeChecksLocked(func(c *checkRecord) {
+		c.Period = cmp.Or(in.CompareEvery, c.Period)
+		if was.Ended != "" {
+			c.PausedUntil = time.Time{}
+		}
+	})
 }
 
 // stop ends the protection. The volumes and the recovery points stay.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/intercept"
 )
 
 const (
@@ -24,6 +25,10 @@ type request struct {
 	id   string
 	kind requestKind
 	done chan error // receives the outcome
+
+	check     []*intercept.Volume // to be compared in full
+	progress  func(api.Progress)  // of a checkRound
+	neglected bool                // the round has left part of check to the next one; set before done
 }
 
 type requestKind int
@@ -31,6 +36,7 @@ type requestKind int
 const (
 	anyRound     requestKind = iota
 	catchUpRound             // the wait also ends if the machine writes too much for a round to be sealed
+	checkRound               // see followCheck
 	lastRound                // the source must be stopped first, so only a round that names the request serves it
 )
 
@@ -82,6 +88,9 @@ func (m *machine) note(in api.ProtectorReport) error {
 		in.Warnings[i] = clean(w)
 	}
 	m.mu.Lock()
+	if in.Paused != m.report.Paused {
+		m.notifyLocked()
+	}
 	m.report, m.contact, m.reported = in, time.Now(), m.sys.Now()
 	if m.round != nil && m.round.id == in.Round {
 		m.round.renewed = time.Now()
@@ -107,11 +116,11 @@ func (m *machine) orders() (api.ProtectorOrders, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.stored.Load()
-	out := api.ProtectorOrders{Every: r.Every, Quiesce: m.quiesce, Stop: m.ended(r)}
+	out := api.ProtectorOrders{Every: r.Every, Quiesce: m.quiesce, Stop: m.ended(r), Pause: m.pauseName(), Protocol: api.RoundProtocol}
 	if n := len(m.requests); n > 0 {
 		out.Request = m.requests[n-1].id
 	}
-	out.Version = fmt.Sprintf("%g/%t/%s/%s", out.Every, out.Quiesce, out.Stop, out.Request)
+	out.Version = fmt.Sprintf("%g/%t/%s/%s/%s", out.Every, out.Quiesce, out.Stop, out.Request, out.Pause)
 	return out, m.changed
 }
 
@@ -157,25 +166,28 @@ func (m *machine) release() {
 }
 
 // await requests a round, and returns with a hold once it is sealed.
-func (m *machine) await(ctx context.Context, kind requestKind) error {
-	if err := m.checkActive(); err != nil {
+func (m *machine) await(ctx context.Context, q *request) error {
+	if err := m.checkAccepting(); err != nil {
 		return err
 	}
-	q := &request{id: newID(), kind: kind, done: make(chan error, 1)}
+	q.id, q.done = newID(), make(chan error, 1)
 	m.mu.Lock()
-	m.requests, m.quiesce = append(m.requests, q), m.quiesce || kind == lastRound
+	m.requests, m.quiesce = append(m.requests, q), m.quiesce || q.kind == lastRound
 	m.notifyLocked()
 	m.mu.Unlock()
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
-		err := m.checkActive()
+		if q.kind == checkRound {
+			m.followCheck(q)
+		}
+		err := m.checkAccepting()
 		m.mu.Lock()
 		if err == nil && ctx.Err() != nil {
 			err = apierr.Timeout(ctx, "machine "+m.name+" has not finished its round")
 		} else if err == nil && m.offlineLocked() {
 			err = m.noRoundError("its protector is unreachable")
-		} else if err == nil && kind == catchUpRound && m.report.Waiting != "" {
+		} else if err == nil && q.kind == catchUpRound && m.report.Waiting != "" {
 			err = m.noRoundError(m.report.Waiting)
 		}
 		if err != nil {
@@ -194,7 +206,7 @@ func (m *machine) await(ctx context.Context, kind requestKind) error {
 
 // HoldNewRound implements group.Protector.
 func (m *machine) HoldNewRound(ctx context.Context) (release func(), err error) {
-	if err := m.await(ctx, anyRound); err != nil {
+	if err := m.await(ctx, &request{kind: anyRound}); err != nil {
 		return nil, err
 	}
 	return sync.OnceFunc(m.release), nil
@@ -204,11 +216,11 @@ func (m *machine) HoldNewRound(ctx context.Context) (release func(), err error) 
 func (m *machine) HoldSealed(ctx context.Context) (release func(), err error) {
 	m.changing.Lock()
 	open := m.path.RoundOpen()
-	if !open {
-		m.mu.Lock()
+	m.mu.Lock()
+	if open = open || m.round != nil; !open {
 		m.holds++
-		m.mu.Unlock()
 	}
+	m.mu.Unlock()
 	m.changing.Unlock()
 	if open {
 		return m.HoldNewRound(ctx)
@@ -218,15 +230,19 @@ func (m *machine) HoldSealed(ctx context.Context) (release func(), err error) {
 
 // CatchUp implements group.Protector.
 func (m *machine) CatchUp(ctx context.Context) error {
-	err := m.await(ctx, catchUpRound)
+	err := m.await(ctx, &request{kind: catchUpRound})
 	if err == nil {
 		m.release()
-		return nil
 	}
+	return m.unlessRoundFailed(ctx, err)
+}
+
+// unlessRoundFailed returns the error of a request, or nil if the protector can still run the round of a stopped machine.
+func (m *machine) unlessRoundFailed(ctx context.Context, err error) error {
 	m.mu.Lock()
 	offline := m.offlineLocked()
 	m.mu.Unlock()
-	if offline || ctx.Err() != nil || m.checkActive() != nil {
+	if offline || ctx.Err() != nil || m.checkAccepting() != nil {
 		return err
 	}
 	return nil
@@ -234,7 +250,13 @@ func (m *machine) CatchUp(ctx context.Context) error {
 
 // Quiesce implements group.Protector.
 func (m *machine) Quiesce(ctx context.Context) (resume func(), err error) {
-	err = m.await(ctx, lastRound)
+	q := &request{kind: lastRound, check: m.path.Volumes()}
+	m.mu.Lock()
+	if m.prepared {
+		q.check, m.prepared = nil, false
+	}
+	m.mu.Unlock()
+	err = m.await(ctx, q)
 	resume = sync.OnceFunc(func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -86,12 +86,16 @@ func readRecord(dir string) (*record, error) {
 	}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return nil, nil
+		if _, err := checksFile(dir).Read(); errors.Is(err, os.ErrNotExist) {
+			return nil, nil
+		}
+		err = fmt.Errorf("the group is the copy of a protected machine, but %s and its backup are missing", path)
 	case err == nil && r.Version != recordVersion:
 		err = fmt.Errorf("%s has version %d, but this build reads version %d", path, r.Version, recordVersion)
 	}
 	if err != nil {
-		return nil, api.Advise(err, "do not remove the file, because the volumes may hold part of a round; restore the group, and protect the machine again with --reuse")
+		return nil, api.Advise(err, "the recovery points are not affected, but the volumes may hold part of a round. Put back the file if you can. "+
+			"Otherwise, move the directory %s away, restart the gateway, restore the group with weir group restore, and protect the machine again with --reuse", dir)
 	}
 	return r, nil
 }

@@ -2,6 +2,7 @@ package protection
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -37,6 +38,17 @@ func TestRecordVersion1(t *testing.T) {
 		if !bytes.Contains(spec, []byte("`"+string(field[1])+"`")) {
 			t.Errorf("the specification lacks the field %s", field[1])
 		}
+	}
+}
+
+func TestCheckRecordFixture(t *testing.T) {
+	stored, file := mustRead(t, filepath.Join("testdata/v1", checksName)), checksFile(t.TempDir())
+	var c checkRecord
+	if err := errors.Join(file.Decode(stored, &c), file.Write(durable.Files{}, &c)); err != nil {
+		t.Fatal(err)
+	}
+	if written, err := file.Read(); err != nil || !bytes.Equal(written, stored) {
+		t.Errorf("error %v; the record is written as:\n%s", err, written)
 	}
 }
 

@@ -5,9 +5,11 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +18,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -25,13 +29,20 @@ type round struct {
 	id      string
 	began   time.Time // by the gateway's clock
 	lease   time.Duration
-	disks   []api.SourceDisk
+	plan    api.Round                    // as the protector received it
 	volumes map[string]*intercept.Volume // by disk
 	serves  []*request
 
-	written atomic.Int64
-	failed  atomic.Pointer[error] // a write failed, so the round cannot be sealed
-	renewed time.Time             // guarded by machine.mu
+	firstChange sync.Once // opens the round in the write path
+	written     atomic.Int64
+	failed      atomic.Pointer[error] // a write failed, so the round cannot be sealed
+	renewed     time.Time             // guarded by machine.mu
+	damaged     map[chunkName]bool    // the chunks that a check found damaged in the copy; guarded by machine.mu while the round is open
+}
+
+type chunkName struct {
+	disk string
+	off  int64
 }
 
 const (
@@ -77,7 +88,7 @@ func (m *machine) begin(ctx context.Context, groups volumeNames, in api.RoundBeg
 func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.RoundBegin) (_ api.Round, released <-chan struct{}, err error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	if err := cmp.Or(m.checkActive(), m.checkIdentity(in.Identity), m.sys.CheckWritable()); err != nil {
+	if err := cmp.Or(m.checkAccepting(), m.checkIdentity(in.Identity), m.sys.CheckWritable()); err != nil {
 		return api.Round{}, nil, err
 	}
 	m.mu.Lock()
@@ -90,10 +101,10 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 	m.dropRound()
 	defer groups.BeginChange()()
 	m.noteIntact()
-	if err := cmp.Or(m.checkDisks(groups, in.Disks), m.checkMissingDisks(in.Disks)); err != nil {
+	if err := cmp.Or(m.checkDisks(groups, in.Disks), m.checkMissingDisks(in.Disks), m.checkFirstCopyFits(in.Allocated)); err != nil {
 		return api.Round{}, nil, err
 	}
-	if err := m.noteReturnedDisks(in.Disks); err != nil {
+	if err := cmp.Or(m.storeChecksLocked(), m.noteReturnedDisks(in.Disks)); err != nil {
 		return api.Round{}, nil, err
 	}
 	if m.stored.Load().Identity == "" {
@@ -101,10 +112,9 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 			return api.Round{}, nil, err
 		}
 	}
-	r := &round{id: newID(), began: m.sys.Now(), lease: cmp.Or(seconds(in.Lease), leaseDefault), disks: slices.Clone(in.Disks),
-		volumes: make(map[string]*intercept.Volume)}
+	r := &round{id: newID(), began: m.sys.Now(), lease: cmp.Or(seconds(in.Lease), leaseDefault),
+		volumes: make(map[string]*intercept.Volume), damaged: make(map[chunkName]bool)}
 	out := api.Round{ID: r.id}
-	m.path.BeginRound()
 	for _, d := range in.Disks {
 		v, err := m.volumeFor(ctx, d)
 		if err != nil {
@@ -115,7 +125,10 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.serves, r.renewed = m.servedByLocked(in.Request), time.Now()
-	m.round = r
+	for _, d := range out.Disks {
+		out.Checks = append(out.Checks, m.planCheck(r, d))
+	}
+	r.plan, m.round = out, r
 	m.notifyLocked()
 	return out, nil, nil
 }
@@ -158,36 +171,6 @@ func (m *machine) use(at api.RoundDiskName, off, n int64, f func(*round, *interc
 	return f(r, v)
 }
 
-// modify is use for a call that changes the volume.
-func (m *machine) modify(at api.RoundDiskName, off, n, sent int64, f func(*intercept.Volume) error) error {
-	return m.use(at, off, n, func(r *round, v *intercept.Volume) error {
-		m.mu.Lock()
-		delete(m.intact, v.ID())
-		m.mu.Unlock()
-		if err := f(v); err != nil {
-			err = fmt.Errorf("%w: the gateway cannot write volume %s: %w", api.ErrUnavailable, v.Name(), err)
-			r.failed.Store(&err)
-			return err
-		}
-		r.written.Add(sent)
-		return nil
-	})
-}
-
-func (m *machine) write(at api.RoundDiskName, p []byte, off int64) error {
-	if len(p) > api.RoundWriteMax {
-		return fmt.Errorf("%w: a write may have up to %d bytes", api.ErrTooLarge, api.RoundWriteMax)
-	}
-	return m.modify(at, off, int64(len(p)), int64(len(p)), func(v *intercept.Volume) error { return v.WriteAt(p, off, false) })
-}
-
-func (m *machine) zero(at api.RoundDiskName, off, n int64) error {
-	return m.modify(at, off, n, 0, func(v *intercept.Volume) error { return v.WriteZeroes(off, n, 0) })
-}
-
-// hashStep is the number of bytes that hashes reads at once.
-const hashStep = 1 << 20
-
 // hashes returns the chunk hashes of a range of a disk's volume. It reads the data, so that a comparison also replaces damaged chunks.
 func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64) ([]uint64, error) {
 	if off%protect.ChunkBytes != 0 || n > api.RoundHashesMax {
@@ -195,7 +178,7 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 	}
 	// What a comparison writes is not in the source's list of changes.
 	err := m.use(at, off, n, func(*round, *intercept.Volume) error {
-		if d, _ := m.stored.Load().disk(at.Disk); d.Since == "" {
+		if d, _ := m.stored.Load().disk(at.Disk); d.Since == "" || at.Check {
 			return nil
 		}
 		return m.change(func(r *record) { r.forget(at.Disk, "the comparison of disk "+at.Disk+" was interrupted") })
@@ -206,15 +189,21 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 	out := make([]uint64, (n+protect.ChunkBytes-1)/protect.ChunkBytes)
 	var buf []byte
 	for next, end := off, off+n; next < end && err == nil; {
-		err = cmp.Or(ctx.Err(), m.use(at, off, n, func(_ *round, v *intercept.Volume) error {
+		err = cmp.Or(ctx.Err(), m.use(at, off, n, func(r *round, v *intercept.Volume) error {
 			if next = v.DataFrom(next, end); next == end {
 				return nil
 			}
 			if next -= next % protect.ChunkBytes; buf == nil {
-				buf = make([]byte, hashStep)
+				buf = make([]byte, readStep)
 			}
-			for chunk := range slices.Chunk(buf[:min(hashStep, end-next)], protect.ChunkBytes) {
-				if v.Inspect(chunk, next) != nil {
+			for chunk := range slices.Chunk(buf[:min(readStep, end-next)], protect.ChunkBytes) {
+				unreadable := v.Inspect(chunk, next) != nil
+				if at.Check && (unreadable || poison.Check(v.ID(), chunk, next) != nil) {
+					m.mu.Lock()
+					r.damaged[chunkName{at.Disk, next}] = true
+					m.mu.Unlock()
+				}
+				if unreadable {
 					_, _ = rand.Read(chunk) // an unreadable chunk must differ; never fails
 				}
 				out[(next-off)/protect.ChunkBytes] = protect.ChunkHash(chunk)
@@ -266,8 +255,12 @@ func (m *machine) expireLocked() {
 func (m *machine) abort(id string, in api.RoundAbort) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	if _, err := m.find(id); err != nil {
+	r, err := m.find(id)
+	if err != nil {
 		return err
+	}
+	if found := in.Difference; found != nil && r.volumes[found.Disk] != nil {
+		return m.noteDifferenceLocked(r, *found)
 	}
 	m.closeRound(cmp.Or(clean(in.Reason), "the protector aborted the round"))
 	return nil
@@ -284,7 +277,8 @@ func (m *machine) seal(id string, in api.RoundSeal) (api.SealedRound, error) {
 		return api.SealedRound{}, err
 	}
 	r := m.dropRound()
-	sealed, err := m.sealLocked(r, in)
+	neglected := r.neglected(in.Checked)
+	sealed, err := m.sealLocked(r, in, neglected)
 	if err != nil {
 		m.noteAborted(r, err.Error())
 		return api.SealedRound{}, err
@@ -292,11 +286,17 @@ func (m *machine) seal(id string, in api.RoundSeal) (api.SealedRound, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.aborted, m.report.Error, m.report.Waiting = "", "", ""
+	m.shutOff = in.ShutOff
+	for _, q := range r.serves {
+		if m.requestLocked(q.id) >= 0 {
+			q.neglected = slices.ContainsFunc(neglected, func(disk string) bool { return slices.Contains(q.check, r.volumes[disk]) })
+		}
+	}
 	m.answerLocked(r.serves, nil)
 	return sealed, nil
 }
 
-func (m *machine) sealLocked(r *round, in api.RoundSeal) (api.SealedRound, error) {
+func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (api.SealedRound, error) {
 	if failed := r.failed.Load(); failed != nil {
 		return api.SealedRound{}, *failed
 	}
@@ -318,7 +318,7 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal) (api.SealedRound, error
 	sealed := api.SealedRound{ID: r.id, Moment: now.Add(-seconds(min(max(in.Age, 0), took))).UTC(), Seconds: took, Written: r.written.Load(),
 		Application: in.Application, Compare: clean(in.Compare)}
 	committed, _ := m.committedMoment(m.stored.Load())
-	end, err := m.path.SealRound(sealed.Moment, m.storeRounds)
+	end, err := m.sealPath(r, sealed.Moment)
 	if err != nil {
 		return api.SealedRound{}, apierr.FromVolume(err)
 	}
@@ -327,9 +327,15 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal) (api.SealedRound, error
 	err = m.change(func(rec *record) {
 		rec.First, rec.Last, rec.Moment = cmp.Or(rec.First, end), &sealed, committed
 		rec.Disks, removed = m.disksAfter(r, rec.Disks)
+		for _, disk := range neglected {
+			rec.forget(disk, "its protector cannot check or repair parts of a disk")
+		}
 	})
 	if err != nil {
 		return api.SealedRound{}, err
+	}
+	if err := m.noteCheckedLocked(r, in.Checked); err != nil { // the round is a point all the same
+		m.log.Warn("the progress of the comparison is not stored yet", "machine", m.name, "error", err)
 	}
 	for _, disk := range removed {
 		m.sys.Event("warning", "machine.disk_removed", m.removedText(disk))
@@ -340,23 +346,37 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal) (api.SealedRound, error
 	return sealed, nil
 }
 
+// sealPath returns the end of the point that shows r. A round that has changed nothing shares the point of the round before it, unless
+// it was requested. Identical points would push the machine's history out of the retention.
+func (m *machine) sealPath(r *round, moment time.Time) (ident.Seq, error) {
+	last := m.stored.Load().Last
+	if last != nil && ident.Seq(last.End) == m.path.LastSeq() && !m.path.RoundOpen() && len(r.serves) == 0 {
+		return ident.Seq(last.End), nil
+	}
+	return m.path.SealRound(moment, m.storeRounds)
+}
+
 // setDefinition stores the machine's definition for the round that is being sealed. An invalid one is only a warning, because the disks
 // can be recovered without it.
 func (m *machine) setDefinition(def api.MachineDefinition) error {
-	err := m.sys.SetMachine(def)
+	encoded, err := json.Marshal(def)
+	if err != nil || string(encoded) != m.definition {
+		m.path.BeginRound()
+	}
+	err = m.sys.SetMachine(def)
 	if err != nil && !errors.Is(err, api.ErrInvalid) {
 		return fmt.Errorf("storing the machine's definition: %w", err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.invalid = err
+	m.invalid, m.definition = err, string(encoded)
 	return nil
 }
 
 // disksAfter returns the records of the disks once r is sealed, and the names of the disks that r is the first round to lack.
 func (m *machine) disksAfter(r *round, before []diskRecord) (after []diskRecord, removed []string) {
-	for _, d := range r.disks {
-		after = append(after, diskRecord{SourceDisk: d, Volume: r.volumes[d.Name].ID().UUID, Since: r.id})
+	for _, d := range r.plan.Disks {
+		after = append(after, diskRecord{SourceDisk: d.SourceDisk, Volume: r.volumes[d.Name].ID().UUID, Since: r.id})
 	}
 	for _, v := range m.path.Volumes() {
 		d := m.diskOf(v)

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 )
 
 // Service implements admin.Protections and protect.Target. It has no state of its own.
@@ -129,9 +130,7 @@ func (s *Service) StartProtection(ctx context.Context, name string, in api.Prote
 	}
 	entry, err := s.groups.Entry(name)
 	if errors.Is(err, api.ErrNotFound) {
-		if _, err = s.creator.CreateGroup(ctx, api.GroupCreate{Name: name}); err == nil {
-			entry, err = s.groups.Entry(name)
-		}
+		entry, err = s.createGroup(ctx, name, in.Allocated)
 	}
 	if err != nil {
 		return api.Protection{}, err
@@ -149,6 +148,19 @@ func (s *Service) StartProtection(ctx context.Context, name string, in api.Prote
 	return of(g).describe(), nil
 }
 
+// createGroup creates the group of a machine, if its data fits.
+func (s *Service) createGroup(ctx context.Context, name string, allocated int64) (*group.Entry, error) {
+	if all := s.groups.All(); len(all) > 0 { // every gateway has its default group
+		if err := checkSpace(reserve.Measure(all[0].Home.Shared.GroupDir(name)), name, allocated); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := s.creator.CreateGroup(ctx, api.GroupCreate{Name: name}); err != nil {
+		return nil, err
+	}
+	return s.groups.Entry(name)
+}
+
 func checkStart(name string, in api.ProtectionStart) error {
 	if err := cmp.Or(config.CheckGroupName(name), config.CheckVolumeName(api.MachineVolume(name, "vda"))); err != nil {
 		return fmt.Errorf("%w: %q cannot be the name of a protected machine: %w", api.ErrInvalid, name, err)
@@ -160,6 +172,8 @@ func checkStart(name string, in api.ProtectionStart) error {
 		return api.At("kind", fmt.Errorf("%w: kind %.32q: want vm, server or other", api.ErrInvalid, in.Kind))
 	case in.Every < everyMin.Seconds() || in.Every > everyMax.Seconds():
 		return api.At("every_seconds", fmt.Errorf("%w: the interval between rounds must be from %s to 7 days", api.ErrInvalid, everyMin))
+	case in.CompareEvery != 0 && (in.CompareEvery < periodMin.Seconds() || in.CompareEvery > periodMax.Seconds()):
+		return api.At("compare_every_seconds", fmt.Errorf("%w: the period of the comparison must be from %s to 366 days", api.ErrInvalid, periodMin))
 	}
 	return nil
 }
@@ -169,6 +183,21 @@ func (s *Service) SetProtectionStandby(name string, in api.ProtectionStandby) (a
 	m, err := s.find(name)
 	if err == nil {
 		err = m.setStandby(in)
+	}
+	if err != nil {
+		return api.Protection{}, err
+	}
+	return m.describe(), nil
+}
+
+// PauseProtection implements admin.Protections.
+func (s *Service) PauseProtection(ctx context.Context, name string, in api.ProtectionPause) (api.Protection, error) {
+	m, err := s.find(name)
+	if err == nil {
+		err = m.pause(in)
+	}
+	if err == nil {
+		err = m.awaitRelease(ctx)
 	}
 	if err != nil {
 		return api.Protection{}, err

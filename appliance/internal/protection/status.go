@@ -68,6 +68,9 @@ func (m *machine) ExplainLag(l *api.Lag) {
 	if p.Overdue {
 		l.Action = api.Step("to see the state of the machine", m.showCommand())
 	}
+	if p.State == api.ProtectionPaused && p.Overdue {
+		l.Action = api.Step("to resume the protection now", "weir protect resume "+shell.Word(m.name))
+	}
 	if p.State == api.ProtectionStopped {
 		l.Action = "protect the machine again; or, if the copy is no longer needed, delete its volumes and its group"
 	}
@@ -110,12 +113,15 @@ func (m *machine) describeSource() api.Protection {
 	if ended == "" {
 		out.Warnings = slices.Clone(report.Warnings)
 	}
+	paused := m.pausedUntil()
 	failure := cmp.Or(report.Waiting, report.Error, m.aborted)
 	switch {
 	case ended == api.ProtectionPromoted:
 		out.State, out.Reason = ended, "the copy was promoted, so the source is no longer copied"
 	case ended != "":
 		out.State, out.Reason = ended, "protection was stopped"
+	case !paused.IsZero():
+		out.State, out.Reason, out.PausedUntil = api.ProtectionPaused, "protection is paused until "+paused.Format(time.RFC3339), paused
 	case m.reported.IsZero() && r.Identity == "":
 		out.State, out.Reason = api.ProtectionWaiting, "no protector has connected yet"
 	case m.offlineLocked():
@@ -132,9 +138,12 @@ func (m *machine) describeSource() api.Protection {
 		out.State, out.Reason = api.ProtectionActive, "newer rounds are at the gateway, but have not reached the provider"
 	case out.Overdue && m.round != nil:
 		out.State, out.Reason = api.ProtectionActive, "the current round has been running for "+api.Age(now.Sub(m.round.began).Seconds())
+	case m.shutOff:
+		out.State = api.ProtectionShutOff
 	default:
 		out.State = api.ProtectionActive
 	}
+	m.describeChecks(&out, now)
 	if m.invalid != nil && ended == "" {
 		out.Warnings = append(out.Warnings, "the machine's definition is not stored with its recovery points: "+m.invalid.Error())
 	}

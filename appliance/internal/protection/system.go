@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -28,6 +29,8 @@ type localGroup interface {
 	Now() time.Time
 	Event(level, kind, text string)
 	LagLimit() time.Duration
+	// Space measures the file system of the volumes.
+	Space() reserve.Space
 
 	// BeginStart excludes the operations that conflict with starting a protection, until end is called.
 	BeginStart(ctx context.Context) (_ context.Context, end func(), err error)
@@ -88,6 +91,8 @@ func SealIfEmpty(g *group.Group) error {
 type groupSystem struct{ *group.Group }
 
 func (g groupSystem) Now() time.Time { return g.Proc.Clock.Now() }
+
+func (g groupSystem) Space() reserve.Space { return reserve.Measure(g.Home.Dir()) }
 
 func (g groupSystem) BeginStart(ctx context.Context) (context.Context, func(), error) {
 	return g.Gate.Begin(ctx, gate.Op{Kind: gate.StartProtection})

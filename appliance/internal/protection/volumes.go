@@ -52,7 +52,7 @@ func (m *machine) checkReusable(reuse bool) error {
 	return m.sys.CheckFirstSync(volumes...)
 }
 
-// checkDisks returns an error unless every disk can have a volume, and fits the one that it has.
+// checkDisks returns an error unless every disk can have a volume.
 func (m *machine) checkDisks(groups volumeNames, disks []api.SourceDisk) error {
 	if len(disks) == 0 || len(disks) > disksMax {
 		return api.At("disks", fmt.Errorf("%w: machine %s has %d disks, but must have 1 to %d", api.ErrInvalid, m.name, len(disks), disksMax))
@@ -74,13 +74,16 @@ func (m *machine) checkDisks(groups volumeNames, disks []api.SourceDisk) error {
 			if err := groups.CheckNameFree(name, nil); err != nil {
 				return fmt.Errorf("disk %s: %w", d.Name, err)
 			}
-		case v.Size() > d.Size || v.BlockSize() != d.BlockSize:
-			return api.Advise(fmt.Errorf("%w: disk %s has %d bytes in sectors of %d, but its volume has %d in sectors of %d, and a volume can only grow",
-				api.ErrConflict, d.Name, d.Size, d.BlockSize, v.Size(), v.BlockSize()),
-				"%s", api.Step("to copy the disk again, delete its volume; earlier recovery points keep it", "weir volume delete "+shell.Word(name)))
+		case !fits(d, v) && m.sys.CutoverRunning():
+			return fmt.Errorf("%w: disk %s has shrunk or changed its sector size during the cutover", api.ErrConflict, d.Name)
 		}
 	}
 	return nil
+}
+
+// fits reports whether v can hold the copy of d. A volume can only grow.
+func fits(d api.SourceDisk, v *intercept.Volume) bool {
+	return v.Size() <= d.Size && v.BlockSize() == d.BlockSize
 }
 
 // noteIntact records that all volumes show the last sealed round, if that is so. It is called before a round begins.
@@ -137,10 +140,21 @@ func hasDisk(disks []api.SourceDisk, name string) bool {
 	return slices.ContainsFunc(disks, func(d api.SourceDisk) bool { return d.Name == name })
 }
 
-// volumeFor returns the volume of a disk that checkDisks has accepted. It creates or grows the volume if necessary.
+// volumeFor returns the volume of a disk that checkDisks has accepted. It creates, grows or replaces the volume if necessary.
 func (m *machine) volumeFor(ctx context.Context, d api.SourceDisk) (*intercept.Volume, error) {
 	name, size := m.volumeName(d.Name), humanize.IBytes(uint64(d.Size))
 	v := group.VolumeIn(m.path, name)
+	if v == nil || m.diskOf(v) != d {
+		m.path.BeginRound()
+	}
+	if v != nil && !fits(d, v) {
+		if err := m.path.DeleteVolume(name); err != nil {
+			return nil, apierr.FromVolume(err)
+		}
+		v = nil
+		m.sys.Event("warning", "machine.disk_replaced", fmt.Sprintf("disk %s of machine %s has shrunk or changed its sector size, so volume %s is replaced; "+
+			"earlier recovery points keep the old volume", d.Name, m.name, name))
+	}
 	var err error
 	switch {
 	case v == nil:

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -91,6 +92,11 @@ func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*i
 	}
 	if err := g.CheckFirstSync(volumes...); err != nil {
 		return err
+	}
+	if p := g.Protector(); p != nil { // first, because this also replaces lost blocks
+		if m := p.Verify(ctx, volumes, report); m != nil {
+			out.Machines, out.Equal = append(out.Machines, *m), out.Equal && m.Equal
+		}
 	}
 	x := &verification{path: g.Path, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit, holdSealed: g.HoldSealed}
 	for _, v := range volumes {
@@ -291,14 +297,14 @@ func noteDamage(res *api.VerifyVolume, side string, err error) {
 }
 
 // readMarkingDamage fills p from off, which is at a block boundary. Damaged blocks that the read could not repair get random content,
-// so that they differ from the provider's.
+// so that they differ from the provider's. So do blocks that were replicated as lost, although both sides have the same poison.
 func readMarkingDamage(v *intercept.Volume, p []byte, off int64, res *api.VerifyVolume) error {
-	err := v.Inspect(p, off)
+	err := poison.Read(v.ID(), v.Inspect, p, off)
 	if !errors.As(err, new(*target.MediumError)) {
 		return err
 	}
 	for block := range slices.Chunk(p, leaf.BlockSize) {
-		if err := v.Inspect(block, off); errors.As(err, new(*target.MediumError)) {
+		if err := poison.Read(v.ID(), v.Inspect, block, off); errors.As(err, new(*target.MediumError)) {
 			noteDamage(res, "gateway", err)
 			_, _ = rand.Read(block) // never fails
 		} else if err != nil {

@@ -13,6 +13,10 @@ func observeMachine(g api.Group) []Observation {
 	if p == nil || !p.Failing() && len(p.Warnings) == 0 {
 		return nil
 	}
+	advice := "its recovery points are not affected; for details"
+	if len(p.Suspect) > 0 {
+		advice = "for details, and the recovery points that may be wrong"
+	}
 	return []Observation{{RuleMachine, g.Name, 1, "machine " + p.Machine + ": " + strings.Join(p.Problems(), "; "),
-		api.Step("its recovery points are not affected; for details", "weir protect show "+shell.Word(p.Machine))}}
+		api.Step(advice, "weir protect show "+shell.Word(p.Machine))}}
 }

@@ -53,13 +53,18 @@ var errDrained = fmt.Errorf("hosts were throttled for %s", drainMax)
 // hook runs.
 //
 // First, each disk is verified in full, unless its node knows that no other program can have written to it. Writes do not wait for
-// that.
+// that. The copy of a protected machine is also compared with the machine.
 func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	if err := cmp.Or(c.g.CheckAccepted(ctx), c.checkDestinations(ctx, disks)); err != nil {
 		return err
 	}
 	if err := c.compare(ctx, disks); err != nil {
 		return err
+	}
+	if p := c.g.Protector(); p != nil {
+		if err := p.PrepareCutover(ctx, c.report); err != nil {
+			return err
+		}
 	}
 	whole := ctx
 	ctx, cancel := context.WithTimeoutCause(whole, drainMax, errDrained)

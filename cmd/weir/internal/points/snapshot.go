@@ -76,6 +76,8 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 			name += " (lost)"
 		case s.Damaged:
 			name += " (damaged)"
+		case s.Suspect:
+			name += " (suspect)"
 		}
 		var volumes []string
 		for _, v := range s.Volumes {

@@ -1,12 +1,16 @@
 package protect
 
 import (
+	"fmt"
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 	"github.com/weirstor/weir/target/shell"
@@ -19,7 +23,7 @@ func Command() *cobra.Command {
 			"own disks, and does not depend on Weir. Machine NAME gets the group NAME, with a volume NAME-DISK for each disk.",
 		Example: "  weir protect vm web --standby /srv/standby\n  weir protect list"}
 	c.AddCommand(vmCommand(), enrollCommand(), serverCommand())
-	for _, command := range []func(*cli.Remote) *cobra.Command{listCommand, showCommand, standbyCommand, stopCommand} {
+	for _, command := range []func(*cli.Remote) *cobra.Command{listCommand, showCommand, standbyCommand, pauseCommand, resumeCommand, stopCommand} {
 		r := &cli.Remote{}
 		c.AddCommand(cli.WithRemoteFlags(r, command(r)))
 	}
@@ -63,6 +67,38 @@ func standbyCommand(r *cli.Remote) *cobra.Command {
 		})}
 	c.Flags().StringVar(&node, "node", "", "the provider `NODE`; needed if there are several")
 	return c
+}
+
+func pauseCommand(r *cli.Remote) *cobra.Command {
+	var length time.Duration
+	c := &cobra.Command{Use: "pause NAME", Short: "Suspend a machine's rounds for maintenance", Args: cobra.ExactArgs(1),
+		Long: "The command returns once the protector has released the machine, which keeps running. There is no new recovery point\n" +
+			"during the pause. The rounds then resume by themselves.",
+		Example: "  weir protect pause web --for 1h", ValidArgsFunction: cli.Complete(cli.ProtectedNames),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
+			if length <= 0 {
+				return api.Protection{}, fmt.Errorf("%w: --for must be longer than 0", exit.ErrUsage)
+			}
+			return client.Do(c.Context(), d, calls.PauseProtection,
+				calls.PauseProtectionIn{OfMachine: calls.OfMachine{Machine: args[0]}, Body: api.ProtectionPause{Seconds: length.Seconds()}})
+		}, func(p *output.Printer, m api.Protection) {
+			if m.PausedUntil.IsZero() {
+				p.Line("The pause of machine %s has already ended.", m.Machine)
+				return
+			}
+			render.Advice(p, "", api.Step("Machine "+m.Machine+" gets no new recovery point until "+output.Time(m.PausedUntil)+". To resume earlier",
+				"weir protect resume "+shell.Word(m.Machine)))
+		})}
+	c.Flags().DurationVar(&length, "for", time.Hour, "resume the rounds after this `DURATION`")
+	return c
+}
+
+func resumeCommand(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{Use: "resume NAME", Short: "End the pause of a machine's rounds", Args: cobra.ExactArgs(1),
+		Example: "  weir protect resume web", ValidArgsFunction: cli.Complete(cli.ProtectedNames),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
+			return client.Do(c.Context(), d, calls.PauseProtection, calls.PauseProtectionIn{OfMachine: calls.OfMachine{Machine: args[0]}})
+		}, func(p *output.Printer, m api.Protection) { p.Line("The rounds of machine %s resume.", m.Machine) })}
 }
 
 func stopCommand(r *cli.Remote) *cobra.Command {

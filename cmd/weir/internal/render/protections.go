@@ -49,6 +49,14 @@ func Protection(p *output.Printer, m api.Protection) {
 		}
 		p.Line("last round\t%s sent in %s, %s", output.Size(r.Written), seconds(r.Seconds), consistency)
 	}
+	if !m.Compared.IsZero() {
+		p.Line("compared\tevery block since %s; repeated within %s", output.Time(m.Compared), api.Age(m.CompareEvery))
+	} else if m.CompareEvery > 0 {
+		p.Row("compared", "not yet in full")
+	}
+	for _, s := range m.Suspect {
+		p.Line("suspect points\t%s", s.Text())
+	}
 	p.Row("standby disks", m.StandbyState)
 	for _, w := range m.Warnings {
 		p.Line("warning\t%s", w)

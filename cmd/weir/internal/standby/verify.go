@@ -74,12 +74,16 @@ func verifyChosen(c *cobra.Command, d *client.Client, args []string, report func
 		if err != nil {
 			return all, err
 		}
-		all = api.VerifyResult{Equal: all.Equal && one.Equal, Volumes: append(all.Volumes, one.Volumes...), Disks: append(all.Disks, one.Disks...)}
+		all = api.VerifyResult{Equal: all.Equal && one.Equal, Volumes: append(all.Volumes, one.Volumes...), Disks: append(all.Disks, one.Disks...),
+			Machines: append(all.Machines, one.Machines...)}
 	}
 	return all, nil
 }
 
 func showVerify(p *output.Printer, r api.VerifyResult) {
+	for _, m := range slices.Compact(slices.Clone(r.Machines)) {
+		showMachine(p, m)
+	}
 	for _, v := range r.Volumes {
 		verdict := "equal on both sides"
 		if !v.Equal {
@@ -97,6 +101,20 @@ func showVerify(p *output.Printer, r api.VerifyResult) {
 	}
 	for _, d := range r.Disks {
 		showDiskReport(p, d)
+	}
+}
+
+func showMachine(p *output.Printer, m api.VerifyMachine) {
+	switch {
+	case m.Error != "":
+		p.Line("machine %s was NOT COMPARED in full with its copy: %s", m.Machine, m.Error)
+	case m.Equal:
+		p.Line("machine %s equals its copy", m.Machine)
+	default:
+		p.Line("machine %s DIFFERED from its copy, which is repaired now", m.Machine)
+	}
+	if m.Suspect != nil {
+		p.Line("  %s", m.Suspect.Text())
 	}
 }
 
