@@ -99,8 +99,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.mover = move.New(groups)
 	s.migrations = migration.New(groups)
 	s.failbackService = restore.NewFailbackService(groups)
-	s.failovers = failover.New(p, c, s.clones)
-	s.plans = plans.New(p, c, s.clones, s.failovers, s.machines)
+	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones)
+	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines)
 	s.clusterNode.PlanMover = s.plans
 	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
 	s.reverts = revert.New(groups)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/durable"
@@ -140,10 +139,10 @@ func (f *failover) choosePoint(ctx context.Context, in api.FailoverGroupsRequest
 		in.At, in.Time = own, time.Time{}
 	}
 	if in.At != "" {
-		f.point, err = cluster.FindPoint(ctx, f.cluster.Calls, f.group.GetGroup(), in.At)
+		f.point, err = f.cluster.FindPoint(ctx, f.id, in.At)
 	}
 	if named := f.point; !in.Time.IsZero() && (errors.Is(err, api.ErrNotFound) || err == nil && named.GetName() == in.At) {
-		f.point, err = cluster.PointAt(ctx, f.cluster.Calls, f.id, in.Time, f.proc.Clock.Now())
+		f.point, err = f.cluster.PointAt(ctx, f.id, in.Time, f.proc.Clock.Now())
 		if named != nil && named.GetNumber() != f.point.GetNumber() { // whoever controls the gateway can choose such a name
 			err = api.Advise(fmt.Errorf("%w: %q is a time, and also the name of point %d", api.ErrConflict, in.At, named.GetPoint().GetEnd()), "give the number of a point instead")
 		}
@@ -183,7 +182,8 @@ func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) 
 			return api.Advise(fmt.Errorf("%w: group %s was failed over to point %d, and %s is running on its clone %s", api.ErrConflict, f.plan.Name, stored.Point.End, host, stored.Name),
 				"shut that machine down before you fail over to another point")
 		case f.point == nil && stored.Chosen: // the newest point is the one that the operator has rejected
-			if f.point, err = cluster.FindExactPoint(ctx, f.cluster.Calls, f.id, fmt.Sprint(stored.Point.End), stored.Point.Digest); err != nil {
+			f.point, err = f.cluster.ExactPoint(ctx, f.id, stored.Point)
+			if err != nil {
 				return err
 			}
 		}
@@ -234,7 +234,8 @@ func (f *failover) newClone(dir string) (*cloneRecord, error) {
 	}
 	// An earlier clone and its files may hold a machine's writes, so their names are never reused.
 	for n, taken := 1, true; taken; n++ {
-		if rec.Name = "failover-" + f.plan.ID[:8]; n > 1 {
+		rec.Name = "failover-" + f.plan.ID[:8]
+		if n > 1 {
 			rec.Name += fmt.Sprint("-", n)
 		}
 		_, taken = f.site.describeClone(f.group, rec)
@@ -310,8 +311,7 @@ func (f *failover) clonePoint(ctx context.Context) (*rpc.PointInfo, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
-	head := describe.RPCPoint(f.group.GetHead())
-	return cluster.FindExactPoint(ctx, f.cluster.Calls, f.id, fmt.Sprint(head.End), head.Digest)
+	return f.cluster.ExactPoint(ctx, f.id, describe.RPCPoint(f.group.GetHead()))
 }
 
 func describePoint(p *rpc.PointInfo) api.Point {
@@ -369,8 +369,8 @@ func (f *failover) createClone(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
-	if rec.Chosen {
-		if err := f.continueDefinition(ctx, point); err != nil {
+	if rec.Chosen { // the group's future points will continue from the content of this one
+		if err := f.cluster.ContinueDefinition(ctx, f.group, point); err != nil {
 			f.proc.Log.Warn("cannot carry the machine definition of the chosen point forward; set it again with weir group machine", "group", f.plan.Name, "error", err)
 		}
 	}
@@ -382,14 +382,4 @@ func (f *failover) createClone(ctx context.Context) error {
 		f.proc.Event("warning", "failover.done", fmt.Sprintf("the machine of group %s can start from point %d on clone %s; nothing protects it yet", f.plan.Name, rec.Point.End, rec.Name))
 	}
 	return f.refresh(ctx)
-}
-
-// continueDefinition gives the group's future points the machine definition of point, because they will continue from its content.
-func (f *failover) continueDefinition(ctx context.Context, point *rpc.PointInfo) error {
-	definition, err := f.cluster.Machine(ctx, f.group.GetGroup(), point.GetNumber())
-	if err != nil || len(definition) == 0 {
-		return err
-	}
-	_, err = rpc.NewPointsClient(f.cluster.Conn).SetMachine(ctx, &rpc.SetMachineRequest{Group: f.group.GetGroup(), Term: f.group.GetTerm(), Definition: definition})
-	return apierr.FromCluster(err)
 }

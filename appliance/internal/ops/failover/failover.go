@@ -16,7 +16,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/contact"
@@ -36,13 +35,13 @@ const (
 // Coordinator runs failovers at a provider node. It stores its state in DATA/failovers.
 type Coordinator struct {
 	proc    *daemon.Process
-	cluster *cluster.Client
+	cluster Cluster
 	clones  Clones
 	gate    *gate.Gate // shared by all groups
 }
 
 // New returns the failover service of a provider node.
-func New(p *daemon.Process, c *cluster.Client, clones Clones) *Coordinator {
+func New(p *daemon.Process, c Cluster, clones Clones) *Coordinator {
 	return &Coordinator{proc: p, cluster: c, clones: clones, gate: gate.New("")}
 }
 
@@ -50,7 +49,7 @@ func New(p *daemon.Process, c *cluster.Client, clones Clones) *Coordinator {
 // interrupted one.
 type failover struct {
 	proc    *daemon.Process
-	cluster *cluster.Client
+	cluster Cluster
 	in      api.FailoverRequest
 	report  func(api.Progress)
 	point   *rpc.PointInfo // the point that an operator has chosen; nil for the newest
@@ -74,19 +73,24 @@ func (f *failover) refresh(ctx context.Context) error {
 }
 
 // load updates the group and its plan from site.
-func (f *failover) load(site standbySite) (err error) {
+func (f *failover) load(site standbySite) error {
 	site = site.withEmptied([]string{f.in.Group}) // newBatch has selected the group
-	f.site = site
-	if f.group, err = site.group(f.in.Group); err != nil {
+	g, err := site.group(f.in.Group)
+	if err != nil {
 		return err
 	}
-	if f.id.UUID, err = rpc.ToUUID(f.group.GetGroup()); err != nil {
+	id, err := rpc.ToGroup(g.GetGroup())
+	if err != nil {
 		return err
 	}
+	f.site, f.group, f.id = site, g, id
 	if f.planned == nil {
-		f.plan, err = site.plan(f.group, f.in)
-	} else if f.plan, err = site.standbyPlan(f.group, f.in); err == nil {
-		site.addClone(&f.plan, f.group, f.planned)
+		f.plan, err = site.plan(g, f.in)
+		return err
+	}
+	f.plan, err = site.standbyPlan(g, f.in)
+	if err == nil {
+		site.addClone(&f.plan, g, f.planned)
 	}
 	return err
 }
@@ -139,29 +143,19 @@ func (f *failover) finish(ctx context.Context) error {
 // addDisks adds the requested paths as standby disks at this node, unless they already are standby disks.
 func (f *failover) addDisks(ctx context.Context) error {
 	for _, v := range f.group.GetVolumes() {
-		d := config.Disk{Kind: "raw", Place: f.in.Disks[v.GetName()]}
+		d := &rpc.Disk{Group: f.group.GetGroup(), Volume: v.GetVolume(), VolumeName: v.GetName(), Node: f.site.node, Kind: "raw",
+			Place: f.in.Disks[v.GetName()], Policy: config.DiskPolicies[0]}
 		if d.Place == "" || v.GetPartial() || !slices.Contains(f.plan.Lacking, v.GetName()) {
 			continue
 		}
 		if info, err := os.Stat(d.Place); err == nil && info.Mode()&os.ModeDevice != 0 {
 			d.Kind = "block"
 		}
-		if err := f.addDisk(ctx, v, d); err != nil {
+		if err := f.cluster.AddDisk(ctx, f.id, d); err != nil {
 			return err
 		}
 	}
 	return f.refresh(ctx)
-}
-
-func (f *failover) addDisk(ctx context.Context, v *rpc.VolumeState, d config.Disk) error {
-	ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
-	defer cancel()
-	r, err := f.cluster.Calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: &rpc.Disk{Group: f.group.GetGroup(), Volume: v.GetVolume(),
-		VolumeName: v.GetName(), Node: f.site.node, Kind: d.Kind, Place: d.Place, Policy: config.DiskPolicies[0]}})
-	if err != nil {
-		return apierr.FromCluster(err)
-	}
-	return f.cluster.AwaitDiskOpened(ctx, describe.UUID(r.GetDisk().GetId()), f.id)
 }
 
 // complete returns an error if a required volume has no disk.
@@ -205,10 +199,10 @@ func (f *failover) fence(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 	nobody := chain.FailedOver(f.id)
-	r, err := f.cluster.Calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: f.group.GetGroup(), Gateway: nobody[:],
+	r, err := f.cluster.OpenSession(ctx, &rpc.OpenSessionRequest{Group: f.group.GetGroup(), Gateway: nobody[:],
 		GatewayName: f.plan.Gateway, Takeover: true, Replace: true, Holder: f.group.GetGateway()})
 	if err != nil {
-		return api.Advise(fmt.Errorf("fencing group %s: %w", f.plan.Name, apierr.FromCluster(err)),
+		return api.Advise(fmt.Errorf("fencing group %s: %w", f.plan.Name, err),
 			"%s", api.Step("a failover needs a majority of the nodes; to check them", "weir cluster status"))
 	}
 	if loss := &f.plan.Loss; loss.Known && loss.AsOf.IsZero() { // the gateway accepts writes until it learns of the fence
@@ -262,7 +256,7 @@ func (f *failover) compare(ctx context.Context) error {
 		if f.in.SkipCompare || !f.site.follows(d) {
 			continue
 		}
-		if err := cluster.CompareDisk(ctx, f.cluster.Calls, migrate.Disk{ID: d.ID, Volume: d.Volume, Place: d.Place}, f.report); err != nil {
+		if err := f.cluster.CompareDisk(ctx, d, f.report); err != nil {
 			return err
 		}
 	}
@@ -308,7 +302,7 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 			return err
 		}
 	}
-	err := cluster.PromoteDisk(ctx, f.cluster, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
+	err := f.cluster.DetachDisk(ctx, d)
 	if errors.Is(err, rpc.ErrInUse) {
 		return errors.Join(err, f.save(before))
 	}

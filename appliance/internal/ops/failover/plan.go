@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -51,7 +50,7 @@ type standbySite struct {
 	clones     Clones
 }
 
-func readSite(ctx context.Context, s *daemon.Process, c *cluster.Client, clones Clones) (standbySite, error) {
+func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) (standbySite, error) {
 	site := standbySite{node: s.CertName, data: s.Config.Data, now: s.Clock.Now(), clones: clones}
 	if s.Role != api.RoleProvider {
 		return site, api.Advise(fmt.Errorf("%w: a failover runs on a provider node, for a gateway that is gone", api.ErrUnsupported),
@@ -59,17 +58,18 @@ func readSite(ctx context.Context, s *daemon.Process, c *cluster.Client, clones 
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
-	_, err := c.Up()
+	err := c.Up()
 	if err == nil {
-		err = awaitLeader(ctx, c.Calls)
+		err = awaitLeader(ctx, c)
 	}
 	if err != nil {
 		return site, err
 	}
-	if site.disks, err = c.Disks(ctx, nil); err != nil {
+	site.disks, err = c.Disks(ctx)
+	if err != nil {
 		return site, err
 	}
-	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := c.Status(ctx)
 	for _, g := range st.GetGroups() {
 		g = describe.AtReadablePoint(g)
 		if clone, _ := site.storedClone(g); len(g.GetVolumes()) > 0 || clone != nil { // plan reports a damaged record
@@ -78,16 +78,16 @@ func readSite(ctx context.Context, s *daemon.Process, c *cluster.Client, clones 
 			site.emptied = append(site.emptied, g)
 		}
 	}
-	return site, apierr.FromCluster(err)
+	return site, err
 }
 
 // awaitLeader waits for an election to finish. Without a leader a node answers from its own state, which is empty just after its
 // start.
-func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
+func awaitLeader(ctx context.Context, c Groups) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
 	defer cancel()
 	for {
-		if st, err := calls.Status(ctx, &rpc.StatusRequest{}); err == nil && st.GetLeader() != "" {
+		if st, err := c.Status(ctx); err == nil && st.GetLeader() != "" {
 			return nil
 		}
 		if backoff.Sleep(ctx, daemon.ProgressInterval) != nil {
@@ -263,10 +263,10 @@ func (s standbySite) standbyPlan(g *rpc.GroupStatus, in api.FailoverRequest) (ap
 	switch {
 	case err != nil:
 		return out, err
+	case rec.Done:
+		out.State = api.FailoverDone
 	case describe.FailedOver(g):
-		if out.State = api.FailoverFenced; rec.Done {
-			out.State = api.FailoverDone
-		}
+		out.State = api.FailoverFenced
 	case describe.DescribeRelocation(g) != nil:
 		out.State = api.FailoverMoved
 	}

@@ -157,9 +157,11 @@ func (w *worker) fence(ctx context.Context) error {
 			m.Phase, m.Result, m.Explanation = api.MachineDone, api.ResultFailed, "Its group could not be failed over."
 		}
 	}
-	if r.Fenced = true; failure != nil {
+	r.Fenced = true
+	if failure != nil {
 		p := api.ProblemOf(failure)
-		if r.Error = clip(strings.TrimSpace(api.Steps(p.Detail, p.Action))); ready == 0 {
+		r.Error = clip(strings.TrimSpace(api.Steps(p.Detail, p.Action)))
+		if ready == 0 {
 			r.end(stop{api.ResultFailed, r.Error}, time.Now())
 		}
 	}

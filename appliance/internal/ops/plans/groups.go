@@ -20,7 +20,7 @@ import (
 type groupSet map[string]*rpc.GroupStatus
 
 func (s *Service) groups(ctx context.Context) (groupSet, error) {
-	st, err := s.cluster.Refresh(ctx)
+	st, err := s.cluster.Status(ctx)
 	set := groupSet{}
 	for _, g := range st.GetGroups() {
 		if g = describe.AtReadablePoint(g); len(g.GetVolumes()) > 0 {
@@ -90,10 +90,10 @@ func (s *Service) choosePoint(ctx context.Context, g *rpc.GroupStatus, in api.Pl
 	}
 	var info *rpc.PointInfo
 	if in.At != "" {
-		info, err = cluster.FindPoint(ctx, s.cluster.Calls, g.GetGroup(), in.At)
+		info, err = s.cluster.FindPoint(ctx, id, in.At)
 	}
 	if named := info; !in.Time.IsZero() && (in.At == "" || errors.Is(err, api.ErrNotFound) || named.GetName() == in.At) {
-		info, err = cluster.PointAt(ctx, s.cluster.Calls, id, in.Time, s.proc.Clock.Now())
+		info, err = s.cluster.PointAt(ctx, id, in.Time, s.proc.Clock.Now())
 		if named != nil && named.GetNumber() != info.GetNumber() { // whoever controls the gateway can choose such a name
 			err = api.Advise(fmt.Errorf("%w: %q is a time, and also the name of a snapshot", api.ErrConflict, in.At), "give the time with its date, hours and minutes")
 		}
@@ -116,7 +116,7 @@ func (s *Service) findPoint(ctx context.Context, m api.RunMachine) (_ *rpc.Point
 	defer cancel()
 	end := strconv.FormatUint(m.Point.End, 10)
 	for _, selector := range []string{end, cluster.NewestAt(end)} {
-		info, err := cluster.FindPoint(ctx, s.cluster.Calls, id[:], selector)
+		info, err := s.cluster.FindPoint(ctx, ident.GroupID{UUID: id}, selector)
 		if err != nil {
 			return nil, "", apierr.Wrap(err)
 		}

@@ -91,10 +91,11 @@ func (s *Service) prepareMove(ctx context.Context, p *plan, groups groupSet, dis
 	if err != nil {
 		return nil, err
 	}
-	if p.Readiness = found; !found.Ready() {
+	p.Readiness = found
+	if !found.Ready() {
 		return nil, fmt.Errorf("%w: plan %s is %s; to see why, on node %s, run: weir recovery check %s", api.ErrConflict, p.name(), found.Text(), s.node(), shell.Word(p.name()))
 	}
-	disks, err := s.cluster.Disks(ctx, nil)
+	disks, err := s.cluster.Disks(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +112,8 @@ func (s *Service) prepareMove(ctx context.Context, p *plan, groups groupSet, dis
 			m.Disks = append(m.Disks, api.RunDisk{ID: disks[j].ID, Volume: v.GetName(), Kind: disks[j].Kind, Place: disks[j].Place})
 		}
 	}
-	if r.State = api.RunWaiting; waiting != nil {
+	r.State = api.RunWaiting
+	if waiting != nil {
 		r.ID = waiting.ID
 	}
 	p.start(r)
@@ -123,7 +125,7 @@ func (s *Service) startMove(ctx context.Context, p *plan, r *runRecord, groups g
 	if r.State == api.RunRunning || isDone(r) && !r.reopen(p) {
 		return nil
 	}
-	disks, err := s.cluster.Disks(ctx, nil)
+	disks, err := s.cluster.Disks(ctx)
 	if err != nil {
 		return err
 	}

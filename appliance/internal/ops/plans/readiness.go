@@ -73,7 +73,7 @@ func (s *Service) maintain(ctx context.Context) {
 				s.proc.Log.Warn("cannot check the readiness of a recovery plan", "plan", p.name(), "error", err)
 			}
 		}
-		if time.Since(tidied) > checkEvery && s.cluster.LocalNode.Plans().Version() > 0 {
+		if time.Since(tidied) > checkEvery && s.cluster.LocalPlans().Version() > 0 {
 			tidied = time.Now()
 			s.tidy(ctx)
 		}
@@ -82,7 +82,7 @@ func (s *Service) maintain(ctx context.Context) {
 
 // anyHasLeft reports whether the cached status shows a group of p as cut over or failed over.
 func (s *Service) anyHasLeft(p *plan) bool {
-	st, _, _ := s.cluster.Latest()
+	st := s.cluster.CachedStatus()
 	ids := slices.Collect(maps.Values(p.GroupIDs))
 	return slices.ContainsFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return hasLeft(g) && slices.Contains(ids, describe.UUID(g.GetGroup())) })
 }
@@ -91,7 +91,7 @@ func (s *Service) anyHasLeft(p *plan) bool {
 func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups groupSet) (api.Readiness, error) {
 	limited, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	disks, err := s.cluster.Disks(limited, nil)
+	disks, err := s.cluster.Disks(limited)
 	if err != nil {
 		return api.Readiness{}, err
 	}

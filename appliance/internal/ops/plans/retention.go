@@ -35,7 +35,7 @@ func (s *Service) pin(ctx context.Context, r *runRecord) error {
 		info, _, err := s.findPoint(ctx, m)
 		if err == nil {
 			id := pinID(r, m)
-			_, err = rpc.NewPointsClient(s.cluster.Conn).AddPin(ctx, &rpc.AddPinRequest{Pin: &rpc.Pin{Id: id[:], Point: info.GetPoint(), Note: pinNote + r.Plan + ", " + r.Kind + " " + r.ID}})
+			err = s.cluster.AddPin(ctx, &rpc.Pin{Id: id[:], Point: info.GetPoint(), Note: pinNote + r.Plan + ", " + r.Kind + " " + r.ID})
 		}
 		if err = apierr.FromCluster(err); errors.Is(err, api.ErrUnavailable) {
 			errs[i] = err
@@ -58,8 +58,7 @@ func (s *Service) tidyAfter(ctx context.Context, finished *runRecord) {
 
 func (s *Service) removeUnneeded(ctx context.Context, finished *runRecord) error {
 	// The pins and directories are listed before the runs, so that each one's run is known.
-	calls := rpc.NewPointsClient(s.cluster.Conn)
-	pins, err := calls.Pins(ctx, &rpc.PinsRequest{})
+	pins, err := s.cluster.Pins(ctx)
 	if err != nil {
 		return err
 	}
@@ -78,13 +77,11 @@ func (s *Service) removeUnneeded(ctx context.Context, finished *runRecord) error
 			}
 		}
 	}
-	errs := make([]error, len(pins.GetPins()))
+	errs := make([]error, len(pins))
 	daemon.InParallel(len(errs), func(i int) {
-		pin := pins.GetPins()[i]
+		pin := pins[i]
 		if id, err := rpc.ToUUID(pin.GetId()); err == nil && !needed[id] && strings.HasPrefix(pin.GetNote(), pinNote) && strings.HasPrefix(pin.GetOwner(), "node/") {
-			if _, err := calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:], Force: true}); !errors.Is(err, rpc.ErrUnknown) {
-				errs[i] = err
-			}
+			errs[i] = s.cluster.RemovePin(ctx, id)
 		}
 	})
 	for _, dir := range dirs {

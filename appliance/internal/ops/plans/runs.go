@@ -147,7 +147,7 @@ func stopAdvice(r *runRecord) string {
 func (s *Service) follow(ctx context.Context, name, id string, until func(*runRecord) bool, report func(api.Progress)) (api.Run, error) {
 	s.wakeUp()
 	for {
-		version := s.cluster.LocalNode.Plans().Version()
+		version := s.cluster.LocalPlans().Version()
 		all, err := s.store.cached()
 		if err != nil {
 			return api.Run{}, err
@@ -176,7 +176,7 @@ func (s *Service) follow(ctx context.Context, name, id string, until func(*runRe
 		}
 		report(progress)
 		wait, cancel := context.WithTimeout(ctx, daemon.ProgressInterval)
-		_, err = s.cluster.LocalNode.AwaitPlans(wait, version+1)
+		_, err = s.cluster.AwaitPlans(wait, version+1)
 		timedOut := wait.Err() != nil
 		cancel()
 		if ctx.Err() != nil {

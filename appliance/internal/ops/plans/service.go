@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -33,7 +32,7 @@ type Machines interface {
 // Service implements admin.Plans, admin.Runs and raftstore.PlanMover. It is safe for concurrent use.
 type Service struct {
 	proc      *daemon.Process
-	cluster   *cluster.Client
+	cluster   Cluster
 	clones    Clones
 	failovers Failovers
 	machines  Machines
@@ -45,7 +44,7 @@ type Service struct {
 }
 
 // New returns a Service that executes no run until Start.
-func New(p *daemon.Process, c *cluster.Client, clones Clones, failovers Failovers, machines Machines) *Service {
+func New(p *daemon.Process, c Cluster, clones Clones, failovers Failovers, machines Machines) *Service {
 	return &Service{proc: p, cluster: c, clones: clones, failovers: failovers, machines: machines, store: store{cluster: c}, wake: make(chan struct{}, 1)}
 }
 
@@ -64,8 +63,7 @@ func (s *Service) up() error {
 	if s.proc.Role != api.RoleProvider {
 		return api.Advise(fmt.Errorf("%w: recovery plans are kept at the provider nodes", api.ErrUnsupported), "run the command on a node that weir provider has started")
 	}
-	_, err := s.cluster.Up()
-	return err
+	return s.cluster.Up()
 }
 
 func (s *Service) node() string { return s.proc.CertName }

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"sync"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -21,7 +18,7 @@ import (
 
 // store reads and changes the documents of plans and runs. It is safe for concurrent use.
 type store struct {
-	cluster *cluster.Client
+	cluster Documents
 
 	mu      sync.Mutex
 	version uint64
@@ -32,7 +29,7 @@ type store struct {
 func (s *store) cached() ([]*plan, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if docs := s.cluster.LocalNode.Plans(); docs.Version() != s.version {
+	if docs := s.cluster.LocalPlans(); docs.Version() != s.version {
 		all, err := decodePlans(docs)
 		if err != nil {
 			return nil, err
@@ -46,14 +43,11 @@ func (s *store) cached() ([]*plan, error) {
 func (s *store) commit(ctx context.Context, changes ...*rpc.DocumentChange) (meta.Plans, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
-	reply, err := rpc.NewPlansClient(s.cluster.Conn).ChangePlans(ctx, &rpc.ChangePlansRequest{Changes: changes})
-	if status.Code(err) == codes.Unimplemented {
-		err = fmt.Errorf("%w: the leader does not support recovery plans", rpc.ErrTooOld)
-	}
+	version, err := s.cluster.ChangePlans(ctx, changes)
 	if err != nil {
 		return meta.Plans{}, apierr.FromCluster(err)
 	}
-	docs, err := s.cluster.LocalNode.AwaitPlans(ctx, reply.GetVersion())
+	docs, err := s.cluster.AwaitPlans(ctx, version)
 	return docs, apierr.FromCluster(err)
 }
 
@@ -165,7 +159,7 @@ func (s *store) saveRun(ctx context.Context, r *runRecord) error {
 	if err != nil {
 		return err
 	}
-	docs := s.cluster.LocalNode.Plans()
+	docs := s.cluster.LocalPlans()
 	for {
 		key, planText := runKey(r.Plan, r.ID), []byte(docs.Get(planKey(r.Plan)))
 		var p struct {
