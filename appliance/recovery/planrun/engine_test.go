@@ -220,31 +220,33 @@ func (n *node) crashBeforeBoot() {
 	n.expectDomains("--state-paused", "gw-db")
 }
 
+// serveDisk starts an NBD server, whose export replaces the machines' disks.
+func (n *node) serveDisk() (stop func()) {
+	t, socket := n.t, filepath.Join(n.libvirt.Dir, "nbd")
+	testenv.Need(t, "qemu-nbd")
+	n.nbdURI = "nbd+unix:///os?socket=" + socket
+	server := exec.CommandContext(t.Context(), "qemu-nbd", "--persistent", "--socket", socket, "--export-name", "os", "--image-opts", "driver=null-co,read-zeroes=on")
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Eventually(t, "the NBD server answers", func() error { return exec.Command("qemu-img", "info", n.nbdURI).Run() })
+	return func() {
+		server.Process.Kill()
+		server.Wait()
+	}
+}
+
 // A machine that has not run yet can read its boot sector although the NBD server has restarted with the node, even if the node
 // crashes again just after it has ended the old QEMU process.
 //
 //weir:full-only
 func TestDiskServerRestartsBeforeBoot(t *testing.T) {
-	testenv.Need(t, "qemu-nbd")
 	n := newNode(t)
-	socket := filepath.Join(n.libvirt.Dir, "nbd")
-	serve := func() (stop func()) {
-		server := exec.CommandContext(t.Context(), "qemu-nbd", "--persistent", "--socket", socket, "--export-name", "os", "--image-opts", "driver=null-co,read-zeroes=on")
-		if err := server.Start(); err != nil {
-			t.Fatal(err)
-		}
-		testenv.Eventually(t, "the NBD server answers", func() error { return exec.Command("qemu-img", "info", n.nbdURI).Run() })
-		return func() {
-			server.Process.Kill()
-			server.Wait()
-		}
-	}
-	n.nbdURI = "nbd+unix:///os?socket=" + socket
-	stop := serve()
+	stop := n.serveDisk()
 	n.begin(api.RunFailover, planned("db", 1))
 	n.crashBeforeBoot()
 	stop()
-	defer serve()()
+	defer n.serveDisk()()
 	for n.saved().Machines[0].Phase != api.MachineStarting {
 		if err := n.engine.Execute(t.Context(), n.saved()); !errors.Is(err, errCrash) {
 			t.Fatal(err)
@@ -348,8 +350,7 @@ func TestKeptDrill(t *testing.T) {
 }
 
 func TestUnreachableHypervisor(t *testing.T) {
-	n := &node{t: t, libvirt: &virttest.Daemon{Dir: t.TempDir()}}
-	n.engine = &Engine{Store: n, Site: n, Hypervisors: map[string]string{"kvm1": "qemu:///session?socket=" + filepath.Join(n.libvirt.Dir, "none")}}
+	n := offlineNode(t)
 	n.begin(api.RunDrill, planned("db", 1))
 	n.finish()
 	n.expect(api.ResultFailed, api.ResultFailed)

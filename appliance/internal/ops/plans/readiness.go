@@ -128,7 +128,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 			f.warn("A failover without further options would be refused: %s.", firstCause(err))
 		}
 	}
-	hosts := s.engine(nil).Check(limited, p.Plan, definitions)
+	hosts := s.hypervisors.Check(limited, p.Plan, definitions)
 	return api.Readiness{Checked: s.proc.Clock.Now(), Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
 }
 

@@ -2,7 +2,10 @@ package plans
 
 import (
 	"fmt"
+	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -17,4 +20,41 @@ func TestFirstCause(t *testing.T) {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
+}
+
+func TestReadinessProblems(t *testing.T) {
+	for want, setUp := range map[string]func(*fakeSite){
+		"no longer has the group": func(s *fakeSite) { s.groups = s.groups[1:] },
+		"cut over or failed over": func(s *fakeSite) { s.fence(s.db, s.db.Head) },
+		"cannot be read":          func(s *fakeSite) { s.points = s.points[2:] },
+		"first sync":              func(s *fakeSite) { s.db.Volumes[0].Partial = true },
+		"is on node p2":           func(s *fakeSite) { s.disks[0].Node = "p2" },
+		"serves no clones":        func(s *fakeSite) { s.service.proc.SetAddresses(func(a *api.Addresses) { a.NBDListeners = "" }) },
+		"is not a program": func(s *fakeSite) {
+			s.service.proc.Config.CheckHooks = map[string]string{"probe": filepath.Join(s.t.TempDir(), "missing")}
+			s.must(s.set("shop", strings.Replace(shopFile, "gw/db", "gw/db, check: [hook probe]", 1)))
+		},
+	} {
+		scenario(t, want, func(s *fakeSite) {
+			setUp(s)
+			got, err := s.service.CheckPlan(s.t.Context(), "shop")
+			if p := got.Readiness.Problems; err != nil || len(p) != 1 || !strings.Contains(p[0], want) {
+				s.t.Error(p, err)
+			}
+		})
+	}
+	scenario(t, "only another node has checked", func(s *fakeSite) {
+		time.Sleep(checkStale + time.Second)
+		s.service.proc.CertName = "p2"
+		if _, err := s.service.CheckPlan(s.t.Context(), "shop"); err != nil || s.service.Summaries()[0].Readiness.Ready() {
+			s.t.Error("the plan is still ready", err)
+		}
+	})
+}
+
+func TestSetPlanRefusals(t *testing.T) {
+	scenario(t, "wrong name", func(s *fakeSite) { s.refuses("that of plan shop", func() error { return s.set("mail", shopFile) }) })
+	scenario(t, "group in two plans", func(s *fakeSite) {
+		s.refuses("plan shop", func() error { return s.set("mail", strings.Replace(shopFile, "shop", "mail", 1)) })
+	})
 }

@@ -29,14 +29,20 @@ type Machines interface {
 	At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error)
 }
 
+// hypervisorChecker is the part of planrun.Engine that a readiness check uses.
+type hypervisorChecker interface {
+	Check(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) api.Readiness
+}
+
 // Service implements admin.Plans, admin.Runs and raftstore.PlanMover. It is safe for concurrent use.
 type Service struct {
-	proc      *daemon.Process
-	cluster   Cluster
-	clones    Clones
-	failovers Failovers
-	machines  Machines
-	store     store
+	proc        *daemon.Process
+	cluster     Cluster
+	clones      Clones
+	failovers   Failovers
+	machines    Machines
+	store       store
+	hypervisors hypervisorChecker
 
 	setting sync.Mutex // serializes SetPlan, which compares a plan with the others
 	workers workerSet
@@ -45,7 +51,9 @@ type Service struct {
 
 // New returns a Service that executes no run until Start.
 func New(p *daemon.Process, c Cluster, clones Clones, failovers Failovers, machines Machines) *Service {
-	return &Service{proc: p, cluster: c, clones: clones, failovers: failovers, machines: machines, store: store{cluster: c}, wake: make(chan struct{}, 1)}
+	s := &Service{proc: p, cluster: c, clones: clones, failovers: failovers, machines: machines, store: store{cluster: c}, wake: make(chan struct{}, 1)}
+	s.hypervisors = s.engine(nil)
+	return s
 }
 
 // Start resumes this node's runs, and starts its schedules. Call it after the NBD server has started, so that runs are interrupted before
