@@ -42,7 +42,7 @@ func NewAuthority(dir string, now time.Time) (*Authority, error) {
 // NewAuthorityOf creates a CA for the given cluster, for example to replace a lost one. Certificates from an earlier CA
 // are not valid under it.
 func NewAuthorityOf(cluster ident.ClusterID, dir string, now time.Time) (*Authority, error) {
-	cert, key, err := makeAuthority("Weir cluster "+cluster.String(), []*url.URL{{Scheme: "weir", Host: cluster.String()}}, now)
+	cert, key, err := makeAuthority(clusterSubject+cluster.String(), []*url.URL{{Scheme: "weir", Host: cluster.String()}}, now)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,10 @@ func makeAuthority(name string, uris []*url.URL, now time.Time) (*x509.Certifica
 
 // OpenAuthority reads what NewAuthority wrote.
 func OpenAuthority(dir string) (*Authority, error) {
-	cert, err := readCert(filepath.Join(dir, caFile))
+	cert, err := readAuthority(filepath.Join(dir, caFile))
+	if err != nil && !errors.As(err, new(*os.PathError)) {
+		err = fmt.Errorf("%w; the stored data is not affected. Restore the file from a backup, or copy it from any node or gateway of the cluster", err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -99,9 +102,6 @@ func OpenAuthority(dir string) (*Authority, error) {
 	cluster, err := clusterOf(cert)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, caFile), err)
-	}
-	if !key.PublicKey.Equal(cert.PublicKey) {
-		return nil, fmt.Errorf("%s: ca.key does not belong to ca.crt", dir)
 	}
 	return &Authority{cluster, cert, key}, nil
 }

@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/textfile"
@@ -88,6 +90,33 @@ func readCert(path string) (*x509.Certificate, error) {
 	}
 	return c, nil
 }
+
+// readAuthority reads a CA certificate, and checks its own signature if Weir has created it. TLS does not check the signature of a
+// root, so damage to its name or dates would only show as handshakes that fail.
+func readAuthority(path string) (*x509.Certificate, error) {
+	c, err := readCert(path)
+	if err != nil || !namesWeir(c) {
+		return c, err
+	}
+	if err := c.CheckSignatureFrom(c); err != nil {
+		return nil, fmt.Errorf("%s is damaged: %w", path, err)
+	}
+	return c, nil
+}
+
+// namesWeir reports whether the subject or the issuer of c is one that Weir generates. Damage to one leaves the other.
+func namesWeir(c *x509.Certificate) bool {
+	return slices.ContainsFunc([]string{c.Subject.CommonName, c.Issuer.CommonName}, func(name string) bool {
+		return strings.HasPrefix(name, clusterSubject) || name == nbdSubject || name == webSubject
+	})
+}
+
+// The common names of generated certificates.
+const (
+	clusterSubject = "Weir cluster " // followed by the cluster's ID
+	nbdSubject     = "Weir NBD server"
+	webSubject     = "Weir admin"
+)
 
 func readKey(path string) (*ecdsa.PrivateKey, error) {
 	der, err := readPEM(path, "PRIVATE KEY")

@@ -40,7 +40,7 @@ func Load(dir string, now time.Time) (*Loaded, error) {
 
 // Open is like Load, but accepts a certificate that has expired or is not yet valid.
 func Open(dir string) (*Loaded, error) {
-	ca, err := readCert(filepath.Join(dir, caFile))
+	ca, err := readAuthority(filepath.Join(dir, caFile))
 	if err != nil {
 		return nil, missing(dir, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/intercept/durable"
@@ -39,9 +40,9 @@ type signer struct {
 // certificate is kept until it is due for renewal, because clients may already trust it.
 func OpenNBD(files durable.Files, dir string, names []string, now time.Time) (*Web, error) {
 	return openWeb(files, dir, names, now, func() (*signer, error) {
-		cert, err := readCert(filepath.Join(dir, caFile))
+		cert, err := readAuthority(filepath.Join(dir, caFile))
 		if errors.Is(err, os.ErrNotExist) {
-			cert, key, err := makeAuthority("Weir NBD server", nil, now)
+			cert, key, err := makeAuthority(nbdSubject, nil, now)
 			if err == nil {
 				err = storePair(files, dir, caKeyFile, key, caFile, cert.Raw)
 			}
@@ -51,6 +52,9 @@ func OpenNBD(files durable.Files, dir string, names []string, now time.Time) (*W
 			return nil, err
 		}
 		key, err := readKey(filepath.Join(dir, caKeyFile))
+		if err == nil && !key.PublicKey.Equal(cert.PublicKey) {
+			err = fmt.Errorf("%s does not belong to %s", filepath.Join(dir, caKeyFile), caFile)
+		}
 		return &signer{cert, key}, err
 	})
 }
@@ -95,8 +99,6 @@ func WebFiles(dir string) (cert, key string) {
 	return filepath.Join(dir, webCertFile), filepath.Join(dir, webKeyFile)
 }
 
-const webSubject = "Weir admin"
-
 // isGenerated reports whether makeWeb generated c. Only such a certificate may be replaced.
 func isGenerated(c *x509.Certificate) bool { return c.Subject.CommonName == webSubject }
 
@@ -110,11 +112,36 @@ func readWeb(dir string) (*Web, error) {
 		return nil, err
 	}
 	c, err := tls.X509KeyPair(chain, key)
+	if err == nil {
+		err = checkGenerated(dir, c.Leaf)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("certificate of the admin port in %s: %w", dir, err)
+		return nil, fmt.Errorf("%s and %s in %s cannot be used: %w; the stored data is not affected. Restore the directory from a backup. "+
+			"Or move it away: Weir then generates a new certificate, which the clients must trust again", webCertFile, webKeyFile, dir, err)
 	}
 	sum := sha256.Sum256(c.Leaf.Raw)
 	return &Web{Certificate: c, PEM: chain, Fingerprint: hex.EncodeToString(sum[:])}, nil
+}
+
+// checkGenerated checks the signature of a server certificate in dir, if Weir has generated it.
+func checkGenerated(dir string, c *x509.Certificate) error {
+	if !namesWeir(c) || strings.HasPrefix(c.Issuer.CommonName, clusterSubject) {
+		return nil
+	}
+	selfSigned := c.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature)
+	if selfSigned == nil {
+		return nil
+	}
+	ca, err := readAuthority(filepath.Join(dir, caFile))
+	switch {
+	case err == nil:
+		return c.CheckSignatureFrom(ca)
+	case !errors.Is(err, os.ErrNotExist):
+		return err
+	case c.Issuer.CommonName == nbdSubject: // the clients have their own copies of the CA certificate
+		return nil
+	}
+	return selfSigned
 }
 
 // makeWeb writes a certificate for key, or for a new key if that is nil. A renewal keeps the key, because protected servers pin it.
